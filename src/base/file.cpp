@@ -360,6 +360,10 @@ void OutputFile::write(std::string_view text) {
   write(std::as_bytes(std::span(text.data(), text.size())));
 }
 
+void OutputFile::begin_storing() const noexcept {
+  if (!upload_) (void)::sync_file_range(descriptor_, 0, 0, SYNC_FILE_RANGE_WRITE);
+}
+
 void OutputFile::finish() {
   if (upload_) return upload_->finish();
   sync_and_close(descriptor_, path_);

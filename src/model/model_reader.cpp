@@ -252,7 +252,9 @@ class ModelReader::Impl {
     }
     for (RowIndex row = 0; row < matrix.rows; ++row) {
       const std::span<const RowIndex> items = matrix.row_columns(row);
-      if (items.empty() || (std::ranges::is_sorted(items) && items.back() < matrix.column_count)) continue;
+      unsigned descents = 0;  // Unlike is_sorted(), this loop is vectorized.
+      for (std::size_t k = 1; k < items.size(); ++k) descents |= items[k] < items[k - 1] ? 1U : 0U;
+      if (items.empty() || (descents == 0 && items.back() < matrix.column_count)) continue;
       corrupt(names.items, fmt::format("the items of row {} are out of order or out of range", row));
     }
   }

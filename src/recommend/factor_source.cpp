@@ -81,21 +81,26 @@ const Candidates& FactorSource::trained_part() const {
 FactorTable ModelFactors::factors(Side side, std::span<const RowIndex> rows) const {
   if (side == Side::kItems) return gather_factors(catalog_.model().items, rows);
   std::vector<RowIndex> places;
-  for (const RowIndex row : rows) {
-    const auto found = std::ranges::lower_bound(preloaded_rows_, row);
-    if (found == preloaded_rows_.end() || *found != row) break;
-    places.push_back(static_cast<RowIndex>(found - preloaded_rows_.begin()));
+  for (RowIndex place = batch_begin_; place < preloaded_rows_.size() && places.size() < rows.size(); ++place) {
+    if (preloaded_rows_[place] == rows[places.size()]) places.push_back(place);
   }
-  const bool has_all = !rows.empty() && places.size() == rows.size();
-  return has_all ? gather_factors(preloaded_, places) : gather_users(catalog_.model(), rows);
+  if (rows.empty() || places.size() < rows.size()) return gather_users(catalog_.model(), rows);
+  batch_begin_ = places.front();
+  return gather_factors(preloaded_, places);
 }
 
 void ModelFactors::preload(std::span<const RowIndex> users) {
   if (!catalog_.model().read_users) return;
   preloaded_ = {};
   preloaded_rows_.assign(users.begin(), users.end());
-  std::ranges::sort(preloaded_rows_);
+  batch_begin_ = 0;
   preloaded_ = gather_users(catalog_.model(), preloaded_rows_);
+}
+
+/// A backend prepares all items again for each batch, so batches are large.
+std::size_t ModelFactors::batch_size() const noexcept {
+  constexpr std::uint64_t kBytes = std::uint64_t{4} << 20U;
+  return std::clamp<std::size_t>(kBytes / FactorTable::bytes(catalog_.shape(1)), 4096, 16'384);
 }
 
 std::size_t ModelFactors::users_at_a_time() const noexcept {

@@ -56,6 +56,8 @@ class FactorSource {
   [[nodiscard]] const Candidates& trained_part() const;
   /// The most queries to rank at a time.
   [[nodiscard]] virtual std::size_t batch_size() const noexcept = 0;
+  /// The threads that may prepare a batch and collect its lists, or null.
+  [[nodiscard]] virtual ThreadPool* threads() const noexcept { return nullptr; }
 
  private:
   mutable std::once_flag making_trained_part_;
@@ -73,15 +75,17 @@ class ModelFactors final : public FactorSource {
   void for_each_part(const std::function<void(const Candidates&)>& visit) const override;
   [[nodiscard]] std::unique_ptr<const Candidates> part_of(std::vector<RowIndex> items,
                                                           FactorTable factors) const override;
-  [[nodiscard]] std::size_t batch_size() const noexcept override { return 4096; }
+  [[nodiscard]] std::size_t batch_size() const noexcept override;
+  [[nodiscard]] ThreadPool* threads() const noexcept override { return backend_.host_threads(); }
 
   /// If the model reads its users on demand, each read is a pass over its file. This reads those that are about to be
-  /// asked for, in place of the last ones; `users_at_a_time` of them take a few hundred megabytes.
+  /// asked for, in that order and in place of the last ones; `users_at_a_time` of them take a few hundred megabytes.
   void preload(std::span<const RowIndex> users);
   [[nodiscard]] std::size_t users_at_a_time() const noexcept;
 
  private:
-  std::vector<RowIndex> preloaded_rows_;  // ascending
+  std::vector<RowIndex> preloaded_rows_;
+  mutable RowIndex batch_begin_ = 0;  // the place of the last batch in the preloaded rows
   FactorTable preloaded_;
   const Catalog& catalog_;
   Backend& backend_;

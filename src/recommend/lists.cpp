@@ -10,6 +10,9 @@
 
 #include <fmt/format.h>
 
+#include "concerto/base/aligned.hpp"
+#include "concerto/base/thread_pool.hpp"
+
 #include "model/adjustments.hpp"
 
 namespace concerto {
@@ -47,13 +50,17 @@ class ListMaker {
   }
 
  private:
-  /// Appends the ascending items that a list must not contain.
-  void append_hidden(const ListRequest& request, std::vector<RowIndex>& items) const {
-    const auto begin = std::ssize(items);
-    const auto hide = [&](std::span<const RowIndex> more) {
-      const auto middle = items.insert(items.end(), more.begin(), more.end());
-      std::inplace_merge(items.begin() + begin, middle, items.end());
+  template <class Body>
+  void for_each_place(std::size_t count, const Body& body) const {
+    constexpr std::size_t kPlacesOfTask = 256;
+    const auto task = [&](std::size_t begin, std::size_t end, unsigned) {
+      for (; begin < end; ++begin) body(static_cast<RowIndex>(begin));
     };
+    ThreadPool* const pool = source_.threads();
+    pool != nullptr&& count > kPlacesOfTask ? pool->parallel_for(count, kPlacesOfTask, task) : task(0, count, 0);
+  }
+
+  void for_each_hidden(const ListRequest& request, const std::function<void(std::span<const RowIndex>)>& hide) const {
     if (side_ == Side::kUsers) {
       catalog_.for_each_hidden(request.row, request.id, request.include_seen, hide);
     } else {
@@ -63,14 +70,33 @@ class ListMaker {
     hide(request.exclude);
   }
 
+  /// For each of these requests, the ascending items that its list must not contain. They last until the next call.
+  CompressedRows hidden_items(std::span<const RowIndex> places) {
+    hidden_offsets_.assign(places.size() + 1, 0);
+    for_each_place(places.size(), [&](RowIndex k) {
+      for_each_hidden(requests_[places[k]],
+                      [&](std::span<const RowIndex> more) { hidden_offsets_[k + 1] += more.size(); });
+    });
+    std::partial_sum(hidden_offsets_.begin(), hidden_offsets_.end(), hidden_offsets_.begin());
+    hidden_.resize(hidden_offsets_.back());
+    for_each_place(places.size(), [&](RowIndex k) {
+      RowIndex* const begin = hidden_.data() + hidden_offsets_[k];
+      RowIndex* end = begin;
+      for_each_hidden(requests_[places[k]], [&](std::span<const RowIndex> more) {
+        RowIndex* const middle = std::exchange(end, std::ranges::copy(more, end).out);
+        std::inplace_merge(begin, middle, end);
+      });
+    });
+    return {static_cast<RowIndex>(places.size()), catalog_.ids(Side::kItems).size(), hidden_offsets_, hidden_, {}};
+  }
+
   void fall_back(RowIndex place) {
     if (before_step_) before_step_();
     const ListRequest& request = requests_[place];
     if (request.allow != nullptr && request.allow != std::exchange(popular_among_, request.allow)) {
       popular_.emplace(catalog_.model(), catalog_.listed(request.allow), "fallback");
     }
-    std::vector<RowIndex> hidden;
-    append_hidden(request, hidden);
+    const std::span<const RowIndex> hidden = hidden_items({&place, 1}).columns;
     PopularItems::List best = (request.allow != nullptr ? *popular_ : catalog_.popular()).best(hidden, request.top);
     lists_[place].items = std::move(best.items);
     lists_[place].scores = std::move(best.scores);
@@ -87,20 +113,18 @@ class ListMaker {
     for (std::size_t first = 0; first < places.size(); first += source_.batch_size()) {
       const auto batch = places.subspan(first, std::min(source_.batch_size(), places.size() - first));
       FactorTable queries({static_cast<RowIndex>(batch.size()), subjects_.factors.rank(), false});
-      CompressedMatrix hidden{queries.rows(), catalog_.ids(Side::kItems).size(), {0}, {}, {}};
-      std::uint32_t top = 0;
-      for (RowIndex k = 0; k < queries.rows(); ++k) {
+      const CompressedRows hidden = hidden_items(batch);
+      for_each_place(batch.size(), [&](RowIndex k) {
         copy_factors(subjects_.factors, batch[k], queries, k);
         if (trained_ != nullptr) copy_factors(*trained_, requests_[batch[k]].row, queries, k);
-        append_hidden(requests_[batch[k]], hidden.columns);
-        hidden.offsets.push_back(hidden.columns.size());
-        top = std::max(top, requests_[batch[k]].top);
-      }
+      });
+      std::uint32_t top = 0;
+      for (const RowIndex place : batch) top = std::max(top, requests_[place].top);
       const auto rank = [&](const Candidates& part) {
         if (before_step_) before_step_();
         const std::uint32_t count = std::min(top, part.size());
-        const TopKResult best = part.best(queries, hidden.view(), count, side_ == Side::kItems);
-        for (std::size_t k = 0; k < batch.size(); ++k) merge(batch[k], best, k * count, (k + 1) * count);
+        const TopKResult best = part.best(queries, hidden, count, side_ == Side::kItems);
+        for_each_place(batch.size(), [&](std::size_t k) { merge(batch[k], best, k * count, (k + 1) * count); });
       };
       allowed || trained_ != nullptr ? rank(allowed ? *allowed : source_.trained_part()) : source_.for_each_part(rank);
     }
@@ -133,6 +157,8 @@ class ListMaker {
   const std::function<void()>& before_step_;
   Subjects subjects_;
   std::vector<ItemList> lists_;
+  std::vector<EntryIndex> hidden_offsets_;
+  std::vector<RowIndex, UninitializedAllocator<RowIndex>> hidden_;
   const FactorTable* trained_;  // Similar items are found among these rows, if the model has adjusted ones.
   const std::vector<RowIndex>* popular_among_ = nullptr;
   std::optional<PopularItems> popular_;

@@ -89,6 +89,8 @@ class OutputFile {
   OutputFile& operator=(OutputFile&&) = delete;
   void write(std::span<const std::byte> bytes);
   void write(std::string_view text);
+  /// Starts to store what has been written, so that `finish` has less to wait for.
+  void begin_storing() const noexcept;
   /// fsync and close. Without it the destructor closes without a promise.
   void finish();
 
@@ -137,6 +139,7 @@ class StagedFile {
   StagedFile& operator=(const StagedFile&) = delete;
   void write(std::span<const std::byte> bytes) { file_.write(bytes); }
   void write(std::string_view text) { file_.write(text); }
+  void begin_storing() const noexcept { file_.begin_storing(); }
   void commit();
 
   /// Several files take their places together: where one cannot be written or put there, all places are as before.

@@ -16,6 +16,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
 
+#include "app/output/number_text.hpp"
 #include "setup/json_text.hpp"
 
 namespace concerto {
@@ -74,17 +75,6 @@ bool is_formula(std::string_view field) {
   return std::from_chars(field.data(), end, number).ptr != end;
 }
 
-template <class Number, class... Format>
-void append_number(std::string& text, Number number, Format... format) {
-  std::array<char, 24> digits{};
-  const char* const end = std::to_chars(digits.begin(), digits.end(), number, format...).ptr;
-  text.append(digits.data(), static_cast<std::size_t>(end - digits.data()));
-}
-
-void append_score(double score, std::string& text) {
-  append_number(text, score, std::chars_format::general, 6);
-}
-
 /// The text of some lists, which one thread formats.
 struct ListText {
   ListFormat format = ListFormat::kTsv;
@@ -100,13 +90,14 @@ struct ListText {
   void add_rows(const NamedList& named, const IdMap& items) {
     const ItemList& list = named.list;
     if (list.items.empty()) return;
+    const std::span<const RowIndex> ranks = items.rank_order();
     const std::string start = field(named.query) + separator();
     for (std::size_t k = 0; k < list.items.size(); ++k) {
       text += start;
-      if (const std::optional<std::uint64_t> number = items.number(list.items[k])) {
+      if (const std::optional<std::uint64_t> number = items.number_at(ranks[list.items[k]])) {
         append_number(text, *number);
       } else {
-        text += field(items.text(list.items[k]));
+        text += field(items.text_at(ranks[list.items[k]]));
       }
       text += separator();
       append_score(list.scores[k] + list.offset, text);
@@ -146,11 +137,16 @@ class ListOutput::File : private std::streambuf {
   }
 
  private:
-  static constexpr std::size_t kMostBuffered = std::size_t{1} << 20;
+  static constexpr std::size_t kMostBuffered = std::size_t{1} << 18;
 
   std::streamsize xsputn(const char* text, std::streamsize size) override {
-    buffered_.append(text, static_cast<std::size_t>(size));
-    if (buffered_.size() >= kMostBuffered) write_out();
+    const std::string_view more(text, static_cast<std::size_t>(size));
+    if (buffered_.size() + more.size() < kMostBuffered) {
+      buffered_ += more;
+    } else {
+      write_out();
+      file_.write(more);
+    }
     return size;
   }
   int_type overflow(int_type character) override {
@@ -159,6 +155,7 @@ class ListOutput::File : private std::streambuf {
   }
   void write_out() {
     file_.write(std::string_view(buffered_));
+    file_.begin_storing();
     buffered_.clear();
   }
 
