@@ -2,6 +2,7 @@
 import functools
 import pathlib
 import statistics
+import tempfile
 from collections.abc import Iterator
 from typing import Any
 
@@ -50,13 +51,19 @@ def front_ends(bench: Bench) -> Iterator[Row]:
     folder = bench.work / "lists"
     bench.concerto.train(folder, {"data.train": str(bench.netflix_shaped(implicit=True)), "model.objective": "implicit",
                                   "output.keep_seen": True})
+    yield lists(bench, jobs, folder / "model", folder, "on disk")
+    with tempfile.TemporaryDirectory(dir="/dev/shm") as memory:
+        yield lists(bench, jobs, folder / "model", pathlib.Path(memory), "in memory")
+
+
+def lists(bench: Bench, jobs: PythonJobs, model: pathlib.Path, folder: pathlib.Path, where: str) -> Row:
     words = ("--users", "all", "--top", 10, "--threads", bench.threads, "--out", folder / "lists.tsv")
     command, arrays = in_turn(
-        bench.rounds, lambda: {"seconds": bench.concerto.run("recommend", folder / "model", *words).seconds},
-        lambda: jobs.run("rank_all", model=str(folder / "model"), threads=bench.threads))
-    yield comparison("recommend for all users into a file, against arrays in Python", "seconds",
-                     [run["seconds"] for run in command], [run["opening"] + run["ranking"] for run in arrays], True,
-                     ranking_seconds=[run["ranking"] for run in arrays])
+        bench.rounds, lambda: {"seconds": bench.concerto.run("recommend", model, *words).seconds},
+        lambda: jobs.run("rank_all", model=str(model), threads=bench.threads))
+    return comparison(f"recommend for all users into a file {where}, against arrays in Python", "seconds",
+                      [run["seconds"] for run in command], [run["opening"] + run["ranking"] for run in arrays], True,
+                      ranking_seconds=[run["ranking"] for run in arrays])
 
 
 def training(bench: Bench, jobs: PythonJobs) -> Iterator[Row]:
@@ -73,7 +80,7 @@ def training(bench: Bench, jobs: PythonJobs) -> Iterator[Row]:
             def theirs(settings: dict[str, Any] = settings) -> dict[str, Any]:
                 return {"seconds": epoch_seconds(bench.concerto.train(bench.work / "python-program", settings)[1])}
 
-            a, b = in_turn(clicks.rounds(bench), ours, theirs)
+            a, b = in_turn(bench.rounds, ours, theirs)
             epochs = [steady_median(run["seconds"]) for run in a]
             before = [run["seconds_before"] / epoch for run, epoch in zip(a, epochs, strict=True)]
             name = f"cg, f={rank}, {clicks.name}"
