@@ -83,6 +83,12 @@ void Catalog::for_each_hidden(RowIndex row, std::string_view id, bool include_se
   hide(items_of(model_.seen->untrained, model_.user_ids, row, id));
 }
 
+std::uint64_t Catalog::hidden_per_user() const noexcept {
+  std::uint64_t pairs = excluded_.items.columns.size();
+  if (model_.seen) pairs += model_.seen->trained.rows.columns.size() + model_.seen->untrained.items.columns.size();
+  return pairs / (std::uint64_t{model_.user_ids.size()} + 1);
+}
+
 const PopularItems& Catalog::popular() const {
   std::call_once(ranking_popular_, [this] { popular_.emplace(model_, listed(), "fallback"); });
   return *popular_;

@@ -68,6 +68,8 @@ class Catalog {
   /// user.
   void for_each_hidden(RowIndex row, std::string_view id, bool include_seen,
                        const std::function<void(std::span<const RowIndex>)>& hide) const;
+  /// About how many items that visits for an average user.
+  [[nodiscard]] std::uint64_t hidden_per_user() const noexcept;
   /// How the interactions of a history count.
   [[nodiscard]] const DatasetOptions& entry_rules() const noexcept { return entry_rules_; }
   /// The listed items by popularity, which the first call sorts.

@@ -99,8 +99,10 @@ void ModelFactors::preload(std::span<const RowIndex> users) {
 
 /// A backend prepares all items again for each batch, so batches are large.
 std::size_t ModelFactors::batch_size() const noexcept {
-  constexpr std::uint64_t kBytes = std::uint64_t{4} << 20U;
-  return std::clamp<std::size_t>(kBytes / FactorTable::bytes(catalog_.shape(1)), 4096, 16'384);
+  constexpr std::uint64_t kBytes = std::uint64_t{24} << 20U;
+  const std::uint64_t of_user =
+      3 * FactorTable::bytes(catalog_.shape(1)) + sizeof(RowIndex) * catalog_.hidden_per_user();
+  return std::clamp<std::size_t>(kBytes / of_user, 4096, 16'384);
 }
 
 std::size_t ModelFactors::users_at_a_time() const noexcept {

@@ -2,6 +2,7 @@
 #include "train/epoch_measures.hpp"
 
 #include <algorithm>
+#include <cmath>
 #include <cstring>
 
 #include <fmt/format.h>
@@ -25,6 +26,13 @@ constexpr std::uint64_t kStateIsDue = 4;
 constexpr std::uint64_t kTakerIsBusy = 8;
 constexpr std::uint64_t kAdjourns = 16;
 constexpr std::uint64_t kIsSwept = 32;  // The worker's losses include the squared scores of its users.
+
+double loss_of_zeros(const CompressedRows& entries, const Objective& objective) {
+  if (entries.values.empty()) return objective.entry_loss(1.0F, 0.0) * static_cast<double>(entries.entries());
+  double sum = 0.0;
+  for (const float value : entries.values) sum += objective.entry_loss(value, 0.0);
+  return sum;
+}
 
 bool ranks_items(const TrainOptions& options) {
   return std::ranges::any_of(options.metrics, &Metric::is_ranking) ||
@@ -120,11 +128,13 @@ void EpochMeasures::measure(MeasurePlan plan, bool stop, StateWish wish, bool ad
 }
 
 /// The swept loss is a difference of terms in fp32, so it is not accurate if it is tiny compared with them.
-bool EpochMeasures::can_use_swept_loss() const {
-  constexpr double kLeastShare = 1e-3;
+bool EpochMeasures::can_use_swept_loss() {
+  constexpr double kLeastShare = 0.01;
   double sum = 0.0;
   for (const RowRange rows : run_.users.own) sum += run_.swept_loss.of(rows);
-  return sum > kLeastShare * plan_.heaviest_entry * static_cast<double>(run_.users.entries.entries());
+  if (std::isnan(sum)) return false;
+  if (!run_.loss_of_zeros) run_.loss_of_zeros = loss_of_zeros(run_.users.entries, run_.objective);
+  return sum > kLeastShare * *run_.loss_of_zeros;
 }
 
 /// Only one process streams its data, and it measures all rows at once.

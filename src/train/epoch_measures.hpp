@@ -19,7 +19,6 @@ namespace concerto {
 /// What an epoch measures: the same on all ranks.
 struct MeasurePlan {
   bool has_loss = false;
-  double heaviest_entry = 0.0;  ///< the highest loss of an entry with the score 0
   bool has_digests = false;
   std::vector<Metric> test;
   RowIndex test_one_in = 1;  ///< rankings of the test part look at one user in so many
@@ -62,7 +61,7 @@ class EpochMeasures {
   [[nodiscard]] MetricSums measure_metrics(const MeasuredPart& part, const std::vector<Metric>& metrics,
                                            RowIndex one_in);
   void measure_loss();
-  [[nodiscard]] bool can_use_swept_loss() const;
+  [[nodiscard]] bool can_use_swept_loss();
   void add_priors_to_loss();
   void measure_loss_on_device();
   /// The own rows of each of the sums that this worker adds to the loss.

@@ -119,7 +119,6 @@ MeasurePlan Training::plan_of(std::uint32_t epoch) const {
   const ShardedOptions& sharding = run_.sharding;
   const bool is_evaluated = is_evaluated_epoch(options, epoch);
   MeasurePlan plan = plan_measures(options, is_evaluated, run_.test.own != nullptr, run_.validation.own != nullptr);
-  plan.heaviest_entry = run_.objective.entry_loss(values_.high, 0.0);
   plan.has_digests = sharding.ranks > 1 && sharding.digest_every > 0 &&
                      (epoch % sharding.digest_every == 0 || epoch == options.epochs);
   plan.has_loss |= sharding.only_concludes;  // Asynchronous training can end before its slowest block's last epoch.

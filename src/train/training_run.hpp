@@ -146,8 +146,9 @@ struct TrainingRun {
   /// Where users are apart and the objective is implicit: the Gram matrices of own users, and of all items.
   std::optional<PackedGram> own_users_gram;
   std::optional<PackedGram> items_gram;
-  std::vector<float> measured_gram;  ///< of own users, from the last loss until the next sweep takes it
-  SweptLoss swept_loss;              ///< of own users, from their sweep until the epoch is measured
+  std::vector<float> measured_gram;     ///< of own users, from the last loss until the next sweep takes it
+  SweptLoss swept_loss;                 ///< of own users, from their sweep until the epoch is measured
+  std::optional<double> loss_of_zeros;  ///< of own users if their factors were zero, once it is needed
   /// Where users are partitioned: counted_entries() of own items, whose entries are not kept.
   std::vector<EntryIndex> item_counts;
   std::unique_ptr<Buffer> item_counts_on_device;

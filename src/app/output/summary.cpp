@@ -60,7 +60,7 @@ std::vector<Baseline> print_table(std::ostream& out, const MetricValues& model,
 }  // namespace
 
 void print_metrics(std::ostream& out, const MetricValues& model, const std::vector<Baseline>& baselines,
-                   bool is_sampled) {
+                   bool may_be_sampled) {
   const std::vector<Baseline> measured = print_table(out, model, baselines);
   std::string errors;
   for (const auto& [name, error] : model.standard_errors)
@@ -71,7 +71,7 @@ void print_metrics(std::ostream& out, const MetricValues& model, const std::vect
     out << "there are too few users to judge a model by\n";
   if (model.users_evaluated > 0) {
     out << fmt::format("ranking metrics cover {} users; {} were skipped because they have no held-out interactions{}\n",
-                       model.users_evaluated, model.users_skipped, is_sampled ? " or are outside the sample" : "");
+                       model.users_evaluated, model.users_skipped, may_be_sampled ? " or are outside the sample" : "");
   }
   if (model.unknown_entries > 0) {
     out << fmt::format("{} held-out interactions have an unknown user or item (unknown users: {})\n",

@@ -19,7 +19,7 @@ struct Baseline {
 /// A table of metrics with a column for the model and one for each baseline that was measured, and a line where one of
 /// them is better by the first metric that both have.
 void print_metrics(std::ostream& out, const MetricValues& model, const std::vector<Baseline>& baselines,
-                   bool is_sampled = false);
+                   bool may_be_sampled = false);
 
 /// A line for each metric with the difference between the model and other lists, and whether it is more than noise.
 void print_differences(std::ostream& out, const MetricValues& model, const MetricValues& other);

@@ -131,13 +131,16 @@ void print_summary(const Config& config, const TrainReport& report, Console& con
   }
   print_choices(out, report.choices);
   if (report.test) {
+    const std::uint64_t sample = config.evaluate.sampled_users;
+    const bool may_be_sampled =
+        report.ended == "stopped" && sample > 0 && report.test->users_evaluated + report.test->users_skipped > sample;
     out << "\non the test set:\n";
     print_metrics(out, *report.test,
                   {{"popularity", report.popularity ? &*report.popularity : nullptr},
                    {"recent popularity", report.recent_popularity ? &*report.recent_popularity : nullptr, false},
                    {"item-to-item", report.item_to_item ? &*report.item_to_item : nullptr},
                    {"previous", report.publication.previous ? &*report.publication.previous : nullptr}},
-                  report.ended == "stopped");
+                  may_be_sampled);
   }
   print_parts(out, report.parts);
   if (report.validation) {

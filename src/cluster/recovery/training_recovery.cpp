@@ -101,6 +101,7 @@ void Training::suspend() {
   leave_epoch();
   run_.measured_gram.clear();
   run_.swept_loss = {};
+  run_.loss_of_zeros.reset();
   suspend(Side::kUsers);
   suspend(Side::kItems);
   kept_.is_aside = false;
