@@ -17,6 +17,7 @@
 #include "recommend/update/removal.hpp"
 #include "recommend/update/update.hpp"
 #include "setup/data/prepared_source.hpp"
+#include "setup/data/user_items.hpp"
 #include "setup/json_text.hpp"
 #include "setup/model/model_files.hpp"
 #include "setup/paths.hpp"

@@ -3,9 +3,10 @@
 
 #include <cstdio>
 #include <limits>
-#include <random>
 
 #include <gtest/gtest.h>
+
+#include "concerto/base/rng.hpp"
 
 namespace concerto::test::of_number_text {
 namespace {
@@ -26,10 +27,9 @@ TEST(NumberText, ScoresAreWrittenAsPrintfWritesThem) {
       for (const double near : {std::nextafter(score, 0.0), score, std::nextafter(score, 1e9)}) expect_as_printf(near);
     }
   }
-  std::mt19937_64 random(1);
-  std::uniform_real_distribution<double> exponent(-6.0, 7.0);
+  Random random(1);
   for (int k = 0; k < 100'000 && !HasFailure(); ++k) {
-    const double score = std::pow(10.0, exponent(random));
+    const double score = std::pow(10.0, 13.0 * random.uniform() - 6.0);
     expect_as_printf(score);
     expect_as_printf(-static_cast<float>(score));
   }
