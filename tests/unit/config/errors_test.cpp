@@ -134,7 +134,7 @@ INSTANTIATE_TEST_SUITE_P(
         Case{"AcceleratedSgd", "[solver]\nkind = \"sgd\"\naccelerate = true\n",
              "run.toml:7: solver.accelerate needs solver.kind = \"als\""},
         Case{"ToleranceOfCholesky", "[solver]\ninner = \"cholesky\"\ncg_tolerance = 0.1\n",
-             "run.toml:7: solver.cg_tolerance needs solver.kind = \"als\" and solver.inner = \"cg\""},
+             "run.toml:7: solver.cg_tolerance needs solver.kind = \"als\" and solver.inner = \"cg\" or \"pcg\""},
         Case{"TwoMomenta", "[solver]\nmomentum = 0.3\naccelerate = true\n",
              "run.toml:7: solver.accelerate chooses the momentum itself; remove solver.momentum"},
         Case{"Momentum", "[solver]\nkind = \"sgd\"\nmomentum = 0.3\n",

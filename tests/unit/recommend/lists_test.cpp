@@ -117,9 +117,9 @@ TEST_F(ListsTest, AnItemIsNotItsOwnNeighbor) {
 TEST_F(ListsTest, ManyListsAreMadeInBatches) {
   std::vector<std::pair<std::size_t, std::size_t>> batches;
   for_each_batch_of_lists(
-      source_, Side::kUsers, 5000, 1U << 31U, [](std::size_t) { return ListRequest{.row = 0, .top = 1}; },
+      source_, Side::kUsers, 17'000, 1U << 31U, [](std::size_t) { return ListRequest{.row = 0, .top = 1}; },
       [&](std::size_t first, auto, std::span<ItemList> lists) { batches.emplace_back(first, lists.size()); });
-  EXPECT_THAT(batches, testing::ElementsAre(testing::Pair(0, 4096), testing::Pair(4096, 904)));
+  EXPECT_THAT(batches, testing::ElementsAre(testing::Pair(0, 16'384), testing::Pair(16'384, 616)));
 }
 
 }  // namespace
