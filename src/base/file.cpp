@@ -22,6 +22,7 @@
 #include "concerto/base/large_array.hpp"
 
 #include "base/pages/file_pages.hpp"
+#include "base/progress/activity.hpp"
 #include "base/storage/remote_directory.hpp"
 #include "base/storage/replacing.hpp"
 #include "base/storage/storage.hpp"
@@ -66,6 +67,7 @@ fs::path parent_of(const fs::path& path) {
 
 /// fsync where the file has one (a pipe has none), and close, which may be what reports a failed write.
 void sync_and_close(int& descriptor, const fs::path& path) {
+  const OpaqueWait wait;
   const bool is_pipe_like = ::fsync(descriptor) != 0;
   if (is_pipe_like && errno != EINVAL && errno != EROFS) throw io_error("fsync", path.string());
   if (::close(std::exchange(descriptor, -1)) != 0) throw io_error("close", path.string());
@@ -146,6 +148,7 @@ void sync_directory(const fs::path& path) {
   if (storage::is_remote(path)) return;
   const Descriptor directory(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   if (directory.get() < 0) throw io_error("open", path.string());
+  const OpaqueWait wait;
   if (::fsync(directory.get()) != 0) throw io_error("fsync", path.string());
 }
 
@@ -407,6 +410,7 @@ void PlacedFile::begin_storing() const noexcept {
 }
 
 void PlacedFile::sync() const {
+  const OpaqueWait wait;
   if (::fdatasync(descriptor_) != 0) throw io_error("fsync", path_.string());
 }
 

@@ -9,6 +9,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/progress/activity.hpp"
+
 namespace concerto {
 
 LockFile::LockFile(std::filesystem::path path) : path_(std::move(path)) {
@@ -18,6 +20,7 @@ LockFile::LockFile(std::filesystem::path path) : path_(std::move(path)) {
     descriptor_ = ::open(path_.c_str(), O_RDWR | kFlags, 0666);
     if (descriptor_ < 0) descriptor_ = ::open(path_.c_str(), O_RDONLY | kFlags, 0666);
     if (descriptor_ < 0) return;
+    const OpaqueWait wait;
     while (::flock(descriptor_, LOCK_EX) != 0) {
       if (errno != EINTR && errno != ESTALE) return;
       if (errno == ESTALE) break;

@@ -19,6 +19,8 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/processors.hpp"
 
+#include "base/progress/activity.hpp"
+
 namespace concerto {
 namespace {
 
@@ -64,6 +66,7 @@ struct ThreadPool::State {
   }
 
   void work(unsigned worker) {
+    const WorkingThread working;
     std::uint64_t seen = 0;
     for (;;) {
       {

@@ -15,6 +15,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/large_array.hpp"
 
+#include "base/progress/activity.hpp"
 #include "base/storage/storage.hpp"
 
 namespace concerto {
@@ -120,6 +121,7 @@ void UncachedFile::finish() {
   await_disk();
   pass_cache(false);  // the rest is no whole number of sectors
   store({buffer_.get(), std::exchange(filled_, 0)});
+  const OpaqueWait wait;
   if (::fsync(descriptor_) != 0) throw io_error("fsync", path_.string());
   if (::close(std::exchange(descriptor_, -1)) != 0) throw io_error("close", path_.string());
 }

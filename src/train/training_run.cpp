@@ -5,6 +5,7 @@
 #include <future>
 #include <utility>
 
+#include "base/progress/activity.hpp"
 #include "train/features/row_priors.hpp"
 #include "train/solvers/support.hpp"
 
@@ -74,6 +75,7 @@ void TrainingRun::create_tables(const std::optional<WarmStart>& warm_start, std:
     TrainedTable& mine = table(side);
     // Beside the backend, which waits for fresh memory meanwhile. Where no thread can be had, afterwards.
     auto values = std::async(std::launch::async | std::launch::deferred, [&] {
+      const WorkingThread working;
       return start_values(options, side, data.lengths(side), warm_start,
                           is_partitioned(side) ? std::optional(mine.own) : std::nullopt);
     });
