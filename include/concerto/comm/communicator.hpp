@@ -46,6 +46,7 @@ enum class Purpose : std::uint32_t {
   kLinkProbe,
   kRecovery,  ///< who has which blocks after a change of members, and the newest of them
   kSnapshots,
+  kPreparation,
 };
 [[nodiscard]] std::string_view to_string(Purpose purpose) noexcept;
 
@@ -61,7 +62,7 @@ struct OperationTag {
 /// "membership 1, step 12, rows of users, operation 3"
 [[nodiscard]] std::string to_string(const OperationTag& tag);
 
-enum class OperationKind : std::uint8_t { kAllGather, kGather, kBroadcast, kBarrier, kSend, kReceive };
+enum class OperationKind : std::uint8_t { kAllGather, kGather, kBroadcast, kBarrier, kSend, kReceive, kAllToAll };
 [[nodiscard]] std::string_view to_string(OperationKind kind) noexcept;
 
 enum class OperationState : std::uint8_t { kPending, kDone, kFailed };
@@ -117,6 +118,11 @@ class Communicator {
   /// on all ranks). `received` is used on the root only.
   [[nodiscard]] virtual OperationHandle gather(const OperationTag& tag, Rank root, std::span<const std::byte> mine,
                                                std::span<std::byte> received, std::span<const std::size_t> sizes) = 0;
+  /// Every worker sends one piece to every worker, itself included. `sizes[from * size() + to]` is the size of a piece,
+  /// and the list is the same on all workers. `given` and `received` hold their pieces in the order of the workers. The
+  /// default implementation runs one gather for each worker.
+  [[nodiscard]] virtual OperationHandle all_to_all(const OperationTag& tag, std::span<const std::byte> given,
+                                                   std::span<std::byte> received, std::span<const std::size_t> sizes);
   /// `buffer` of `root` reaches all ranks; its size is the same on all.
   [[nodiscard]] virtual OperationHandle broadcast(const OperationTag& tag, Rank root, std::span<std::byte> buffer) = 0;
   [[nodiscard]] virtual OperationHandle barrier(const OperationTag& tag) = 0;
@@ -147,6 +153,8 @@ struct CommLimits {
   /// Of that, for one connection of Gloo with a port that is known to be open: the system tries three times in 7 s.
   std::chrono::milliseconds reach{7'000};
   std::chrono::milliseconds arrival{0};  ///< how much longer than `connect` ranks may take to come at all
+  /// Returns when any worker last made progress. If it is set, `operation` counts from then. It must not block.
+  std::function<std::chrono::steady_clock::time_point()> last_progress{};
 };
 
 }  // namespace concerto

@@ -1,9 +1,22 @@
-// Words of the communicator's value types, as they stand in failures.
+// The default all-to-all, and the names of operations in error messages.
 #include "concerto/comm/communicator.hpp"
 
 #include <fmt/format.h>
 
 namespace concerto {
+
+/// Operations end in the order in which they start, so the last gather stands for all of them.
+OperationHandle Communicator::all_to_all(const OperationTag& tag, std::span<const std::byte> given,
+                                         std::span<std::byte> received, std::span<const std::size_t> sizes) {
+  OperationHandle last;
+  std::vector<std::size_t> to_root(size());
+  for (Rank root = 0; root < size(); ++root) {
+    for (std::size_t from = 0; from < size(); ++from) to_root[from] = sizes[from * size() + root];
+    last = gather(tag, root, given.first(to_root[rank()]), root == rank() ? received : std::span<std::byte>(), to_root);
+    given = given.subspan(to_root[rank()]);
+  }
+  return last;
+}
 
 std::string to_string(const OperationTag& tag) {
   return fmt::format("membership {}, step {}, {}, operation {}", tag.membership, tag.step, to_string(tag.purpose),
@@ -46,6 +59,8 @@ std::string_view to_string(Purpose purpose) noexcept {
       return "recovery";
     case Purpose::kSnapshots:
       return "snapshots";
+    case Purpose::kPreparation:
+      return "preparing the data";
   }
   return "an unknown purpose";
 }
@@ -64,6 +79,8 @@ std::string_view to_string(OperationKind kind) noexcept {
       return "send";
     case OperationKind::kReceive:
       return "receive";
+    case OperationKind::kAllToAll:
+      return "all-to-all";
   }
   return "an unknown operation";
 }

@@ -68,7 +68,8 @@ class Execution {
 
   /// Offers what may go after `complete` receives.
   [[nodiscard]] bool offer_sends(std::size_t complete) {
-    const std::size_t most = std::min(plan_.sends.size(), complete + kSendsAhead);
+    const std::size_t most =
+        plan_.offers_all ? plan_.sends.size() : std::min(plan_.sends.size(), complete + kSendsAhead);
     for (; offered_ < most && plan_.sends[offered_].after <= complete; ++offered_) {
       if (!offer(plan_.sends[offered_])) return false;
     }

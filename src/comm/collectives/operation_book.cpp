@@ -118,7 +118,8 @@ void OperationBook::set_notify(std::function<void()> notify) {
 }
 
 bool OperationBook::expire_locked() {
-  if (failure_ || pending_.empty() || OperationRecord::Clock::now() < pending_.front()->deadline()) return false;
+  if (failure_ || pending_.empty() || OperationRecord::Clock::now() < extended(pending_.front()->deadline()))
+    return false;
   const OperationRecord& oldest = *pending_.front();
   CommFailure late;
   late.kind = oldest.kind();
@@ -145,7 +146,7 @@ bool OperationBook::watch_deadlines() {
     if (pending_.empty()) {
       changed_.wait(lock);
     } else {
-      changed_.wait_until(lock, pending_.front()->deadline());
+      changed_.wait_until(lock, extended(pending_.front()->deadline()));
     }
   }
   return failure_.has_value();

@@ -5,6 +5,7 @@
 // its buffers up first and then drops it, so that a handle that says failed is one whose buffers are no longer used.
 #pragma once
 
+#include <algorithm>
 #include <atomic>
 #include <chrono>
 #include <condition_variable>
@@ -88,6 +89,10 @@ class OperationBook {
   /// Called with no lock held after an operation has been completed or dropped.
   void set_notify(std::function<void()> notify);
 
+  /// Moves a deadline back for as long as workers make progress.
+  [[nodiscard]] OperationRecord::Clock::time_point extended(OperationRecord::Clock::time_point deadline) const {
+    return limits_.last_progress ? std::max(deadline, limits_.last_progress() + limits_.operation) : deadline;
+  }
   /// If an operation is past its deadline, that is the communicator's failure.
   void expire();
   /// Blocks until an operation is past its deadline, which then is the communicator's failure, or the communicator has

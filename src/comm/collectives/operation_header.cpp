@@ -55,7 +55,7 @@ std::optional<OperationHeader> decode(const HeaderBytes& bytes) noexcept {
   std::uint16_t kind = 0;
   in.read(magic, version, kind, header.root, header.sender, header.tag.membership, header.tag.purpose, header.tag.step,
           header.tag.index, header.bytes, header.layout, header.group);
-  if (magic != kMagic || version != kVersion || kind > static_cast<std::uint16_t>(OperationKind::kReceive) ||
+  if (magic != kMagic || version != kVersion || kind > static_cast<std::uint16_t>(OperationKind::kAllToAll) ||
       in.number<std::uint64_t>() != checksum(std::span(bytes).first(kHeaderBytes - sizeof(std::uint64_t)))) {
     return std::nullopt;
   }

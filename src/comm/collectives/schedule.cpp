@@ -120,6 +120,27 @@ Schedule gather_schedule(Rank self, Rank size, Rank root, std::span<const std::s
   return schedule;
 }
 
+Schedule all_to_all_schedule(Rank self, Rank size, std::span<const std::size_t> sizes, std::size_t segment) {
+  std::vector<std::size_t> given{0};
+  std::vector<std::size_t> received{0};
+  for (std::size_t peer = 0; peer < size; ++peer) {
+    given.push_back(given.back() + sizes[std::size_t{self} * size + peer]);
+    received.push_back(received.back() + sizes[peer * size + self]);
+  }
+  const auto add = [segment](Rank peer, const std::vector<std::size_t>& offsets, std::vector<Transfer>& transfers) {
+    for (const Piece& piece : segments_of(offsets[peer], offsets[peer + 1] - offsets[peer], segment))
+      transfers.push_back({peer, piece.offset, piece.bytes, 0});
+  };
+  Schedule schedule;
+  schedule.offers_all = true;
+  for (Rank distance = 1; distance < size; ++distance) {
+    add(shifted(self, size, distance), given, schedule.sends);
+    add(shifted(self, size, size - distance), received, schedule.receives);
+  }
+  set_peers(schedule, self, size);
+  return schedule;
+}
+
 Schedule broadcast_schedule(Rank self, Rank size, Rank root, std::size_t bytes, std::size_t segment) {
   const Rank place = shifted(self, size, size - root);  // counted from the root
   const auto rank_at = [&](Rank other) { return shifted(other, size, root); };

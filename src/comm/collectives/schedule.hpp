@@ -5,7 +5,7 @@
 // each link of the ring once and a rank sends (size - 1) / size of all bytes, the least possible for equal shares. A
 // barrier is by dissemination (Hensgen, Finkel and Manber 1988), log2(size) rounds. A broadcast of many bytes is a
 // chain in segments, in which all links work at a time; of few bytes a binomial tree, which takes log2(size) hops. A
-// gather goes straight to its root.
+// gather goes straight to its root. In an all-to-all, every worker starts with its successor, so no link is crowded.
 #pragma once
 
 #include <cstddef>
@@ -45,6 +45,8 @@ struct Schedule {
   std::vector<Rank> neighbours;
   std::vector<Transfer> receives;
   std::vector<Transfer> sends;
+  /// Whether all sends are offered at once. Without this, a worker that sends more than it receives could block others.
+  bool offers_all = false;
 };
 
 /// A run of bytes in a buffer.
@@ -76,6 +78,8 @@ struct Packing {
                                            std::size_t segment = kSegmentBytes);
 [[nodiscard]] Schedule gather_schedule(Rank self, Rank size, Rank root, std::span<const std::size_t> sizes,
                                        std::size_t segment = kSegmentBytes);
+[[nodiscard]] Schedule all_to_all_schedule(Rank self, Rank size, std::span<const std::size_t> sizes,
+                                           std::size_t segment = kSegmentBytes);
 [[nodiscard]] Schedule broadcast_schedule(Rank self, Rank size, Rank root, std::size_t bytes,
                                           std::size_t segment = kSegmentBytes);
 [[nodiscard]] Schedule barrier_schedule(Rank self, Rank size);

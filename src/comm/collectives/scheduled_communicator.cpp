@@ -139,6 +139,26 @@ OperationHandle ScheduledCommunicator::gather(const OperationTag& tag, Rank root
   return start(next_group_lane(), OperationKind::kGather, tag, std::move(work));
 }
 
+OperationHandle ScheduledCommunicator::all_to_all(const OperationTag& tag, std::span<const std::byte> given,
+                                                  std::span<std::byte> received, std::span<const std::size_t> sizes) {
+  CONCERTO_CHECK(sizes.size() == std::size_t{size_} * size_, "an all-to-all needs a size for each pair of workers");
+  Work work;
+  work.header = header(OperationKind::kAllToAll, tag, 0, std::reduce(sizes.begin(), sizes.end()), layout_digest(sizes));
+  work.schedule = all_to_all_schedule(rank_, size_, sizes);
+  work.give = given.data();
+  work.fill = received.data();
+  std::size_t given_bytes = 0;
+  std::size_t received_bytes = 0;
+  for (std::size_t peer = 0; peer < size_; ++peer) {
+    const std::size_t bytes = sizes[peer * size_ + rank_];
+    if (peer == rank_ && bytes > 0) work.before.push_back({work.give + given_bytes, work.fill + received_bytes, bytes});
+    given_bytes += sizes[std::size_t{rank_} * size_ + peer];
+    received_bytes += bytes;
+  }
+  CONCERTO_CHECK(given_bytes == given.size() && received_bytes == received.size(), "the buffers match the sizes");
+  return start(next_group_lane(), OperationKind::kAllToAll, tag, std::move(work));
+}
+
 OperationHandle ScheduledCommunicator::broadcast(const OperationTag& tag, Rank root, std::span<std::byte> buffer) {
   CONCERTO_CHECK(root < size_, "a broadcast from no rank of the group");
   Work work;

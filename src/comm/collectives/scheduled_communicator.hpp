@@ -40,6 +40,8 @@ class ScheduledCommunicator final : public Communicator {
                                            std::span<const GatherBlock> blocks) override;
   [[nodiscard]] OperationHandle gather(const OperationTag& tag, Rank root, std::span<const std::byte> mine,
                                        std::span<std::byte> received, std::span<const std::size_t> sizes) override;
+  [[nodiscard]] OperationHandle all_to_all(const OperationTag& tag, std::span<const std::byte> given,
+                                           std::span<std::byte> received, std::span<const std::size_t> sizes) override;
   [[nodiscard]] OperationHandle broadcast(const OperationTag& tag, Rank root, std::span<std::byte> buffer) override;
   [[nodiscard]] OperationHandle barrier(const OperationTag& tag) override;
   [[nodiscard]] OperationHandle send(const OperationTag& tag, Rank to, std::span<const std::byte> buffer) override;

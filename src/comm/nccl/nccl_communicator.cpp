@@ -269,6 +269,17 @@ OperationHandle NcclCommunicator::all_gather(const OperationTag& tag, std::span<
   return start(OperationKind::kAllGather, std::move(work), all_gather_schedule(rank_, size_, blocks, kUncut));
 }
 
+OperationHandle NcclCommunicator::all_to_all(const OperationTag& tag, std::span<const std::byte> given,
+                                             std::span<std::byte> received, std::span<const std::size_t> sizes) {
+  if (!takes_host_buffers_) return Communicator::all_to_all(tag, given, received, sizes);
+  NcclWork work;
+  work.header = {OperationKind::kAllToAll, 0, 0, tag, 0, layout_digest(sizes), 0};
+  work.on_hosts = [tag, given, received, kept = std::vector(sizes.begin(), sizes.end())](Communicator& hosts) {
+    return hosts.all_to_all(tag, given, received, kept);
+  };
+  return start(OperationKind::kAllToAll, std::move(work), all_to_all_schedule(rank_, size_, sizes, kUncut));
+}
+
 OperationHandle NcclCommunicator::gather(const OperationTag& tag, Rank root, std::span<const std::byte> mine,
                                          std::span<std::byte> received, std::span<const std::size_t> sizes) {
   const std::size_t total = check_gather(rank_, size_, root, mine, received, sizes);

@@ -85,7 +85,8 @@ Result<std::unique_ptr<Communicator>> connect_nccl(Store& store, NcclLibrary lib
   if (!id) return id.failure();
   deadline = std::min(deadline, std::chrono::steady_clock::now() + limits.connect);
   // An operation's own limit ends first: it knows which operation it is.
-  const CommLimits of_hosts{limits.operation + limits.connect, time_until(deadline), limits.reach};
+  const CommLimits of_hosts{
+      limits.operation + limits.connect, time_until(deadline), limits.reach, {}, limits.last_progress};
   auto hosts = make_gloo_communicator(
       store, rank, size,
       {"", options.address, options.prefix + "/hosts", options.ports, options.hosts, options.formation}, of_hosts);

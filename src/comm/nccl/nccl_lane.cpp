@@ -113,7 +113,7 @@ void NcclLane::watch_launched() {
   if (!is_waiting_) return;
   Launched& oldest = launched_.front();
   if (!oldest.deadline) oldest.deadline = now + limit_;
-  if (now < *oldest.deadline) return;
+  if (now < book_.extended(*oldest.deadline)) return;
   (void)book_.fail(*oldest.record, FailureKind::kTimeout,
                    fmt::format("NCCL did not finish the transfer within {} ms", limit_.count()), {});
 }
