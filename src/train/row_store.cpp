@@ -189,7 +189,11 @@ void RowStore::unpack(const float* from, std::span<const RowRun> runs) {
     if (device_ != nullptr) {
       note_changed(run.rows);
     } else {
-      unpack_rows(from + run.offset, run.rows, factors(), rates());
+      FactorTable& table = factors();
+      const std::span<float> row_rates = rates();
+      for_each_part(run.rows, [&](RowRange part) {
+        unpack_rows(from + run.offset + (part.begin - run.rows.begin) * row_floats(), part, table, row_rates);
+      });
       upload(run.rows);
     }
   }

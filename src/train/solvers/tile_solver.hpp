@@ -10,6 +10,8 @@
 #include <memory>
 #include <span>
 
+#include "concerto/base/thread_pool.hpp"
+
 #include "compute/device.hpp"
 
 namespace concerto {
@@ -40,6 +42,18 @@ class TileSolver {
   /// Takes the results of the whole tile. After the last pass, returns its new rows as pack_rows() lays them out.
   virtual std::span<const float> apply(std::uint32_t /*pass*/, std::span<const float> results) { return results; }
 };
+
+/// Calls `visit` for each of `count` items, on the threads of the backend if there is enough work.
+template <class Visit>
+void for_each_item(const TileInputs& inputs, std::size_t count, const Visit& visit) {
+  constexpr std::size_t kItemsOfTask = 256;
+  const auto visit_range = [&](std::size_t begin, std::size_t end, unsigned /*thread*/) {
+    for (std::size_t k = begin; k < end; ++k) visit(static_cast<RowIndex>(k));
+  };
+  ThreadPool* const pool = inputs.backend->host_threads();
+  pool != nullptr&& count > kItemsOfTask ? pool->parallel_for(count, kItemsOfTask, visit_range)
+                                         : visit_range(0, count, 0);
+}
 
 /// Returns `on_host`, or on a GPU a solver with the same layouts that runs the kernels which `make` returns.
 [[nodiscard]] std::unique_ptr<TileSolver> on_backend(const TileInputs& inputs, std::unique_ptr<TileSolver> on_host,

@@ -24,11 +24,11 @@ class SoftmaxTiles final : public TileSolver {
   void solve(std::uint32_t /*pass*/, RowRange slice, std::span<const float> totals, std::span<float> results) override {
     const FactorTable& items = inputs_->host_items();
     const std::size_t floats = softmax_sum_floats(rank_);
-    for (RowIndex k = 0; k < slice.size(); ++k) {
+    for_each_item(*inputs_, slice.size(), [&](RowIndex k) {
       const std::span<float> row = results.subspan(std::size_t{k} * rank_, rank_);
       std::ranges::copy(items.row(slice.begin + k), row.begin());
       move_row(inputs_->problem.terms, totals.subspan(k * floats, floats), row);
-    }
+    });
   }
 
  private:

@@ -61,7 +61,7 @@ class GradientSolver final : public TileSolver {
     const auto vectors = std::span(pass == 0 ? solutions_ : directions_).subspan(first * rank_, residuals_.size());
     apply_rest(vectors);
     std::ranges::fill(results, 0.0F);
-    for (std::size_t k = 0; k < slice.size(); ++k) {
+    for_each_item(*inputs_, slice.size(), [&](std::size_t k) {
       const auto total = totals.subspan(k * sum_floats(pass), sum_floats(pass));
       const auto result = results.subspan(k * result_floats(pass), result_floats(pass));
       if (pass == 0) {
@@ -71,16 +71,16 @@ class GradientSolver final : public TileSolver {
       } else {
         last_step(k, row(solutions_, first + k), row(vectors, k), total.front(), result);
       }
-    }
+    });
     if (pass < last_pass_) give_directions(pass, vectors, results);
   }
 
   std::span<const float> apply(std::uint32_t pass, std::span<const float> results) override {
-    for (std::size_t k = 0; k < tile_.size(); ++k) {
+    for_each_item(*inputs_, tile_.size(), [&](std::size_t k) {
       const auto result = results.subspan(k * result_floats(pass), result_floats(pass));
       if (pass > 0) add_scaled(row(solutions_, k), result.front(), row(directions_, k));
       if (pass < last_pass_) std::ranges::copy(result.subspan(1), row(directions_, k).begin());
-    }
+    });
     return pass < last_pass_ ? std::span<const float>{} : finish_tile(results);
   }
 
@@ -107,9 +107,9 @@ class GradientSolver final : public TileSolver {
     tile_ = tile;
     solutions_.resize(std::size_t{tile.size()} * rank_);
     directions_.resize(solutions_.size());
-    for (RowIndex k = 0; k < tile.size(); ++k) {
-      std::ranges::copy(inputs_->host_items().row(tile.begin + k), row(solutions_, k).begin());
-    }
+    const FactorTable& items = inputs_->host_items();
+    for_each_item(*inputs_, tile.size(),
+                  [&](RowIndex k) { std::ranges::copy(items.row(tile.begin + k), row(solutions_, k).begin()); });
   }
 
   void begin_slice(RowRange slice, std::span<const float> totals) {
@@ -117,16 +117,16 @@ class GradientSolver final : public TileSolver {
     items_.assign(slice.size(), {});
     residuals_.resize(items_.size() * rank_);
     user_sums_.resize(has_biases_ ? residuals_.size() : 0);
-    for (std::size_t k = 0; k < items_.size(); ++k) {
+    for_each_item(*inputs_, items_.size(), [&](std::size_t k) {
       const auto count = static_cast<double>(inputs_->counts[slice.begin + k]);
       items_[k].penalty = objective.penalty(count, inputs_->users);
       items_[k].divisor = count > 0.0 ? count + objective.bias_penalty(count) : 0.0;
       items_[k].steps = count > 0.0 ? problem_->variant.steps(count, last_pass_) : 0;
-      if (!has_biases_) continue;
+      if (!has_biases_) return;
       const auto total = totals.subspan(k * sum_floats(0), sum_floats(0));
       std::ranges::copy(total.subspan(rank_, rank_), row(user_sums_, k).begin());
       items_[k].ratings = total.back();
-    }
+    });
     if (std::ranges::equal(problem_->gram, gram_)) return;  // It changes once in a sweep.
     gram_.assign(problem_->gram.begin(), problem_->gram.end());
     base_ = unpack_symmetric<float>(gram_, rank_);
@@ -138,12 +138,12 @@ class GradientSolver final : public TileSolver {
   void apply_rest(std::span<float> vectors) {
     images_.assign(vectors.size(), 0.0F);
     if (!base_.empty()) inputs_->backend->multiply_vectors(base_, rank_, vectors, images_);
-    for (std::size_t k = 0; k < items_.size(); ++k) {
+    for_each_item(*inputs_, items_.size(), [&](std::size_t k) {
       add_scaled(row(images_, k), items_[k].penalty, row(vectors, k));
-      if (!has_biases_ || items_[k].divisor == 0.0) continue;
+      if (!has_biases_ || items_[k].divisor == 0.0) return;
       const auto sum = row(user_sums_, k);
       add_scaled(row(images_, k), -dot_of(sum, row(vectors, k)) / items_[k].divisor, sum);
-    }
+    });
   }
 
   void first_residual(std::size_t k, std::span<const float> total) {
@@ -171,20 +171,20 @@ class GradientSolver final : public TileSolver {
   /// Writes the next direction of each item that takes another step.
   void give_directions(std::uint32_t pass, std::span<float> last, std::span<float> results) {
     if (!inverse_.empty()) inputs_->backend->multiply_vectors(inverse_, rank_, residuals_, images_);
-    for (std::size_t k = 0; k < items_.size(); ++k) {
+    for_each_item(*inputs_, items_.size(), [&](std::size_t k) {
       Item& item = items_[k];
       const double before = std::exchange(item.norm, 0.0);
-      if (pass >= item.steps) continue;
+      if (pass >= item.steps) return;
       const auto preconditioned = row(inverse_.empty() ? residuals_ : images_, k);
       const double norm = dot_of(row(residuals_, k), preconditioned);
       if (pass == 0)
         item.small_enough = std::max(kCgNegligible, problem_->cg_tolerance * problem_->cg_tolerance) * norm;
-      if (!(norm > item.small_enough)) continue;
+      if (!(norm > item.small_enough)) return;
       item.norm = norm;
       const auto direction = results.subspan(k * result_floats(pass) + 1, rank_);
       std::ranges::copy(preconditioned, direction.begin());
       if (pass > 0) add_scaled(direction, norm / before, row(last, k));
-    }
+    });
   }
 
   void last_step(std::size_t k, std::span<const float> solution, std::span<const float> direction, float total,
@@ -207,12 +207,12 @@ class GradientSolver final : public TileSolver {
     const auto moved_on = [momentum](float value, float old) { return add_product(value, momentum, value - old); };
     const std::size_t floats = rank_ + (has_biases_ ? 1 : 0);
     finished_.assign(tile_.size() * floats, 0.0F);
-    for (RowIndex k = 0; k < tile_.size(); ++k) {
+    for_each_item(*inputs_, tile_.size(), [&](RowIndex k) {
       const auto result = results.subspan(k * result_floats(last_pass_));
-      if (result[1] == 0.0F) continue;
+      if (result[1] == 0.0F) return;
       std::ranges::transform(row(solutions_, k), before.row(tile_.begin + k), &finished_[k * floats], moved_on);
       if (has_biases_) finished_[k * floats + rank_] = moved_on(result[2], before.bias(tile_.begin + k));
-    }
+    });
     return finished_;
   }
 
