@@ -485,7 +485,10 @@ const std::vector<KeyRule>& rules() {
        "The number of epochs between evaluations. If 0, only the final model is evaluated."},
       {"evaluate.sampled_users", CountKey{at<&Config::evaluate, &EvaluateConfig::sampled_users>, 0, kMostCount},
        "During training, ranking metrics on the test set are estimated from about this many users. If 0, all users are "
-       "evaluated. The final evaluation always uses all users."},
+       "evaluated."},
+      {"evaluate.final_users", CountKey{at<&Config::evaluate, &EvaluateConfig::final_users>, 0, kMostCount},
+       "The final ranking metrics, and those on the validation set, are estimated from about this many users. If 0, "
+       "all users are evaluated. model.auto sets it for large data."},
       {"evaluate.clip", WordKey{at<&Config::evaluate, &EvaluateConfig::clip>, kClips},
        "With \"range\", predictions are clipped to the range of the training ratings."},
       {"evaluate.item_to_item", FlagKey{at<&Config::evaluate, &EvaluateConfig::item_to_item>},
@@ -570,21 +573,6 @@ std::span<const KeyRule> phase_rules() {
       {"first_slow_rank", CountKey{at_first_slow_rank, 0, kMostSlowRanks}, {}},
   };
   return kRules;
-}
-
-const KeyRule* find_rule(std::string_view name) {
-  const auto found =
-      std::find_if(rules().begin(), rules().end(), [&](const KeyRule& rule) { return rule.name == name; });
-  return found == rules().end() ? nullptr : &*found;
-}
-
-std::span<const std::string_view> key_names() {
-  static const std::vector<std::string_view> kNames = [] {
-    std::vector<std::string_view> names;
-    for (const KeyRule& rule : rules()) names.push_back(rule.name);
-    return names;
-  }();
-  return kNames;
 }
 
 std::span<const std::string_view> table_names() {

@@ -42,8 +42,8 @@ class PartEvaluator {
  public:
   /// The part has the interactions of cold or warm users with `items`.
   PartEvaluator(const Model& model, const EvaluationTask& task, std::vector<RowIndex> items, bool has_cold_users,
-                Backend& backend, ThreadPool& pool)
-      : model_(model), task_(task), items_(std::move(items)), backend_(backend), pool_(pool) {
+                const Ranker& ranker, ThreadPool& pool)
+      : model_(model), task_(task), items_(std::move(items)), ranker_(ranker), pool_(pool) {
     const std::vector<RowIndex>& cold = model.features_of(Side::kUsers).cold_rows;
     test_.known = entries_among(task.test.known.view(), items_, [&](RowIndex user) {
       return std::ranges::binary_search(cold, user) == has_cold_users;
@@ -123,11 +123,11 @@ class PartEvaluator {
       if (unknown == Side::kUsers) clear_factors(users, false);
       return users;
     };
-    return measure_model(part, test_, seen_.view(), metrics, task_.clips, backend_);
+    return measure_model(part, test_, seen_.view(), metrics, task_.clips, ranker_);
   }
 
   [[nodiscard]] MetricValues rank_by(const MetricSums::ScoreItems& score) const {
-    MetricSums sums(rankings_, seen_.column_count);
+    MetricSums sums(rankings_, test_.facts());
     const IdMap order = IdMap::indices(seen_.column_count, kRowOrderSeed, 0);
     (void)sums.measure(score, order.rank_order(), test_, seen_.view(), pool_, {});
     return sums.values(test_.facts());
@@ -136,7 +136,7 @@ class PartEvaluator {
   const Model& model_;
   const EvaluationTask& task_;
   std::vector<RowIndex> items_;
-  Backend& backend_;
+  const Ranker& ranker_;
   ThreadPool& pool_;
   HeldOut test_;
   CompressedMatrix seen_;
@@ -146,7 +146,7 @@ class PartEvaluator {
 
 }  // namespace
 
-std::vector<PartMetrics> evaluate_parts(const Model& model, const EvaluationTask& task, Backend& backend,
+std::vector<PartMetrics> evaluate_parts(const Model& model, const EvaluationTask& task, const Ranker& ranker,
                                         ThreadPool& pool) {
   std::vector<PartMetrics> parts;
   std::vector<RowIndex> cold = model.features_of(Side::kItems).cold_rows;
@@ -156,14 +156,14 @@ std::vector<PartMetrics> evaluate_parts(const Model& model, const EvaluationTask
   std::erase_if(cold, [&is_tested](RowIndex item) { return !is_tested[item]; });
   std::vector<RowIndex> used = model.item_ids.used_rows();
   std::ranges::sort(used);
-  if (const PartEvaluator part(model, task, std::move(cold), false, backend, pool); part.entries() > 0)
+  if (const PartEvaluator part(model, task, std::move(cold), false, ranker, pool); part.entries() > 0)
     parts.push_back(
         {"cold_items", part.entries(), part.of_model(), part.without_features(Side::kItems), part.content_only()});
-  if (const PartEvaluator part(model, task, used, true, backend, pool); part.entries() > 0)
+  if (const PartEvaluator part(model, task, used, true, ranker, pool); part.entries() > 0)
     parts.push_back({"cold_users", part.entries(), part.of_model(), part.without_features(Side::kUsers)});
   if (parts.empty()) return parts;
   std::erase_if(used, [&model](RowIndex item) { return !is_warm(model, Side::kItems, item); });
-  if (const PartEvaluator part(model, task, std::move(used), false, backend, pool); part.entries() > 0)
+  if (const PartEvaluator part(model, task, std::move(used), false, ranker, pool); part.entries() > 0)
     parts.insert(parts.begin(), {"warm", part.entries(), part.of_model()});
   return parts;
 }

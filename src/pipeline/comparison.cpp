@@ -17,6 +17,7 @@
 #include "setup/data/overlaps.hpp"
 #include "setup/data/user_items.hpp"
 #include "setup/training_memory.hpp"
+#include "train/metrics/ranking.hpp"
 
 namespace concerto {
 namespace {
@@ -66,13 +67,17 @@ class OldMeasures {
         run_(&run),
         ranks_(std::ranges::any_of(run.metrics, &Metric::is_ranking)),
         item_rows_(rows_in(old.item_ids, model.item_ids, {0, model.items.rows()}, [](RowIndex) { return true; })),
-        measures_(old, run.metrics, run.clips, run.backend),
+        measures_(old, run.metrics, run.test.facts(), run.clips, run.ranker),
         is_new_(model.users.rows()) {
     facts_.users = old.users.rows();
     facts_.items = old.items.rows();
     facts_.unknown_users = run.test.facts().unknown_users;
     const ComparisonSizes sizes = sizes_of(old, model);
-    for (const RowRange group : cut_batches(model.users.rows(), sizes.user_bytes, sizes.group_bytes)) add(group);
+    LongStep step = ranking_step();
+    for (const RowRange group : cut_batches(model.users.rows(), sizes.user_bytes, sizes.group_bytes)) {
+      add(group);
+      step.reach(group.end, model.users.rows());
+    }
   }
 
   [[nodiscard]] bool knows_a_user() const noexcept { return facts_.has_known_user; }
@@ -128,7 +133,7 @@ class OldMeasures {
     if (part.entries() == 0) return;
     const RowIndex any = std::min(std::ranges::min(rows), old_->users.rows() - 1);
     std::ranges::replace(rows, kNoRow, any);  // These rows have no entries.
-    measures_.add(gather_users(*old_, rows), part, seen.view());
+    measures_.add(gather_users(*old_, rows), part, seen.view(), group.begin);
   }
 
   [[nodiscard]] CompressedMatrix known_entries(const CompressedRows& from, std::span<const RowIndex> old_rows) const {
@@ -173,7 +178,7 @@ class OldMeasures {
 
 MetricValues measure_without_new_users(const Model& model, const MeasuredRun& run, const std::vector<Metric>& metrics,
                                        const OldMeasures& old) {
-  BatchMeasures measures(model, metrics, run.clips, run.backend);
+  BatchMeasures measures(model, metrics, run.test.facts(), run.clips, run.ranker);
   constexpr std::uint64_t kCopiesInTransit = 3;  // of users that come from other workers
   for (const RowRange batch : cut_batches(model.users.rows(), kCopiesInTransit * sizes_of(model, model).user_bytes)) {
     const auto is_kept = [&](RowIndex row) { return row != kNoRow && !old.is_new(batch.begin + row); };
@@ -181,7 +186,7 @@ MetricValues measure_without_new_users(const Model& model, const MeasuredRun& ru
     part.known = select_entries(part.known.view(), model.items.rows(),
                                 [&](RowIndex row, RowIndex item) { return is_kept(row) ? item : kNoRow; });
     std::erase_if(part.unknown, [&](const UnknownEntry& entry) { return !is_kept(entry.user); });
-    if (part.entries() > 0) measures.add(user_rows(model, batch), part, run.trained(batch).rows);
+    if (part.entries() > 0) measures.add(user_rows(model, batch), part, run.trained(batch).rows, batch.begin);
   }
   return measures.values(run.test.facts());
 }
@@ -238,7 +243,7 @@ Comparison compare_with(const std::filesystem::path& path, const Model& model, c
   const SharedHeldOut rest(&test);
   std::vector<Metric> metrics = run.metrics;
   for (Metric& metric : metrics) metric.includes_seen = false;
-  const MeasuredRun fair{seen, rest, metrics, run.clips, run.backend, run.pool};
+  const MeasuredRun fair{seen, rest, metrics, run.clips, run.ranker, run.pool};
   Comparison comparison = compare_models(old, name, model, fair, log);
   // Rankings without the new users take precedence, because the first value of a name counts.
   std::ranges::copy(measure_run(model, fair).values,

@@ -70,7 +70,7 @@ MetricValues popularity_baseline(const HeldOut& test, const CompressedRows& trai
     value_sums[trained.columns[e]] += trained.value(e);
   }
   std::inclusive_scan(offsets.begin(), offsets.end(), offsets.begin());
-  MetricSums sums(metrics, test.known.column_count);
+  MetricSums sums(metrics, test.facts());
   sums.measure(ItemPopularity({trained.column_count, offsets}, value_sums, order), test, excluded);
   return sums.values(test.facts());
 }
@@ -125,7 +125,7 @@ std::optional<MetricValues> evaluate_recent_popularity(const Model& model, const
   const std::vector<float>& counts = adjustments_of(model).recent;
   std::erase_if(metrics, [](const Metric& metric) { return !metric.is_ranking(); });
   if (counts.empty() || metrics.empty()) return std::nullopt;
-  MetricSums sums(metrics, test.known.column_count);
+  MetricSums sums(metrics, test.facts());
   sums.measure(ItemPopularity(counts, model.item_ids.rank_order()), test, excluded);
   return sums.values(test.facts());
 }

@@ -79,7 +79,7 @@ void finish_model(Model& model, const TrainingSetup& setup, const SharedData& da
   const std::optional<HeldOut> validation = in_model(data.validation, data.cold_validation, data.named_validation);
   const auto measure = [&](const HeldOut& part) -> std::optional<MetricValues> {
     if (has_ranking(options.metrics) && !part.facts().has_known_user) return std::nullopt;
-    return measure_model(model, part, seen.rows, options.metrics, options.clip_to_range, engine.backend());
+    return measure_model(model, part, seen.rows, options.metrics, options.clip_to_range, engine.ranker());
   };
   if (validation) result.final_validation = measure(*validation);
   if (!outcome.test) return;
@@ -91,7 +91,7 @@ void finish_model(Model& model, const TrainingSetup& setup, const SharedData& da
     return rows.rows > 0 ? local_rows(rows, std::array{RowRange{0, rows.rows}}) : CompressedMatrix();
   };
   outcome.popularity = evaluate_baselines(model, task, {}, engine.pool(), Log()).popularity;
-  outcome.parts = evaluate_parts(model, task, engine.backend(), engine.pool());
+  outcome.parts = evaluate_parts(model, task, engine.ranker(), engine.pool());
 }
 
 }  // namespace concerto

@@ -8,6 +8,7 @@
 
 #include "concerto/data/partition.hpp"
 
+#include "train/metrics/ranking.hpp"
 #include "train/row_store.hpp"
 
 namespace concerto {
@@ -25,8 +26,11 @@ HeldOut part_of_batch(const CompressedRows& known, std::span<const UnknownEntry>
 
 }  // namespace
 
-BatchMeasures::BatchMeasures(const Model& model, const std::vector<Metric>& metrics, bool clips, Backend& backend)
-    : items_(backend.create_table(model.items.shape())), sums_(metrics, model.items.rows()) {
+BatchMeasures::BatchMeasures(const Model& model, const std::vector<Metric>& metrics, HeldOutFacts whole, bool clips,
+                             const Ranker& ranker)
+    : items_(ranker.backend->create_table(model.items.shape())),
+      sums_(metrics, HeldOutFacts{.items = model.items.rows(), .known_users = whole.known_users}) {
+  Backend& backend = *ranker.backend;
   backend.write_rows(*items_, {0, model.items.rows()}, model.items);
   scorer_.backend = &backend;
   scorer_.items = items_.get();
@@ -37,6 +41,8 @@ BatchMeasures::BatchMeasures(const Model& model, const std::vector<Metric>& metr
     scorer_.high = model.highest_value;
   }
   scorer_.item_order = model.item_ids.rank_order();
+  if (ranker.share && std::ranges::any_of(metrics, &Metric::is_ranking))
+    shared_top_k_ = ranker.share(model.items, scorer_.item_order);
 }
 
 void BatchMeasures::add(FactorTable users, const HeldOut& part, const CompressedRows& seen, RowIndex first_user) {
@@ -45,6 +51,7 @@ void BatchMeasures::add(FactorTable users, const HeldOut& part, const Compressed
   Scorer scorer = scorer_;
   scorer.users = &store.buffer();
   scorer.host_users = &store.factors();
+  if (shared_top_k_) scorer.top_k = [&](const TopKQuery& query) { return shared_top_k_(store.factors(), query); };
   sums_.measure(scorer, part, seen);
 }
 
@@ -53,17 +60,19 @@ std::vector<RowRange> measured_batches(const Model& model) {
 }
 
 MetricValues measure_model(const Model& model, const HeldOut& held_out, const CompressedRows& seen,
-                           const std::vector<Metric>& metrics, bool clips, Backend& backend) {
+                           const std::vector<Metric>& metrics, bool clips, const Ranker& ranker) {
   const HeldOutFacts whole = held_out.facts();
   require_measurable(whole, metrics);
-  BatchMeasures measures(model, metrics, clips, backend);
+  BatchMeasures measures(model, metrics, whole, clips, ranker);
   if (!model.read_users) {
-    measures.add(model.users, held_out, seen);
+    measures.add(model.users, held_out, seen, 0);
     return measures.values(whole);
   }
   std::vector<UnknownEntry> unknown = held_out.unknown;
   std::ranges::stable_sort(unknown, {}, &UnknownEntry::user);
+  LongStep step = ranking_step();
   for (const RowRange batch : user_batches(model)) {
+    step.reach(batch.begin, model.users.rows());
     const HeldOut part = part_of_batch(held_out.known.view(), unknown, batch);
     if (part.entries() > 0)
       measures.add(model.read_users(batch), part, local_rows(seen, std::span(&batch, 1)).view(), batch.begin);
@@ -89,10 +98,10 @@ HeldOut MeasuredRun::test_of(RowRange users) const {
 
 MetricValues measure_run(const Model& model, const MeasuredRun& run) {
   require_measurable(run.test.facts(), run.metrics);
-  BatchMeasures measures(model, run.metrics, run.clips, run.backend);
+  BatchMeasures measures(model, run.metrics, run.test.facts(), run.clips, run.ranker);
   for (const RowRange batch : measured_batches(model)) {
     const HeldOut part = run.test_of(batch);
-    if (part.entries() > 0) measures.add(user_rows(model, batch), part, run.trained(batch).rows);
+    if (part.entries() > 0) measures.add(user_rows(model, batch), part, run.trained(batch).rows, batch.begin);
   }
   return measures.values(run.test.facts());
 }

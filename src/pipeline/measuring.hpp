@@ -11,12 +11,14 @@
 #include "concerto/model/model.hpp"
 #include "concerto/train/metrics.hpp"
 
+#include "setup/ranker.hpp"
+
 namespace concerto {
 
 /// `held_out` and `seen`, which rankings leave out, are in the rows of the model. `clips`: predictions are kept within
 /// the range of its training values.
 [[nodiscard]] MetricValues measure_model(const Model& model, const HeldOut& held_out, const CompressedRows& seen,
-                                         const std::vector<Metric>& metrics, bool clips, Backend& backend);
+                                         const std::vector<Metric>& metrics, bool clips, const Ranker& ranker);
 
 /// Warns if ranking metrics leave out most users of the test set, because the model does not know them.
 void warn_of_unranked_users(const MetricValues& values, const Log& log);
@@ -31,7 +33,7 @@ struct MeasuredRun {
   const SharedHeldOut& test;
   const std::vector<Metric>& metrics;
   bool clips;
-  Backend& backend;
+  Ranker ranker;
   ThreadPool& pool;
 
   /// The test set of whole chunks of users, in rows from 0. The last ones also get the entries of unknown users.
@@ -47,15 +49,18 @@ struct MeasuredRun {
 class BatchMeasures {
  public:
   /// The model and the backend outlive this.
-  BatchMeasures(const Model& model, const std::vector<Metric>& metrics, bool clips, Backend& backend);
+  /// `whole` is the test set, which decides the sample of users.
+  BatchMeasures(const Model& model, const std::vector<Metric>& metrics, HeldOutFacts whole, bool clips,
+                const Ranker& ranker);
   /// `part` and `seen` have the rows of `users`.
-  void add(FactorTable users, const HeldOut& part, const CompressedRows& seen, RowIndex first_user = 0);
+  void add(FactorTable users, const HeldOut& part, const CompressedRows& seen, RowIndex first_user);
   [[nodiscard]] MetricValues values(const HeldOutFacts& whole) const { return sums_.values(whole); }
 
  private:
   std::unique_ptr<Buffer> items_;
   Scorer scorer_;
   MetricSums sums_;
+  Ranker::TopK shared_top_k_;
 };
 
 }  // namespace concerto

@@ -206,7 +206,7 @@ Publication judge_model(const TrainingSetup& setup, const Model& model, Training
   // The model from before a refit is complete, so conditions may make it the first one to be published.
   if (is_before_refit && !output.publish_if.empty() && !is_model(output.model)) was_terminated = false;
   const SharedHeldOut test = outcome.test ? SharedHeldOut(&*outcome.test) : shared_test;
-  const MeasuredRun run{trained, test, options.metrics, options.clip_to_range, engine.backend(), engine.pool()};
+  const MeasuredRun run{trained, test, options.metrics, options.clip_to_range, engine.ranker(), engine.pool()};
   const bool has_conditions = !output.publish_if.empty() && !(was_terminated && is_model(output.model));
   if (result.was_stopped && has_conditions && run.test.is_there()) result.final_test = measure_run(model, run);
   review_model(model, outcome, log);

@@ -45,6 +45,25 @@ std::string why_unused_by_solver(const std::string& key, const Config& config, b
   return {};
 }
 
+/// With this many users, the standard error of a recall is about 0.001. Coverage cannot be estimated from a sample.
+void sample_large_evaluation(Config& config, const Dataset& train, const Log& log) {
+  constexpr std::uint32_t kEnoughUsers = 100'000;
+  constexpr std::uint64_t kManyScores = 10'000'000'000;
+  if (!config.model.automatic || config.evaluate.final_users > 0 ||
+      std::ranges::count(config.named, "evaluate.final_users") > 0)
+    return;
+  const std::uint64_t users = train.lengths(Side::kUsers).rows;
+  if (users / 2 < kEnoughUsers || users * train.lengths(Side::kItems).rows < kManyScores) return;
+  const std::vector<Metric> metrics = train_options(config).metrics;
+  if (std::ranges::none_of(metrics, &Metric::is_ranking) ||
+      std::ranges::count(metrics, MetricKind::kCoverage, &Metric::kind) > 0)
+    return;
+  config.evaluate.final_users = kEnoughUsers;
+  log.info(
+      fmt::format("ranking metrics are estimated from about {} users; set evaluate.final_users = 0 to rank all users",
+                  kEnoughUsers));
+}
+
 }  // namespace
 
 TrainingSetup::TrainingSetup(const Config& given)
@@ -122,6 +141,8 @@ void TrainingSetup::settle(const Dataset& train, const Log& log, std::span<const
   const DataShape shape = shape_of(train, config.model, values);
   const std::optional<Config> other = with_other_defaults(config);
   config = fit_to_data(with_warm_shape(std::move(config)), shape);
+  sample_large_evaluation(config, train, log);
+  kept.evaluate.final_users = config.evaluate.final_users;
   kept.model = config.model;
   kept.solver = config.solver;
   options.features = std::exchange(options, train_options(config)).features;

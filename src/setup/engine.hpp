@@ -6,12 +6,15 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <utility>
 
 #include "concerto/base/log.hpp"
 #include "concerto/base/processors.hpp"
 #include "concerto/base/thread_pool.hpp"
 #include "concerto/compute/backend.hpp"
 #include "concerto/config/config.hpp"
+
+#include "setup/ranker.hpp"
 
 namespace concerto {
 
@@ -31,6 +34,9 @@ class Engine {
   Engine(ComputeConfig compute, const Log& log, unsigned local_ranks = 1);
   [[nodiscard]] ThreadPool& pool() noexcept { return pool_; }
   [[nodiscard]] Backend& backend() noexcept { return *backend_; }
+  [[nodiscard]] Ranker ranker() { return {*backend_, share_ranking_}; }
+  /// From now on, ranker() uses the other workers of a job, or no longer does if `share` is empty.
+  void share_ranking(Ranker::Share share) { share_ranking_ = std::move(share); }
   /// Why "auto" uses the CPU; empty if it does not, or if the backend was named.
   [[nodiscard]] const std::string& why_not_gpu() const noexcept { return why_not_gpu_; }
   /// Returns the backend for fold-in with this model. It reads the item factors in fp32, so that the lists of new
@@ -56,6 +62,7 @@ class Engine {
   std::unique_ptr<Backend> backend_;
   std::unique_ptr<Backend> fold_in_backend_;
   std::string why_not_gpu_;
+  Ranker::Share share_ranking_;
 };
 
 /// A backend, and in a few words why "auto" is this one: "no GPU: this machine has no NVIDIA driver"; else empty.

@@ -96,8 +96,12 @@ TrainOptions train_options(const Config& given) {
   if (options.stop_after > 0 && !config.solver.stop_metric.empty()) {
     options.stop_metric = parse_metric(config.solver.stop_metric);
   }
-  for (Metric& metric : options.metrics) metric.includes_seen = config.model.repeats;
-  if (options.stop_metric) options.stop_metric->includes_seen = config.model.repeats;
+  const auto complete = [&config](Metric& metric) {
+    metric.includes_seen = config.model.repeats;
+    metric.sampled_users = config.evaluate.final_users;
+  };
+  std::ranges::for_each(options.metrics, complete);
+  if (options.stop_metric) complete(*options.stop_metric);
   return options;
 }
 

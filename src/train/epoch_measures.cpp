@@ -14,6 +14,7 @@
 #include "data/streaming/read_ahead.hpp"
 #include "train/features/row_priors.hpp"
 #include "train/metrics/item_penalty.hpp"
+#include "train/metrics/ranking.hpp"
 #include "train/metrics/stopwatch.hpp"
 
 namespace concerto {
@@ -59,10 +60,8 @@ MeasurePlan plan_measures(const TrainOptions& options, bool is_evaluated, bool h
 }
 
 RowIndex sampled_one_in(const TrainOptions& options, const HeldOutFacts& test) {
-  if (options.sampled_users == 0 || std::ranges::none_of(options.metrics, &Metric::is_ranking)) return 1;
-  const RowIndex users = test.known_users;
-  return std::max<RowIndex>(
-      1, static_cast<RowIndex>((EntryIndex{users} + options.sampled_users / 2) / options.sampled_users));
+  if (std::ranges::none_of(options.metrics, &Metric::is_ranking)) return 1;
+  return sampling_ratio(test.known_users, options.sampled_users);
 }
 
 std::span<const RowIndex> order_of_ties(const TrainOptions& options, const Dataset& data) {
@@ -254,7 +253,7 @@ MetricSums EpochMeasures::measure_metrics(const MeasuredPart& part, const std::v
   scorer.high = run_.high;
   scorer.item_order = item_order_;
   scorer.user_numbers = run_.users.numbers;
-  MetricSums sums(metrics, part.whole.items);
+  MetricSums sums(metrics, part.whole);
   if (are_own_finite()) sums.measure(scorer, *part.own, run_.users.entries, one_in);  // else the run ends here
   run_.advance(1);
   return sums;
@@ -389,7 +388,7 @@ std::optional<MetricValues> EpochMeasures::validation() const {
 
 MetricValues EpochMeasures::added_up(const MeasuredPart& part, const std::vector<Metric>& metrics,
                                      std::size_t at) const {
-  MetricSums sums(metrics, part.whole.items);
+  MetricSums sums(metrics, part.whole);
   for (Rank r = 0; r < run_.sharding.ranks; ++r) {
     sums.add(std::span(sums_).subspan(layout_.segment(r) + at, sums.bytes()));
   }

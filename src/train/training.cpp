@@ -161,7 +161,10 @@ bool Training::decide(std::uint32_t epoch) {
   if (record_.loss) course_.last_loss = record_.loss;
   std::optional<MetricValues> test = measures_.test();
   std::optional<MetricValues> validation = measures_.validation();
-  if (test) record_.test = test->values;
+  if (test) {
+    record_.test = test->values;
+    record_.ranked_one_in = std::max(record_.ranked_one_in, test->ranked_one_in);
+  }
   if (validation) record_.validation = validation->values;
 
   const double score = stops_early() ? validation->at(stop_metrics_.front().name) : 0.0;
@@ -274,7 +277,7 @@ void Training::keep(std::uint32_t epoch, double score, std::optional<MetricValue
   kept_.epoch = epoch;
   kept_.score = score;
   kept_.is_mixed = false;
-  kept_.is_sampled = record_.ranked_one_in > 1;
+  kept_.is_sampled = record_.ranked_one_in > (test ? test->ranked_one_in : 1);
   kept_.test = std::move(test);
   kept_.validation = std::move(validation);
   // The stop metric may have been measured alone, or beside those that were asked for.

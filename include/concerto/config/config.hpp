@@ -164,9 +164,14 @@ struct ReplicationConfig {
   std::string placement = "ring";   ///< who owns a block: "ring", "leased"
   SentinelConfig sentinel{};
   std::string layout = "auto";  ///< where the user factors are: "auto", "replicated", "partitioned"
+  /// Whether leased blocks move between the epochs of synchronous training. This is no key: a job sets it from its
+  /// layout.
+  bool leases_between_epochs = false;
 
   /// Do ranks train by the asynchronous node, whose level can change? Else by collectives.
-  [[nodiscard]] bool is_asynchronous() const { return level != "strong" || control != "fixed" || placement != "ring"; }
+  [[nodiscard]] bool is_asynchronous() const {
+    return level != "strong" || control != "fixed" || (placement != "ring" && !leases_between_epochs);
+  }
 };
 
 /// How ranks reach each other, and when one counts as lost.
@@ -204,6 +209,7 @@ struct EvaluateConfig {
   std::string clip = "none";          ///< predictions: "none", "range" of the training values
   bool item_to_item = false;          ///< measure that baseline too
   std::uint32_t sampled_users = 300;  ///< that the test part's rankings are of between epochs; 0: all
+  std::uint32_t final_users = 0;      ///< About how many users all other rankings cover. If 0, they cover all.
 };
 
 struct OutputConfig {

@@ -49,7 +49,8 @@ struct Metric {
   std::string name;     ///< as configured: "recall@20"
   /// Whether training items stay in the lists and can be hits. This and the next must agree within a list of metrics.
   bool includes_seen = false;
-  bool keeps_users = false;  ///< Whether to fill MetricValues::users and by_user.
+  bool keeps_users = false;         ///< Whether to fill MetricValues::users and by_user.
+  std::uint32_t sampled_users = 0;  ///< If positive, only about this many users are ranked. See MetricSums.
   [[nodiscard]] bool is_ranking() const noexcept { return k > 0; }
   /// Is a larger value better?
   [[nodiscard]] bool higher_is_better() const noexcept { return is_ranking(); }
@@ -68,6 +69,7 @@ struct MetricValues {
   std::vector<RowIndex> users{};  ///< With Metric::keeps_users, the ascending rows of the evaluated users.
   /// Their values of each ranking metric but coverage.
   std::vector<std::pair<std::string, std::vector<double>>> by_user{};
+  RowIndex ranked_one_in = 1;  ///< The sampling ratio that Metric::sampled_users has led to.
   /// What was not measured is a bug.
   [[nodiscard]] double at(std::string_view name) const;
   [[nodiscard]] std::optional<double> find(std::string_view name) const;
@@ -103,6 +105,7 @@ struct Scorer {
       {};  ///< each item's place in the order of ids, which breaks ties; empty: its row
   /// The numbers of the rows of `users` and of the matrices that are measured. `host_users` has global numbers.
   LocalRows user_numbers = {};
+  std::function<TopKResult(const TopKQuery&)> top_k{};  ///< If it is set, it ranks instead of the backend.
 };
 
 /// Error{kBadInput} when a metric has nothing to measure on: no entries, or no user that can be ranked. `where` names
@@ -139,6 +142,9 @@ void value_sums_of(const CompressedRows& matrix, RowRange rows, std::span<double
 class MetricSums {
  public:
   MetricSums(const std::vector<Metric>& metrics, RowIndex items);
+  /// Also applies Metric::sampled_users. The sample depends only on `whole` and on the rows of the users, which are in
+  /// a random order, so models and baselines are measured on the same users.
+  MetricSums(const std::vector<Metric>& metrics, const HeldOutFacts& whole);
   ~MetricSums();
   MetricSums(MetricSums&&) noexcept;
   MetricSums& operator=(MetricSums&&) noexcept;
@@ -155,6 +161,8 @@ class MetricSums {
                              const CompressedRows& train_by_user, ThreadPool& pool, const std::stop_token& stop);
   /// Says that row 0 of the next parts is this user, for MetricValues::users.
   void count_users_from(RowIndex first) noexcept;
+  /// Says which users the rows of the next parts of a baseline are. A Scorer has its own numbers.
+  void number_users(LocalRows numbers);
 
   /// The sums as bytes, of a size that depends on the metrics and the number of items alone; and added from there.
   [[nodiscard]] std::size_t bytes() const noexcept;

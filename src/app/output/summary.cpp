@@ -69,7 +69,10 @@ void print_metrics(std::ostream& out, const MetricValues& model, const std::vect
   constexpr std::uint64_t kEnoughUsers = 30;
   if (model.users_evaluated > 0 && model.users_evaluated < kEnoughUsers)
     out << "there are too few users to judge a model by\n";
-  if (model.users_evaluated > 0) {
+  if (model.ranked_one_in > 1 && !may_be_sampled) {
+    out << fmt::format("ranking metrics cover a sample of {} users, which is 1 in {} (evaluate.final_users)\n",
+                       model.users_evaluated, model.ranked_one_in);
+  } else if (model.users_evaluated > 0) {
     out << fmt::format("ranking metrics cover {} users; {} were skipped because they have no held-out interactions{}\n",
                        model.users_evaluated, model.users_skipped, may_be_sampled ? " or are outside the sample" : "");
   }

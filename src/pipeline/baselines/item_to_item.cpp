@@ -127,7 +127,7 @@ std::optional<MetricValues> ItemToItem::measure(const HeldOut& held_out, const C
                                                 std::span<const RowIndex> item_order,
                                                 const std::vector<Metric>& metrics, ThreadPool& pool,
                                                 const std::stop_token& stop) const {
-  MetricSums sums(metrics, by_item_.rows);
+  MetricSums sums(metrics, held_out.facts());
   const auto score_user = [this](RowIndex user, std::span<float> scores) { score(user, scores); };
   if (!sums.measure(score_user, item_order, held_out, excluded, pool, stop)) return std::nullopt;
   return sums.values(held_out.facts());

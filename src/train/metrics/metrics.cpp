@@ -46,8 +46,9 @@ std::size_t batch_size(std::uint32_t k) {
 void rank_users(const Scorer& scorer, const HeldOut& held_out, const CompressedRows& train_by_user, RowIndex one_in,
                 RankingSums& sums) {
   const std::vector<std::uint32_t> unknown = unknown_items_by_user(held_out);
-  std::vector<RowIndex> users = users_to_rank(held_out, unknown);
-  if (one_in > 1) std::erase_if(users, [&](RowIndex user) { return scorer.user_numbers.global(user) % one_in != 0; });
+  sums.number_users(scorer.user_numbers);
+  const std::vector<RowIndex> users = sums.users_to_rank(held_out, unknown, one_in);
+  LongStep step = ranking_step();
   const CompressedRows known = held_out.known.view();
   const std::uint32_t k = sums.longest();
   const std::size_t batch = batch_size(std::max(k, 1U));
@@ -59,7 +60,8 @@ void rank_users(const Scorer& scorer, const HeldOut& held_out, const CompressedR
     query.exclude = sums.includes_seen() ? nullptr : &train_by_user;
     query.k = k;
     query.tie_order = scorer.item_order;
-    const TopKResult lists = scorer.backend->top_k(query);
+    const TopKResult lists = scorer.top_k ? scorer.top_k(query) : scorer.backend->top_k(query);
+    step.reach(begin + query.rows.size(), users.size());
     for (std::size_t i = 0; i < query.rows.size(); ++i) {
       sums.add(query.rows[i], std::span(lists.candidates).subspan(i * k, k), known, train_by_user, unknown);
     }
@@ -127,6 +129,8 @@ struct MetricSums::Sums {
 
 MetricSums::MetricSums(const std::vector<Metric>& metrics, RowIndex items)
     : sums_(std::make_unique<Sums>(Sums{metrics, RankingSums(metrics, items), {}})) {}
+MetricSums::MetricSums(const std::vector<Metric>& metrics, const HeldOutFacts& whole)
+    : sums_(std::make_unique<Sums>(Sums{metrics, RankingSums(metrics, whole.items, whole.known_users), {}})) {}
 MetricSums::~MetricSums() = default;
 MetricSums::MetricSums(MetricSums&&) noexcept = default;
 MetricSums& MetricSums::operator=(MetricSums&&) noexcept = default;
@@ -157,6 +161,10 @@ void MetricSums::count_users_from(RowIndex first) noexcept {
   sums_->ranking.count_users_from(first);
 }
 
+void MetricSums::number_users(LocalRows numbers) {
+  sums_->ranking.number_users(std::move(numbers));
+}
+
 std::size_t MetricSums::bytes() const noexcept {
   return sizeof(ErrorSums) + sums_->ranking.bytes();
 }
@@ -182,6 +190,7 @@ MetricValues MetricSums::values(const HeldOutFacts& whole) const {
   out.unknown_users = whole.unknown_users;
   if (sums_->ranking.longest() > 0) {
     out.users_evaluated = sums_->ranking.users();
+    out.ranked_one_in = sums_->ranking.one_in();
     out.users_skipped = whole.users - sums_->ranking.users();
   }
   const auto entries = static_cast<double>(std::max<EntryIndex>(whole.entries(), 1));
@@ -205,7 +214,7 @@ MetricValues MetricSums::values(const HeldOutFacts& whole) const {
 MetricValues evaluate(const Scorer& scorer, const HeldOut& held_out, const CompressedRows& train_by_user,
                       const std::vector<Metric>& metrics) {
   require_measurable(held_out.facts(), metrics);
-  MetricSums sums(metrics, held_out.known.column_count);
+  MetricSums sums(metrics, held_out.facts());
   sums.measure(scorer, held_out, train_by_user);
   return sums.values(held_out.facts());
 }

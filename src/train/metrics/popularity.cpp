@@ -59,7 +59,7 @@ void rank_by_popularity(const ItemPopularity& popularity, const HeldOut& part, c
   const std::vector<std::uint32_t> unknown = unknown_items_by_user(part);
   const CompressedRows known = part.known.view();
   std::vector<RowIndex> list;
-  for (const RowIndex user : users_to_rank(part, unknown)) {
+  for (const RowIndex user : sums.users_to_rank(part, unknown)) {
     const auto seen = sums.masked(train_by_user, user);
     list.clear();
     for (const RowIndex item : popularity.ranking()) {
@@ -76,7 +76,7 @@ bool rank_by_scores(const MetricSums::ScoreItems& score, std::span<const RowInde
   constexpr std::size_t kUsersAtATime = 1024;
   const std::vector<std::uint32_t> unknown = unknown_items_by_user(part);
   const CompressedRows known = part.known.view();
-  const std::vector<RowIndex> users = users_to_rank(part, unknown);
+  const std::vector<RowIndex> users = sums.users_to_rank(part, unknown);
   std::vector<std::vector<RowIndex>> lists(kUsersAtATime);
   const auto rank_user = [&](RowIndex user, std::vector<float>& scores, std::vector<RowIndex>& list) {
     scores.resize(known.column_count);
@@ -127,7 +127,7 @@ MetricValues evaluate_popularity(const HeldOut& held_out, const CompressedRows& 
   require_measurable(held_out.facts(), metrics);
   std::vector<double> value_sums(train_by_item.rows);
   value_sums_of(train_by_item, {0, train_by_item.rows}, value_sums);
-  MetricSums sums(metrics, held_out.known.column_count);
+  MetricSums sums(metrics, held_out.facts());
   sums.measure(ItemPopularity(train_by_item, value_sums, item_order), held_out, train_by_user);
   return sums.values(held_out.facts());
 }

@@ -29,20 +29,32 @@ std::vector<std::uint32_t> unknown_items_by_user(const HeldOut& held_out) {
   return counts;
 }
 
-std::vector<RowIndex> users_to_rank(const HeldOut& held_out, std::span<const std::uint32_t> unknown_items) {
+RowIndex sampling_ratio(RowIndex users, std::uint32_t wanted) noexcept {
+  return wanted == 0 ? 1 : std::max<RowIndex>(1, static_cast<RowIndex>((EntryIndex{users} + wanted / 2) / wanted));
+}
+
+LongStep ranking_step() {
+  return LongStep("evaluating", "to rank only a sample of the users, set evaluate.final_users, for example to 100000");
+}
+
+std::vector<RowIndex> RankingSums::users_to_rank(const HeldOut& held_out, std::span<const std::uint32_t> unknown_items,
+                                                 RowIndex one_in) const {
+  one_in = std::max(one_in, one_in_);
   std::vector<RowIndex> users;
   const CompressedRows known = held_out.known.view();
   for (RowIndex user = 0; user < known.rows; ++user) {
+    if (one_in > 1 && (first_user_ + numbers_.global(user)) % one_in != 0) continue;
     if (known.count(user) > 0 || (!unknown_items.empty() && unknown_items[user] > 0)) users.push_back(user);
   }
   return users;
 }
 
-RankingSums::RankingSums(const std::vector<Metric>& metrics, RowIndex items) : items_(items) {
+RankingSums::RankingSums(const std::vector<Metric>& metrics, RowIndex items, RowIndex test_users) : items_(items) {
   for (const Metric& metric : metrics) {
     if (!metric.is_ranking()) continue;
     longest_ = std::max(longest_, metric.k);
     includes_seen_ = includes_seen_ || metric.includes_seen;
+    one_in_ = sampling_ratio(test_users, metric.sampled_users);
     One one{metric};
     if (metric.kind == MetricKind::kCoverage) one.seen.resize(items);
     metrics_.push_back(std::move(one));
@@ -188,7 +200,7 @@ MetricValues evaluate_lists(const CompressedRows& lists, const HeldOut& held_out
                             const std::vector<Metric>& metrics) {
   RankingSums sums(metrics, lists.column_count);
   const std::vector<std::uint32_t> unknown = unknown_items_by_user(held_out);
-  for (const RowIndex user : users_to_rank(held_out, unknown)) {
+  for (const RowIndex user : sums.users_to_rank(held_out, unknown)) {
     std::vector<RowIndex> list;
     for (const RowIndex item : lists.row_columns(user)) {
       if (list.size() == sums.longest()) break;

@@ -8,24 +8,29 @@
 #include <cstddef>
 #include <cstdint>
 #include <span>
+#include <utility>
 #include <vector>
 
 #include "concerto/data/dataset.hpp"
 #include "concerto/train/metrics.hpp"
+
+#include "base/progress/long_step.hpp"
 
 namespace concerto {
 
 /// Held-out entries of known users whose item is unknown, counted by user row. Empty when there are none.
 [[nodiscard]] std::vector<std::uint32_t> unknown_items_by_user(const HeldOut& held_out);
 
-/// Rows of users with at least one held-out item, known to the model or not, in ascending order.
-[[nodiscard]] std::vector<RowIndex> users_to_rank(const HeldOut& held_out,
-                                                  std::span<const std::uint32_t> unknown_items);
+/// Returns the sampling ratio that leaves about `wanted` of the `users`, or 1 if `wanted` is 0.
+[[nodiscard]] RowIndex sampling_ratio(RowIndex users, std::uint32_t wanted) noexcept;
+
+/// Shows the progress of an evaluation, and suggests a sample if it is long.
+[[nodiscard]] LongStep ranking_step();
 
 class RankingSums {
  public:
   /// Keeps the ranking metrics of `metrics`; the others are ignored.
-  RankingSums(const std::vector<Metric>& metrics, RowIndex items);
+  RankingSums(const std::vector<Metric>& metrics, RowIndex items, RowIndex test_users = 0);
 
   /// The longest list that any metric looks at; 0 when there is no ranking metric.
   [[nodiscard]] std::uint32_t longest() const noexcept { return longest_; }
@@ -36,6 +41,13 @@ class RankingSums {
     return includes_seen_ ? std::span<const RowIndex>() : seen.row_columns(user);
   }
   void count_users_from(RowIndex first) noexcept { first_user_ = first; }
+  void number_users(LocalRows numbers) { numbers_ = std::move(numbers); }
+  [[nodiscard]] RowIndex one_in() const noexcept { return one_in_; }
+  /// Returns the ascending rows of the sampled users that have a held-out item, known to the model or not. `one_in` may
+  /// ask for a smaller sample than the metrics do.
+  [[nodiscard]] std::vector<RowIndex> users_to_rank(const HeldOut& held_out,
+                                                    std::span<const std::uint32_t> unknown_items,
+                                                    RowIndex one_in = 1) const;
 
   /// Adds one user, unless all of their held-out items are masked. `ranked` is best first, and may be short or contain
   /// kNoRow. `unknown` is the result of unknown_items_by_user.
@@ -67,6 +79,8 @@ class RankingSums {
   std::uint64_t users_ = 0;
   bool includes_seen_ = false;
   RowIndex first_user_ = 0;
+  LocalRows numbers_;
+  RowIndex one_in_ = 1;
   std::vector<RowIndex> kept_users_;
   std::vector<double> ideal_{0.0};   // gain of k hits in the first k places; grows as asked for
   std::vector<std::uint32_t> hits_;  // hits among the first k places, k from 0
