@@ -104,7 +104,7 @@ class Loop {
 
  private:
   /// Its result is then in files, and the output is only a log.
-  [[nodiscard]] bool is_training_done() const { return recovery_.view().has_begun() && finish_->status == 0; }
+  [[nodiscard]] bool is_training_done() const { return recovery_.view().has_trained() && finish_->status == 0; }
 
   void open_log(Rank rank) {
     const std::filesystem::path path = options_.log_folder / fmt::format("rank-{}.log", rank);
@@ -452,7 +452,7 @@ class Loop {
       say(fmt::format("standard output: cannot write: {}; the output is incomplete", std::strerror(out_.error())),
           is_training_done() ? events::Level::kWarning : events::Level::kError);
     }
-    if (finish_->failure && !finish_->job_goes_on && recovery_.view().has_begun() && !recovery_.view().is_done()) {
+    if (finish_->failure && !finish_->job_goes_on && recovery_.view().has_trained() && !recovery_.view().is_done()) {
       advise(*finish_->failure);
     }
     if (finish_->failure) say_failure(*finish_->failure);

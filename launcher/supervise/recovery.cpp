@@ -107,7 +107,7 @@ void JobRecovery::signalled(int number, Tick now) {
 
 void JobRecovery::heed_signal(int number, Tick now) {
   const bool is_joiner = options_.node >= options_.policy.nodes && !options_.is_successor;
-  const bool takes_part = view_.has_begun() && !is_closing() && !supervisor_->is_guest();
+  const bool takes_part = view_.has_trained() && !is_closing() && !supervisor_->is_guest();
   const bool do_others_train = std::ranges::any_of(view_.postings(), [this](const auto& one) {
     return one.second.node != options_.node && view_.is_member(one.second.life);
   });
@@ -367,7 +367,7 @@ void JobRecovery::end_outsiders(Tick now) {
 void JobRecovery::end_stuck_lives(Tick now) {
   const std::optional<Roster>& roster = view_.roster();
   if (!roster || !view_.has_begun()) return;
-  if (!start_took_) start_took_ = now - began_at_;
+  if (!start_took_ && view_.has_trained()) start_took_ = now - began_at_;
   const bool is_open = roster->stage == RunStage::kTraining && !supervisor_->is_store_away();
   open_since_ = is_open ? std::optional(open_since_.value_or(now)) : std::nullopt;
   const auto is_dead = [this](const RosterMember& one) { return view_.is_dead({one.rank, one.incarnation}); };
@@ -395,7 +395,8 @@ std::string JobRecovery::why_stuck(const Local& local, Tick now) {
     }
   }
   if (has_joined || !open_since_ || !start_took_) return {};
-  const Tick limit = options_.join_limit + 2 * *start_took_;
+  // A worker on another machine may have to prepare alone what the initial workers shared.
+  const Tick limit = options_.join_limit + std::max<Rank>(2, options_.policy.world_size()) * *start_took_;
   if (!is_due(std::max(local.since, *open_since_) + limit, now)) return {};
   return fmt::format("has not joined within {} s (raise --join-limit to wait longer)", limit.count() / 1000);
 }

@@ -62,8 +62,10 @@ class RunView {
 
   /// The newest; nothing before ranks have met, and for programs that are no run.
   [[nodiscard]] const std::optional<Roster>& roster() const noexcept { return roster_; }
-  /// Its ranks have joined: from now on a loss may be survived.
-  [[nodiscard]] bool has_begun() const noexcept { return roster_ && roster_->epoch > 1; }
+  /// Its ranks have met: from now on a loss may be survived.
+  [[nodiscard]] bool has_begun() const noexcept { return roster_.has_value(); }
+  /// Whether the workers have loaded their data and begun to train.
+  [[nodiscard]] bool has_trained() const noexcept { return roster_ && !roster_->is_first_start(); }
   [[nodiscard]] bool is_past_training() const noexcept { return roster_ && roster_->stage > RunStage::kTraining; }
   [[nodiscard]] bool is_done() const noexcept { return roster_ && roster_->stage == RunStage::kDone; }
 

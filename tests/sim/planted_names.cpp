@@ -140,6 +140,12 @@ const char* name_of(NodeBug bug) {
       return "ignore-rounds-in-flight";
     case NodeBug::kKeepReplacedUsers:
       return "keep-replaced-users";
+    case NodeBug::kLeaseBeyondMemory:
+      return "lease-beyond-memory";
+    case NodeBug::kLeaseOnOneEpoch:
+      return "lease-on-one-epoch";
+    case NodeBug::kFailWhileLoading:
+      return "fail-while-loading";
     case NodeBug::kTrustStarvedClock:
       return "trust-starved-clock";
     case NodeBug::kCountStoreSilence:

@@ -13,6 +13,7 @@
 #include <functional>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "concerto/base/log.hpp"
@@ -37,6 +38,8 @@ struct MemberOptions {
   std::string level_refusal{};  ///< why the level of this run cannot change; empty: it can
   /// How many workers it takes to hold the model, by the note of a roster in kTraining. If empty, one is enough.
   std::function<Rank(const std::string& note)> least_workers{};
+  /// Whether this worker may join while the others still load the data, in place of an initial worker that was lost.
+  bool replaces_founder = false;
 };
 
 struct StoreCall {
@@ -89,7 +92,10 @@ class Member {
   /// A joiner suits the members of that roster.
   void suits(std::uint32_t epoch) noexcept { suited_epoch_ = epoch; }
   void advance(std::uint32_t from, RunStage stage, std::string note);
-  void offer(std::uint32_t after, RosterChange change, std::string evidence, std::string order);
+  void offer(std::uint32_t after, RosterChange change, std::string evidence, std::string order,
+             bool reconnects = false);
+  /// Replaces MemberOptions::level_refusal.
+  void refuse_levels(std::string why) { options_.level_refusal = std::move(why); }
   /// To the request that level_to_set() gave, where no roster will grant it.
   void answer(std::string name, std::string words);
   void collective_failed(std::uint32_t formed, const Failure& failure, const std::vector<Rank>& suspects);
@@ -157,7 +163,7 @@ class Member {
   void fail(FailRun why);
   [[nodiscard]] std::optional<StoreCall> choose_call();
   [[nodiscard]] Tick since(Tick at) const noexcept { return monitor_.awake() - at; }
-  [[nodiscard]] bool survives_losses() const noexcept { return options_.min_ranks > 0 && roster().epoch > 1; }
+  [[nodiscard]] bool survives_losses() const noexcept;
   [[nodiscard]] bool is_first() const noexcept;
   [[nodiscard]] bool is_leaving() const noexcept;
   [[nodiscard]] std::string name(Rank rank) const;
@@ -211,6 +217,7 @@ class Member {
   bool has_channels_ = false;
   Tick next_beat_{0};
   Heartbeat node_;
+  std::uint64_t job_progress_ = 0;
   std::string place_ = "in the setup phase";
   Tick moved_at_{0};
   std::uint32_t furthest_epoch_ = 0;     ///< of training

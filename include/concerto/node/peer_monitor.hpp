@@ -24,6 +24,8 @@ struct Beat {
   std::uint32_t roster = 0;  ///< the epoch of the newest that it knows
   bool is_paused = false;
   bool has_channels = false;  ///< for beats
+  /// Rises whenever any worker makes progress. Workers pass it on, because in a large job each hears only a few others.
+  std::uint64_t job_progress = 0;
   friend bool operator==(const Beat&, const Beat&) = default;
 };
 /// One line of text, and back; nothing where the text is none.

@@ -16,8 +16,8 @@ namespace concerto {
 
 /// A collective may succeed on some ranks and fail on others, so a run passes from stage to stage by a record.
 enum class RunStage : std::uint8_t {
-  kStarting,    ///< members get the state to begin with: the first one, or that of a snapshot
-  kTraining,    ///< the only stage in which ranks join, leave, and go back to a snapshot
+  kStarting,    ///< members load the data, and get the first state or that of a snapshot
+  kTraining,    ///< the only stage in which further ranks join, leave, and go back to a snapshot
   kConcluding,  ///< levels but strong: all replicas are equal, and the result is made of them
   kPublishing,  ///< every member has the result; the model and the report are written
   kDone,
@@ -63,6 +63,10 @@ struct Roster {
   std::chrono::milliseconds took{0};  ///< kLost: from the first sign of it, or the last of life, to the verdict
   std::string order{};                ///< kDialed, kLeased: any bytes; the next roster does not inherit them
 
+  /// Whether the workers are still loading, before their first epoch.
+  [[nodiscard]] bool is_first_start() const noexcept {
+    return stage == RunStage::kStarting && note.empty() && snapshot.empty();
+  }
   /// Its place in `members`, which is its rank in collectives.
   [[nodiscard]] std::optional<Rank> index_of(Rank rank) const noexcept;
   [[nodiscard]] bool has(Rank rank, Incarnation incarnation) const noexcept;

@@ -46,9 +46,13 @@ using Lineup = std::vector<Rank>;
 /// The plan after changes of members, each of which moves only what it must. Owners are places in the last lineup.
 [[nodiscard]] ShardPlan plan_shards_after(const RowLengths& by_user, const RowLengths& by_item, const WorkModel& work,
                                           std::span<const Lineup> lineups, std::uint32_t rounds);
-/// The same, but each of the first workers owns one range of users. Large pages then back its whole share.
+/// For each worker of a lineup, the number of consecutive blocks of users that it is given. Empty: no such order.
+using RangeLeases = std::vector<std::uint32_t>;
+/// The same, but each of the first workers owns one range of users. Large pages then back its whole share. `leases` is
+/// empty, or has an element for each lineup.
 [[nodiscard]] ShardPlan plan_ranges_after(const RowLengths& by_user, const RowLengths& by_item, const WorkModel& work,
-                                          std::span<const Lineup> lineups, std::uint32_t rounds);
+                                          std::span<const Lineup> lineups, std::uint32_t rounds,
+                                          std::span<const RangeLeases> leases = {});
 
 struct ShardedOptions {
   Rank rank = 0;
@@ -65,7 +69,8 @@ struct ShardedOptions {
   /// A worker holds only its own users at all times, so the user matrices of states and results are partial. Needs a
   /// solver or a collective with which users stay apart.
   bool is_partitioned = false;
-  std::uint32_t item_tiles = 0;  ///< what item_tiles() says; 0: `rounds`
+  std::uint32_t item_tiles = 0;       ///< what item_tiles() says; 0: `rounds`
+  std::vector<RangeLeases> leases{};  ///< See plan_ranges_after.
 
   [[nodiscard]] Rank rank_at(Rank place) const { return lineups.empty() ? place : lineups.back()[place]; }
 };

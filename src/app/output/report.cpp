@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <numeric>
 
 #include <nlohmann/json.hpp>
 
@@ -27,6 +28,7 @@ Json pairs_json(const std::vector<std::pair<std::string, double>>& values) {
 Json counts_json(const MetricValues& values) {
   return {{"users_evaluated", values.users_evaluated},
           {"users_skipped", values.users_skipped},
+          {"ranked_one_in", values.ranked_one_in},
           {"unknown_users", values.unknown_users},
           {"unknown_entries", values.unknown_entries}};
 }
@@ -297,6 +299,17 @@ Json hot_rows_json(const HotRowsFacts& facts) {
   return tables;
 }
 
+Json critical_path_json(const CriticalPath& path) {
+  const auto by_phase = [](const CriticalPath::ByPhase& seconds) {
+    Json json = {{"seconds", std::reduce(seconds.begin(), seconds.end())}};
+    for (std::size_t phase = 0; phase < seconds.size(); ++phase) json[kJobPhaseNames.at(phase)] = seconds.at(phase);
+    return json;
+  };
+  Json json = by_phase(path.seconds);
+  for (const CriticalPath::ByPhase& worker : path.workers) json["workers"].push_back(by_phase(worker));
+  return json;
+}
+
 Json replication_json(const ReplicationFacts& facts) {
   Json json = common_replication_json(facts);
   if (facts.pacing) json["pacing"] = pacing_json(*facts.pacing);
@@ -305,6 +318,7 @@ Json replication_json(const ReplicationFacts& facts) {
   json["sentinel"] = sentinel_json(facts.sentinel);
   if (facts.leases) json["leases"] = leases_json(*facts.leases);
   json["hot_rows"] = hot_rows_json(facts.hot_rows);
+  if (facts.critical_path) json["critical_path"] = critical_path_json(*facts.critical_path);
   return json;
 }
 

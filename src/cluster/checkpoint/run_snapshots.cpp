@@ -10,6 +10,7 @@
 
 #include "concerto/base/error.hpp"
 
+#include "base/progress/activity.hpp"
 #include "setup/model/fitted_settings.hpp"
 
 namespace concerto {
@@ -198,6 +199,7 @@ void RunSnapshots::hand_over() {
 }
 
 void RunSnapshots::wait() {
+  const OpaqueWait waiting;
   hand_over();
   for (Term& term : terms_) {
     if (term.writer) term.writer->wait();

@@ -13,6 +13,9 @@
 
 #include "concerto/base/error.hpp"
 
+#include "base/progress/activity.hpp"
+#include "cluster/exchange/critical_path.hpp"
+
 namespace concerto {
 namespace {
 
@@ -40,8 +43,9 @@ OperationTag RankSteps::next_tag() {
   return {membership_, purpose_, operations_++, 0};
 }
 
-void RankSteps::wait(const OperationHandle& operation) {
+void RankSteps::wait(const OperationHandle& operation, bool synchronizes) {
   const Result<void> done = communicator_.wait(operation);
+  if (synchronizes) note_synchronization();
   if (done) return;
   const std::optional<CommFailure> failure = communicator_.failure();
   std::string who;
@@ -68,6 +72,12 @@ void RankSteps::gather(std::span<const std::byte> mine, std::span<std::byte> rec
   std::ranges::copy(mine, received.begin());
 }
 
+void RankSteps::all_to_all(std::span<const std::byte> given, std::span<std::byte> received,
+                           std::span<const std::size_t> sizes) {
+  if (ranks() > 1) return wait(communicator_.all_to_all(next_tag(), given, received, sizes));
+  std::ranges::copy(given, received.begin());
+}
+
 std::string RankSteps::text_of_first(std::string mine) {
   std::uint64_t length = mine.size();
   broadcast(0, std::as_writable_bytes(std::span(&length, 1)));
@@ -88,7 +98,10 @@ void RankSteps::fail_together(const Error& error) {
 void RankSteps::work_together(const std::function<void()>& work) {
   std::exception_ptr error;
   // Ends before this returns, also by an exception: whoever unwinds may take away what the work uses.
-  std::future<void> running = std::async(std::launch::async, work);
+  std::future<void> running = std::async(std::launch::async, [&work] {
+    const OwedWork owed;
+    work();
+  });
   std::vector<State> states(ranks());
   std::vector<GatherBlock> blocks;
   for (Rank r = 0; r < ranks(); ++r) blocks.push_back({r, r * sizeof(State), sizeof(State)});
@@ -109,8 +122,10 @@ void RankSteps::work_together(const std::function<void()>& work) {
         std::strncpy(mine.message.data(), failure.what(), mine.message.size() - 1);
       }
     }
-    all_gather(std::as_writable_bytes(std::span(states)), blocks);
+    if (ranks() > 1)
+      wait(communicator_.all_gather(next_tag(), std::as_writable_bytes(std::span(states)), blocks), false);
   } while (any(StepStatus::kWorking));
+  note_synchronization();
   try {
     if (error) std::rethrow_exception(error);
   } catch (const Error& own) {
@@ -125,6 +140,20 @@ void RankSteps::work_together(const std::function<void()>& work) {
     const ErrorCode code = states[r].is_bad_input ? ErrorCode::kBadInput : ErrorCode::kIo;
     const std::string message = fmt::format("rank {} failed: {}", rank_at(r), states[r].message.data());
     fail_together(Error(code, message, std::string(to_string(purpose_))).because(states[r].reason));
+  }
+}
+
+void RankSteps::work_as_team(const std::function<void(const data::Team&)>& work) {
+  const data::Team team({rank(), ranks()}, [this](auto given, auto received, auto sizes) {
+    const PeerWait waiting;
+    all_to_all(given, received, sizes);
+  });
+  try {
+    const OwedWork owed;
+    team.together([&] { work(team); });
+  } catch (const Error& error) {
+    if (communicator_.failure() && communicator_.counters().interrupted_operations > 0) throw;
+    fail_together(error);
   }
 }
 

@@ -12,6 +12,8 @@
 #include "concerto/base/error.hpp"
 #include "concerto/comm/communicator.hpp"
 
+#include "data/team/team.hpp"
+
 namespace concerto {
 
 /// Whether a failure has exit status 2. Workers pass this on, so that a job's status is the same whichever ends first.
@@ -49,20 +51,24 @@ class RankSteps {
   void broadcast(Rank root, std::span<std::byte> buffer);
   /// As Communicator::gather, to the first. With one rank, `received` becomes `mine`.
   void gather(std::span<const std::byte> mine, std::span<std::byte> received, std::span<const std::size_t> sizes);
+  /// As Communicator::all_to_all.
+  void all_to_all(std::span<const std::byte> given, std::span<std::byte> received, std::span<const std::size_t> sizes);
   /// All get what the first gives.
   [[nodiscard]] std::string text_of_first(std::string mine);
 
   /// Does `work` on a thread of its own; returns when every rank's is done. An Error of this rank's work is thrown once
   /// all have stopped; where another's failed, Error{kIo} naming that rank with its message. A rank that dies meanwhile
-  /// is an error as above; how long a living one takes is nobody's limit.
+  /// is an error as above; a living one may take any time, as long as it makes progress.
   void work_together(const std::function<void()>& work);
+  /// Like work_together, but on the calling thread, and `work` may exchange messages. All workers throw the same error.
+  void work_as_team(const std::function<void(const data::Team&)>& work);
   /// Where all have learnt of an error, as in work_together(): throws it as a SharedError once none can miss it. The
   /// first rank to give up ends the exchanges of all, and what the others say of it would else depend on a race.
   [[noreturn]] void fail_together(const Error& error);
 
  private:
   [[nodiscard]] OperationTag next_tag();
-  void wait(const OperationHandle& operation);
+  void wait(const OperationHandle& operation, bool synchronizes = true);
   /// Until all have come here, or one is gone.
   void meet_for_the_last_time();
 

@@ -26,7 +26,7 @@ namespace {
 
 bool ends_exchanges(const Roster& roster) {
   return roster.change == RosterChange::kLost || roster.change == RosterChange::kReconnected ||
-         roster.change == RosterChange::kRolledBack;
+         roster.change == RosterChange::kRolledBack || roster.is_first_start();
 }
 
 /// What all lives of `rank` have announced for earlier formations. What stays now goes the next time.

@@ -18,7 +18,7 @@ class Regroup : public std::runtime_error {
 };
 
 /// From one thread. Exchanges are aborted as soon as the group ends, or a later roster says kLost, kReconnected or
-/// kRolledBack; those who exchange choose the moment for other changes.
+/// kRolledBack, or the members change while they load the data. Those who exchange choose the moment for other changes.
 class Assembly {
  public:
   /// `group` outlives this. Connects nobody yet.

@@ -124,13 +124,14 @@ RankConnections::RankConnections(const JobEnvironment& job, const JobStore& meet
 
 RankConnections::RankConnections(const Group& group, const Roster& roster, const std::stop_token& stop) {
   const GroupSetup& setup = group.setup();
-  const Plan plan{.links = group.links(roster),
-                  .prefix = fmt::format("{}{}", kFormations, roster.formed),
-                  .place = roster.index_of(setup.job.rank).value(),
-                  .size = static_cast<Rank>(roster.members.size()),
-                  .founders = founders_of(group),
-                  .limits = comm_limits(setup.config.cluster, roster.epoch == 1),
-                  .formation = {lives_of(roster), stop}};
+  Plan plan{.links = group.links(roster),
+            .prefix = fmt::format("{}{}", kFormations, roster.formed),
+            .place = roster.index_of(setup.job.rank).value(),
+            .size = static_cast<Rank>(roster.members.size()),
+            .founders = founders_of(group),
+            .limits = comm_limits(setup.config.cluster, roster.epoch == 1),
+            .formation = {lives_of(roster), stop}};
+  plan.limits.last_progress = [&group] { return group.last_progress(); };
   if (plan.links.collectives == "channel") network_ = std::make_unique<AbandonableNetwork>(group.make_network(), stop);
   connect(setup.job, setup.meeting_place.store(), setup.config.cluster, plan);
   if (!nccl_failure_.empty() && plan.place == 0) {

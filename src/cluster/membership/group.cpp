@@ -156,6 +156,7 @@ MemberOptions member_options(const GroupSetup& setup, const MemberPlaces& places
   options.self = {setup.job.rank, setup.job.incarnation};
   options.min_ranks = setup.job.min_ranks;
   options.least_workers = setup.least_workers;
+  options.replaces_founder = setup.replaces_founder;
   options.limits = detector_limits(cluster);
   options.level_refusal = level_refusal(setup.config, founders);
   options.connect_remedy = firewall_remedy(cluster, links);
@@ -194,6 +195,7 @@ class Group::Impl {
   [[nodiscard]] MemberDriver& driver() const noexcept { return *driver_; }
 
   GroupSetup setup;
+  Config given_config = setup.config;  ///< for the threads of the group, which run while the original is being settled
   Rank capacity;
   std::string mark;
   MemberPlaces places;
@@ -216,7 +218,7 @@ Group::Impl::Impl(GroupSetup given, GroupOrigin origin)
     : setup(std::move(given)),
       capacity(origin.founders.front().capacity),
       mark(mark_of_run(origin.founders)),
-      places(setup.config, origin.founders, capacity) {
+      places(given_config, origin.founders, capacity) {
   const JobEnvironment& job = setup.job;
   Store& store = setup.meeting_place.store();
   if (job.rank >= capacity) {
@@ -269,7 +271,7 @@ bool Group::Impl::can_have_channels(const RankLinks& first, const RankLinks& now
 
 std::unique_ptr<Mesh> Group::Impl::make_beat_mesh(const std::string& address, MeshEvents events) {
   const JobEnvironment& job = setup.job;
-  std::optional<PortRange> range = parse_port_range(setup.config.cluster.ports);
+  std::optional<PortRange> range = parse_port_range(given_config.cluster.ports);
   if (range) range->last = static_cast<std::uint16_t>(range->first + range->size() / 2);  // factors take the top
   MeshOptions options;
   options.self = {job.job, Role::kRank, job.rank, job.incarnation};
@@ -280,7 +282,7 @@ std::unique_ptr<Mesh> Group::Impl::make_beat_mesh(const std::string& address, Me
   options.connect_limit = store_patience(job.world_size);
   // A connection that was only reset is back before its end counts.
   options.first_pause = Tick{20};
-  options.longest_pause = DetectorTimes(detector_limits(setup.config.cluster)).closed_for / 2;
+  options.longest_pause = DetectorTimes(detector_limits(given_config.cluster)).closed_for / 2;
   options.peers.emplace();
   network_ = make_network();
   return make_mesh(*network_, setup.meeting_place.store(), options, std::move(events));
@@ -288,7 +290,7 @@ std::unique_ptr<Mesh> Group::Impl::make_beat_mesh(const std::string& address, Me
 
 std::unique_ptr<Network> Group::Impl::make_network() const {
   const JobEnvironment& job = setup.job;
-  if (setup.config.security.plain_channel) return make_plain_network({job.job, Role::kRank, job.rank, job.incarnation});
+  if (given_config.security.plain_channel) return make_plain_network({job.job, Role::kRank, job.rank, job.incarnation});
   return setup.meeting_place.make_network({.handshake = store_patience(job.world_size)});
 }
 
@@ -401,7 +403,7 @@ std::shared_ptr<void> Group::on_readers(std::function<void(const ReaderRoll&)> f
 }
 
 void Group::report(const Heartbeat& heartbeat, std::string place) {
-  impl_->driver().tell([&](Member& member) { member.report(heartbeat, std::move(place)); });
+  impl_->driver().report(heartbeat, std::move(place));
 }
 
 void Group::lost_touch(Rank rank) {
@@ -416,8 +418,18 @@ void Group::depart() {
   impl_->driver().tell([](Member& member) { member.depart(); });
 }
 
-void Group::offer(std::uint32_t after, RosterChange change, std::string evidence, std::string order) {
-  impl_->driver().tell([&](Member& member) { member.offer(after, change, std::move(evidence), std::move(order)); });
+void Group::offer(std::uint32_t after, RosterChange change, std::string evidence, std::string order, bool reconnects) {
+  impl_->driver().tell(
+      [&](Member& member) { member.offer(after, change, std::move(evidence), std::move(order), reconnects); });
+}
+
+void Group::take_settled_config() {
+  std::string refusal = level_refusal(setup().config, rosters_after(0).front().members.size());
+  impl_->driver().tell([&](Member& member) { member.refuse_levels(std::move(refusal)); });
+}
+
+std::chrono::steady_clock::time_point Group::last_progress() const noexcept {
+  return impl_->driver().last_progress();
 }
 
 void Group::answer(std::string name, std::string words) {

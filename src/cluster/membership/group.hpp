@@ -2,6 +2,7 @@
 // the run goes on. Threads of its own keep it so, whatever the rank computes or waits for.
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -45,6 +46,7 @@ struct GroupSetup {
   std::function<std::string(const std::string& snapshot)> refuse_rollback;
   /// See MemberOptions::least_workers.
   std::function<Rank(const std::string& note)> least_workers{};
+  bool replaces_founder = false;  ///< See MemberOptions.
 };
 
 /// Who has asked ranks to listen, and who is revoked: the values under run_keys::kReaders and kRevoked, by
@@ -83,6 +85,8 @@ class Group {
   /// This rank's lease is about to run out: no step may begin. Cheap.
   [[nodiscard]] bool is_paused() const noexcept;
   [[nodiscard]] std::optional<GroupEnd> end() const;
+  /// Returns when any worker of the job last made progress. It takes no lock.
+  [[nodiscard]] std::chrono::steady_clock::time_point last_progress() const noexcept;
   /// The oldest request for a level that waits. Nothing where a later roster than `followed` is known, which may have
   /// changed what there is to do.
   [[nodiscard]] std::optional<OperatorRequest> level_request(std::uint32_t followed) const;
@@ -105,7 +109,11 @@ class Group {
   void depart();
   /// Proposes an order (is_order()) as the successor of the roster of epoch `after`, once no verdict or request waits.
   /// Nothing where that roster has a successor or an offer already, or is not of kTraining.
-  void offer(std::uint32_t after, RosterChange change, std::string evidence, std::string order);
+  /// With `reconnects`, the workers connect again under that view, as they do after a join.
+  void offer(std::uint32_t after, RosterChange change, std::string evidence, std::string order,
+             bool reconnects = false);
+  /// Must be called when the configuration has been settled, which the data may do after the rendezvous.
+  void take_settled_config();
   /// To the level_request() of that name, as of run_keys::answer.
   void answer(std::string name, std::string words);
   /// Its own work has failed, which ends the run for all. Nothing where end() has a value.

@@ -98,7 +98,7 @@ void Member::absorb() {
 void Member::enter(const Roster& next) {
   const auto [rank, life] = options_.self;
   offer_.reset();
-  if (!is_order(next.change)) entered_at_ = monitor_.awake();
+  if (!is_order(next.change) || next.formed == next.epoch) entered_at_ = monitor_.awake();
   if (!next.has(rank, life)) {
     if (!has_joined_) return;
     const bool has_left = next.change == RosterChange::kLeft;
@@ -253,6 +253,9 @@ void Member::decide() {
   next_call_.reset();
   if (is_over()) return;
   monitor_.judge();
+  for (const Peer& peer : monitor_.peers()) {
+    if (peer.last) job_progress_ = std::max(job_progress_, peer.last->job_progress);
+  }
   std::optional<StoreCall> call = choose_call();
   miss_store();
   if (is_over() || is_calling_ || since(retry_at_) < Tick{0}) return;
@@ -304,6 +307,7 @@ void Member::call_ended(bool has_succeeded) {
 
 void Member::report(const Heartbeat& heartbeat, std::string place) {
   if (heartbeat != node_) moved_at_ = monitor_.awake();
+  if (heartbeat.progress != node_.progress) ++job_progress_;
   node_ = heartbeat;
   if (!place.empty()) place_ = std::move(place);
   if (heartbeat.epoch <= furthest_epoch_) return;
@@ -351,7 +355,7 @@ bool Member::is_confirmed(std::uint64_t ticket) const noexcept {
 }
 
 Beat Member::beat() const {
-  Beat beat{node_, roster().epoch, is_paused_, has_channels_};
+  Beat beat{node_, roster().epoch, is_paused_, has_channels_, job_progress_};
   beat.node.incarnation = options_.self.incarnation;
   if (beat.node.epoch == 0) beat.node.epoch = furthest_epoch_;
   return beat;
@@ -365,6 +369,10 @@ std::optional<Beat> Member::take_beat() {
 
 std::vector<MemberLine> Member::take_lines() {
   return std::exchange(lines_, {});
+}
+
+bool Member::survives_losses() const noexcept {
+  return options_.min_ranks > 0 && !(planted(NodeBug::kFailWhileLoading) && roster().is_first_start());
 }
 
 bool Member::is_first() const noexcept {

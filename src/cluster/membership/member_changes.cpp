@@ -85,7 +85,8 @@ std::optional<StoreCall> Member::try_to_join() {
   if (hears_all && !roster().index_of(rank)) {
     entered_at_ = monitor_.awake();  // however long the run keeps it waiting
     if (std::optional<StoreCall> call = update_suspicions()) return call;
-    const bool is_open = roster().stage == RunStage::kTraining || planted(NodeBug::kJoinAtAnyStage);
+    const bool is_open = roster().stage == RunStage::kTraining ||
+                         (options_.replaces_founder && roster().is_first_start()) || planted(NodeBug::kJoinAtAnyStage);
     const bool is_suited = suited_epoch_ >= (is_order(roster().change) ? roster().formed : roster().epoch);
     if (!is_open || !is_suited || is_anybody_missed()) return std::nullopt;
     return propose(successor(RosterChange::kJoined, options_.self));
@@ -134,10 +135,11 @@ std::optional<StoreCall> Member::serve(const OperatorRequest& request) const {
   return propose(next);
 }
 
-void Member::offer(std::uint32_t after, RosterChange change, std::string evidence, std::string order) {
+void Member::offer(std::uint32_t after, RosterChange change, std::string evidence, std::string order, bool reconnects) {
   if (offer_ || after != roster().epoch || roster().stage != RunStage::kTraining) return;
   offer_ = successor(change, {}, std::move(evidence));
   offer_->order = std::move(order);
+  if (reconnects) offer_->formed = offer_->epoch;
 }
 
 std::optional<OperatorRequest> Member::level_to_set() const {

@@ -13,6 +13,8 @@
 #include "concerto/comm/patient_calls.hpp"
 #include "concerto/comm/run_keys.hpp"
 
+#include "base/progress/activity.hpp"
+
 namespace concerto {
 namespace {
 
@@ -75,8 +77,10 @@ MemberDriver::~MemberDriver() {
 void MemberDriver::tell(const std::function<void(Member&)>& event) {
   const std::scoped_lock lock(mutex_);
   member_.pass_time(now());
+  const std::uint64_t progress = member_.beat().job_progress;
   event(member_);
   member_.decide();
+  if (member_.beat().job_progress != progress) last_progress_ = now();
   const Outline outline{member_.roster().epoch, member_.is_paused(), member_.is_over(),
                         member_.level_to_set().value_or(OperatorRequest{}).name};
   // Somebody may have seen a pause by the clock that the member has not.
@@ -84,6 +88,20 @@ void MemberDriver::tell(const std::function<void(Member&)>& event) {
   const bool has_resumed = before != member_.works_until() && now() >= before;
   if (std::exchange(outline_, outline) != outline || has_resumed) has_changed_ = has_news_ = true;
   if (has_news_ || member_.has_call()) changed_.notify_all();
+}
+
+Heartbeat MemberDriver::heartbeat_with_activity() const {
+  Heartbeat heartbeat = reported_;
+  heartbeat.progress += work_done();
+  heartbeat.owes = heartbeat.owes || is_work_owed();
+  return heartbeat;
+}
+
+void MemberDriver::report(const Heartbeat& heartbeat, std::string place) {
+  tell([&](Member& member) {
+    reported_ = heartbeat;
+    member.report(heartbeat_with_activity(), std::move(place));
+  });
 }
 
 void MemberDriver::tell_records(const std::function<void(Member&)>& event) {
@@ -118,6 +136,9 @@ void MemberDriver::keep_time() {
   for (bool is_last = false; !is_last;) {
     tell([this](Member& member) {
       if (stop_.stop_requested()) member.hurry();
+      // A rollback resets the furthest epoch, which an old heartbeat must not set again.
+      if (member.roster().stage == RunStage::kStarting) reported_.epoch = 0;
+      member.report(heartbeat_with_activity(), "");
     });
     std::unique_lock lock(mutex_);
     is_last = is_ending();

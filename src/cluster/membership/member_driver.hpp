@@ -43,6 +43,12 @@ class MemberDriver {
   void start(MemberHooks hooks);
 
   void tell(const std::function<void(Member&)>& event);
+  /// The member gets this heartbeat, together with the activity of the process.
+  void report(const Heartbeat& heartbeat, std::string place);
+  /// Returns when any worker of the job last made progress.
+  [[nodiscard]] std::chrono::steady_clock::time_point last_progress() const noexcept {
+    return origin_ + last_progress_.load();
+  }
   template <class Question>
   auto ask(const Question& question) const {
     const std::scoped_lock lock(mutex_);
@@ -71,6 +77,7 @@ class MemberDriver {
   [[nodiscard]] bool rest_until(Tick time);
   [[nodiscard]] bool is_ending() const { return is_closing_ || member_.is_over(); }
 
+  [[nodiscard]] Heartbeat heartbeat_with_activity() const;
   void keep_time();
   void say_lines();
   void make_calls();
@@ -92,11 +99,13 @@ class MemberDriver {
   Clock::time_point origin_ = Clock::now();
   std::atomic<LeaseId> lease_{0};
   std::atomic<Tick> works_until_;
+  std::atomic<Tick> last_progress_{Tick{0}};
   std::stop_source closing_;
 
   mutable std::mutex mutex_;  // of what follows
   Member member_;
   Outline outline_;
+  Heartbeat reported_;
   bool has_changed_ = false;   ///< since on_change
   bool has_news_ = false;      ///< for the clock's thread
   bool has_new_link_ = false;  ///< which gets a beat at once

@@ -12,12 +12,13 @@
 namespace concerto {
 
 std::string to_text(const Beat& beat) {
-  return fmt::format("{} {:d} {:d} {}", beat.roster, beat.is_paused, beat.has_channels, to_text(beat.node));
+  return fmt::format("{} {:d} {:d} {} {}", beat.roster, beat.is_paused, beat.has_channels, beat.job_progress,
+                     to_text(beat.node));
 }
 
 std::optional<Beat> parse_beat(std::string_view text) {
   FieldReader fields(text);
-  Beat beat{{}, fields.number<std::uint32_t>(), fields.flag(), fields.flag()};
+  Beat beat{{}, fields.number<std::uint32_t>(), fields.flag(), fields.flag(), fields.number<std::uint64_t>()};
   const std::optional<Heartbeat> node = parse_heartbeat(std::string(fields.rest()));
   if (!fields.ok() || !node) return std::nullopt;
   beat.node = *node;

@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "cluster/exchange/critical_path.hpp"
 #include "cluster/metrics/dial_facts.hpp"
 #include "cluster/metrics/hot_rows_facts.hpp"
 #include "cluster/metrics/lease_facts.hpp"
@@ -57,6 +58,7 @@ struct ReplicationFacts {
   DialFacts dial{};
   SentinelFacts sentinel{};
   std::optional<LeaseFacts> leases{};
+  std::optional<CriticalPath> critical_path;  ///< only for synchronous jobs whose workers never changed
   HotRowsFacts hot_rows{};
   bool is_partitioned = false;
   std::uint64_t predicted_peak_bytes = 0;  ///< of this rank, when the job had its fewest workers

@@ -40,8 +40,17 @@ Lineup inherit(const Lineup& departed, Lineup newcomers, std::vector<Rank>& owne
 /// `owners` are those of the first lineup. Adds to `moved` what each later one moves. With `keeps_ranges`, a worker
 /// that replaces another gets just its blocks, so that no other worker needs more memory meanwhile.
 std::vector<Rank> place_along(std::span<const PlacedBlock> blocks, std::vector<Rank> owners,
-                              std::span<const Lineup> lineups, std::span<std::uint32_t> moved, bool keeps_ranges) {
+                              std::span<const Lineup> lineups, std::span<std::uint32_t> moved, bool keeps_ranges,
+                              std::span<const RangeLeases> leases) {
   for (std::size_t k = 1; k < lineups.size(); ++k) {
+    if (k < leases.size() && !leases[k].empty()) {
+      std::size_t block = 0;
+      for (std::size_t place = 0; place < leases[k].size(); ++place) {
+        const Rank holder = lineups[k].at(place);
+        for (std::uint32_t left = leases[k][place]; left > 0; --left)
+          moved[k] += std::exchange(owners.at(block++), holder) != holder ? 1 : 0;
+      }
+    }
     if (lineups[k] == lineups[k - 1]) continue;
     Lineup newcomers;
     std::ranges::set_difference(lineups[k], lineups[k - 1], std::back_inserter(newcomers));
@@ -58,7 +67,7 @@ std::vector<Rank> place_along(std::span<const PlacedBlock> blocks, std::vector<R
 }
 
 TableShards cut_and_place(const RowLengths& lengths, Side side, const WorkModel& work, std::span<const Lineup> lineups,
-                          bool in_ranges, ShardPlan& plan) {
+                          bool in_ranges, std::span<const RangeLeases> leases, ShardPlan& plan) {
   TableShards shards = cut_table(lengths, work);
   if (lengths.rows == 0) return shards;
   std::vector<PlacedBlock> placed;
@@ -68,20 +77,21 @@ TableShards cut_and_place(const RowLengths& lengths, Side side, const WorkModel&
   }
   shards.owners = place_along(
       placed, in_ranges ? place_in_ranges(shards.work, lineups.front()) : place_blocks(placed, lineups.front()),
-      lineups, plan.moved, in_ranges);
+      lineups, plan.moved, in_ranges, leases);
   deal_rounds(shards, plan.ranks, plan.rounds);
   return shards;
 }
 
 ShardPlan plan_both(const RowLengths& by_user, const RowLengths& by_item, const WorkModel& work,
-                    std::span<const Lineup> lineups, std::uint32_t rounds, bool users_in_ranges) {
+                    std::span<const Lineup> lineups, std::uint32_t rounds, bool users_in_ranges,
+                    std::span<const RangeLeases> leases) {
   CONCERTO_CHECK(!lineups.empty() && !lineups.back().empty() && rounds > 0, "a run of no ranks or no rounds");
   ShardPlan plan;
   plan.ranks = static_cast<Rank>(lineups.back().size());
   plan.rounds = rounds;
   plan.moved.resize(lineups.size());
-  plan.users = cut_and_place(by_user, Side::kUsers, work, lineups, users_in_ranges, plan);
-  plan.items = cut_and_place(by_item, Side::kItems, work, lineups, false, plan);
+  plan.users = cut_and_place(by_user, Side::kUsers, work, lineups, users_in_ranges, leases, plan);
+  plan.items = cut_and_place(by_item, Side::kItems, work, lineups, false, {}, plan);
   return plan;
 }
 
@@ -96,12 +106,13 @@ ShardPlan plan_shards(const RowLengths& by_user, const RowLengths& by_item, cons
 
 ShardPlan plan_shards_after(const RowLengths& by_user, const RowLengths& by_item, const WorkModel& work,
                             std::span<const Lineup> lineups, std::uint32_t rounds) {
-  return plan_both(by_user, by_item, work, lineups, rounds, false);
+  return plan_both(by_user, by_item, work, lineups, rounds, false, {});
 }
 
 ShardPlan plan_ranges_after(const RowLengths& by_user, const RowLengths& by_item, const WorkModel& work,
-                            std::span<const Lineup> lineups, std::uint32_t rounds) {
-  return plan_both(by_user, by_item, work, lineups, rounds, true);
+                            std::span<const Lineup> lineups, std::uint32_t rounds,
+                            std::span<const RangeLeases> leases) {
+  return plan_both(by_user, by_item, work, lineups, rounds, true, leases);
 }
 
 }  // namespace concerto

@@ -61,6 +61,9 @@ enum class NodeBug : std::uint8_t {
   kCountLeavers,           ///< those who are leaving count when another asks to
   kLeaveAfterLoss,         ///< a rank leaves though a loss has made it indispensable
   kGrantAgain,             ///< a request that is granted is served once more
+  kLeaseBeyondMemory,      ///< a fast worker gets more users than it has memory for
+  kLeaseOnOneEpoch,        ///< every slow epoch moves blocks
+  kFailWhileLoading,       ///< the loss of a worker ends a run that has not begun to train
   kCount
 };
 

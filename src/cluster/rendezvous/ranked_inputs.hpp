@@ -23,7 +23,7 @@ struct RankedInputs {
   RunSnapshots* snapshots = nullptr;      ///< nullptr: none are taken
   double load_seconds = 0.0;              ///< that `data` took
   const MemoryVerdict* memory = nullptr;  ///< nullptr: there is enough for any layout
-  std::string why_not_gpu{};              ///< as Engine::why_not_gpu
+  bool has_left_gpu = false;              ///< Some worker has fallen back to the CPU since the workers connected.
   bool has_page = false;                  ///< The first worker keeps a history for `train --page`.
   const RankedInputs* refit = nullptr;    ///< The second training of solver.refit, except for its number of epochs.
   std::optional<std::uint64_t> replaced_digest{};  ///< See FounderOrigin.

@@ -245,6 +245,11 @@ void require_alike(const std::vector<RankFacts>& ranks) {
   for (Rank r = 1; r < ranks.size(); ++r) require_like_first(ranks[0], ranks[r], words_for_founder(r));
 }
 
+void require_like_founder(const RankFacts& founder, Rank rank, RankFacts joiner) {
+  joiner.world_size = founder.world_size;  // its own only bounds its rank
+  require_like_first(founder, joiner, words_for_joiner(rank));
+}
+
 std::string compare_backends(const std::multimap<Rank, RankFacts>& workers, bool is_deterministic) {
   constexpr std::size_t kMostNamed = 4;
   std::string named;
@@ -281,9 +286,8 @@ std::vector<RankFacts> meet_founders(Store& store, Rank count, Rank rank, const 
   std::vector<RankFacts> founders(count);
   for (Rank r = 0; r < count; ++r) founders[r] = parse_facts(values[facts_key(r)]);
   fetch_configs(store, mine.config_json, founders);
-  RankFacts joiner = mine;
-  joiner.world_size = count;  // its own only bounds its rank
-  require_like_first(founders.front(), joiner, words_for_joiner(rank));
+  // A worker that has loaded its data has compared itself with the settled run instead.
+  if (mine.data.empty() || !founders.front().data.empty()) require_like_founder(founders.front(), rank, mine);
   return founders;
 }
 

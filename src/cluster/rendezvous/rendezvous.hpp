@@ -23,7 +23,7 @@ struct RankFacts {
   std::string command = "train";
   Rank world_size = 1;
   std::string config_json;     ///< in full, without what may differ from machine to machine
-  std::vector<DataPart> data;  ///< the training part first
+  std::vector<DataPart> data;  ///< the training part first; empty until the worker has loaded it
   RankPlace place;
   std::uint64_t process = 0;
   Incarnation incarnation = 1;
@@ -61,6 +61,8 @@ void apply_to_join(Store& store, const JobEnvironment& job, const RankFacts& min
 
 /// Throws the first difference, if any, between the ranks' facts (see meet).
 void require_alike(const std::vector<RankFacts>& ranks);
+/// The same for a worker that joins later.
+void require_like_founder(const RankFacts& founder, Rank rank, RankFacts joiner);
 
 /// Returns a warning if some of these workers use a GPU and others do not, and otherwise nothing. It names the workers
 /// that use the CPU, with their reasons. If the run must be deterministic, throws Error{kUnsupported} instead.

@@ -28,7 +28,7 @@ void origin_fields(auto& fields, auto& origin) {
          snapshots.last_number, snapshots.resumed_from, snapshots.resumed_epoch);
   auto& founder = origin.founder;
   fields(founder.began, founder.load_seconds, founder.model, founder.warm_rank, founder.has_biases);
-  fields(origin.measures_epochs, origin.lacks_memory, origin.least_workers, origin.refit_epochs);
+  fields(origin.measures_epochs, origin.lacks_memory, origin.least_workers, origin.refit_epochs, origin.has_left_gpu);
   fields.each(founder.replaced_digest, [&](auto& digest) { fields(digest); });
   auto& dial = origin.dial;
   fields(origin.training_began, dial.control, dial.placement, dial.setting.steps[0], dial.setting.steps[1]);

@@ -51,6 +51,7 @@ struct RunOrigin {
   bool lacks_memory = false;        ///< Some founder has no room for the replicated layout.
   std::uint32_t least_workers = 1;  ///< With fewer, some founder has no room for its share.
   std::uint32_t refit_epochs = 0;   ///< Positive once the run has begun its refit.
+  bool has_left_gpu = false;        ///< See RankedInputs.
   bool operator==(const RunOrigin&) const = default;
 };
 

@@ -45,7 +45,9 @@ std::string obstacle_to_partitioning(const Config& config, const TrainOptions& o
   need(!supports(options.solver, "replication.layout", "partitioned"), R"(solver.kind = "als")");
   need(founders > 1 && replication.level != "strong", R"(replication.level = "strong")");
   need(founders > 1 && replication.control != "fixed", R"(replication.control = "fixed")");
-  need(founders > 1 && replication.placement != "ring", R"(replication.placement = "ring")");
+  need(founders > 1 && replication.is_asynchronous() && replication.placement != "ring" &&
+           replication.layout != "partitioned",
+       R"(replication.layout = "partitioned")");
   need(replication.collective == "factors", R"(replication.collective = "auto")");
   need(config.compute.deterministic, "compute.deterministic = false");
   if (changes.empty()) return {};
@@ -81,7 +83,7 @@ ShardedOptions job_layout(const Config& config, const TrainOptions& options, con
                                          : 0;
   layout.rounds = replication.rounds > 0 ? replication.rounds
                                          : std::max(least_rounds, best_rounds(options, users, items, founders));
-  layout.item_tiles = item_tiles(items.rows, options, layout.collective, layout.rounds);
+  layout.item_tiles = item_tiles(items.rows, options, layout.collective, layout.rounds, founders);
   return layout;
 }
 

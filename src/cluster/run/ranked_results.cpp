@@ -2,10 +2,12 @@
 #include <algorithm>
 
 #include "cluster/control/dial/dial_service.hpp"
+#include "cluster/exchange/gather_joined.hpp"
 #include "cluster/exchange/gathered_values.hpp"
 #include "cluster/exchange/rank_steps.hpp"
 #include "cluster/run/rank_memory.hpp"
 #include "cluster/run/ranked_training.hpp"
+#include "comm/nccl/device_collectives.hpp"
 
 namespace concerto {
 namespace {
@@ -53,7 +55,7 @@ void RankedTraining::take_result(const TrainObserver& observer) {
 void RankedTraining::gather_facts(const Roster& roster, Communicator& communicator) {
   facts_.level = inputs().config.replication.level;
   facts_.ranks = communicator.size();
-  facts_.collectives = communicator.name();
+  facts_.collectives = transport_name(communicator);
   facts_.is_partitioned = layout_.is_partitioned;
   if (inputs().memory != nullptr && inputs().memory->predictor) {
     Rank fewest = founders_;
@@ -69,12 +71,27 @@ void RankedTraining::gather_facts(const Roster& roster, Communicator& communicat
   });
   const ReplicationConfig& config = inputs().config.replication;
   facts_.dial = gather_dial_facts(steps, config, group_->rosters_after(0), dial_meter_);
+  if (config.leases_between_epochs) facts_.leases = strong_->lease_facts(group_->rosters_after(0));
   facts_.sentinel.max_drift = config.sentinel.max_drift;
   facts_.sentinel.within_ms = config.sentinel.within_ms;
   if (asynchronous_) without_copy_ = asynchronous_->gather_metrics(steps, roster, facts_);
   if (const Rank place = eldest(roster); place != 0) take_costs_of(place, steps, facts_);
   RankSteps pacing(communicator, roster.formed, Purpose::kPacing);
   if (pace_) facts_.pacing = pacing_of_all(pacing, *pace_);
+}
+
+/// The communicator of GPUs passes host memory on to Gloo.
+std::string RankedTraining::transport_name(Communicator& communicator) const {
+  return std::string(origin_.has_left_gpu && device_collectives(communicator) != nullptr ? "gloo"
+                                                                                         : communicator.name());
+}
+
+void RankedTraining::measure_critical_path(RankSteps& steps) {
+  const std::vector<PathInterval> own = own_intervals();
+  const auto is_disturbance = [](const Roster& one) { return one.formed == one.epoch && !is_order(one.change); };
+  const bool is_comparable = !asynchronous_ && std::ranges::none_of(group_->rosters_after(1), is_disturbance);
+  const auto [fewest, most] = std::ranges::minmax(values_of_ranks(steps, is_comparable ? own.size() : 0));
+  if (fewest > 0 && fewest == most) facts_.critical_path = critical_path_of(gather_joined(steps, own), steps.ranks());
 }
 
 Roster RankedTraining::first_of_publishing() const {

@@ -8,22 +8,17 @@
 #include <utility>
 
 #include <fmt/format.h>
-#include <unistd.h>
 
-#include "concerto/base/at_rest_key.hpp"
-#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
-#include "concerto/comm/patient_calls.hpp"
-#include "concerto/comm/run_keys.hpp"
 #include "concerto/train/sharded.hpp"
 
 #include "cluster/async/epochs/epoch_service.hpp"
 #include "cluster/checkpoint/run_snapshots.hpp"
 #include "cluster/exchange/gathered_values.hpp"
 #include "cluster/exchange/rank_steps.hpp"
+#include "cluster/membership/participation.hpp"
 #include "cluster/reads/epoch_shelf.hpp"
 #include "cluster/rendezvous/fabric.hpp"
-#include "cluster/rendezvous/rendezvous.hpp"
 #include "cluster/run/layout.hpp"
 #include "cluster/run/rank_memory.hpp"
 #include "cluster/run/too_few_workers.hpp"
@@ -67,26 +62,6 @@ void warn_of_idle_settings(const Config& config, Rank founders, const Log& log) 
                          named - 1, founders - 1));
 }
 
-RankFacts facts_of(const JobEnvironment& job, const JobStore& meeting_place, const RankedInputs& inputs,
-                   const Backend& backend) {
-  RankFacts facts;
-  facts.version = CONCERTO_VERSION;
-  facts.world_size = job.world_size;
-  Config compared = inputs.config;  // machines may have one key in different places
-  const SharedKey key = AtRestKey::held_or_read(compared.security.at_rest_key);
-  compared.security.at_rest_key = key ? "the key " + checksum_text(key->id()) : "";
-  facts.config_json = comparable_config(config_to_json(compared));
-  facts.data = inputs.data.parts;
-  facts.place = place_of_this_process(inputs.config.cluster);
-  find_way_to_store(facts.place, inputs.config.cluster, job.store.empty() ? inputs.config.cluster.store : job.store);
-  facts.place.authority = meeting_place.own_authority();
-  facts.why_not_gpu = inputs.why_not_gpu;
-  find_device(facts.place, inputs.config.cluster, backend.name() == "cuda");
-  facts.process = static_cast<std::uint64_t>(getpid());
-  facts.incarnation = job.incarnation;
-  return facts;
-}
-
 bool has_stopped_early(const TrainingCourse& course, const TrainOptions& options) {
   return options.stop_after > 0 && course.epoch - course.best_epoch >= options.stop_after;
 }
@@ -103,45 +78,37 @@ double wall_clock_seconds() {
 
 // -- becoming a member --
 
-std::optional<FounderOrigin> await_founder(Store& store, const ClusterConfig& cluster) {
-  std::optional<Roster> second;
-  const auto deadline = std::chrono::steady_clock::now() + std::chrono::milliseconds(cluster.meet_limit_ms);
-  (void)follow_until(store, std::string(run_keys::kAll), deadline, [&](const StoreEntry& entry) {
-    if (entry.key == run_keys::roster(2)) second = parse_roster(entry.value);
-    return second || entry.key == run_keys::kFailure;
-  });
-  if (!second || second->stage != RunStage::kTraining) return std::nullopt;
-  return parse_origin(second->note).founder;
-}
-
-RankedTraining::RankedTraining(const JobEnvironment& job, const JobStore& meeting_place, const RankedInputs& inputs,
-                               Backend& backend, const Log& log, std::stop_token stop)
-    : job_(job),
+RankedTraining::RankedTraining(std::shared_ptr<Group> group, std::shared_ptr<Assembly> assembly,
+                               const RankedInputs& inputs, Backend& backend)
+    : job_(group->setup().job),
       first_inputs_(inputs),
       backend_(backend),
-      log_(log),
-      stop_(std::move(stop)),
-      founders_(job.world_size),
-      reporter_(meeting_place.store(), inputs) {
-  if (!job.joins) load_as_founder(meeting_place.store());
-  group_ = std::make_unique<Group>(
-      GroupSetup{job, meeting_place, inputs.config, log, facts_of(job, meeting_place, inputs, backend), stop_,
-                 [this](const std::string& snapshot) { return refuse_rollback(snapshot); },
-                 [](const std::string& note) { return parse_origin(note).least_workers; }});
+      log_(group->setup().log),
+      stop_(group->setup().stop),
+      founders_(job_.world_size),
+      reporter_(group->setup().meeting_place.store(), inputs),
+      group_(std::move(group)),
+      assembly_(std::move(assembly)) {
   if (has_ended(GroupEnd::Kind::kTooLate)) return;
   changes_ = std::make_unique<MembershipLog>(*group_);
   readers_ = std::make_unique<ReplicaServer>(*group_, inputs);
-  assembly_ = std::make_unique<Assembly>(*group_);
-  if (group_->links(roster()).collectives == "channel" && inputs.config.security.plain_channel) {
-    log.warn(
-        "security.plain_channel is set: traffic between workers is NOT encrypted, and workers are not authenticated");
-  }
-  attempt([&] {
-    if (job.joins) take_origin();
+}
+
+void RankedTraining::found(const Roster& roster) {
+  RankSteps steps(assembly_->of(roster), roster.formed, Purpose::kReadiness);
+  steps.work_together([&] {
+    load_as_founder();
     watch_steps();
-    if (!job.joins) start(roster());
   });
-  origin_promise_.set_value();
+  start(roster);
+}
+
+void RankedTraining::join() {
+  if (has_ended(GroupEnd::Kind::kTooLate)) return;
+  attempt([this] {
+    take_origin();
+    watch_steps();
+  });
 }
 
 /// All that shapes the factors follows from the number of founders, whoever trains later.
@@ -158,19 +125,15 @@ void RankedTraining::make_strong_training() {
   strong_->set_least_workers(origin_.least_workers);
 }
 
-void RankedTraining::load_as_founder(Store& store) {
+void RankedTraining::load_as_founder() {
+  origin_.has_left_gpu = inputs().has_left_gpu;
   if (inputs().memory != nullptr) {
     origin_.lacks_memory = inputs().memory->lacks_memory;
     origin_.least_workers = inputs().memory->least_workers;
   }
   make_strong_training();
   const auto begin = std::chrono::steady_clock::now();
-  try {
-    strong_->load_as_founder();
-  } catch (const std::exception& error) {
-    decline_meeting(store, job_.rank, error.what(), is_bad_input(error));
-    throw;
-  }
+  strong_->load_as_founder();
   const std::chrono::duration<double> took = std::chrono::steady_clock::now() - begin;
   origin_.founder = {wall_clock_seconds() - seconds_since_process_start(),
                      inputs().load_seconds + took.count(),
@@ -206,10 +169,7 @@ void RankedTraining::watch_steps() {
 std::string RankedTraining::refuse_rollback(const std::string& snapshot) const {
   if (first_inputs_.snapshots == nullptr)
     return "this run does not write checkpoints because output.snapshots is not set";
-  // The group may ask a moment before the constructor is through.
-  if (has_origin_.wait_for(std::chrono::seconds(10)) != std::future_status::ready) {
-    return fmt::format("rank {} is still starting; try again", job_.rank);
-  }
+
   if (refit_epochs_of(roster()) > 0) return "the run is refitting, and a refit has no checkpoints";
   return first_inputs_.snapshots->refuse_rollback(snapshot);
 }
@@ -232,11 +192,7 @@ void RankedTraining::run(const TrainObserver& shown, const Publish& publish) {
       const Roster now = roster();
       is_done = now.stage == RunStage::kDone && now.has(job_.rank, job_.incarnation);
       if (is_done) return;
-      if (const std::optional<GroupEnd> end = group_->end()) throw error_of(end->why, job_.rank);
-      if (!now.has(job_.rank, job_.incarnation)) {
-        group_->await_next(now);  // throws the end, which is on its way
-        return;
-      }
+      require_membership(*group_, now);
       require_enough_workers(now, origin_.least_workers);
       if (has_nccl && group_->links(now).collectives != "nccl") {
         has_nccl = false;
@@ -265,36 +221,8 @@ void RankedTraining::run(const TrainObserver& shown, const Publish& publish) {
   }
 }
 
-/// Returns where there is a roster to go on under.
 void RankedTraining::attempt(const std::function<void()>& stage) {
-  try {
-    stage();
-  } catch (const Regroup&) {
-    return;
-  } catch (const SharedError& failure) {
-    has_lost_touch_ = false;
-    give_up(failure);
-    throw;
-  } catch (const std::exception& failure) {
-    const bool is_of_exchange = assembly_ && assembly_->has_failed();
-    has_lost_touch_ = is_of_exchange || group_->end();
-    if (!is_of_exchange) {
-      give_up(failure);
-      throw;
-    }
-    assembly_->await_verdict();
-  }
-}
-
-void RankedTraining::give_up(const std::exception& failure) {
-  const auto* const error = dynamic_cast<const Error*>(&failure);
-  const bool is_stopped = error != nullptr && error->code() == ErrorCode::kCancelled;
-  const FailureKind kind = is_bad_input(failure) ? FailureKind::kRefused : FailureKind::kAborted;
-  group_->give_up({{kind, failure.what()}, is_stopped ? kNoRank : job_.rank, is_stopped, reason_of(failure)});
-  if (assembly_) assembly_->dissolve();
-  // What fails on a rank that was fenced off has no other cause than that.
-  const std::optional<GroupEnd> end = group_->end();
-  if (end && end->kind == GroupEnd::Kind::kExpelled) throw error_of(end->why, job_.rank);
+  attempt_stage(*group_, *assembly_, stage, has_lost_touch_);
 }
 
 bool RankedTraining::has_ended(GroupEnd::Kind kind) const {
@@ -311,14 +239,14 @@ void RankedTraining::confirm() {
 void RankedTraining::start(const Roster& roster) {
   const bool is_first_start = roster.snapshot.empty() && !is_refitting();
   Communicator& communicator = assembly_->of(roster);
-  facts_.collectives = communicator.name();
+  facts_.collectives = transport_name(communicator);
   RankSteps steps(communicator, roster.formed, Purpose::kReadiness);
   origin_.measures_epochs |= is_first_start && measures_from_start(inputs().config);
   const RunOrigin first = parse_origin(steps.text_of_first(encode_origin(origin_)));
   origin_.founder = first.founder;
   origin_.measures_epochs = first.measures_epochs;
   if (is_first_start) agree_on_layout(steps);
-  if (is_first_start && roster.epoch > 1) strong_->follow(*group_, roster);  // entries may have been released
+  if (is_first_start && roster.epoch > 1) steps.work_together([&] { strong_->follow(*group_, roster); });
   RunSnapshots* const snapshots = inputs().snapshots;
   std::optional<TrainingState> state;
   if (snapshots != nullptr) {  // before anything is dropped, which is kept should this fail
@@ -456,6 +384,8 @@ void RankedTraining::train_by_collectives(const Roster& roster, const TrainObser
   EpochShelf shelf(*readers_, last_start(*group_, roster).epoch, roster.formed);
   StrongHooks hooks;
   hooks.stop = stop_;
+  hooks.may_exchange_in_place = !origin_.has_left_gpu;
+  if (inputs().config.replication.leases_between_epochs) hooks.lease_clock = [this] { return seconds_of_training(); };
   hooks.snapshots = inputs().snapshots;
   hooks.read_snapshot = std::bind_front(&RankedTraining::last_snapshot, this);
   hooks.on_resumed = [&](Communicator& communicator, const RecoveryFacts& facts) {

@@ -5,7 +5,6 @@
 #include <cstdint>
 #include <exception>
 #include <functional>
-#include <future>
 #include <memory>
 #include <optional>
 #include <stop_token>
@@ -30,16 +29,19 @@
 
 namespace concerto {
 
-/// For a rank that is to join. Nothing where training does not begin within cluster.meet_limit_ms: joining says why.
-[[nodiscard]] std::optional<FounderOrigin> await_founder(Store& store, const ClusterConfig& cluster);
-
 /// A rank's part of a run. From one thread.
 class RankedTraining {
  public:
-  /// A founder loads its rows, meets the others and gets the state to begin with; another rank joins. The errors of
-  /// ShardedTrainer, which the others are told of, of Group and of RunSnapshots. What is given outlives this.
-  RankedTraining(const JobEnvironment& job, const JobStore& meeting_place, const RankedInputs& inputs, Backend& backend,
-                 const Log& log, std::stop_token stop);
+  /// The inputs and the backend outlive this. One of the next two functions must be called first.
+  RankedTraining(std::shared_ptr<Group> group, std::shared_ptr<Assembly> assembly, const RankedInputs& inputs,
+                 Backend& backend);
+  /// Loads this worker's rows and the first state, and proposes to train. It belongs within attempt_stage, and if the
+  /// members change before they agree, they start again with new objects.
+  void found(const Roster& roster);
+  /// For a worker that has joined a run which is already training.
+  void join();
+  /// See GroupSetup::refuse_rollback.
+  [[nodiscard]] std::string refuse_rollback(const std::string& snapshot) const;
 
   /// What all members of a roster do with the result; called again after a loss. Returns the run's exit status, and on
   /// no member before all is written.
@@ -76,6 +78,8 @@ class RankedTraining {
   [[nodiscard]] Rank eldest(const Roster& roster) const;
   [[nodiscard]] const ReplicationFacts& replication() const noexcept { return facts_; }
   [[nodiscard]] MembershipFacts membership() const;
+  /// All members call this after the model is written.
+  void measure_critical_path(RankSteps& steps);
   [[nodiscard]] monitor::JobWatch* watch() { return reporter_.watch(); }
   /// Before what cannot be taken back: throws if the run may have gone on without this rank.
   void confirm();
@@ -89,13 +93,12 @@ class RankedTraining {
 
  private:
   void make_strong_training();
-  void load_as_founder(Store& store);
+  void load_as_founder();
   void take_origin();
   void watch_steps();
-  [[nodiscard]] std::string refuse_rollback(const std::string& snapshot) const;
+  [[nodiscard]] std::string transport_name(Communicator& communicator) const;
 
   void attempt(const std::function<void()>& stage);
-  void give_up(const std::exception& failure);
 
   void start(const Roster& roster);
   void end_training(const Roster& roster);
@@ -125,8 +128,7 @@ class RankedTraining {
   Rank founders_;
   ShardedOptions layout_;
   RunOrigin origin_;
-  std::promise<void> origin_promise_;
-  std::shared_future<void> has_origin_ = origin_promise_.get_future();
+
   std::unique_ptr<Pace> pace_;
   std::unique_ptr<VersionLog> versions_;
   TrainResult result_;
@@ -137,13 +139,13 @@ class RankedTraining {
 
   std::unique_ptr<StrongTraining> strong_;  // outlives the exchanges, which use its buffers
   ProgressReporter reporter_;
-  std::unique_ptr<Group> group_;
+  std::shared_ptr<Group> group_;
   std::shared_ptr<void> reporting_;
   std::unique_ptr<MembershipLog> changes_;
   std::unique_ptr<ReplicaServer> readers_;
   DialMeter dial_meter_;
   std::unique_ptr<AsynchronousTraining> asynchronous_;
-  std::unique_ptr<Assembly> assembly_;
+  std::shared_ptr<Assembly> assembly_;
 };
 
 }  // namespace concerto

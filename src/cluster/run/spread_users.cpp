@@ -1,67 +1,17 @@
-// See spread_users.hpp. While the first worker works on a thread of its own, it tells the others again and again which
-// rows that work wants next: none for now, a batch, or none any more.
+// See spread_users.hpp. The first worker announces each request, and all workers then serve it together.
 #include "cluster/run/spread_users.hpp"
 
-#include <chrono>
-#include <condition_variable>
 #include <exception>
-#include <future>
-#include <mutex>
-#include <optional>
+#include <memory>
 #include <utility>
 
+#include "base/progress/activity.hpp"
 #include "cluster/exchange/gathered_values.hpp"
+#include "cluster/run/shared_ranking.hpp"
 #include "train/lost_rows.hpp"
 
 namespace concerto {
 namespace {
-
-/// Hands the requests of the working thread to the thread that communicates, and the answers back.
-class RowRequests {
- public:
-  struct Request {
-    RowRange rows;
-    std::uint32_t is_over = 0;
-  };
-
-  FactorTable ask(RowRange rows) {
-    std::unique_lock lock(mutex_);
-    next_.rows = rows;
-    changed_.notify_all();
-    changed_.wait(lock, [this] { return answer_ || is_closed_; });
-    if (!answer_) throw Error(ErrorCode::kCancelled, "a worker was lost while its users were being read");
-    return *std::exchange(answer_, std::nullopt);
-  }
-  void end() {
-    change([this] { next_.is_over = 1; });
-  }
-
-  Request await() {
-    constexpr std::chrono::milliseconds kBetweenSignsOfLife{500};
-    std::unique_lock lock(mutex_);
-    changed_.wait_for(lock, kBetweenSignsOfLife, [this] { return next_.rows.size() > 0 || next_.is_over != 0; });
-    return std::exchange(next_, {});
-  }
-  void answer(FactorTable rows) {
-    change([&] { answer_ = std::move(rows); });
-  }
-  void close() {
-    change([this] { is_closed_ = true; });
-  }
-
- private:
-  void change(const std::function<void()>& how) {
-    const std::scoped_lock lock(mutex_);
-    how();
-    changed_.notify_all();
-  }
-
-  std::mutex mutex_;
-  std::condition_variable changed_;
-  Request next_;
-  std::optional<FactorTable> answer_;
-  bool is_closed_ = false;
-};
 
 /// Returns the rows on the first worker.
 FactorTable gather_batch(RankSteps& steps, const TableShards& users, const Model& model, RowRange batch) {
@@ -89,13 +39,93 @@ FactorTable gather_batch(RankSteps& steps, const TableShards& users, const Model
   return table;
 }
 
-void serve_requests(RankSteps& steps, const TableShards& users, const Model& model, RowRequests& requests) {
-  for (RowRequests::Request request; request.is_over == 0;) {
-    if (steps.rank() == 0) request = requests.await();
-    steps.broadcast(0, std::as_writable_bytes(std::span(&request, 1)));
-    if (request.rows.size() > 0) requests.answer(gather_batch(steps, users, model, request.rows));
+class FirstWorkerService {
+ public:
+  FirstWorkerService(RankSteps& steps, const TableShards& users, const Model& model, Engine* engine)
+      : steps_(&steps), users_(&users), model_(&model), engine_(steps.ranks() > 1 ? engine : nullptr) {
+    if (engine_ != nullptr) ranking_ = std::make_unique<SharedRanking>(engine_->backend());
   }
-}
+
+  /// On the first worker. Returns what the work has thrown.
+  std::exception_ptr lead(const std::function<void(const RowReader&)>& work) {
+    std::exception_ptr failure;
+    if (engine_ != nullptr) engine_->share_ranking(std::bind_front(&FirstWorkerService::share_items, this));
+    try {
+      const OwedWork owed;
+      work(model_->read_users ? std::bind_front(&FirstWorkerService::read_users, this) : RowReader());
+    } catch (const std::exception&) {
+      failure = std::current_exception();
+    }
+    if (engine_ != nullptr) engine_->share_ranking({});
+    if (broken_by_) std::rethrow_exception(broken_by_);
+    ask({}, [] {});
+    return failure;
+  }
+
+  /// On the others.
+  void follow() {
+    for (;;) {
+      Request request;
+      steps_->broadcast(0, std::as_writable_bytes(std::span(&request, 1)));
+      if (request.kind == Kind::kEnd) return;
+      if (request.kind == Kind::kUsers) {
+        const WorkingThread working;
+        (void)gather_batch(*steps_, *users_, *model_, request.rows);
+        continue;
+      }
+      steps_->work_as_team([&](const data::Team& team) {
+        request.kind == Kind::kItems ? ranking_->share_items(team, nullptr, {})
+                                     : (void)ranking_->rank(team, nullptr, nullptr);
+      });
+    }
+  }
+
+ private:
+  enum class Kind : std::uint32_t { kEnd, kUsers, kItems, kRanking };
+  struct Request {
+    Kind kind = Kind::kEnd;
+    RowRange rows{};
+  };
+
+  /// The work may catch an error, but the other workers have stopped serving it then.
+  void ask(Request request, const std::function<void()>& serve) {
+    try {
+      if (!broken_by_) {
+        const PeerWait waiting;
+        steps_->broadcast(0, std::as_writable_bytes(std::span(&request, 1)));
+        return serve();
+      }
+    } catch (const std::exception&) {
+      broken_by_ = std::current_exception();
+    }
+    if (request.kind == Kind::kEnd) std::rethrow_exception(broken_by_);
+    throw Error(ErrorCode::kCancelled, "a worker was lost while its users were being read");
+  }
+
+  FactorTable read_users(RowRange rows) {
+    FactorTable table;
+    ask({Kind::kUsers, rows}, [&] { table = gather_batch(*steps_, *users_, *model_, rows); });
+    return table;
+  }
+
+  Ranker::TopK share_items(const FactorTable& items, std::span<const RowIndex> tie_order) {
+    ask({Kind::kItems},
+        [&] { steps_->work_as_team([&](const data::Team& team) { ranking_->share_items(team, &items, tie_order); }); });
+    return [this](const FactorTable& users, const TopKQuery& query) {
+      TopKResult lists;
+      ask({Kind::kRanking},
+          [&] { steps_->work_as_team([&](const data::Team& team) { lists = ranking_->rank(team, &users, &query); }); });
+      return lists;
+    };
+  }
+
+  RankSteps* steps_;
+  const TableShards* users_;
+  const Model* model_;
+  Engine* engine_;
+  std::unique_ptr<SharedRanking> ranking_;
+  std::exception_ptr broken_by_;
+};
 
 }  // namespace
 
@@ -127,33 +157,15 @@ std::size_t locate_users(RankSteps& steps, std::span<const RowRange> held, Table
 }
 
 void work_with_all_users(RankSteps& steps, const TableShards& users, const Model& model,
-                         const std::function<void(const RowReader&)>& work) {
-  if (!model.read_users) {
-    return steps.work_together([&] {
-      if (steps.rank() == 0) work({});
-    });
-  }
-  RowRequests requests;
+                         const std::function<void(const RowReader&)>& work, Engine* engine) {
+  FirstWorkerService service(steps, users, model, engine);
   std::exception_ptr failure;
-  std::future<void> working;
   if (steps.rank() == 0) {
-    working = std::async(std::launch::async, [&] {
-      try {
-        work(std::bind_front(&RowRequests::ask, &requests));
-      } catch (const std::exception&) {
-        failure = std::current_exception();
-      }
-      requests.end();
-    });
-  }
-  try {
-    serve_requests(steps, users, model, requests);
-  } catch (const std::exception&) {
-    requests.close();
-    throw;
+    failure = service.lead(work);
+  } else {
+    service.follow();
   }
   steps.work_together([&] {
-    if (working.valid()) working.get();
     if (failure) std::rethrow_exception(failure);
   });
 }

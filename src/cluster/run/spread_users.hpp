@@ -10,6 +10,7 @@
 #include "concerto/train/shards.hpp"
 
 #include "cluster/exchange/rank_steps.hpp"
+#include "setup/engine.hpp"
 
 namespace concerto {
 
@@ -23,7 +24,8 @@ std::size_t locate_users(RankSteps& steps, std::span<const RowRange> held, Table
 
 /// By all members, like RankSteps::work_together, but only the first does `work`. Its reader fetches rows from the
 /// owners in `users`, and is empty if `model` has all users in memory.
+/// Meanwhile, all workers share the rankings of `engine`, if there is one.
 void work_with_all_users(RankSteps& steps, const TableShards& users, const Model& model,
-                         const std::function<void(const RowReader&)>& work);
+                         const std::function<void(const RowReader&)>& work, Engine* engine = nullptr);
 
 }  // namespace concerto

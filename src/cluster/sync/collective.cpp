@@ -49,15 +49,16 @@ CollectiveBytes collective_bytes(RowIndex users, RowIndex items, const TrainOpti
   return bytes;
 }
 
-std::uint32_t item_tiles(RowIndex items, const TrainOptions& options, Collective collective, std::uint32_t rounds) {
-  // Products take several passes, so their tiles are small enough to stay in the cache. Their number is bounded, since
-  // each round costs a latency.
-  constexpr std::uint64_t kProductBytes = std::uint64_t{512} << 10U;
-  constexpr std::uint64_t kMostProductTiles = 192;
+std::uint32_t item_tiles(RowIndex items, const TrainOptions& options, Collective collective, std::uint32_t rounds,
+                         Rank ranks) {
+  // Products take several passes, so their tiles are small enough to stay in the cache. Each round costs a message to
+  // every worker, though, so tiles grow with the number of workers, and their number is bounded.
+  constexpr std::uint64_t kMessageBytes = std::uint64_t{128} << 10U;
+  constexpr std::uint64_t kMostProductTiles = 96;
   constexpr std::uint64_t kSystemBytes = std::uint64_t{4} << 20U;
   if (collective == Collective::kProducts) {
     const std::uint64_t bytes = std::uint64_t{items} * options.rank * sizeof(float);
-    return static_cast<std::uint32_t>(std::min(bytes / kProductBytes + 1, kMostProductTiles));
+    return static_cast<std::uint32_t>(std::min(bytes / (kMessageBytes * std::max(ranks, 4U)) + 1, kMostProductTiles));
   }
   const std::uint64_t bytes = items * summed_floats(options) * sizeof(float);
   return static_cast<std::uint32_t>(std::max<std::uint64_t>(rounds, bytes / kSystemBytes + 1));

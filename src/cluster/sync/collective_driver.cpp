@@ -11,7 +11,9 @@
 #include <utility>
 #include <vector>
 
+#include "base/progress/activity.hpp"
 #include "cluster/checkpoint/run_snapshots.hpp"
+#include "cluster/exchange/critical_path.hpp"
 #include "cluster/exchange/rank_steps.hpp"
 #include "cluster/exchange/work_queue.hpp"
 #include "cluster/reads/epoch_shelf.hpp"
@@ -36,7 +38,7 @@ class Driver {
       : trainer_(trainer),
         communicator_(communicator),
         run_(run),
-        in_place_(device_collectives(communicator)),
+        in_place_(run.may_exchange_in_place ? device_collectives(communicator) : nullptr),
         schedule_(run.node),
         way_(trainer.exchange_through(link_check(), schedule_)),
         node_(schedule_, run.group.incarnation, now()) {}
@@ -60,6 +62,7 @@ class Driver {
   void report(Debt debt);
   void fail(Failure failure);
   void keep_what_came();
+  void end_epoch(bool goes_on);
   void gather_snapshot(std::uint32_t epoch, const std::function<void()>& go_on);
   void exchange_replicas(std::uint32_t epoch);
   void hold_replicas();
@@ -74,6 +77,7 @@ class Driver {
     });
   }
   void perform(const BeginSweep& e) {
+    enter_phase(JobPhase::kTraining);
     compute([this, e] { trainer_.begin_sweep(e.epoch, e.side); }, [this] { node_.sweep_begun(); });
   }
   void perform(const RunStep& e) {
@@ -139,6 +143,7 @@ class Driver {
     exchange(trainer_.sums(), e.operation, Purpose::kEpochSums, [this] { node_.sums_exchanged(); });
   }
   void perform(const PrepareResult&) {
+    enter_phase(JobPhase::kEvaluating);
     compute([this] { trainer_.prepare_result(); }, [this] { node_.result_prepared(); });
   }
   void perform(const ExchangeResult& e) {
@@ -200,6 +205,8 @@ class Driver {
   bool is_own_failure_ = false;          ///< this thread knows of that
   Tick next_report_{0};
   std::uint64_t bytes_before_ = 0;
+  double computed_before_epoch_ = computed_seconds();
+  std::vector<double> epoch_seconds_;  ///< by worker
   RankOutcome outcome_;
   std::optional<ComputeLane> lane_;
 };
@@ -208,6 +215,8 @@ void Driver::compute(std::function<void()> work, std::function<void()> finished)
   lane_->push([this, work = std::move(work), finished = std::move(finished)] {
     if (has_failed_) return;
     try {
+      std::optional<WorkingThread> working;  // A thread that waits for a GPU spins, even if the GPU hangs.
+      if (!way_.is_on_gpu()) working.emplace();
       const double before = computed_seconds();
       work();
       if (run_.watch.meter != nullptr) run_.watch.meter->computed(computed_seconds() - before);
@@ -228,21 +237,28 @@ void Driver::compute(std::function<void()> work, std::function<void()> finished)
   });
 }
 
-/// Without NCCL, there is a gather to each worker. They end in their order, so the last one stands for all.
 OperationHandle Driver::exchange_partials(const ExchangePartials& e) {
   const std::vector<PartialGather> gathers = trainer_.partials(e.step);
-  OperationTag tag{run_.membership, Purpose::kPartialSystems, e.operation, 0};
+  const OperationTag tag{run_.membership, Purpose::kPartialSystems, e.operation, 0};
   if (in_place_ != nullptr) {
     std::vector<std::span<const std::byte>> given(gathers.size());
     std::ranges::transform(gathers, given.begin(), &PartialGather::mine);
     return in_place_->all_to_all_in_place(tag, given, gathers[run_.node.rank].received, way_.partials_order(e.step));
   }
-  OperationHandle last;
-  for (Rank root = 0; root < gathers.size(); ++root) {
-    tag.index = root;
-    last = communicator_.gather(tag, root, gathers[root].mine, gathers[root].received, gathers[root].sizes);
+  const PartialGather& own = gathers[run_.node.rank];
+  if (e.step.round == 0) {  // All workers get the same sums.
+    std::vector<GatherBlock> blocks;
+    for (Rank from = 0; from < run_.node.ranks; ++from)
+      blocks.push_back({from, from * own.mine.size(), own.mine.size()});
+    std::ranges::copy(own.mine, own.received.subspan(blocks[run_.node.rank].offset).begin());
+    return communicator_.all_gather(tag, own.received, blocks);
   }
-  return last;
+  std::vector<std::size_t> sizes;
+  for (Rank from = 0; from < run_.node.ranks; ++from) {
+    for (const PartialGather& to : gathers) sizes.push_back(to.sizes[from]);
+  }
+  const std::span<const std::byte> last = gathers.back().mine;
+  return communicator_.all_to_all(tag, {gathers.front().mine.data(), last.data() + last.size()}, own.received, sizes);
 }
 
 bool Driver::sit_out_pause() const {
@@ -251,6 +267,7 @@ bool Driver::sit_out_pause() const {
 }
 
 void Driver::perform(const MeasureEpoch& e) {
+  enter_phase(JobPhase::kEvaluating);
   if (in_place_ == nullptr || run_.node.ranks == 1) return measure(e);
   const auto confirm = [this, e] {
     awaits_peers_ = false;
@@ -329,11 +346,23 @@ void Driver::perform(const DecideEpoch& e) {
           meter->passed(1.0 / run_.node.ranks);
         }
         if (run_.on_epoch) run_.on_epoch(outcome_.epochs.back());
-        gather_snapshot(outcome_.epochs.back().epoch, [this, goes_on] {
-          outcome_.is_adjourned = trainer_.is_adjourned();
-          outcome_.is_adjourned ? node_.adjourn() : node_.epoch_decided(*goes_on);
-        });
+        gather_snapshot(outcome_.epochs.back().epoch, [this, goes_on] { end_epoch(*goes_on); });
       });
+}
+
+void Driver::end_epoch(bool goes_on) {
+  const auto conclude = [this, goes_on](bool adjourns) {
+    outcome_.is_adjourned = adjourns;
+    adjourns ? node_.adjourn() : node_.epoch_decided(goes_on);
+  };
+  if (!run_.rebalances || !goes_on || trainer_.is_adjourned()) return conclude(trainer_.is_adjourned());
+  const double computed = computed_seconds();
+  epoch_seconds_.assign(run_.node.ranks, computed - std::exchange(computed_before_epoch_, computed));
+  Exchange seconds{std::as_writable_bytes(std::span(epoch_seconds_)), {}};
+  for (Rank rank = 0; rank < run_.node.ranks; ++rank)
+    seconds.blocks.push_back({rank, rank * sizeof(double), sizeof(double)});
+  exchange(seconds, outcome_.epochs.back().epoch, Purpose::kPacing,
+           [this, conclude] { conclude(run_.rebalances(outcome_.epochs.back(), epoch_seconds_)); });
 }
 
 /// Collectives must begin in the same order on all workers, so only the last batch travels beside the next epoch.

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <span>
 #include <stop_token>
 #include <string>
 #include <vector>
@@ -61,6 +62,9 @@ struct RankRun {
   /// Where each epoch is saved (ShardedTrainer::save_epoch): the distances that replicas go.
   std::optional<std::vector<Rank>> successors;
   RunSnapshots* snapshots = nullptr;  ///< that the trainer is tied to, if any
+  bool may_exchange_in_place = true;
+  /// If it is set, it gets the compute time of each worker after each epoch, and all adjourn if it returns true.
+  std::function<bool(const EpochRecord&, std::span<const double> seconds)> rebalances{};
 };
 
 /// Runs the trainer to its end: exchanges its facts unless it has them, then does what the node says. After a failure

@@ -45,8 +45,10 @@ ShardPlan shard_plan(const Dataset& data, const TrainOptions& options, const Sha
     std::iota(all.begin(), all.end(), Rank{0});
   }
   // The users of sgd are placed as the asynchronous node places them, whose result this plan may have to conclude.
-  const auto plan = sharding.is_partitioned && options.traits().solves_rows ? plan_ranges_after : plan_shards_after;
-  return plan(users, items, make_row_solver(options)->work(), lineups, sharding.rounds);
+  const WorkModel work = make_row_solver(options)->work();
+  if (!sharding.is_partitioned || !options.traits().solves_rows)
+    return plan_shards_after(users, items, work, lineups, sharding.rounds);
+  return plan_ranges_after(users, items, work, lineups, sharding.rounds, sharding.leases);
 }
 
 std::uint32_t best_rounds(const TrainOptions& options, const RowLengths& users, const RowLengths& items, Rank ranks) {

@@ -31,7 +31,8 @@ Exchange ShardedPopularity::user_sums() {
   const bool ranks = std::ranges::any_of(metrics_, &Metric::is_ranking);
   const ItemPopularity popularity(data_.lengths(Side::kItems), item_sums_,
                                   ranks ? data_.items().rank_order() : std::span<const RowIndex>{});
-  MetricSums mine(metrics_, share_.whole_test.items);
+  MetricSums mine(metrics_, share_.whole_test);
+  mine.number_users(share_.user_numbers);
   mine.measure(popularity, *share_.test, share_.by_user);
   user_sums_.assign(plan_.ranks * mine.bytes(), std::byte{0});
   mine.write(std::span(user_sums_).subspan(rank_ * mine.bytes(), mine.bytes()));
@@ -41,7 +42,7 @@ Exchange ShardedPopularity::user_sums() {
 }
 
 MetricValues ShardedPopularity::values() const {
-  MetricSums sums(metrics_, share_.whole_test.items);
+  MetricSums sums(metrics_, share_.whole_test);
   for (Rank r = 0; r < plan_.ranks; ++r) {
     sums.add(std::span(user_sums_).subspan(r * sums.bytes(), sums.bytes()));
   }

@@ -42,6 +42,7 @@ class ShardedWay : public TrainingWay {
   [[nodiscard]] virtual std::vector<TableRows> changed_rows_of_epoch() const { return {}; }
   void end_epoch() override {}  // each step has read its rows
   [[nodiscard]] virtual MoveFacts facts() const = 0;
+  [[nodiscard]] bool is_on_gpu() const noexcept { return run_.device != nullptr; }
 
  protected:
   /// The rounds of a sweep that solves rows. In place there are just so few that a kernel launch fills the GPU.

@@ -3,12 +3,14 @@
 
 #include <algorithm>
 #include <atomic>
+#include <numeric>
 #include <utility>
 
 #include <fmt/format.h>
 
 #include "concerto/base/check.hpp"
 
+#include "base/progress/activity.hpp"
 #include "cluster/checkpoint/run_snapshots.hpp"
 #include "cluster/exchange/rank_steps.hpp"
 #include "cluster/membership/assembly.hpp"
@@ -87,6 +89,10 @@ ShardedOptions StrongTraining::sharding_of(std::span<const Roster> history) cons
                             &roster != &history.back() && !sharding.lineups.empty();
     if (has_waited) next = sharding.lineups.back();
     sharding.lineups.push_back(std::move(next));
+    // Nothing is held yet, so the workers that begin training can divide the blocks as if there had been no others.
+    if (roster.is_first_start()) std::ranges::fill(sharding.lineups, lineup_of(roster));
+    const bool has_order = roster.change == RosterChange::kLeased && !sharding.only_concludes;
+    sharding.leases.push_back(has_order ? parse_range_order(roster.order).blocks : RangeLeases());
   }
   const Lineup& lineup = sharding.lineups.back();
   const auto own = std::ranges::find(lineup, setup_.sharding.rank);
@@ -147,7 +153,10 @@ void StrongTraining::adopt(AdoptedBlocks blocks) {
 void StrongTraining::train(Group& group, Assembly& assembly, const Roster& roster, const StrongHooks& hooks) {
   const Rank rank = setup_.sharding.rank;
   const std::vector<Roster> history = history_up_to(group, roster);
-  if (trainer_ == nullptr) load(sharding_of(history));  // while the others end their epoch
+  if (trainer_ == nullptr) {  // while the others end their epoch
+    const OwedWork owed;
+    load(sharding_of(history));
+  }
   const RosterNews news(group, roster);
   GroupLink link;
   link.incarnation = group.setup().job.incarnation;
@@ -166,6 +175,9 @@ void StrongTraining::train(Group& group, Assembly& assembly, const Roster& roste
   }
   if (const auto end = group.end()) throw error_of(end->why, rank);
   if (ending == Ending::kHandedOver && !std::ranges::binary_search(lineup_of(roster), rank)) group.depart();
+  // Every worker proposes the order, so that it does not depend on the survival of any one.
+  if (const auto order = std::exchange(order_, std::nullopt))
+    group.offer(roster.epoch, RosterChange::kLeased, order_reason_, encode_range_order(*order), true);
   if (assembly.has_failed()) assembly.await_verdict();
   group.await_next(roster);
 }
@@ -223,6 +235,25 @@ RecoveryFacts StrongTraining::recover(const ConnectedRoster& formation, const St
   return facts;
 }
 
+auto StrongTraining::make_balancer(const Roster& roster, const StrongHooks& hooks) {
+  const TableShards& users = trainer_->plan().users;
+  RangeBalancer balancer({users.work, users.owners, 1.0 / least_workers_, roster.change == RosterChange::kLeased});
+  bool is_epoch_partial = roster.change == RosterChange::kLost || roster.change == RosterChange::kReconnected;
+  return [=, this, &roster, &hooks](const EpochRecord& record, std::span<const double> seconds) mutable {
+    if (std::exchange(is_epoch_partial, false)) return false;
+    const std::uint32_t last = record.last_epoch > 0 ? record.last_epoch : setup_.options.epochs;
+    const auto blocks = balancer.decide(seconds, last - record.epoch);
+    if (!blocks) return false;
+    const auto slowest = static_cast<std::size_t>(std::ranges::max_element(seconds) - seconds.begin());
+    order_ = {*blocks, record.epoch, hooks.lease_clock()};
+    order_reason_ = fmt::format(
+        "rank {} took {:.1f} times as long as the fastest worker in epoch {}, so it now gets {} of {} blocks of users",
+        roster.members[slowest].rank, seconds[slowest] / std::ranges::min(seconds), record.epoch, (*blocks)[slowest],
+        std::reduce(blocks->begin(), blocks->end()));
+    return true;
+  };
+}
+
 StrongTraining::Ending StrongTraining::drive(const ConnectedRoster& formation, const StrongHooks& hooks) {
   const Roster& roster = formation.history.back();
   const Standing standing = trainer().standing();
@@ -231,6 +262,7 @@ StrongTraining::Ending StrongTraining::drive(const ConnectedRoster& formation, c
   run.node.first_epoch = trainer_->tie({std::nullopt, hooks.snapshots});
   run.membership = roster.formed;
   run.stop = hooks.stop;
+  run.may_exchange_in_place = hooks.may_exchange_in_place;
   run.snapshots = hooks.snapshots;
   run.group = formation.group;
   run.progress = total_.progress;
@@ -239,6 +271,7 @@ StrongTraining::Ending StrongTraining::drive(const ConnectedRoster& formation, c
   if (roster.stage == RunStage::kTraining) {
     run.on_epoch = hooks.on_epoch;
     run.watch = hooks.watch;
+    if (hooks.lease_clock && run.node.ranks > 1) run.rebalances = make_balancer(roster, hooks);
   }
   const RankOutcome outcome = drive_rank(*trainer_, formation.communicator, run);
   if (!outcome.epochs.empty()) told_epoch_ = outcome.epochs.back().epoch;
@@ -291,6 +324,23 @@ void StrongTraining::describe(ReplicationFacts& facts) const {
 
 std::vector<std::uint32_t> StrongTraining::blocks_moved(std::span<const Roster> history) const {
   return shard_plan(setup_.data, setup_.options, sharding_of(history)).moved;
+}
+
+LeaseFacts StrongTraining::lease_facts(std::span<const Roster> history) const {
+  const ShardedOptions sharding = sharding_of(history);
+  const ShardPlan plan = shard_plan(setup_.data, setup_.options, sharding);
+  LeaseFacts facts;
+  for (const Roster& roster : history) {
+    if (roster.change != RosterChange::kLeased) continue;
+    const RangeOrder order = parse_range_order(roster.order);
+    facts.moves.push_back({order.seconds, order.epoch, plan.moved.at(roster.epoch - 1), roster.evidence});
+  }
+  const TableShards& users = plan.users;
+  const double total = std::reduce(users.work.begin(), users.work.end());
+  facts.shares.resize(sharding.lineups.back().back() + 1);
+  for (std::size_t b = 0; b < users.work.size(); ++b)
+    facts.shares[sharding.rank_at(users.owners[b])] += users.work[b] / total;
+  return facts;
 }
 
 std::vector<RowRange> StrongTraining::own_users(const Group& group, const Roster& roster) const {

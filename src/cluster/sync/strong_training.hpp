@@ -15,6 +15,7 @@
 #include "concerto/train/sharded.hpp"
 
 #include "cluster/metrics/replication_facts.hpp"
+#include "cluster/placement/range_balancer.hpp"
 #include "cluster/recovery/reconciliation.hpp"
 #include "cluster/sync/collective_driver.hpp"
 
@@ -52,6 +53,9 @@ struct StrongHooks {
   /// On all members, before adopted blocks are measured as that epoch: what was found of the epochs before.
   std::function<AdoptedCourse(Communicator&, std::uint32_t epoch)> agree_on_course;
   std::function<void()> on_finished;  ///< If it is set, it proposes the next stage instead of kPublishing.
+  /// Returns the time since training began. If it is set, blocks of users move from slow workers to fast ones.
+  std::function<double()> lease_clock;
+  bool may_exchange_in_place = true;
 };
 
 /// What training under another level has left on this rank.
@@ -83,7 +87,7 @@ class StrongTraining {
 
   /// Fewer workers than this wait for more instead of training, so no blocks move to them. The same on all members.
   void set_least_workers(Rank least) noexcept { least_workers_ = least; }
-  /// A founder reads its entries, before it meets the others.
+  /// Reads the entries of this worker among all initial workers.
   void load_as_founder();
   /// kStarting, by all members: drops what is held, takes the roster's share, and exchanges the facts of the data
   /// (Purpose::kRecovery).
@@ -116,6 +120,7 @@ class StrongTraining {
   void describe(ReplicationFacts& facts) const;
   /// For each roster of `history`: how many blocks it gave to other owners.
   [[nodiscard]] std::vector<std::uint32_t> blocks_moved(std::span<const Roster> history) const;
+  [[nodiscard]] LeaseFacts lease_facts(std::span<const Roster> history) const;
   /// The users that this worker owns under `roster`.
   [[nodiscard]] std::vector<RowRange> own_users(const Group& group, const Roster& roster) const;
 
@@ -132,6 +137,8 @@ class StrongTraining {
   void load(const ShardedOptions& sharding);
   [[nodiscard]] RecoveryFacts recover(const ConnectedRoster& formation, const StrongHooks& hooks);
   [[nodiscard]] Ending drive(const ConnectedRoster& formation, const StrongHooks& hooks);
+  /// Returns the function for RankRun::rebalances.
+  [[nodiscard]] auto make_balancer(const Roster& roster, const StrongHooks& hooks);
 
   StrongSetup setup_;
   Rank least_workers_ = 1;
@@ -143,6 +150,8 @@ class StrongTraining {
   RecoveryFacts untold_;  ///< of reconciliations since on_resumed was last called
   RankOutcome total_;
   MoveFacts moves_;
+  std::optional<RangeOrder> order_;  ///< for which the workers have adjourned
+  std::string order_reason_;
 };
 
 }  // namespace concerto

@@ -50,7 +50,8 @@ class SummingWay final : public ShardedWay {
         gram_(run),
         terms_(run) {
     ThreadPool one(1);
-    own_users_by_item_ = transpose(run.users.entries, one);
+    own_users_by_item_ =
+        transpose(run.users.entries, run.backend.host_threads() != nullptr ? *run.backend.host_threads() : one);
     ratings_ = run.backend.load_ratings(own_users_by_item_.view());
     cut_tiles();
     run.are_users_apart = true;
@@ -333,9 +334,13 @@ class SummingWay final : public ShardedWay {
     if (run_.device != nullptr)
       return run_.device->add_in_order(parts.data(), size, run_.sharding.ranks, totals, false);
     if (totals.data() != parts.data()) std::ranges::copy(parts.first(size), totals.begin());
-    for (Rank r = 1; r < run_.sharding.ranks; ++r) {
-      for (std::size_t k = 0; k < size; ++k) totals[k] += parts[r * size + k];
-    }
+    constexpr std::size_t kFloats = 64;
+    for_each_item(inputs_, (size + kFloats - 1) / kFloats, [&](std::size_t piece) {
+      const std::size_t end = std::min(size, (piece + 1) * kFloats);
+      for (Rank r = 1; r < run_.sharding.ranks; ++r) {
+        for (std::size_t k = piece * kFloats; k < end; ++k) totals[k] += parts[r * size + k];
+      }
+    });
   }
 
   /// Tiles end in order. A block that reaches into the next tile belongs to no epoch until then.

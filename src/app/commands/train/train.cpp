@@ -23,6 +23,7 @@
 #include "app/commands/train/train_checks.hpp"
 #include "app/commands/train/train_run.hpp"
 #include "app/process/signals.hpp"
+#include "base/progress/long_step.hpp"
 #include "base/storage/directory_in_use.hpp"
 #include "base/storage/replacing.hpp"
 #include "base/storage/storage.hpp"
@@ -36,15 +37,6 @@
 
 namespace concerto {
 namespace {
-
-/// A job that starts from what it wrote the last time has nothing to start from the first time.
-void begin_without_warm_start(Config& config, const Log& log) {
-  std::string& start = config.model.warm_start;
-  if (start.empty() || !is_same_place(start, config.output.model)) return;
-  if (has_versions(start) ? is_model(start) : storage::is_present(start)) return;
-  log.info(fmt::format("{} does not exist yet, so training starts from random factors", start));
-  start.clear();
-}
 
 /// Versions are written inside their directory, an unfinished run's epoch beside it.
 void warn_of_no_place_beside(const std::string& model, const Log& log) {
@@ -134,6 +126,8 @@ int run_train(const TrainArguments& arguments, Console& console) {
   }
   TrainRun run{std::move(setup), engine,        signals, console, arguments.resume || is_automatic,
                is_automatic,     arguments.page};
+  std::optional<StepLog> step_log;
+  if (!job || job->local_rank == 0) step_log.emplace(console.log);
   if (job) return train_as_rank(run, *job);
   monitor::JobWatch watch(storage::normal(config.output.model).filename().string(), "starting");
   std::optional<monitor::MetricsServer> server;

@@ -4,8 +4,13 @@
 #include <string>
 #include <vector>
 
-#include "concerto/base/error.hpp"
+#include <fmt/format.h>
 
+#include "concerto/base/error.hpp"
+#include "concerto/model/model.hpp"
+#include "concerto/model/versions.hpp"
+
+#include "base/storage/storage.hpp"
 #include "pipeline/baselines/item_to_item.hpp"
 #include "setup/data/reading_rules.hpp"
 #include "setup/data/training_data.hpp"
@@ -69,6 +74,14 @@ void require_test_set_for_baseline(const Config& config, bool is_there) {
   if (!config.evaluate.item_to_item || is_there) return;
   throw Error(ErrorCode::kBadInput, "a test set is required; set data.split.test = 0.1 or data.test",
               "evaluate.item_to_item");
+}
+
+void begin_without_warm_start(Config& config, const Log& log) {
+  std::string& start = config.model.warm_start;
+  if (start.empty() || !is_same_place(start, config.output.model)) return;
+  if (has_versions(start) ? is_model(start) : storage::is_present(start)) return;
+  log.info(fmt::format("{} does not exist yet, so training starts from random factors", start));
+  start.clear();
 }
 
 }  // namespace concerto

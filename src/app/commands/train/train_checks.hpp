@@ -20,4 +20,7 @@ void check_abilities(const Config& config, const TrainOptions& options, bool is_
 /// The item-to-item baseline needs a test set.
 void require_test_set_for_baseline(const Config& config, bool is_there);
 
+/// A job that starts from what it wrote the last time has nothing to start from the first time.
+void begin_without_warm_start(Config& config, const Log& log);
+
 }  // namespace concerto

@@ -15,8 +15,11 @@
 
 #include "app/commands/train/train_outcome.hpp"
 #include "app/output/train_summary.hpp"
+#include "base/progress/activity.hpp"
+#include "base/progress/long_step.hpp"
 #include "base/storage/storage.hpp"
 #include "cluster/checkpoint/run_snapshots.hpp"
+#include "cluster/exchange/critical_path.hpp"
 #include "cluster/exchange/gathered_values.hpp"
 #include "cluster/run/model_writing.hpp"
 #include "cluster/run/share_measures.hpp"
@@ -80,12 +83,17 @@ int RankPublisher::publish(const Roster& roster, Communicator& communicator) {
   }
   measure(roster, communicator, steps);
   agree_on_verdict(steps);
+  enter_phase(JobPhase::kPublishing);
   place_model(roster, communicator, steps);
   is_settled_ = true;
   // After the model, which a slow or lost disk of snapshots must not cost.
   if (snapshots_ != nullptr) finish_snapshots(roster, steps);
   if (is_first_ && has_new_first) clear_abandoned(run_.config.output.model, run_.console.log);
-  if (is_first_) write_report();
+  training_.measure_critical_path(steps);
+  if (is_first_) {
+    const WorkingThread working;
+    write_report();
+  }
   (void)sum_over_ranks(steps, 0);  // nobody calls the run done before that
   return exit_status(verdict_.publication.fate);
 }
@@ -132,17 +140,20 @@ void RankPublisher::agree_on_verdict(RankSteps& steps) {
   const bool is_unfinished = result.was_stopped && (run_.signals.was_terminated() || training_.is_refitting());
   const bool was_terminated = sum_over_ranks(steps, is_unfinished ? 1 : 0) > 0;
   std::string bytes;
-  work_with_all_users(steps, plan_.users, model_, [&](const RowReader& all_users) {
-    add_run_facts(run_, data(), result.kept_epoch, run_.config.output.keep_seen, model_);
-    if (all_users || is_written_by_first()) whole_ = model_;
-    if (all_users) whole_.value().read_users = [this](RowRange rows) { return all_users_(rows); };
-    Model& model = model_to_write(all_users);
-    finish_model(model, run_, data(), outcome_, run_.engine, run_.console.log);
-    bytes = encode_verdict(has_verdict_ ? verdict_ : judged(model, was_terminated));
-    if (is_written_by_first()) return;
-    model_.adjustments = model.adjustments;
-    whole_.reset();  // All workers write their own rows.
-  });
+  work_with_all_users(
+      steps, plan_.users, model_,
+      [&](const RowReader& all_users) {
+        add_run_facts(run_, data(), result.kept_epoch, run_.config.output.keep_seen, model_);
+        if (all_users || is_written_by_first()) whole_ = model_;
+        if (all_users) whole_.value().read_users = [this](RowRange rows) { return all_users_(rows); };
+        Model& model = model_to_write(all_users);
+        finish_model(model, run_, data(), outcome_, run_.engine, run_.console.log);
+        bytes = encode_verdict(has_verdict_ ? verdict_ : judged(model, was_terminated));
+        if (is_written_by_first()) return;
+        model_.adjustments = model.adjustments;
+        whole_.reset();  // All workers write their own rows.
+      },
+      &run_.engine);
   verdict_ = parse_verdict(steps.text_of_first(bytes));
   verdict_.publication.target.keeps_seen = run_.config.output.keep_seen;
   has_verdict_ = true;
@@ -192,6 +203,7 @@ void RankPublisher::place_model(const Roster& roster, Communicator& communicator
   if (sum_over_ranks(steps, is_missing ? 1 : 0) > 0) {
     const WritingHooks hooks{[this](const std::filesystem::path& staged) { staged_.push_back(staged); },
                              [this] { training_.confirm(); }};
+    const LongStep step("writing the model");
     WritingFacts written{1, true};
     const ModelWriting writing{
         [&](const ModelTarget& target) {

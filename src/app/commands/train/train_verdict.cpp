@@ -11,7 +11,8 @@ void verdict_fields(auto& fields, auto& verdict) {
   const auto metrics = [&](auto& measured) {
     fields.each(measured.values, [&](auto& value) { fields(value.first, value.second); });
     fields.each(measured.standard_errors, [&](auto& error) { fields(error.first, error.second); });
-    fields(measured.users_evaluated, measured.users_skipped, measured.unknown_entries, measured.unknown_users);
+    fields(measured.users_evaluated, measured.users_skipped, measured.unknown_entries, measured.unknown_users,
+           measured.ranked_one_in);
   };
   auto& publication = verdict.publication;
   auto& target = publication.target;

@@ -58,8 +58,8 @@ SweepMeasures::SweepMeasures(Setup setup, std::string_view data_facts)
   if (options.stop_after > 0 && setup_.validation.is_there()) stop_metric_ = stop_metrics(options).front();
   rules_->plan = plan_measures(options, true, setup_.test.is_there(), setup_.validation.is_there());
   rules_->plan.test_one_in = sampled_one_in(options, setup_.test.facts());
-  rules_->test_bytes = MetricSums(rules_->plan.test, setup_.test.facts().items).bytes();
-  rules_->validation_bytes = MetricSums(rules_->plan.validation, setup_.validation.facts().items).bytes();
+  rules_->test_bytes = MetricSums(rules_->plan.test, setup_.test.facts()).bytes();
+  rules_->validation_bytes = MetricSums(rules_->plan.validation, setup_.validation.facts()).bytes();
 
   const ValueRange values = Training::parse_progress(data_facts).values;
   rules_->highest_loss = highest_loss(options.objective, values, setup_.data.entries());
@@ -167,8 +167,8 @@ std::vector<std::byte> SweepMeasures::measure(std::span<const BlockId> users, bo
                                               std::uint32_t epoch) {
   const auto began = std::chrono::steady_clock::now();
   double loss = 0.0;
-  MetricSums test(rules_->plan.test, setup_.test.facts().items);
-  MetricSums validation(rules_->plan.validation, setup_.validation.facts().items);
+  MetricSums test(rules_->plan.test, setup_.test.facts());
+  MetricSums validation(rules_->plan.validation, setup_.validation.facts());
   std::vector<BlockId> read = hot_users_;
   read.insert(read.end(), users.begin(), users.end());
   // Users that were solved go with the items that they were solved against.
@@ -206,8 +206,8 @@ std::optional<EpochRecord> SweepMeasures::add_up(std::uint32_t epoch, std::span<
   record.epoch = epoch;
   double loss = 0.0;
   bool evaluates = is_evaluated(epoch);
-  MetricSums test(rules_->plan.test, setup_.test.facts().items);
-  MetricSums validation(rules_->plan.validation, setup_.validation.facts().items);
+  MetricSums test(rules_->plan.test, setup_.test.facts());
+  MetricSums validation(rules_->plan.validation, setup_.validation.facts());
   for (const MeasuredShare& share : shares) {
     LittleEndianReader in(share.sums);
     loss += in.number<double>();

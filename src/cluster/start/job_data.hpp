@@ -5,7 +5,8 @@
 #include <memory>
 #include <stop_token>
 
-#include "cluster/run/shared_directory.hpp"
+#include "cluster/start/shared_directory.hpp"
+#include "data/team/team.hpp"
 #include "setup/data/training_data.hpp"
 
 namespace concerto {
@@ -15,8 +16,16 @@ struct JobData {
   SharedData data;
 };
 
-/// As load_shared_data, and with the same results.
-[[nodiscard]] JobData load_job_data(const Config& config, const ReadingRules& rules, const MemoryBudget& budget,
-                                    ThreadPool& pool, const Log& log, const std::stop_token& stop);
+struct JobLoading {
+  const Config& config;  // NOLINT(*-ref-data-members): an argument
+  ReadingRules rules;
+  MemoryBudget budget;
+  data::Team team;
+  Log log;
+  std::stop_token stop;
+};
+
+/// As load_shared_data, and with the same results. All members of the team call it within Team::together.
+[[nodiscard]] JobData load_job_data(const JobLoading& job, ThreadPool& pool);
 
 }  // namespace concerto

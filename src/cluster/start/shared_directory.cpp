@@ -1,5 +1,5 @@
 // See shared_directory.hpp. Readers share a lock on the file beside the directory. Filling and removing take it alone.
-#include "cluster/run/shared_directory.hpp"
+#include "cluster/start/shared_directory.hpp"
 
 #include <chrono>
 #include <random>

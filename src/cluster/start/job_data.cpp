@@ -1,5 +1,5 @@
 // See job_data.hpp. The shared directory has a prepared directory, and a record of what that format does not keep.
-#include "cluster/run/job_data.hpp"
+#include "cluster/start/job_data.hpp"
 
 #include <filesystem>
 #include <optional>
@@ -192,8 +192,8 @@ std::optional<std::filesystem::path> place_for_text(const Config& config) {
 
 }  // namespace
 
-JobData load_job_data(const Config& config, const ReadingRules& rules, const MemoryBudget& budget, ThreadPool& pool,
-                      const Log& log, const std::stop_token& stop) {
+JobData load_job_data(const JobLoading& job, ThreadPool& pool) {
+  const auto& [config, rules, budget, team, log, stop] = job;
   if (const std::optional<std::filesystem::path> folder = place_for_text(config)) {
     const SharedKey key = AtRestKey::held_or_read(config.security.at_rest_key);
     // The other workers of this machine wait meanwhile, so their memory is free.

@@ -1,0 +1,301 @@
+// See worker_start.hpp.
+#include "app/commands/train/worker_start.hpp"
+
+#include <algorithm>
+#include <array>
+#include <map>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+
+#include "concerto/config/fit.hpp"
+
+#include "app/commands/train/auto_resume.hpp"
+#include "app/commands/train/train_checks.hpp"
+#include "base/progress/activity.hpp"
+#include "cluster/exchange/critical_path.hpp"
+#include "cluster/membership/participation.hpp"
+#include "cluster/run/layout.hpp"
+#include "cluster/run/too_few_workers.hpp"
+#include "model/lineage.hpp"
+#include "setup/disk_space.hpp"
+#include "setup/model/fitted_settings.hpp"
+
+namespace concerto {
+
+namespace {
+
+/// Leases under the level strong move between epochs if the users are partitioned, and within epochs otherwise.
+void place_leases(TrainingSetup& setup, const Dataset& train, Rank founders) {
+  ReplicationConfig& replication = setup.config.replication;
+  if (replication.placement != "leased" || replication.level != "strong" || replication.control != "fixed") return;
+  const auto needs_asynchronous_node = [](const std::string& key) {
+    constexpr std::array kKeys{"items.", "users.", "sentinel.", "precision", "window_kib", "sample_seconds"};
+    return std::ranges::any_of(kKeys,
+                               [&](const char* name) { return key.starts_with(std::string("replication.") + name); });
+  };
+  if (replication.layout != "partitioned" && std::ranges::any_of(setup.config.named, needs_asynchronous_node)) return;
+  TrainingSetup trial = setup;
+  if (trial.config.model.loss == "auto") trial.config = with_loss(trial.config, "squared");
+  trial.config.replication.leases_between_epochs = true;
+  trial.settle(train, Log());
+  replication.leases_between_epochs =
+      trial.options.traits().solves_rows &&
+      job_layout(trial.config, trial.options, train.lengths(Side::kUsers), train.lengths(Side::kItems), founders, false)
+          .is_partitioned;
+}
+
+}  // namespace
+
+WorkerStart::WorkerStart(TrainRun& run, const JobEnvironment& job)
+    : run_(run), job_(job), meeting_place_(job, run.config), refit_(run.for_refit(0)) {
+  const Config& config = run.config;
+  if (job.rank == 0 && !job.joins && !config.security.audit_log.empty()) {
+    begin_audit_log(meeting_place_.store(), config.security.audit_log, job.job,
+                    std::chrono::milliseconds(config.cluster.meet_limit_ms));
+  }
+  job_ = with_policy(job, meeting_place_.store(), config.cluster);
+}
+
+RankedTraining& WorkerStart::begin() {
+  if (!job_.joins ||
+      replaces_loading_founder(meeting_place_.store(), job_, run_.config.cluster, run_.signals.token())) {
+    meet(facts_before_loading(), job_.joins);
+    bool has_lost_touch = false;
+    for (Roster now = group_->roster(); now.is_first_start(); now = group_->roster())
+      attempt_stage(
+          *group_, *assembly_, [&] { found_under(now); }, has_lost_touch);
+  }
+  if (job_.joins) join_training();
+  // The others cannot have begun without this worker, unless they evicted it.
+  if (!training_) require_membership(*group_, group_->roster());
+  if (snapshots_) snapshots_->set_lineage(run_.lineage);
+  begun_.set_value(training_.get());
+  return *training_;
+}
+
+/// The warm start is left out, because whether it exists is found out later.
+RankFacts WorkerStart::facts_before_loading() const {
+  Config given = given_;
+  given.model.warm_start.clear();
+  return facts_of_worker(job_, meeting_place_, given, run_.engine);
+}
+
+RankFacts WorkerStart::settled_facts() const {
+  RankFacts facts = facts_of_worker(job_, meeting_place_, run_.config, run_.engine);
+  facts.data = data_->data.parts;
+  return facts;
+}
+
+void WorkerStart::meet(RankFacts facts, bool replaces_founder) {
+  const auto refuse_rollback = [begun = begun_.get_future().share(), rank = job_.rank](const std::string& snapshot) {
+    if (begun.wait_for(std::chrono::seconds(10)) == std::future_status::ready)
+      return begun.get()->refuse_rollback(snapshot);
+    return fmt::format("rank {} is still starting; try again", rank);
+  };
+  const auto least_workers = [](const std::string& note) { return parse_origin(note).least_workers; };
+  group_ = std::make_shared<Group>(GroupSetup{job_, meeting_place_, run_.config, run_.console.log, std::move(facts),
+                                              run_.signals.token(), refuse_rollback, least_workers, replaces_founder});
+  assembly_ = std::make_shared<Assembly>(*group_);
+  if (run_.config.security.plain_channel && group_->links(group_->roster()).collectives == "channel") {
+    run_.console.log.warn(
+        "security.plain_channel is set: traffic between workers is NOT encrypted, and workers are not authenticated");
+  }
+}
+
+void WorkerStart::found_under(const Roster& roster) {
+  require_membership(*group_, roster);
+  run_.signals.cuts_short("stopped while loading data; nothing was saved");
+  if (std::exchange(job_.joins, false)) {
+    begin_without_warm_start(run_.config, Log());
+    run_.kept.model.warm_start = run_.config.model.warm_start;
+  }
+  RankSteps steps(assembly_->of(roster), roster.formed, Purpose::kPreparation);
+  training_.reset();
+  snapshots_.reset();
+  is_first_ = steps.rank() == 0;
+
+  // A long step ends at once if the members change.
+  std::stop_source interruption;
+  const std::stop_callback on_signal(run_.signals.token(), [&] { interruption.request_stop(); });
+  const std::shared_ptr<void> subscription = group_->on_change([&] {
+    if (group_->roster().formed > roster.formed || group_->end()) interruption.request_stop();
+  });
+  Rank least_workers = 1;
+  try {
+    steps.work_as_team([&](const data::Team& team) {
+      load(team, interruption.get_token());
+      enter_phase(JobPhase::kStarting);
+      agree_on_settings(team);
+      if (!memory_) load_start();
+      compare_workers(team);
+      least_workers = team.most(memory_->least_workers);
+    });
+  } catch (const Error& error) {
+    if (error.code() == ErrorCode::kCancelled && !run_.signals.token().stop_requested() &&
+        interruption.stop_requested())
+      throw Regroup();
+    throw;
+  }
+  if (steps.ranks() < least_workers) return await_more_workers(*group_, roster, least_workers, run_.signals.token());
+  if (is_first_) {
+    record_settled_run(meeting_place_.store(), job_.rank, run_.config.cluster,
+                       {shared_settings(run_.config, run_.options.is_warm), settled_facts()});
+  }
+  make_training();
+  training_->found(roster);
+}
+
+void WorkerStart::join_training() {
+  const std::optional<SettledRun> settled =
+      await_settled_run(meeting_place_.store(), run_.config.cluster, run_.signals.token());
+  if (!settled) {
+    if (!group_) meet(facts_before_loading(), false);  // This says why there is nothing to join.
+    throw Error(ErrorCode::kIo, "the run did not begin to train, so this worker cannot join it");
+  }
+  {
+    const OwedWork owed;  // It is a member already if training began just as it joined.
+    load({}, run_.signals.token());
+    settle_as_founders_did(*settled);
+    load_start();
+  }
+  require_like_founder(settled->facts, job_.rank, settled_facts());
+  if (!group_) meet(settled_facts(), false);
+  make_training();
+  training_->join();
+  if (const std::optional<std::uint64_t> digest = settled->founder.replaced_digest) {
+    run_.lineage = Lineage::derived_from(nullptr);
+    run_.lineage->note(run_.config.output.model, *digest);
+  }
+}
+
+/// A worker that has the data already helps the others to get theirs, and keeps its own.
+void WorkerStart::load(const data::Team& team, const std::stop_token& stop) {
+  const auto load_into = [&](std::unique_ptr<JobData>& data, const ReadingRules& rules, const Log& log) {
+    if (!team.any(data == nullptr)) return;
+    JobData loaded =
+        load_job_data({given_, rules, run_.budget(sharing_workers()), team, log, stop}, run_.engine.pool());
+    if (!data) data = std::make_unique<JobData>(std::move(loaded));
+  };
+  const bool had_data = data_ != nullptr;
+  load_into(data_, run_.rules, run_.console.log);
+  if (!had_data) run_.take_data(data_->data, run_.engine, log_of_first());
+  // The data of a refit is loaded now, while all workers can share the work.
+  if (given_.solver.refit) load_into(refit_data_, refit_.rules, Log());
+  load_seconds_ = run_.seconds();
+}
+
+/// Only one worker looks at the checkpoints and makes the choices of model.auto. If the members have changed since,
+/// any worker that has the result passes it on.
+void WorkerStart::agree_on_settings(const data::Team& team) {
+  const std::vector<int> are_settled = team.gather(is_settled_ ? 1 : 0);
+  const auto leader = static_cast<std::size_t>(std::ranges::max_element(are_settled) - are_settled.begin());
+  data::Message decision;
+  if (team.index() == leader) {
+    if (!is_settled_) settle_as_leader();
+    data::pack(decision, shared_settings(run_.config, run_.options.is_warm), run_.resumes,
+               run_.spared_checkpoint.has_value(), run_.spared_checkpoint.value_or(""));
+  }
+  decision = team.gather(decision)[leader];
+  if (is_settled_) return;
+  const bool follows = run_.resumes || run_.is_choice_open;
+  std::string settings;
+  bool spares = false;
+  std::string spared;
+  data::MessageReader(decision).read(settings, run_.resumes, spares, spared);
+  if (spares) run_.spared_checkpoint = spared;
+  if (follows) run_.continue_from(settings);
+  settle(job_.world_size, Log());
+}
+
+void WorkerStart::settle_as_leader() {
+  const SharedData& data = data_->data;
+  place_leases(run_, data.train, job_.world_size);  // The defaults that a checkpoint is compared with depend on it.
+  if (run_.resumes_automatically) {
+    prepare_auto_resume(run_, data.train, data.validation);
+  } else if (run_.resumes && !run_.began_warm) {  // The original first worker has done this before the rendezvous.
+    run_.continue_from(settings_of_checkpoint(run_.config.output.snapshots));
+  }
+  run_.choose(data, run_.engine, run_.console.log, run_.signals.token());
+  settle(job_.world_size, run_.console.log);
+}
+
+/// model.warm_start may have been replaced, made or removed since the initial workers looked. A worker that joins gets
+/// its rows from the members, and what follows from that model from the record of the start.
+void WorkerStart::settle_as_founders_did(const SettledRun& settled) {
+  Config& config = run_.config;
+  run_.continue_from(settled.settings);
+  const std::string start = std::exchange(config.model.warm_start, "");
+  const bool was_warm = !start.empty() && settled.founder.warm_rank > 0;
+  if (was_warm) {
+    if (std::erase(config.unnamed, "model.rank") > 0) config.model.rank = settled.founder.warm_rank;
+    if (config.model.objective == "explicit" && std::erase(config.unnamed, "model.biases") > 0)
+      config.model.biases = settled.founder.has_biases;
+  }
+  settle(settled.founders, Log());
+  if (was_warm) run_.kept.model.warm_start = config.model.warm_start = start;
+}
+
+void WorkerStart::settle(Rank founders, const Log& log) {
+  place_leases(run_, data_->data.train, founders);
+  run_.settle(data_->data.train, log);
+  is_settled_ = true;
+}
+
+void WorkerStart::load_start() {
+  const SharedData& data = data_->data;
+  const Log& log = run_.console.log;
+  refit_ = run_.for_refit(run_.options.epochs);
+  if (refit_data_) refit_.take_data(refit_data_->data, run_.engine, Log());
+  memory_ = std::make_unique<MemoryVerdict>(require_rank_memory(
+      run_.config, run_.options, refit_data_ ? refit_data_->data : data, run_.engine, job_, sharing_workers()));
+  if (is_first_)
+    require_disk(predict_model_size(data.train, run_.options, run_.config), disk_of_model(run_.config.output.model),
+                 log);
+  if (!job_.joins) warm_ = run_.load_start(data, run_.engine.pool(), is_first_ ? &log : nullptr);
+  try {
+    if (refit_data_) refit_warm_ = refit_.load_start(refit_data_->data, run_.engine.pool(), nullptr);
+  } catch (const Error& error) {
+    // A worker that joins must not end the job because the warm-start model has been removed or replaced since.
+    if (!job_.joins) throw;
+    log.warn(fmt::format("this worker will begin the refit from random factors: {}", error.what()));
+  }
+  warm_start_ = start_from(warm_);
+  refit_start_ = start_from(refit_warm_);
+}
+
+void WorkerStart::compare_workers(const data::Team& team) {
+  const RankFacts own = settled_facts();
+  std::vector<RankFacts> all;
+  for (const std::string& facts : team.gather(facts_to_json(own))) all.push_back(parse_facts(facts));
+  require_alike(all);
+  has_left_gpu_ = team.any(own.place.uses_gpu != group_->setup().facts.place.uses_gpu);
+  if (!has_left_gpu_) return;
+  std::multimap<Rank, RankFacts> workers;
+  for (const Rank rank : team.gather(job_.rank)) workers.emplace(rank, all[workers.size()]);
+  if (const std::string warning = compare_backends(workers, run_.config.compute.deterministic); !warning.empty())
+    log_of_first().warn(warning);
+}
+
+void WorkerStart::make_training() {
+  const Config& config = run_.config;
+  group_->take_settled_config();
+  if (!config.output.snapshots.empty()) {
+    snapshots_ =
+        std::make_unique<RunSnapshots>(config, run_.options, data_->data.train, run_.resumes, run_.engine.pool(),
+                                       run_.console.log, job_.rank, std::bind_front(&JobStore::audit, &meeting_place_));
+    snapshots_->replace_earlier_run(run_.spared_checkpoint);
+  }
+  RankedInputs inputs{config,        data_->data,   run_.options,  warm_start_,       snapshots_.get(),
+                      load_seconds_, memory_.get(), has_left_gpu_, !run_.page.empty()};
+  if (run_.lineage) inputs.replaced_digest = run_.lineage->digest_at(config.output.model);
+  if (refit_data_) {
+    inputs.refit = &refit_inputs_.emplace(
+        RankedInputs{config, refit_data_->data, refit_.options, refit_start_, nullptr, load_seconds_, memory_.get()});
+  }
+  training_ = std::make_unique<RankedTraining>(group_, assembly_, inputs, run_.engine.backend());
+}
+
+}  // namespace concerto

@@ -1,0 +1,76 @@
+// How a worker gets from its command line to its first epoch.
+//
+// The initial workers meet first. They then load the data, settle the hyperparameters and take their shares under one
+// membership view. If a worker is lost or replaced meanwhile, they start again and skip what all of them have. A worker
+// that comes to a run which is already training loads first, so that it does not hold up the others.
+#pragma once
+
+#include <future>
+#include <memory>
+#include <optional>
+
+#include "app/commands/train/train_run.hpp"
+#include "cluster/checkpoint/run_snapshots.hpp"
+#include "cluster/run/rank_memory.hpp"
+#include "cluster/run/ranked_training.hpp"
+#include "cluster/start/job_data.hpp"
+#include "cluster/start/settled_run.hpp"
+
+namespace concerto {
+
+class WorkerStart {
+ public:
+  /// Connects to the job's store. `run` must outlive this object.
+  WorkerStart(TrainRun& run, const JobEnvironment& job);
+
+  /// Returns a training that is ready to run, and that lives as long as this object.
+  [[nodiscard]] RankedTraining& begin();
+  /// A worker that replaced another before the first epoch counts as an initial worker here.
+  [[nodiscard]] const JobEnvironment& job() const noexcept { return job_; }
+
+ private:
+  void meet(RankFacts facts, bool replaces_founder);
+  void found_under(const Roster& roster);
+  void join_training();
+
+  void load(const data::Team& team, const std::stop_token& stop);
+  void agree_on_settings(const data::Team& team);
+  void settle_as_leader();
+  void settle_as_founders_did(const SettledRun& settled);
+  void settle(Rank founders, const Log& log);
+  void load_start();
+  void compare_workers(const data::Team& team);
+  void make_training();
+
+  [[nodiscard]] RankFacts facts_before_loading() const;
+  [[nodiscard]] RankFacts settled_facts() const;
+  /// The number of workers that share the free memory of this machine. Running ones have already taken theirs.
+  [[nodiscard]] unsigned sharing_workers() const noexcept { return job_.joins ? 1 : job_.local_size; }
+  [[nodiscard]] Log log_of_first() const { return is_first_ ? run_.console.log : Log(); }
+
+  TrainRun& run_;  // NOLINT(*-ref-data-members): the object is never assigned
+  JobEnvironment job_;
+  JobStore meeting_place_;
+  bool is_first_ = false;
+  bool is_settled_ = false;
+  bool has_left_gpu_ = false;
+  double load_seconds_ = 0.0;
+  std::unique_ptr<JobData> data_;
+  std::unique_ptr<JobData> refit_data_;
+  TrainingSetup refit_;
+  Config given_ = run_.kept;  ///< before anything was settled
+  std::unique_ptr<MemoryVerdict> memory_;
+  std::optional<WarmTables> warm_;
+  std::optional<WarmTables> refit_warm_;
+  std::optional<WarmStart> warm_start_;
+  std::optional<WarmStart> refit_start_;
+  std::optional<RankedInputs> refit_inputs_;
+  std::unique_ptr<RunSnapshots> snapshots_;
+  std::promise<const RankedTraining*> begun_;
+  std::unique_ptr<RankedTraining> training_;
+  // The training shares these two, and must be their last owner.
+  std::shared_ptr<Group> group_;
+  std::shared_ptr<Assembly> assembly_;
+};
+
+}  // namespace concerto

@@ -1,0 +1,50 @@
+// Decides between the epochs of synchronous training whether blocks of users should move from slow workers to fast
+// ones. It is a pure state machine, so all workers reach the same decision from the same measurements.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "concerto/base/ids.hpp"
+
+namespace concerto {
+
+struct RangeOrder {
+  std::vector<std::uint32_t> blocks;  ///< For each worker, the number of consecutive blocks that it gets.
+  std::uint32_t epoch = 0;            ///< The last epoch before the move.
+  double seconds = 0.0;               ///< since training began
+};
+
+[[nodiscard]] std::string encode_range_order(const RangeOrder& order);
+[[nodiscard]] RangeOrder parse_range_order(std::string_view bytes);
+
+struct RangeBalancerOptions {
+  std::vector<double> work;    ///< by block
+  std::vector<Rank> owners;    ///< by block
+  double largest_share = 1.0;  ///< of the work, for which a worker has memory
+  bool was_balanced = false;   ///< If the owners come from an earlier order, one slow epoch is not enough for another.
+};
+
+class RangeBalancer {
+ public:
+  explicit RangeBalancer(RangeBalancerOptions options);
+
+  /// Takes each worker's compute time for one epoch. Returns RangeOrder::blocks if a move is worth its cost.
+  [[nodiscard]] std::optional<std::vector<std::uint32_t>> decide(std::span<const double> seconds,
+                                                                 std::uint32_t epochs_left);
+
+ private:
+  [[nodiscard]] std::vector<double> speeds_of(std::span<const double> seconds) const;
+  [[nodiscard]] std::vector<std::uint32_t> cut(std::span<const double> speeds) const;
+  /// Returns the fraction of that epoch's time that these ranges would have saved.
+  [[nodiscard]] double gain(std::span<const std::uint32_t> blocks, std::span<const double> seconds) const;
+
+  RangeBalancerOptions options_;
+  std::vector<double> earlier_seconds_;
+};
+
+}  // namespace concerto

@@ -1,0 +1,45 @@
+// What the workers settle while they load, and how a worker that starts later learns of it.
+#pragma once
+
+#include <optional>
+#include <stop_token>
+#include <string>
+
+#include "concerto/comm/store.hpp"
+#include "concerto/config/config.hpp"
+#include "concerto/node/roster.hpp"
+
+#include "cluster/rendezvous/job_store.hpp"
+#include "cluster/rendezvous/rendezvous.hpp"
+#include "cluster/rendezvous/run_origin.hpp"
+#include "setup/engine.hpp"
+
+namespace concerto {
+
+/// Returns what this worker tells the others about itself, except for its data.
+[[nodiscard]] RankFacts facts_of_worker(const JobEnvironment& job, const JobStore& meeting_place, const Config& config,
+                                        Engine& engine);
+
+/// Returns the settings that other workers cannot derive from the data, for TrainingSetup::continue_from.
+[[nodiscard]] std::string shared_settings(const Config& config, bool began_warm);
+
+struct SettledRun {
+  std::string settings;  ///< See shared_settings.
+  RankFacts facts;       ///< of the first worker, with its settled configuration and its data
+  FounderOrigin founder{};
+  Rank founders = 1;
+};
+
+/// The first member calls this before training begins. Throws Error{kIo} if the store does not answer.
+void record_settled_run(Store& store, Rank rank, const ClusterConfig& cluster, const SettledRun& run);
+
+/// Whether a worker that is to join replaces an initial worker in a run that is still loading.
+[[nodiscard]] bool replaces_loading_founder(Store& store, const JobEnvironment& job, const ClusterConfig& cluster,
+                                            const std::stop_token& stop);
+
+/// Waits for as long as the run is loading. Returns nothing if there is no run or it has failed, which joining then
+/// reports. Throws Error{kCancelled} on a stop.
+[[nodiscard]] std::optional<SettledRun> await_settled_run(Store& store, const ClusterConfig& cluster,
+                                                          const std::stop_token& stop);
+
+}  // namespace concerto

@@ -1,0 +1,99 @@
+// The workers that prepare one data set together. A single process is a team of one, so there is only one code path.
+//
+// All members make the same calls in the same order, from one thread at a time.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <functional>
+#include <span>
+#include <utility>
+#include <vector>
+
+#include "data/team/message.hpp"
+
+namespace concerto::data {
+
+/// One of several consecutive, nearly equal parts of something.
+struct Share {
+  std::size_t index = 0;
+  std::size_t count = 1;
+
+  [[nodiscard]] std::uint64_t begin(std::uint64_t total) const noexcept {
+    return total / count * index + std::min<std::uint64_t>(index, total % count);
+  }
+  [[nodiscard]] std::uint64_t end(std::uint64_t total) const noexcept { return Share{index + 1, count}.begin(total); }
+};
+
+class Team {
+ public:
+  /// A blocking Communicator::all_to_all, which throws if a worker is lost.
+  using AllToAll = std::function<void(std::span<const std::byte> given, std::span<std::byte> received,
+                                      std::span<const std::size_t> sizes)>;
+
+  Team() = default;
+  Team(Share share, AllToAll all_to_all) : share_(share), all_to_all_(std::move(all_to_all)) {}
+
+  [[nodiscard]] Share share() const noexcept { return share_; }
+  [[nodiscard]] std::size_t index() const noexcept { return share_.index; }
+  [[nodiscard]] std::size_t size() const noexcept { return share_.count; }
+
+  /// Runs `work`. If it throws on some members, the others leave it at their next exchange, and all throw the error
+  /// of the first member that failed. Errors may be caught only outside of such a call, or by code that exchanges
+  /// nothing.
+  void together(const std::function<void()>& work) const;
+  /// Throws on all members what `fail` throws on one of them. It must be called within `together`.
+  [[noreturn]] void fail_as(std::size_t member, const std::function<void()>& fail) const;
+
+  /// Sends one message to each member, and returns the message from each.
+  [[nodiscard]] std::vector<Message> exchange(std::vector<Message> messages) const;
+
+  /// Returns the value, string or vector of each member.
+  template <class T>
+  [[nodiscard]] std::vector<T> gather(const T& own) const {
+    Message message;
+    pack(message, own);
+    const std::vector<Message> messages = exchange(std::vector(size(), message));
+    std::vector<T> all(size());
+    for (std::size_t member = 0; member < size(); ++member) MessageReader(messages[member]).read(all[member]);
+    return all;
+  }
+  [[nodiscard]] std::uint64_t sum(std::uint64_t own) const;
+  [[nodiscard]] bool any(bool own) const { return sum(own ? 1 : 0) > 0; }
+  template <class T>
+  [[nodiscard]] T least(T own) const {
+    return std::ranges::min(gather(own));
+  }
+  template <class T>
+  [[nodiscard]] T most(T own) const {
+    return std::ranges::max(gather(own));
+  }
+
+  /// Combines the arrays of all members element by element. The work of a member does not grow with their number.
+  template <class T, class Combine = std::plus<>>
+  void reduce(std::span<T> values, Combine combine = {}) const {
+    constexpr std::size_t kWindow = std::size_t{1} << 16U;
+    for (std::size_t first = 0; size() > 1 && first < values.size(); first += kWindow) {
+      const std::span<T> window = values.subspan(first, std::min(kWindow, values.size() - first));
+      std::vector<Message> slices(size());
+      for (Share to{0, size()}; to.index < size(); ++to.index)
+        pack(slices[to.index], window.first(to.end(window.size())).subspan(to.begin(window.size())));
+      std::vector<T> own;
+      std::vector<T> more;
+      for (const Message& slice : exchange(std::move(slices))) {
+        MessageReader(slice).read(own.empty() ? own : more);
+        std::ranges::transform(own, more, own.begin(), combine);
+      }
+      auto next = window.begin();
+      for (const std::vector<T>& slice : gather(own)) next = std::ranges::copy(slice, next).out;
+    }
+  }
+
+ private:
+  [[nodiscard]] std::vector<Message> exchange(std::vector<Message> messages, bool has_failed) const;
+
+  Share share_;
+  AllToAll all_to_all_;
+};
+
+}  // namespace concerto::data
