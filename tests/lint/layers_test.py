@@ -61,11 +61,13 @@ FOLDERS = {
     "include": (ORDER, [], []),
     "src/base": (["base"], ["fmt", "xxhash", "posix", "loader", "allocator", "intrinsics"], []),
     "src/base/storage": (["base"], ["fmt", "posix", "loader"], []),
+    "src/base/progress": (["base"], ["fmt", "posix"], []),
     "src/arrow_module": (["base"], ["arrow"], []),
     "src/data": (["base", "data"], ["fmt", "zlib", "xxhash", "posix"], ["src/data/bytes", "src/data/text"]),
     "src/data/bytes": (["base", "data"], ["fmt", "iconv", "simdjson", "posix"],
                        ["src/data/compression", "src/data/handoff", "src/data/text"]),
     "src/data/compression": (["base"], ["fmt", "zlib", "zstd", "bzip2", "lzma"], []),
+    "src/data/team": (["base"], [], []),
     "src/data/features": (["base", "data"], ["fmt", "utf8proc"],
                           ["src/data/bytes", "src/data/npz", "src/data/parquet", "src/data/parser", "src/data/text"]),
     "src/data/text": (["base", "data"], ["fmt", "utf8proc"], ["src/base"]),
@@ -80,8 +82,9 @@ FOLDERS = {
     "src/config": (ONE_MACHINE, ["fmt"], ["src/base", "src/data/features", "src/data/text"]),
     "src/config/toml": (ONE_MACHINE, ["fmt", "toml++"], ["src/config"]),
     "src/setup": (ONE_MACHINE, ["fmt", "nlohmann", "posix"],
-                  ["src/data/bytes", "src/data/features", "src/data/outliers", "src/data/spill", "src/data/text",
-                   "src/compute", "src/model", "src/train", "src/train/features", "src/train/solvers"]),
+                  ["src/data/bytes", "src/data/dataset", "src/data/features", "src/data/outliers",
+                   "src/data/spill", "src/data/text", "src/compute", "src/model", "src/train", "src/train/features",
+                   "src/train/solvers"]),
     "src/recommend": (ONE_MACHINE, ["fmt"],
                       ["src/data/dataset", "src/data/features", "src/data/lists", "src/model", "src/setup",
                        "src/compute", "src/data/timeline", "src/train/solvers"]),
@@ -107,8 +110,8 @@ FOLDERS = {
     "src/comm/nccl": (["base", "comm"], ["fmt", "loader"], ["src/base", "src/comm", "src/comm/collectives"]),
     "src/comm/tls": (["base", "comm"], ["fmt", "boost", "openssl", "posix"], ["src/comm"]),
     "src/cluster": (ORDER, ["fmt", "nlohmann", "posix"],
-                    ["src/base", "src/comm/nccl", "src/compute", "src/model", "src/monitor", "src/setup",
-                     "src/train"]),
+                    ["src/base", "src/comm/nccl", "src/compute", "src/data/bytes", "src/data/prepared",
+                     "src/data/spill", "src/model", "src/monitor", "src/setup", "src/train"]),
     "src/legacy": (ORDER, ["fmt"], ["src/cluster", "src/comm/collectives"]),
     "src/monitor": (["base", "comm", "node"], ["fmt", "nlohmann"], ["src/http/access", "src/http"]),
     "src/monitor/log": (["base"], ["fmt", "nlohmann"], []),
@@ -186,6 +189,8 @@ def may_use(rule, header):
     if header in SHARED_TABLES:
         return layer.startswith(("src/", "python/")) and not layer.startswith(("src/base", "src/comm", "src/data"))
     if owner == "src/base/storage":  # Whatever takes a path may be given an S3 address.
+        return layer.startswith("src/")
+    if owner in ("src/base/progress", "src/data/team"):  # Any step may be long, or be shared by workers.
         return layer.startswith("src/")
     return owner == layer or any(header.startswith(f"{other}/") and len(owner) <= len(other) for other in others)
 

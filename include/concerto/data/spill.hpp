@@ -20,12 +20,17 @@
 
 namespace concerto {
 
+namespace spill {
+struct JobPreparation;
+}
+
 struct SpillOptions {
   std::uint64_t memory_bytes = 0;  ///< that the work may take, beyond what the process holds before
   EntryIndex batch_entries = 0;    ///< worked on at a time; 0: as suits memory and data. No effect on results.
   std::stop_token stop;            ///< looked at for each batch: Error{kCancelled}
   SharedKey key{};                 ///< of the directory; with one, spilled entries are encrypted too
   bool returns_labels = true;      ///< `read` loads all string ids into memory, which `memory_bytes` does not cover.
+  spill::JobPreparation* job = nullptr;  ///< Only the workers of a job set this.
 };
 
 /// What cannot be spilled does not fit. The message names it: "about 5000 users and items".
@@ -85,9 +90,9 @@ class SpilledPreparation {
   /// For a test part that is no text: it is made in memory, which `memory_bytes` does not cover, once rows are known.
   void take_test_from(MakeTest make);
 
-  /// Builds and writes, and uses the inputs up. `options` must have no half-life, and `split` excludes another test
-  /// part. Throws the errors of build_dataset, build_held_out and Dataset::write. With `stops_at_repeat` nothing is
-  /// written or returned once a repeated pair of the training input is met.
+  /// Builds and writes, and uses the inputs up. `options` must have no half-life outside a job, and `split` excludes
+  /// another test part. Throws the errors of build_dataset, build_held_out and Dataset::write. With `stops_at_repeat`
+  /// nothing is written or returned once a repeated pair of the training input is met.
   [[nodiscard]] std::optional<PreparedFacts> write(const DatasetOptions& options,
                                                    const std::optional<SplitOptions>& split, bool stops_at_repeat);
 

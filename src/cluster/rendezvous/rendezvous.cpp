@@ -70,11 +70,6 @@ std::string config_difference(const std::string& a, const std::string& b, const 
   return "the configurations have different keys";
 }
 
-/// Its value is the digit of the exit status, followed by the message.
-std::string failure_key(Rank rank) {
-  return fmt::format("ranks/{}/failure", rank);
-}
-
 std::string config_key(Rank rank) {
   return fmt::format("details/{}/config", rank);
 }
@@ -98,19 +93,16 @@ void introduce(Store& store, const JobEnvironment& job, const std::string& key, 
               "CONCERTO_RANK");
 }
 
-/// The facts of the ranks that have come by `end`. A rank that could not load its data has said so instead.
+/// The facts of the ranks that have come by `end`.
 std::map<Rank, RankFacts> await_ranks(Store& store, Rank world_size, Clock::time_point end) {
   std::map<std::string, Rank> writers;
-  for (Rank r = 0; r < world_size; ++r) writers[facts_key(r)] = writers[failure_key(r)] = r;
+  for (Rank r = 0; r < world_size; ++r) writers[facts_key(r)] = r;
   std::map<Rank, RankFacts> come;
   const Result<void> followed = follow_until(store, "ranks/", end, [&](const StoreEntry& entry) {
     const auto writer = writers.find(entry.key);
     if (writer == writers.end()) return false;
     const Rank rank = writer->second;
-    if (entry.key == failure_key(rank)) {
-      throw Error(entry.value.starts_with('2') ? ErrorCode::kBadInput : ErrorCode::kIo,
-                  fmt::format("rank {} failed: {}", rank, std::string(entry.value).erase(0, 1)), "rendezvous");
-    }
+
     come[rank] = parse_facts(entry.value);
     return come.size() == world_size;
   });
@@ -268,13 +260,6 @@ std::string compare_backends(const std::multimap<Rank, RankFacts>& workers, bool
                 "compute.deterministic");
   }
   return named + R"(; this slows down the whole job; set compute.backend = "cuda" to make it an error)";
-}
-
-void decline_meeting(Store& store, Rank rank, const std::string& why, bool is_bad_input) {
-  constexpr std::size_t kMostText = 4000;
-  (void)repeat_until(Clock::now() + std::chrono::seconds(1), [&] {
-    return store.put(failure_key(rank), (is_bad_input ? "2" : "1") + why.substr(0, kMostText));
-  });
 }
 
 std::vector<RankFacts> meet_founders(Store& store, Rank count, Rank rank, const RankFacts& mine,

@@ -40,13 +40,9 @@ struct RankFacts {
 
 /// Publishes `mine` under this rank's name and waits until every rank has, at most for `limit`. Returns the facts by
 /// rank. Errors: the store's (kIo); another living process has this rank's name, ranks that differ in world size,
-/// version, configuration or data (kBadInput, naming both ranks and what differs); ranks that did not come, or
-/// that gave up before (with their exit status, naming them).
+/// version, configuration or data (kBadInput, naming both ranks and what differs); ranks that did not come.
 [[nodiscard]] std::vector<RankFacts> meet(Store& store, const JobEnvironment& job, const RankFacts& mine,
                                           std::chrono::milliseconds limit);
-
-/// Instead of meeting: tells those who wait for this rank why it does not come.
-void decline_meeting(Store& store, Rank rank, const std::string& why, bool is_bad_input);
 
 /// The facts of the `count` ranks that have met, for one that comes later. Errors as of meet(): the store's, and what
 /// differs between them and `mine`.

@@ -1,5 +1,5 @@
-// The data of a worker. Text is read once for all workers that share a directory: the first of them prepares it beside
-// the model, and each then reads only its own rows.
+// The data of a worker. The workers prepare text together, into one directory for each file system beside the model.
+// Each then reads only its own rows, and can read any others if a worker is lost.
 #pragma once
 
 #include <memory>

@@ -6,8 +6,10 @@
 #include <system_error>
 #include <thread>
 #include <utility>
+#include <vector>
 
 #include <fcntl.h>
+#include <fmt/format.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -20,6 +22,7 @@ namespace {
 
 constexpr const char* kLockSuffix = ".lock";
 constexpr const char* kFilledMark = "filled";
+constexpr const char* kNamePrefix = ".concerto-data-";
 
 std::string lock_file_of(const std::filesystem::path& directory) {
   return directory.string() + kLockSuffix;
@@ -44,56 +47,103 @@ void close_and_remove_if_unused(int descriptor, const std::filesystem::path& dir
   close(descriptor);
 }
 
-void remove_abandoned_of(const std::filesystem::path& own, const std::string& family) {
-  std::error_code ignored;
-  for (const auto& entry : std::filesystem::directory_iterator(own.parent_path(), ignored)) {
-    const std::filesystem::path directory = std::filesystem::path(entry.path()).replace_extension();
-    if (entry.path().extension() != kLockSuffix || directory == own ||
-        !directory.filename().string().starts_with(family + "-"))
-      continue;
-    close_and_remove_if_unused(open(entry.path().c_str(), O_RDWR | O_CLOEXEC | O_NOFOLLOW), directory);
+/// Returns the directories whose key begins with `key`, by their lock files.
+std::vector<std::filesystem::path> directories_in(const std::filesystem::path& folder, const std::string& key) {
+  std::vector<std::filesystem::path> found;
+  std::error_code error;
+  for (std::filesystem::directory_iterator entry(folder, error), end; !error && entry != end; entry.increment(error)) {
+    std::filesystem::path path = entry->path();
+    if (path.extension() == kLockSuffix && path.filename().string().starts_with(kNamePrefix + key))
+      found.push_back(path.replace_extension());
   }
+  return found;
+}
+
+void remove_unused_in(const std::filesystem::path& folder) {
+  for (const std::filesystem::path& directory : directories_in(folder, ""))
+    close_and_remove_if_unused(open(lock_file_of(directory).c_str(), O_RDWR | O_CLOEXEC | O_NOFOLLOW), directory);
 }
 
 }  // namespace
 
-SharedDirectory::SharedDirectory(const std::filesystem::path& folder, const std::string& family, const std::string& key,
-                                 const Fill& fill, const std::stop_token& stop)
-    : path_(folder / (family + "-" + key)) {
-  remove_abandoned_of(path_, family);
-  std::random_device random;  // Processes that try at the same moment keep each other out.
-  try {
-    while (!try_to_use(fill)) {
-      close(std::exchange(lock_, -1));
-      if (stop.stop_requested()) throw Error(ErrorCode::kCancelled, "stopped while loading data; nothing was saved");
-      std::this_thread::sleep_for(std::chrono::milliseconds(5 + random() % 20));
-    }
-  } catch (const std::exception&) {
-    close_and_remove_if_unused(lock_, path_);
-    throw;
+std::unique_ptr<SharedDirectory> SharedDirectory::find(const std::filesystem::path& folder, const std::string& key) {
+  for (const std::filesystem::path& path : directories_in(folder, key)) {
+    auto directory = std::make_unique<SharedDirectory>(path);
+    if (directory->try_to_share(false) && directory->is_filled()) return directory;
   }
+  remove_unused_in(folder);  // Their room may be needed.
+  return nullptr;
+}
+
+std::unique_ptr<SharedDirectory> SharedDirectory::fill_or_await(const std::filesystem::path& folder,
+                                                                const std::string& key, const Fill& fill,
+                                                                const std::stop_token& stop) {
+  auto directory = std::make_unique<SharedDirectory>(folder / (kNamePrefix + key));
+  std::random_device random;  // Processes that try at the same moment keep each other out.
+  while (!directory->try_to_use(fill)) {
+    close(std::exchange(directory->lock_, -1));
+    if (stop.stop_requested()) throw Error(ErrorCode::kCancelled, "stopped while loading data; nothing was saved");
+    std::this_thread::sleep_for(std::chrono::milliseconds(5 + random() % 20));
+  }
+  return directory;
+}
+
+/// Every member makes a directory, and then takes the first one that it can see.
+std::unique_ptr<SharedDirectory> SharedDirectory::make_for_team(const std::filesystem::path& folder,
+                                                                const std::string& key, const data::Team& team) {
+  const auto named = [&](std::uint64_t token) {
+    return std::make_unique<SharedDirectory>(folder / fmt::format("{}{}-{:016x}", kNamePrefix, key, token));
+  };
+  std::random_device random;
+  const std::uint64_t token = std::uint64_t{random()} << 32U | random();
+  auto own = named(token);
+  while (!own->try_to_share(true)) close(std::exchange(own->lock_, -1));
+  if (mkdir(own->path_.c_str(), 0700) != 0) throw io_error("create", own->path_.string());
+  own->is_own_ = true;
+  const std::vector<std::uint64_t> tokens = team.gather(token);
+  std::size_t chosen = 0;
+  std::unique_ptr<SharedDirectory> other;
+  for (; chosen < team.index(); ++chosen) {
+    other = named(tokens[chosen]);
+    if (other->try_to_share(false)) break;
+  }
+  const bool is_other_filled = team.gather(chosen)[chosen] == chosen && chosen != team.index();
+  return is_other_filled ? std::move(other) : std::move(own);
+}
+
+bool SharedDirectory::try_to_share(bool creates) {
+  const std::string file = lock_file_of(path_);
+  lock_ = open(file.c_str(), O_RDWR | O_CLOEXEC | O_NOFOLLOW | (creates ? O_CREAT : 0), 0600);
+  if (creates && lock_ < 0) throw io_error("create", file);
+  if (creates && flock(lock_, LOCK_SH | LOCK_NB) != 0 && errno != EWOULDBLOCK) throw io_error("lock", file);
+  return lock_ >= 0 && try_lock(lock_, LOCK_SH, path_);
+}
+
+bool SharedDirectory::is_filled() const {
+  return access((path_ / kFilledMark).c_str(), F_OK) == 0;
+}
+
+void SharedDirectory::mark_filled() const {
+  write_file(path_ / kFilledMark, "");
 }
 
 bool SharedDirectory::try_to_use(const Fill& fill) {
-  const std::string file = lock_file_of(path_);
-  lock_ = open(file.c_str(), O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
-  if (lock_ < 0) throw io_error("create", file);
-  if (flock(lock_, LOCK_SH | LOCK_NB) != 0 && errno != EWOULDBLOCK) throw io_error("lock", file);
-  const auto is_filled = [this] { return access((path_ / kFilledMark).c_str(), F_OK) == 0; };
-  if (try_lock(lock_, LOCK_SH, path_) && is_filled()) return true;
+  if (try_to_share(true) && is_filled()) return true;
   if (!try_lock(lock_, LOCK_EX, path_)) return false;
   if (!is_filled()) {
     std::error_code ignored;
     std::filesystem::remove_all(path_, ignored);
     if (mkdir(path_.c_str(), 0700) != 0) throw io_error("create", path_.string());
     fill(path_);
-    write_file(path_ / kFilledMark, "");
+    mark_filled();
   }
   return try_lock(lock_, LOCK_SH, path_) && is_filled();
 }
 
 SharedDirectory::~SharedDirectory() {
-  close_and_remove_if_unused(lock_, path_);
+  if (lock_ < 0) return;
+  close(lock_);
+  remove_unused_in(path_.parent_path());
 }
 
 }  // namespace concerto

@@ -1,11 +1,15 @@
-// A temporary directory that the first of several processes fills, all of them read, and the last one removes. They
+// A temporary directory that one of several processes fills, all of them read, and the last one removes. They
 // need nothing in common but a file system with locks.
 #pragma once
 
 #include <filesystem>
 #include <functional>
+#include <memory>
 #include <stop_token>
 #include <string>
+#include <utility>
+
+#include "data/team/team.hpp"
 
 namespace concerto {
 
@@ -13,21 +17,39 @@ class SharedDirectory {
  public:
   using Fill = std::function<void(const std::filesystem::path&)>;
 
-  /// The directory is `folder`/`family`-`key`. Waits while another process fills it. Unused directories of the same
-  /// family, which killed processes have left, are removed. Error{kIo}, Error{kCancelled}, and whatever `fill` throws.
-  SharedDirectory(const std::filesystem::path& folder, const std::string& family, const std::string& key,
-                  const Fill& fill, const std::stop_token& stop);
+  /// Returns a filled directory in `folder` for this key, or null.
+  [[nodiscard]] static std::unique_ptr<SharedDirectory> find(const std::filesystem::path& folder,
+                                                             const std::string& key);
+  /// For processes that know nothing of each other. It waits while another process fills the directory. Throws
+  /// Error{kIo}, Error{kCancelled}, and whatever `fill` throws.
+  [[nodiscard]] static std::unique_ptr<SharedDirectory> fill_or_await(const std::filesystem::path& folder,
+                                                                      const std::string& key, const Fill& fill,
+                                                                      const std::stop_token& stop);
+  /// Gives the members that share a file system one new, empty directory. Its name is new too, so a worker that has
+  /// frozen while it filled an earlier one is not in the way.
+  [[nodiscard]] static std::unique_ptr<SharedDirectory> make_for_team(const std::filesystem::path& folder,
+                                                                      const std::string& key, const data::Team& team);
+
+  /// Does not use the directory yet.
+  explicit SharedDirectory(std::filesystem::path path) : path_(std::move(path)) {}
+  /// Also removes the unused directories that killed processes have left.
   ~SharedDirectory();
   SharedDirectory(const SharedDirectory&) = delete;
   SharedDirectory& operator=(const SharedDirectory&) = delete;
 
   [[nodiscard]] const std::filesystem::path& path() const noexcept { return path_; }
+  /// Whether this member of a team is the one to fill it.
+  [[nodiscard]] bool is_own() const noexcept { return is_own_; }
+  void mark_filled() const;
 
  private:
   [[nodiscard]] bool try_to_use(const Fill& fill);
+  [[nodiscard]] bool try_to_share(bool creates);
+  [[nodiscard]] bool is_filled() const;
 
   std::filesystem::path path_;
   int lock_ = -1;
+  bool is_own_ = false;
 };
 
 }  // namespace concerto

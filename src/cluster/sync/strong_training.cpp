@@ -15,6 +15,7 @@
 #include "cluster/exchange/rank_steps.hpp"
 #include "cluster/membership/assembly.hpp"
 #include "cluster/membership/group.hpp"
+#include "cluster/placement/range_balancer.hpp"
 
 namespace concerto {
 namespace {
@@ -177,7 +178,7 @@ void StrongTraining::train(Group& group, Assembly& assembly, const Roster& roste
   if (ending == Ending::kHandedOver && !std::ranges::binary_search(lineup_of(roster), rank)) group.depart();
   // Every worker proposes the order, so that it does not depend on the survival of any one.
   if (const auto order = std::exchange(order_, std::nullopt))
-    group.offer(roster.epoch, RosterChange::kLeased, order_reason_, encode_range_order(*order), true);
+    group.offer(roster.epoch, RosterChange::kLeased, order_reason_, *order, true);
   if (assembly.has_failed()) assembly.await_verdict();
   group.await_next(roster);
 }
@@ -245,7 +246,7 @@ auto StrongTraining::make_balancer(const Roster& roster, const StrongHooks& hook
     const auto blocks = balancer.decide(seconds, last - record.epoch);
     if (!blocks) return false;
     const auto slowest = static_cast<std::size_t>(std::ranges::max_element(seconds) - seconds.begin());
-    order_ = {*blocks, record.epoch, hooks.lease_clock()};
+    order_ = encode_range_order({*blocks, record.epoch, hooks.lease_clock()});
     order_reason_ = fmt::format(
         "rank {} took {:.1f} times as long as the fastest worker in epoch {}, so it now gets {} of {} blocks of users",
         roster.members[slowest].rank, seconds[slowest] / std::ranges::min(seconds), record.epoch, (*blocks)[slowest],

@@ -15,7 +15,6 @@
 #include "concerto/train/sharded.hpp"
 
 #include "cluster/metrics/replication_facts.hpp"
-#include "cluster/placement/range_balancer.hpp"
 #include "cluster/recovery/reconciliation.hpp"
 #include "cluster/sync/collective_driver.hpp"
 
@@ -150,7 +149,7 @@ class StrongTraining {
   RecoveryFacts untold_;  ///< of reconciliations since on_resumed was last called
   RankOutcome total_;
   MoveFacts moves_;
-  std::optional<RangeOrder> order_;  ///< for which the workers have adjourned
+  std::optional<std::string> order_;  ///< of leases, for which the workers have adjourned
   std::string order_reason_;
 };
 

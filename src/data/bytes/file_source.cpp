@@ -19,22 +19,26 @@ namespace {
 
 class PlainSource final : public ByteSource {
  public:
-  explicit PlainSource(const std::filesystem::path& path) : file_(path) {}
+  explicit PlainSource(const std::filesystem::path& path, std::uint64_t begin = 0, std::uint64_t end = UINT64_MAX)
+      : file_(path), begin_(begin), end_(end), offset_(begin) {}
 
   [[nodiscard]] double progress() const noexcept override {
-    return file_.size() == 0 ? 1.0 : std::min(1.0, static_cast<double>(offset_) / static_cast<double>(file_.size()));
+    const std::uint64_t end = std::min(end_, file_.size());
+    return offset_ >= end ? 1.0 : static_cast<double>(offset_ - begin_) / static_cast<double>(end - begin_);
   }
 
  protected:
   std::size_t read_some(char* into, std::size_t count) override {
-    const std::size_t got = file_.read_at(offset_, into, count);
+    const std::size_t got = file_.read_at(offset_, into, std::min<std::uint64_t>(count, end_ - offset_));
     offset_ += got;
     return got;
   }
 
  private:
   InputFile file_;
-  std::uint64_t offset_ = 0;
+  std::uint64_t begin_;
+  std::uint64_t end_;
+  std::uint64_t offset_;
 };
 
 bool begins_as_gzip(std::string_view head) {
@@ -99,6 +103,10 @@ std::unique_ptr<ByteSource> open_file(const std::filesystem::path& path) {
                 path.string());
   }
   return std::make_unique<PlainSource>(path);
+}
+
+std::unique_ptr<ByteSource> open_range(const std::filesystem::path& path, std::uint64_t begin, std::uint64_t end) {
+  return std::make_unique<PlainSource>(path, begin, end);
 }
 
 std::filesystem::path without_compression(const std::filesystem::path& name) {

@@ -43,10 +43,11 @@ void LineOrigins::begin_file(std::string file, std::uint64_t line, std::uint64_t
   origins_.push_back({std::move(file), line, left_out});
 }
 
-std::string LineOrigins::place_of(std::uint64_t line, std::uint64_t field) const {
+std::string LineOrigins::place_of(std::uint64_t line, std::uint64_t field, std::uint64_t lines_before) const {
   const std::lock_guard lock(mutex_);
   auto origin = std::find_if(origins_.rbegin(), origins_.rend(), [&](const Origin& one) { return one.line <= line; });
   if (origin == origins_.rend()) return "line " + std::to_string(line + 1);
+  if (&*origin == &origins_.front()) line += lines_before;
   return place(origin->file, line - origin->line + origin->left_out + 1, field);
 }
 
@@ -61,7 +62,7 @@ double PartsSource::progress() const noexcept {
 }
 
 std::uint64_t PartsSource::leave_out_top(const std::string& file) {
-  if (top_.text.empty() || !had_text_) return 0;
+  if (std::exchange(is_within_file_, false) || top_.text.empty() || !had_text_) return 0;
   const std::string_view head = part_->head();
   const bool has_top_alone = head.size() + 1 == top_.text.size() && top_.text.starts_with(head);  // without a line end
   if (has_top_alone || head.starts_with(top_.text)) {

@@ -22,7 +22,8 @@ class LineOrigins {
   /// From the line `line` of the whole text on, counted from 0, lines are those of `file` behind its first `left_out`.
   void begin_file(std::string file, std::uint64_t line, std::uint64_t left_out);
   /// "FILE:LINE: field N" for a line of the whole text, counted from 0.
-  [[nodiscard]] std::string place_of(std::uint64_t line, std::uint64_t field) const;
+  /// The text begins after the first `lines_before` lines of its first file.
+  [[nodiscard]] std::string place_of(std::uint64_t line, std::uint64_t field, std::uint64_t lines_before) const;
 
  private:
   struct Origin {
@@ -47,6 +48,12 @@ class PartsSource final : public ByteSource {
   /// `origins` must outlive the source. Reading throws Error{kBadInput} for a part with another header.
   PartsSource(std::vector<std::filesystem::path> files, Open open, TableTop top, LineOrigins& origins);
 
+  /// Says that another worker reads the top of the table, and whether the first file is opened after its beginning.
+  void continue_table(bool is_within_file) noexcept {
+    had_text_ = true;
+    is_within_file_ = is_within_file;
+  }
+
   [[nodiscard]] double progress() const noexcept override;
 
  protected:
@@ -64,6 +71,7 @@ class PartsSource final : public ByteSource {
   std::unique_ptr<PeekedSource> part_;
   bool had_text_ = false;  // an earlier part
   bool is_line_open_ = false;
+  bool is_within_file_ = false;
   std::uint64_t lines_ = 0;
 };
 

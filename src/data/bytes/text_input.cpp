@@ -38,6 +38,7 @@ TextInput::TextInput(const std::filesystem::path& path, std::vector<PartFile> fi
       file_(files[0].path) {
   for (PartFile& file : files) {
     files_.push_back(file.path);
+    parts_.push_back({file.path, file.size});
     if (!file.partitions.empty()) partitions_[file.path] = std::move(file.partitions);
   }
 }
@@ -77,9 +78,11 @@ std::unique_ptr<ByteSource> TextInput::decoded(std::unique_ptr<PeekedSource> byt
   return std::make_unique<Windows1252Source>(std::move(bytes), keeps_utf8);
 }
 
-std::unique_ptr<PeekedSource> TextInput::open_file_text(const std::filesystem::path& file) {
+std::unique_ptr<PeekedSource> TextInput::open_file_text(const std::filesystem::path& file,
+                                                        std::optional<ByteRange> range) {
   if (open_converted_) return std::make_unique<PeekedSource>(open_converted_());
-  auto bytes = std::make_unique<PeekedSource>(open_file(file));
+  auto bytes = std::make_unique<PeekedSource>(range ? open_range(file, range->begin, range->end) : open_file(file));
+  if (range && range->begin > 0) return std::make_unique<PeekedSource>(std::make_unique<Utf8Source>(std::move(bytes)));
   refuse_binary(bytes->head(), file, is_folder_);
   auto text = std::make_unique<PeekedSource>(decoded(std::move(bytes), file.string()));
   if (text->head().starts_with(kByteOrderMark)) text->skip(kByteOrderMark.size());
@@ -114,10 +117,47 @@ TextSample TextInput::sample(std::size_t bytes) {
   return sample;
 }
 
+bool TextInput::can_be_cut(const std::filesystem::path& file) const {
+  const bool is_converted = unmarked_ != Unmarked::kUtf8 || (!wanted_encoding_.empty() && !prefers_utf8_);
+  if (is_converted || is_json() || !partitions_.empty() || is_compressed(file)) return false;
+  const PeekedSource bytes(open_file(file));
+  return recognize_encoding(bytes.head()).converted_from.empty() &&
+         recognize_line_ends(bytes.head()) == LineEnds::kUsual;
+}
+
+void TextInput::set_share(Share share, std::uint64_t uncut_bytes) {
+  share_ = share;
+  own_files_.clear();
+  own_ranges_.clear();
+  first_byte_ = 0;
+  if (share.count == 1) return;
+  // The files before the first text are left out, so that the first share has the top of the table.
+  const std::span<const PartFile> parts(std::ranges::find(parts_, file_, &PartFile::path), parts_.end());
+  const std::vector<ByteRange> ranges = bytes_of_share(parts, share);
+  for (std::size_t k = 0; k < parts.size(); ++k) {
+    const PartFile& part = parts[k];
+    if (ranges[k].empty()) continue;
+    const auto cut_at = [&](std::uint64_t offset) {
+      if (offset == 0 || offset == part.size) return offset;
+      if (uncut_bytes >= part.size || !can_be_cut(part.path)) return part.size;
+      return next_line_start(part, std::max(offset, uncut_bytes + kByteOrderMark.size()));
+    };
+    const ByteRange range{cut_at(ranges[k].begin), cut_at(ranges[k].end)};
+    if (range.empty()) continue;
+    if (own_files_.empty()) first_byte_ = range.begin;
+    own_files_.push_back(part.path);
+    if (range.end - range.begin < part.size) own_ranges_[part.path] = range;
+  }
+}
+
 std::unique_ptr<ByteSource> TextInput::open(LineOrigins& origins) {
-  if (!is_folder_) return open_file_text(files_[0]);
-  return std::make_unique<PartsSource>(
-      files_, [this](const std::filesystem::path& file) { return open_file_text(file); }, top_, origins);
+  if (!is_folder_ && share_.count == 1) return open_file_text(files_[0]);
+  const auto open_part = [this](const std::filesystem::path& file) {
+    return own_ranges_.contains(file) ? open_file_text(file, own_ranges_.at(file)) : open_file_text(file);
+  };
+  auto parts = std::make_unique<PartsSource>(share_.count == 1 ? files_ : own_files_, open_part, top_, origins);
+  if (share_.index > 0) parts->continue_table(first_byte_ > 0);
+  return parts;
 }
 
 void TextInput::is_not_utf8() {
@@ -146,7 +186,8 @@ void TextInput::is_not_utf8() {
 }
 
 std::string TextInput::place_of(std::uint64_t line, std::uint64_t field) const {
-  return is_folder_ ? origins_.place_of(line, field) : place(file_.string(), line + 1, field);
+  if (!is_folder_ && share_.count == 1) return place(file_.string(), line + 1, field);
+  return origins_.place_of(line, field, first_byte_ > 0 ? lines_before(own_files_.front(), first_byte_) : 0);
 }
 
 }  // namespace concerto::data

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "data/bytes/byte_source.hpp"
+#include "data/bytes/file_shares.hpp"
 #include "data/bytes/json_lines.hpp"
 #include "data/bytes/part_files.hpp"
 #include "data/bytes/partition_columns.hpp"
@@ -50,6 +51,9 @@ class TextInput {
   /// From now on all text that has no mark is taken for the given encoding, else for Windows-1252, or for UTF-8 with
   /// some odd bytes.
   void is_not_utf8();
+  /// From now on `open` gives one share of the text. Plain files are cut between lines, but not within their first
+  /// `uncut_bytes`. Any other file belongs to the share in which it begins. `sample` must have been called.
+  void set_share(Share share, std::uint64_t uncut_bytes);
   /// From now on other parts may begin like the first one, whose entries follow after this.
   void set_top(TableTop top) { top_ = std::move(top); }
   /// From now on `open` gives, for lines of JSON, lines of these fields.
@@ -69,12 +73,18 @@ class TextInput {
  private:
   enum class Unmarked { kUtf8, kWindows1252, kMixed };
   std::unique_ptr<ByteSource> open(LineOrigins& origins);
-  std::unique_ptr<PeekedSource> open_file_text(const std::filesystem::path& file);
+  std::unique_ptr<PeekedSource> open_file_text(const std::filesystem::path& file, std::optional<ByteRange> range = {});
+  [[nodiscard]] bool can_be_cut(const std::filesystem::path& file) const;
   std::unique_ptr<ByteSource> decoded(std::unique_ptr<PeekedSource> bytes, const std::string& file);
 
   std::unique_ptr<PeekedSource> with_partitions(std::unique_ptr<PeekedSource> text, const std::filesystem::path& file);
 
   std::vector<std::filesystem::path> files_;
+  std::vector<PartFile> parts_;
+  Share share_;
+  std::vector<std::filesystem::path> own_files_;
+  std::map<std::filesystem::path, ByteRange> own_ranges_;  // of the own files that are cut
+  std::uint64_t first_byte_ = 0;                           // of the share, in its first file
   std::map<std::filesystem::path, std::vector<Partition>> partitions_;
   std::function<std::unique_ptr<ByteSource>()> open_converted_;
   ReadOptions options_;

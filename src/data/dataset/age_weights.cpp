@@ -24,8 +24,15 @@ Outliers weigh_by_age(const RawRatings& ratings, double half_life_seconds, std::
   const double last = latest.descending().front();
   const double newest =
       times.size() < least_for_outliers ? last : newest_ordinary_time(latest, times.size(), half_life_seconds);
+  AgeWeights weights{scale, half_life_seconds, newest, last, id_text_of(ratings)};
+  weights.apply(ratings, values);
+  if (reference != nullptr) *reference = newest;
+  return weights.outliers;
+}
+
+void AgeWeights::apply(const RawRatings& ratings, std::vector<float>& values) {
+  const std::vector<std::int64_t>& times = ratings.times;
   if (values.empty()) values.assign(times.size(), 1.0F);
-  Outliers outliers;
   for (std::size_t i = 0; i < times.size(); ++i) {
     const double seconds = scale.seconds(times[i]);
     values[i] *= static_cast<float>(std::exp2(std::min(seconds - newest, 0.0) / half_life_seconds));
@@ -35,15 +42,13 @@ Outliers weigh_by_age(const RawRatings& ratings, double half_life_seconds, std::
     outliers = {outliers.count,
                 "timestamp",
                 scale.text(last),
-                ratings.users.text(ratings.users.values[i]),
-                ratings.items.text(ratings.items.values[i]),
+                id_text(Side::kUsers, ratings.users.values[i]),
+                id_text(Side::kItems, ratings.items.values[i]),
                 "the newest of which is " + scale.text(newest)};
     if (const std::string number = std::to_string(times[i]); number != outliers.extreme && scale.is_unix_time()) {
       outliers.extreme += " (" + number + ")";
     }
   }
-  if (reference != nullptr) *reference = newest;
-  return outliers;
 }
 
 Outliers weigh_histories_by_age(const RawRatings& histories, double half_life_seconds, std::vector<float>& values,

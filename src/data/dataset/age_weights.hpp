@@ -8,6 +8,7 @@
 #include "concerto/data/reader.hpp"
 
 #include "data/outliers/capping.hpp"
+#include "data/text/time_scale.hpp"
 
 namespace concerto::data {
 
@@ -22,5 +23,20 @@ Outliers weigh_by_age(const RawRatings& ratings, double half_life_seconds, std::
 /// The same for the histories of users who are folded in. A single user may well return after a long time.
 Outliers weigh_histories_by_age(const RawRatings& histories, double half_life_seconds, std::vector<float>& values,
                                 std::optional<double>* reference = nullptr);
+
+/// The last step of weigh_by_age, for a column that is processed in batches.
+struct AgeWeights {
+  TimeScale scale;
+  double half_life_seconds;
+  double newest;  ///< The newest ordinary time, which has the weight 1.
+  double last;
+  IdText id_text;
+  Outliers outliers{};
+
+  void apply(const RawRatings& ratings, std::vector<float>& values);
+};
+
+/// Training data with fewer interactions has no outliers among its times.
+inline constexpr std::size_t kLeastForLateTimes = 50;
 
 }  // namespace concerto::data

@@ -105,9 +105,8 @@ struct SplitRatings {
   }
   if (!keeps_times) std::vector<std::int64_t>().swap(raw.times);
   if (options.half_life_seconds > 0.0) {
-    constexpr std::size_t kLeastForOutliers = 50;
-    const data::Outliers late =
-        data::weigh_by_age(raw, options.half_life_seconds, kLeastForOutliers, raw.values, &result.reference_time);
+    const data::Outliers late = data::weigh_by_age(raw, options.half_life_seconds, data::kLeastForLateTimes, raw.values,
+                                                   &result.reference_time);
     data::report_outliers(late, options.outliers, result.counts);
   }
   if (result.test) result.counts.held_out += result.test->users.size();
@@ -162,17 +161,11 @@ BuiltDataset build_dataset(RawRatings raw, const DatasetOptions& options, const 
   const MergeRule rule{options.duplicates, options.use_values, [&](RowIndex user, RowIndex item) {
                          return "user " + users.map.text(user) + ", item " + items.map.text(item);
                        }};
-  MergeRule training_rule = rule;
-  training_rule.keeps_merged = options.keep_times && options.keeps_merged;
-  if (options.half_life_seconds > 0.0) {
-    training_rule.use_values = true;
-    if (!options.use_values && rule.duplicates == Duplicates::kSum) training_rule.duplicates = Duplicates::kLast;
-  }
   RowEntries entries{std::move(raw.users.values), std::move(raw.items.values), std::move(raw.values),
                      std::move(raw.times)};
   GroupedEntries grouped = group_by_row(std::move(entries), users.map.size(), items.map.size(), pool);
   if (options.keep_times) grouped.times.places.resize(grouped.times.times.size());
-  split.counts.merged_duplicates += sort_and_merge(grouped, training_rule, pool);
+  split.counts.merged_duplicates += sort_and_merge(grouped, rule_of_training(rule, options), pool);
   CompressedMatrix by_user = std::move(grouped.matrix);
   if (!options.keep_times) grouped.times = {};
   // Held-out parts are built in their room; where entries were taken out, they are larger than they seem.
@@ -184,7 +177,7 @@ BuiltDataset build_dataset(RawRatings raw, const DatasetOptions& options, const 
     source->item_rows = &items.lookup;
     source->user_count = users.map.size();
     source->item_count = items.map.size();
-    if (options.names_unknown) source->names = &raw;
+    if (options.names_unknown) source->names = data::id_text_of(raw);
     source->pair_text = [&](std::uint32_t user, std::uint32_t item) {
       return raw_pair_text(raw.users, raw.items, user, item);
     };

@@ -46,6 +46,16 @@ struct MergeRule {
   bool keeps_merged = false;  ///< Whether to fill EntryTimes::merged.
 };
 
+/// Returns the rule for the training set, whose values may be weights of age.
+[[nodiscard]] inline MergeRule rule_of_training(MergeRule rule, const DatasetOptions& options) {
+  rule.keeps_merged = options.keep_times && options.keeps_merged;
+  if (options.half_life_seconds > 0.0) {
+    rule.use_values = true;
+    if (!options.use_values && rule.duplicates == Duplicates::kSum) rule.duplicates = Duplicates::kLast;
+  }
+  return rule;
+}
+
 /// Groups entries by row. Within a row, entries with values or times keep the order of the input (without either the
 /// order does not matter: equal ones cannot be told apart). Consumes `entries` array by array: peak memory is theirs
 /// plus 4 bytes an entry with values, 8 with times, and without either 64 MiB or about 1 %.

@@ -37,7 +37,7 @@ namespace {
     if (!repeats || rule.duplicates == Duplicates::kKeep) {
       merged.push_back({source.user_rows->row(source.users[i]), source.item_rows->row(source.items[i]), value});
       if (source.names != nullptr)
-        named.push_back({source.names->users.text(source.users[i]), source.names->items.text(source.items[i])});
+        named.push_back({source.names(Side::kUsers, source.users[i]), source.names(Side::kItems, source.items[i])});
     } else if (rule.use_values) {
       merged.back().value = rule.duplicates == Duplicates::kSum ? merged.back().value + value : value;
     }
@@ -161,7 +161,7 @@ HeldOut build_held_out(const RawRatings& raw, const IdMap& users, const IdMap& i
   source.item_rows = &item_rows;
   source.user_count = users.size();
   source.item_count = items.size();
-  if (options.names_unknown) source.names = &raw;
+  if (options.names_unknown) source.names = data::id_text_of(raw);
   source.pair_text = [&](std::uint32_t user, std::uint32_t item) {
     return raw_pair_text(raw.users, raw.items, user, item);
   };

@@ -24,7 +24,7 @@ struct HeldOutSource {
   RowIndex user_count = 0;  ///< training rows
   RowIndex item_count = 0;
   std::function<std::string(std::uint32_t user, std::uint32_t item)> pair_text;  ///< names a pair of the file
-  const RawRatings* names = nullptr;  ///< if set, its ids fill HeldOut::named_unknown
+  std::function<std::string(Side, std::uint32_t)> names{};  ///< if set, its ids fill HeldOut::named_unknown
 };
 
 /// Sorts entries into known and unknown ones and merges duplicates in both.

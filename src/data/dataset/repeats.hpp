@@ -23,4 +23,9 @@ namespace concerto {
 /// Takes them out. Returns how many there were.
 EntryIndex keep_newest(RawRatings& raw, ThreadPool& pool);
 
+/// Whether a pair of user and item occurred more than once.
+[[nodiscard]] inline bool met_repeats(const BuildCounts& counts) noexcept {
+  return counts.merged_duplicates + counts.held_out_merged + counts.held_out_known > 0;
+}
+
 }  // namespace concerto

@@ -190,7 +190,7 @@ void drop_by_value(std::vector<Part>& parts, const RawRatings& raw, const Datase
   }
 }
 
-void ItemAudiences::add(const std::vector<Part>& parts, const RawRatings& raw) {
+std::vector<std::uint64_t> ItemAudiences::pairs_of(const std::vector<Part>& parts, const RawRatings& raw) const {
   std::vector<std::uint64_t> pairs;  // whoever comes again counts once
   pairs.reserve(parts.size());
   for (std::size_t i = 0; i < parts.size(); ++i) {
@@ -200,6 +200,10 @@ void ItemAudiences::add(const std::vector<Part>& parts, const RawRatings& raw) {
   }
   std::ranges::sort(pairs);
   pairs.erase(std::unique(pairs.begin(), pairs.end()), pairs.end());
+  return pairs;
+}
+
+void ItemAudiences::add(std::span<const std::uint64_t> pairs) {
   for (const std::uint64_t pair : pairs) ++users_[pair >> 32U];
 }
 
@@ -220,7 +224,7 @@ std::vector<Part> assign_parts(const RawRatings& raw, const DatasetOptions& opti
   drop_by_value(parts, raw, options, counts);
   if (options.min_item_entries > 1) {
     ItemAudiences audiences(IdRanks::of(raw.items.values, pool));
-    audiences.add(parts, raw);
+    audiences.add(audiences.pairs_of(parts, raw));
     counts.of_rare_items = audiences.drop_rare(parts, raw, options.min_item_entries);
   }
   if (!test && !validation) return parts;

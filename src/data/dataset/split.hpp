@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -42,8 +43,11 @@ void drop_by_value(std::vector<Part>& parts, const RawRatings& raw, const Datase
 class ItemAudiences {
  public:
   explicit ItemAudiences(IdRanks items) : items_(std::move(items)), users_(items_.size()) {}
-  /// Counts the training entries of users that were not added before.
-  void add(const std::vector<Part>& parts, const RawRatings& raw);
+  /// Returns the distinct pairs among the training entries, for `add`.
+  [[nodiscard]] std::vector<std::uint64_t> pairs_of(const std::vector<Part>& parts, const RawRatings& raw) const;
+  /// Counts the pairs of users that were not added before.
+  void add(std::span<const std::uint64_t> pairs);
+  [[nodiscard]] std::span<std::uint32_t> counts() noexcept { return users_; }
   /// Drops the entries of items that fewer than `least` users have; returns how many.
   EntryIndex drop_rare(std::vector<Part>& parts, const RawRatings& raw, std::uint32_t least) const;
 

@@ -43,8 +43,8 @@ void report_outliers(const Outliers& outliers, OutlierAction action, BuildCounts
                   outliers.describe(), outliers.count == 1 ? "it is" : "they are", outliers.column, drop));
 }
 
-ValueCapping::ValueCapping(const DatasetOptions& options, EntryIndex entries)
-    : options_(options), survey_(entries, options.has_ratings) {}
+ValueCapping::ValueCapping(const DatasetOptions& options, EntryIndex entries, Team team)
+    : options_(options), survey_(entries, options.has_ratings), team_(std::move(team)) {}
 
 void ValueCapping::survey(std::span<const float> values) {
   for (const float value : values) {
@@ -53,6 +53,7 @@ void ValueCapping::survey(std::span<const float> values) {
 }
 
 bool ValueCapping::finds_outliers() {
+  survey_.unite(team_);
   range_ = survey_.range();
   extreme_ = range_.low;
   return range_.has_outliers;
@@ -74,7 +75,15 @@ void ValueCapping::cap(std::span<const std::uint32_t> users, std::span<const std
 }
 
 void ValueCapping::report(const std::function<std::string(Side, std::uint32_t)>& id_text, BuildCounts& counts) const {
-  report_outliers(value_outliers(count_, extreme_, id_text(Side::kUsers, user_), id_text(Side::kItems, item_), range_),
+  struct Extreme {
+    float value;
+    std::uint32_t user;
+    std::uint32_t item;
+  };
+  const Extreme most = std::ranges::max(team_.gather(Extreme{extreme_, user_, item_}), {},
+                                        [this](const Extreme& one) { return range_.excess(one.value); });
+  report_outliers(value_outliers(team_.sum(count_), most.value, id_text(Side::kUsers, most.user),
+                                 id_text(Side::kItems, most.item), range_),
                   options_.outliers, counts);
 }
 
@@ -84,9 +93,7 @@ void cap_values(RawRatings& ratings, const DatasetOptions& options, BuildCounts&
   capping.survey(ratings.values);
   if (!capping.finds_outliers()) return;
   capping.cap(ratings.users.values, ratings.items.values, ratings.values);
-  capping.report(
-      [&](Side side, std::uint32_t id) { return (side == Side::kUsers ? ratings.users : ratings.items).text(id); },
-      counts);
+  capping.report(id_text_of(ratings), counts);
 }
 
 Outliers find_outliers(const CompressedRows& matrix, const IdMap& users, const IdMap& items, bool are_ratings) {

@@ -12,6 +12,14 @@
 
 namespace concerto::data {
 
+/// Returns the id that a number in a column of users or items stands for.
+using IdText = std::function<std::string(Side, std::uint32_t)>;
+[[nodiscard]] inline IdText id_text_of(const RawRatings& ratings) {
+  return [&ratings](Side side, std::uint32_t id) {
+    return (side == Side::kUsers ? ratings.users : ratings.items).text(id);
+  };
+}
+
 /// The outliers of one column, and the most extreme of them.
 struct Outliers {
   EntryIndex count = 0;
@@ -29,10 +37,10 @@ struct Outliers {
 void report_outliers(const Outliers& outliers, OutlierAction action, BuildCounts& counts);
 
 /// Show all values to `survey` first. If there are outliers, show all interactions to `cap` and then call `report`.
-/// Values that the options drop are left alone.
+/// Values that the options drop are left alone. Each member of a team shows its own share of the `entries`.
 class ValueCapping {
  public:
-  ValueCapping(const DatasetOptions& options, EntryIndex entries);
+  ValueCapping(const DatasetOptions& options, EntryIndex entries, Team team = {});
 
   [[nodiscard]] static bool is_wanted(const DatasetOptions& options) noexcept {
     return options.use_values && options.events.empty() && options.outliers != OutlierAction::kKeep;
@@ -47,6 +55,7 @@ class ValueCapping {
  private:
   const DatasetOptions& options_;
   ValueSurvey survey_;
+  Team team_;
   OrdinaryRange range_;
   EntryIndex count_ = 0;
   float extreme_ = 0.0F;

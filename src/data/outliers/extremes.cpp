@@ -62,6 +62,14 @@ void LargestNumbers::insert(double number) {
   floor_ = kept_.back();
 }
 
+void LargestNumbers::unite(const Team& team) {
+  std::vector<std::vector<double>> others = team.gather(kept_);
+  others[team.index()].clear();
+  for (const std::vector<double>& numbers : others) {
+    for (const double number : numbers) add(number);
+  }
+}
+
 std::vector<double> LargestNumbers::descending() const {
   std::vector<double> sorted = kept_;
   std::ranges::sort(sorted, std::ranges::greater());

@@ -10,6 +10,8 @@
 #include <span>
 #include <vector>
 
+#include "data/team/team.hpp"
+
 namespace concerto::data {
 
 /// The largest numbers of a stream.
@@ -21,6 +23,8 @@ class LargestNumbers {
   void add(double number) {
     if (number > floor_) insert(number);
   }
+  /// Adds the numbers of the other members.
+  void unite(const Team& team);
   [[nodiscard]] std::vector<double> descending() const;
 
  private:
@@ -51,6 +55,11 @@ class ValueSurvey {
     highest_.add(value);
     lowest_.add(-value);
     ++count_;
+  }
+  void unite(const Team& team) {
+    highest_.unite(team);
+    lowest_.unite(team);
+    count_ = team.sum(count_);
   }
   [[nodiscard]] OrdinaryRange range() const;
 

@@ -35,7 +35,7 @@ std::unique_ptr<storage::ParquetReader> open_parquet(const PartFile& file, stora
 
 ParquetPart::ParquetPart(const std::vector<storage::ParquetColumn>& columns, const PartFile& file,
                          const std::vector<std::size_t>& wanted, std::size_t batch_rows, storage::ParquetTypes types,
-                         unsigned sections_ahead)
+                         unsigned sections_ahead, ByteRange range)
     : reader_(open_parquet(file, types)),
       all_rows_(reader_->rows()),
       batch_rows_(batch_rows),
@@ -61,14 +61,23 @@ ParquetPart::ParquetPart(const std::vector<storage::ParquetColumn>& columns, con
     }
   }
   batch_rows_ = static_cast<std::size_t>(reader_->set_batch_rows(positions_, static_cast<std::int64_t>(batch_rows_)));
-  cut_sections();
+  cut_sections(range, file.size);
 }
 
-void ParquetPart::cut_sections() {
+void ParquetPart::cut_sections(ByteRange range, std::uint64_t file_bytes) {
   constexpr std::size_t kFewestBatches = 4;
   std::uint64_t row = 0;
   int group = 0;
   for (const std::uint64_t rows : reader_->rows_of_groups()) {
+    const double fraction =
+        static_cast<double>(rows_before_ + row) / static_cast<double>(std::max(all_rows_, std::uint64_t{1}));
+    const auto offset = static_cast<std::uint64_t>(std::min(fraction, 1.0) * static_cast<double>(file_bytes - 1));
+    if (offset >= range.end) break;
+    if (offset < range.begin) {
+      rows_before_ += rows;
+      ++group;
+      continue;
+    }
     if (sections_.empty() || (sections_ahead_ > 0 && row - sections_.back().first_row >= kFewestBatches * batch_rows_))
       sections_.push_back({{}, row});
     row += rows;

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "base/storage/arrow_module.hpp"
+#include "data/bytes/file_shares.hpp"
 #include "data/bytes/part_files.hpp"
 #include "data/parquet/cells.hpp"
 
@@ -24,14 +25,16 @@ namespace concerto::data {
 class ParquetPart : public std::enable_shared_from_this<ParquetPart> {
  public:
   /// Finds the `wanted` ones of the table's `columns` by name. Throws Error{kBadInput} if one is missing. Each of the
-  /// `sections_ahead` can hold about a million decoded rows.
+  /// `sections_ahead` can hold about a million decoded rows. Only the row groups that begin in `range` are read, as if
+  /// all rows had the same size.
   ParquetPart(const std::vector<storage::ParquetColumn>& columns, const PartFile& file,
               const std::vector<std::size_t>& wanted, std::size_t batch_rows, storage::ParquetTypes types,
-              unsigned sections_ahead);
+              unsigned sections_ahead, ByteRange range);
 
   /// Returns what loads the next batch, or nothing at the end. One thread may call this at a time.
   [[nodiscard]] BatchLoader reserve();
   [[nodiscard]] std::uint64_t reserved_rows() const noexcept { return reserved_rows_; }
+  [[nodiscard]] std::uint64_t rows_before() const noexcept { return rows_before_; }
   [[nodiscard]] double progress() const noexcept;
 
  private:
@@ -51,7 +54,7 @@ class ParquetPart : public std::enable_shared_from_this<ParquetPart> {
     std::vector<Column> columns{};
   };
 
-  void cut_sections();
+  void cut_sections(ByteRange range, std::uint64_t file_bytes);
   void open(Section& section);
   [[nodiscard]] RowBatch load(std::size_t section, std::uint64_t first_row, std::size_t rows);
   [[nodiscard]] Column* idle_column(std::size_t first_section);
@@ -60,6 +63,7 @@ class ParquetPart : public std::enable_shared_from_this<ParquetPart> {
 
   std::unique_ptr<storage::ParquetReader> reader_;
   std::uint64_t all_rows_;
+  std::uint64_t rows_before_ = 0;
   std::size_t batch_rows_;
   unsigned sections_ahead_;
   std::vector<Cells> constants_;

@@ -105,9 +105,13 @@ std::uint64_t ParquetTable::estimate_rows() const {
 }
 
 ParquetRows::ParquetRows(const ParquetTable& table, std::vector<std::size_t> wanted, std::size_t batch_rows,
-                         unsigned sections_ahead)
-    : table_(table), wanted_(std::move(wanted)), batch_rows_(batch_rows), sections_ahead_(sections_ahead) {
-  for (const PartFile& file : table.files()) all_bytes_ += file.size;
+                         unsigned sections_ahead, Share share)
+    : table_(table),
+      wanted_(std::move(wanted)),
+      batch_rows_(batch_rows),
+      sections_ahead_(sections_ahead),
+      ranges_(bytes_of_share(table.files(), share)) {
+  for (const ByteRange range : ranges_) all_bytes_ += range.end - range.begin;
 }
 
 ParquetRows::~ParquetRows() = default;
@@ -121,14 +125,18 @@ BatchLoader ParquetRows::reserve() {
   for (;;) {
     if (!part_) {
       if (first_rows_.size() == table_.files().size()) return {};
-      part_ = std::make_shared<ParquetPart>(table_.columns(), table_.files()[first_rows_.size()], wanted_, batch_rows_,
-                                            table_.types(), sections_ahead_);
+      const ByteRange range = ranges_[first_rows_.size()];
+      if (!range.empty())
+        part_ = std::make_shared<ParquetPart>(table_.columns(), table_.files()[first_rows_.size()], wanted_,
+                                              batch_rows_, table_.types(), sections_ahead_, range);
       const std::scoped_lock lock(mutex_);
       first_rows_.push_back(rows_);
+      rows_before_.push_back(part_ ? part_->rows_before() : 0);
+      if (!part_) continue;
     }
     if (BatchLoader load = part_->reserve()) return load;
     rows_ += part_->reserved_rows();
-    finished_bytes_ += table_.files()[first_rows_.size() - 1].size;
+    finished_bytes_ += ranges_[first_rows_.size() - 1].end - ranges_[first_rows_.size() - 1].begin;
     part_.reset();
   }
 }
@@ -141,7 +149,8 @@ double ParquetRows::progress() const noexcept {
 std::string ParquetRows::place_of(std::uint64_t row) const {
   const std::scoped_lock lock(mutex_);
   const auto part = static_cast<std::size_t>(std::ranges::upper_bound(first_rows_, row) - first_rows_.begin()) - 1;
-  return fmt::format("{}: row {}", table_.files()[part].path.string(), row - first_rows_[part] + 1);
+  return fmt::format("{}: row {}", table_.files()[part].path.string(),
+                     rows_before_[part] + row - first_rows_[part] + 1);
 }
 
 std::unique_ptr<ByteSource> parquet_as_text(std::vector<PartFile> files) {

@@ -12,6 +12,7 @@
 
 #include "base/storage/arrow_module.hpp"
 #include "data/bytes/byte_source.hpp"
+#include "data/bytes/file_shares.hpp"
 #include "data/bytes/part_files.hpp"
 #include "data/parquet/cells.hpp"
 #include "data/parquet/pandas_index.hpp"
@@ -49,7 +50,7 @@ class ParquetRows {
   /// `wanted` are positions in `table.columns()`. Other parts may have them in another order, or with another type.
   /// See ParquetPart for `sections_ahead`.
   ParquetRows(const ParquetTable& table, std::vector<std::size_t> wanted, std::size_t batch_rows,
-              unsigned sections_ahead = 0);
+              unsigned sections_ahead = 0, Share share = {});
   ~ParquetRows();
   ParquetRows(const ParquetRows&) = delete;
   ParquetRows& operator=(const ParquetRows&) = delete;
@@ -58,8 +59,9 @@ class ParquetRows {
   [[nodiscard]] std::optional<RowBatch> next();
   /// Like `next`, but leaves the decoding to the result, which must be called exactly once, on any thread.
   [[nodiscard]] BatchLoader reserve();
+  [[nodiscard]] std::uint64_t bytes() const noexcept { return all_bytes_; }
   [[nodiscard]] double progress() const noexcept;
-  /// "FILE: row N" for a row of the whole table, counted from 0. May be called while another thread reads.
+  /// "FILE: row N" for a row of the share, counted from 0. May be called while another thread reads.
   [[nodiscard]] std::string place_of(std::uint64_t row) const;
 
  private:
@@ -67,12 +69,14 @@ class ParquetRows {
   std::vector<std::size_t> wanted_;
   std::size_t batch_rows_;
   unsigned sections_ahead_;
+  std::vector<ByteRange> ranges_;  // of the share, by part
   std::shared_ptr<ParquetPart> part_;
   std::uint64_t rows_ = 0;  // of the finished parts
   std::uint64_t all_bytes_ = 0;
   std::uint64_t finished_bytes_ = 0;
-  mutable std::mutex mutex_;               // guards the next
-  std::vector<std::uint64_t> first_rows_;  // of the parts that were begun
+  mutable std::mutex mutex_;                // guards the next two
+  std::vector<std::uint64_t> first_rows_;   // of the parts that were begun
+  std::vector<std::uint64_t> rows_before_;  // of the same parts, in earlier shares
 };
 
 /// The whole table as CSV with a header, for the readers of small inputs such as lists of ids.

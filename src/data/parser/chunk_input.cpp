@@ -22,9 +22,11 @@ class TextChunks final : public ChunkInput {
   TextLayout layout(const ReadOptions& options, bool may_have_size) override {
     return layout_of(text_, options, may_have_size);
   }
-  void begin(const TextLayout& layout, const ReadOptions& options, unsigned /*groups_ahead*/) override {
+  void begin(const TextLayout& layout, const ReadOptions& options, unsigned /*groups_ahead*/, Share share) override {
     chunks_.reset();
-    chunks_.emplace(text_.open(), file(), options.chunk_bytes, layout.skip_bytes,
+    const bool are_lines_independent = !layout.has_line_breaks && layout.mirror_sign == 0;
+    text_.set_share(share, are_lines_independent ? layout.skip_bytes : UINT64_MAX);
+    chunks_.emplace(text_.open(), file(), options.chunk_bytes, share.index == 0 ? layout.skip_bytes : 0,
                     layout.has_line_breaks ? std::optional(layout.delimiter) : std::nullopt);
     chunks_->look_ahead_with([this] { return text_.open_ahead(); });
   }
@@ -67,14 +69,14 @@ class ParquetChunks final : public ChunkInput {
     return found;
   }
 
-  void begin(const TextLayout& layout, const ReadOptions& options, unsigned groups_ahead) override {
+  void begin(const TextLayout& layout, const ReadOptions& options, unsigned groups_ahead, Share share) override {
     constexpr std::size_t kBytesOfRow = 16;
     std::vector<std::size_t> wanted;
     for (unsigned field = 0; field < positions_.size(); ++field) {
       const bool is_unused_time = field == layout.places.time && !options.keep_times;
       if (layout.places.has(field) && !is_unused_time) wanted.push_back(positions_[field]);
     }
-    rows_.emplace(table_, std::move(wanted), options.chunk_bytes / kBytesOfRow + 1, groups_ahead);
+    rows_.emplace(table_, std::move(wanted), options.chunk_bytes / kBytesOfRow + 1, groups_ahead, share);
   }
 
   bool next(TextChunk& chunk) override {
@@ -96,11 +98,7 @@ class ParquetChunks final : public ChunkInput {
     if (field == 0 || field > positions_.size() || !rows_) return row;
     return row + ": column " + quote(table_.columns()[positions_[field - 1]].name);
   }
-  [[nodiscard]] std::uint64_t bytes() const override {
-    std::uint64_t sum = 0;
-    for (const PartFile& part : table_.files()) sum += part.size;
-    return sum;
-  }
+  [[nodiscard]] std::uint64_t bytes() const override { return rows_ ? rows_->bytes() : 0; }
   [[nodiscard]] FileFormat format(const TextLayout& /*layout*/) const override { return FileFormat::kParquet; }
 
  private:

@@ -20,8 +20,8 @@ class ChunkInput {
   virtual ~ChunkInput() = default;
   /// See `detect_layout`.
   [[nodiscard]] virtual TextLayout layout(const ReadOptions& options, bool may_have_size) = 0;
-  /// Starts a pass from the beginning. Parquet may decode up to `groups_ahead` row groups before their turn.
-  virtual void begin(const TextLayout& layout, const ReadOptions& options, unsigned groups_ahead) = 0;
+  /// Starts a pass over a share of the input. Parquet may decode up to `groups_ahead` row groups before their turn.
+  virtual void begin(const TextLayout& layout, const ReadOptions& options, unsigned groups_ahead, Share share) = 0;
   /// Returns false at the end. One thread calls it at a time.
   virtual bool next(TextChunk& chunk) = 0;
 

@@ -8,6 +8,7 @@
 #include "concerto/data/reader.hpp"
 
 #include "data/parser/text_parser.hpp"
+#include "data/team/team.hpp"
 
 namespace concerto::data {
 
@@ -24,6 +25,8 @@ class EntrySink {
   virtual void look_ahead() {}
   /// The number of Parquet row groups that may wait in memory. A sink with a memory limit allows none.
   [[nodiscard]] virtual unsigned groups_ahead() const { return 0; }
+  /// The workers that read the file together. Each sink then gets the chunks of its own share.
+  [[nodiscard]] virtual Team team() const { return {}; }
   /// All chunks have come.
   virtual void end() {}
 

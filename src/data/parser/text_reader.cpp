@@ -2,7 +2,8 @@
 //
 // Order makes everything deterministic: whatever a chunk has to say (entries, a bad line, an id that turns a column
 // into labels) counts only when all chunks before it are in. An id that no number column can hold makes the file be
-// read again with that column as labels, because what was read before may be text too ("007").
+// read again with that column as labels, because what was read before may be text too ("007"). The shares of several
+// workers follow one another in the same way.
 #include "data/parser/text_reader.hpp"
 
 #include <algorithm>
@@ -19,6 +20,7 @@
 
 #include "concerto/base/error.hpp"
 
+#include "base/progress/long_step.hpp"
 #include "data/bytes/encoding.hpp"
 #include "data/bytes/text_input.hpp"
 #include "data/parquet/parquet_table.hpp"
@@ -83,17 +85,17 @@ class TextPass {
         sink_(sink),
         file_(input.file()),
         rules_(rules),
-        lines_(rules.layout.skip_lines),
-        skipped_(rules.layout.skipped_lines) {
-    input_.begin(rules.layout, options, sink.groups_ahead());
+        lines_(team_.index() == 0 ? rules.layout.skip_lines : 0),
+        skipped_(team_.index() == 0 ? rules.layout.skipped_lines : 0) {
+    input_.begin(rules.layout, options, sink.groups_ahead(), team_.share());
     sink_.begin(rules);
   }
 
   /// True when the file was read; false when it must be read again under the rules that `widen` gives.
   bool run(ThreadPool& pool) {
     pool.run_on_all([this](unsigned) { work(); });
-    if (failure_) std::rethrow_exception(failure_);
-    if (needs_line_breaks_ || needs_labels_[0] || needs_labels_[1]) return false;
+    if (!has_every_share_ended()) return false;
+    add_up_shares();
     for (std::size_t side = 0; side < 2; ++side) {
       are_numbers_[side] = rules_.missing == MissingEntries::kSkip && no_number_[side] && !saw_text_[side];
     }
@@ -117,6 +119,10 @@ class TextPass {
 
  private:
   void work();
+  [[nodiscard]] bool has_every_share_ended();
+  void add_up_shares();
+  /// Throws at the first id of the side that is no number. `message` may replace the description of that id.
+  void reject_word(std::size_t side, const std::string& message = {}) const;
   void parse(TextParser& parser, const TextChunk& chunk);
   bool take_chunk(TextChunk& chunk, std::uint64_t& sequence, std::exception_ptr& failure);
   void append(const TextParser& parser, double progress);
@@ -131,6 +137,8 @@ class TextPass {
   EntrySink& sink_;
   const std::string file_;
   const ParseRules& rules_;
+  const Team team_ = sink_.team();
+  LongStep step_{"reading " + file_};
 
   std::mutex source_mutex_;  // guards the next two, and reading from the input
   std::uint64_t taken_ = 0;
@@ -152,7 +160,46 @@ class TextPass {
   std::array<bool, 2> saw_text_ = {false, false};
   std::array<bool, 2> saw_decimal_ = {false, false};
   std::array<std::optional<LineProblem>, 2> no_number_;
+  std::array<std::size_t, 2> share_with_no_number_{};  // Only that member knows the place.
 };
+
+/// The first share that has stopped decides for all, because a later one may have begun within a quoted field.
+bool TextPass::has_every_share_ended() {
+  const std::size_t first = team_.least(is_stopped_ ? team_.index() : team_.size());
+  if (first == team_.size()) return true;
+  bool is_not_utf8 = false;
+  try {
+    if (failure_ && first == team_.index()) std::rethrow_exception(failure_);
+  } catch (const NotUtf8&) {
+    is_not_utf8 = true;
+  }
+  const auto causes =
+      team_.gather(std::array{is_not_utf8, needs_line_breaks_, needs_labels_[0], needs_labels_[1]})[first];
+  if (causes[0]) throw NotUtf8();
+  needs_line_breaks_ = causes[1];
+  needs_labels_ = {causes[2], causes[3]};
+  return false;
+}
+
+void TextPass::add_up_shares() {
+  for (std::uint64_t* count : {&lines_, &skipped_, &skipped_events_, &entries_}) *count = team_.sum(*count);
+  for (std::size_t side = 0; side < 2; ++side) {
+    if (!rules_.is_label[side]) continue;
+    saw_text_[side] = team_.any(saw_text_[side]);
+    saw_decimal_[side] = team_.any(saw_decimal_[side]);
+    share_with_no_number_[side] = team_.least(no_number_[side] ? team_.index() : team_.size());
+    if (share_with_no_number_[side] < team_.size() && !no_number_[side]) no_number_[side].emplace();
+  }
+}
+
+void TextPass::reject_word(std::size_t side, const std::string& message) const {
+  team_.together([&] {
+    if (team_.index() != share_with_no_number_[side]) return;
+    const LineProblem& problem = *no_number_[side];
+    throw Error(ErrorCode::kBadInput, message.empty() ? problem.message : message,
+                input_.place_of(problem.line, problem.field));
+  });
+}
 
 bool TextPass::take_chunk(TextChunk& chunk, std::uint64_t& sequence, std::exception_ptr& failure) {
   const std::lock_guard lock(source_mutex_);
@@ -222,6 +269,7 @@ void TextPass::append(const TextParser& parser, double progress) {
     return;
   }
   sink_.append(parser, progress);
+  step_.reach(progress);
   for (std::size_t side = 0; side < 2; ++side) note_labels(parser, side);
   entries_ += parser.size();
   lines_ += parser.lines();
@@ -239,11 +287,10 @@ void TextPass::check_busiest_word(const IdColumn& column, std::size_t side) {
     return;
   }
   const char* name = side == 0 ? "user" : "item";
-  throw Error(ErrorCode::kBadInput,
+  reject_word(side,
               fmt::format("the most frequent {0} id is {1}, which looks like a missing value; to skip such lines, use "
                           "data.missing = \"skip\" or --missing skip; to treat {1} as an id, use \"keep\"",
-                          name, quote(word)),
-              input_.place_of(no_number_[side]->line, no_number_[side]->field));
+                          name, quote(word)));
 }
 
 void TextPass::refuse_cut_number(std::string_view cut) const {
@@ -258,9 +305,7 @@ void TextPass::refuse_cut_number(std::string_view cut) const {
 std::optional<RawRatings> TextPass::finish() {
   const TextLayout& layout = rules_.layout;
   for (std::size_t side = 0; side < 2; ++side) {
-    if (saw_text_[side] || !no_number_[side]) continue;
-    const LineProblem& problem = *no_number_[side];
-    throw Error(ErrorCode::kBadInput, problem.message, input_.place_of(problem.line, problem.field));
+    if (!saw_text_[side] && no_number_[side]) reject_word(side);
   }
   if (layout.declared_entries && *layout.declared_entries != entries_) {
     const bool is_short = entries_ < *layout.declared_entries;
@@ -288,7 +333,7 @@ std::optional<RawRatings> TextPass::finish() {
   ratings.shape_users = layout.shape_users;
   ratings.shape_items = layout.shape_items;
   ratings.lines = lines_;
-  ratings.bytes = input_.bytes();
+  ratings.bytes = team_.sum(input_.bytes());
   ratings.format = input_.format(layout);
   ratings.read_as = layout.read_as;
   ratings.read_as.skipped_lines = skipped_;

@@ -10,6 +10,7 @@
 
 #include "base/storage/remote_directory.hpp"
 #include "base/storage/storage.hpp"
+#include "data/prepared/held_out_parts.hpp"
 #include "data/prepared/prepared_directory.hpp"
 #include "data/prepared/prepared_header.hpp"
 #include "data/prepared/prepared_writer.hpp"
@@ -58,8 +59,12 @@ using prepared::Header;
 /// The held-out part of an opened directory.
 class PreparedHeldOut : public SharedHeldOut::Source {
  public:
-  explicit PreparedHeldOut(std::shared_ptr<const PreparedDirectory> directory)
-      : directory_(std::move(directory)), known_(directory_->test()), unknown_(directory_->test_unknown()) {}
+  PreparedHeldOut(std::shared_ptr<const PreparedDirectory> directory, const std::string& name,
+                  std::uint64_t unknown_users)
+      : directory_(std::move(directory)),
+        known_(directory_->part(name)),
+        unknown_(directory_->unknown_of(name)),
+        unknown_users_(unknown_users) {}
 
   [[nodiscard]] HeldOutFacts facts() const override {
     HeldOut without_known;
@@ -68,7 +73,7 @@ class PreparedHeldOut : public SharedHeldOut::Source {
     facts.users = known_.lengths.rows;
     facts.items = known_.column_count;
     facts.known_entries = known_.lengths.entries();
-    facts.unknown_users = directory_->header().test_unknown_users;
+    facts.unknown_users = unknown_users_;
     facts.has_known_user = facts.has_known_user || facts.known_entries > 0;
     facts.known_users = known_.lengths.rows_with_entries();
     drop_file_pages(known_.offsets.bytes());
@@ -90,6 +95,7 @@ class PreparedHeldOut : public SharedHeldOut::Source {
   std::shared_ptr<const PreparedDirectory> directory_;
   PreparedDirectory::Matrix known_;
   std::vector<UnknownEntry> unknown_;
+  std::uint64_t unknown_users_;
 };
 
 }  // namespace
@@ -100,8 +106,9 @@ void Dataset::write(const fs::path& directory, const HeldOut* held_out, const Me
   writer.by_user().append(0, by_user(), times_);
   writer.by_item().append(0, by_item());
   if (held_out != nullptr) {
-    writer.test().append(0, held_out->known.view());
-    writer.append_unknown(held_out->unknown, held_out->unknown_users);
+    prepared::PartWriter& test = writer.part(prepared::kTestPart);
+    test.known.append(0, held_out->known.view());
+    test.append_unknown(held_out->unknown, held_out->unknown_users);
   }
   writer.commit(merging);
 }
@@ -144,7 +151,8 @@ Dataset::Prepared Dataset::map(const fs::path& directory, ThreadPool& pool, bool
   if (header.has_test) {
     const std::vector<RowRange> all =
         header.users > 0 ? std::vector{RowRange{0, header.users}} : std::vector<RowRange>{};
-    held_out = HeldOut{files.rows(files.test(), all, true), files.test_unknown(), header.test_unknown_users};
+    held_out = HeldOut{files.rows(files.part(prepared::kTestPart), all, true), files.unknown_of(prepared::kTestPart),
+                       header.test_unknown_users};
   }
   return {std::move(dataset), std::move(held_out), header.merging};
 }
@@ -162,8 +170,17 @@ Dataset::Opened Dataset::open(const fs::path& directory, ThreadPool& pool) {
   dataset.has_values_ = header.has_values && header.entries > 0;
   dataset.source_ = source;
   SharedHeldOut held_out;
-  if (header.has_test) held_out = SharedHeldOut(std::make_shared<const PreparedHeldOut>(files));
+  if (header.has_test)
+    held_out =
+        SharedHeldOut(std::make_shared<const PreparedHeldOut>(files, prepared::kTestPart, header.test_unknown_users));
   return {std::move(dataset), std::move(held_out), header.merging, files->digest(), header.has_times};
+}
+
+SharedHeldOut prepared::open_part(const fs::path& directory, const std::string& name, std::uint64_t unknown_users,
+                                  ThreadPool& pool) {
+  const auto files = std::make_shared<const PreparedDirectory>(directory, pool);
+  if (!files->has_file(name + ".offsets")) return {};
+  return SharedHeldOut(std::make_shared<const PreparedHeldOut>(files, name, unknown_users));
 }
 
 std::vector<std::int64_t> Dataset::all_times() const {

@@ -14,6 +14,7 @@
 
 #include "base/storage/remote_directory.hpp"
 #include "base/storage/storage.hpp"
+#include "data/prepared/held_out_parts.hpp"
 #include "data/streaming/read_ahead.hpp"
 
 namespace concerto {
@@ -90,8 +91,15 @@ PreparedDirectory::Matrix PreparedDirectory::by_user() const {
 PreparedDirectory::Matrix PreparedDirectory::by_item() const {
   return open_matrix("by_item", Side::kItems, header_.entries, header_.has_values);
 }
-PreparedDirectory::Matrix PreparedDirectory::test() const {
-  return open_matrix("test", Side::kUsers, header_.test_entries, header_.test_has_values);
+PreparedDirectory::Matrix PreparedDirectory::part(const std::string& name) const {
+  if (name == prepared::kTestPart)
+    return open_matrix(name, Side::kUsers, header_.test_entries, header_.test_has_values);
+  return open_matrix(name, Side::kUsers, record(name + ".columns").bytes / sizeof(RowIndex),
+                     has_file(name + ".values"));
+}
+
+bool PreparedDirectory::has_file(const std::string& name) const {
+  return std::ranges::count(header_.files, name, &prepared::FileRecord::name) > 0;
 }
 
 PreparedDirectory::Matrix PreparedDirectory::open_matrix(const std::string& name, Side side, EntryIndex entries,
@@ -255,15 +263,16 @@ EntryTimes PreparedDirectory::times(const Matrix& by_user) const {
           numbers<std::uint32_t>(by_user, by_user.name + ".places")};
 }
 
-std::vector<UnknownEntry> PreparedDirectory::test_unknown() const {
-  const std::string name = "test.unknown";
+std::vector<UnknownEntry> PreparedDirectory::unknown_of(const std::string& part) const {
+  const std::string name = part + ".unknown";
   const MappedFile file = map_piece(name);
-  if (file.bytes().size() / sizeof(UnknownEntry) != header_.test_unknown ||
-      file.bytes().size() % sizeof(UnknownEntry) != 0) {
-    corrupt(path(name), fmt::format("file has {} bytes, but should contain {} interactions", file.bytes().size(),
-                                    header_.test_unknown));
+  const std::uint64_t count =
+      part == prepared::kTestPart ? header_.test_unknown : file.bytes().size() / sizeof(UnknownEntry);
+  if (file.bytes().size() / sizeof(UnknownEntry) != count || file.bytes().size() % sizeof(UnknownEntry) != 0) {
+    corrupt(path(name),
+            fmt::format("file has {} bytes, but should contain {} interactions", file.bytes().size(), count));
   }
-  std::vector<UnknownEntry> entries(header_.test_unknown);
+  std::vector<UnknownEntry> entries(count);
   std::ranges::copy(file.bytes(), std::as_writable_bytes(std::span(entries)).begin());
   for (const UnknownEntry& entry : entries) {
     const bool is_sound = (entry.user == kNoRow || entry.user < header_.users) &&

@@ -40,7 +40,8 @@ class PreparedDirectory {
   /// Its row lengths, verified: they ascend from 0 to the number of entries.
   [[nodiscard]] Matrix by_user() const;
   [[nodiscard]] Matrix by_item() const;
-  [[nodiscard]] Matrix test() const;
+  [[nodiscard]] Matrix part(const std::string& name) const;
+  [[nodiscard]] bool has_file(const std::string& name) const;
 
   /// Entries of these rows, ascending ranges of whole chunks; the other rows are empty, and nothing is read of them.
   [[nodiscard]] CompressedMatrix rows(const Matrix& matrix, std::span<const RowRange> rows, bool with_values) const;
@@ -52,7 +53,7 @@ class PreparedDirectory {
   [[nodiscard]] CompressedRows map(const Matrix& matrix, bool is_streamed, std::vector<MappedFile>& mappings) const;
   /// Of all entries of `by_user()`, where the header has times.
   [[nodiscard]] EntryTimes times(const Matrix& by_user) const;
-  [[nodiscard]] std::vector<UnknownEntry> test_unknown() const;
+  [[nodiscard]] std::vector<UnknownEntry> unknown_of(const std::string& part) const;
   [[nodiscard]] IdMap ids(Side side) const;
 
  private:

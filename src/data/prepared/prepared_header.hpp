@@ -6,6 +6,8 @@
 // test.unknown (entries of unknown users or items). Where times were kept, by_user.times (i64) and by_user.places
 // (u32).
 //
+// The temporary directory of a job may have further parts with the same files as the test part (held_out_parts.hpp).
+//
 // Versions: 3, and 4 where times were kept. Version 5 is for weighted events, and adds a flag for the times and the
 // weights as text.
 //

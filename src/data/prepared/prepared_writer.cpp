@@ -11,6 +11,8 @@
 #include "concerto/base/check.hpp"
 #include "concerto/data/partition.hpp"
 
+#include "data/prepared/held_out_parts.hpp"
+
 namespace concerto::prepared {
 
 static_assert(sizeof(UnknownEntry) == 12 && std::is_trivially_copyable_v<UnknownEntry>, "stored as it is");
@@ -77,7 +79,6 @@ void MatrixWriter::write_offsets(std::uint64_t end, const OffsetOf& offset_of) {
 
 void MatrixWriter::append(RowIndex first, const CompressedRows& rows, const EntryTimes& times) {
   CONCERTO_CHECK(first <= rows_ && rows.rows <= rows_ - first, "rows of the matrix");
-  is_begun_ = true;
   write_offsets(first + rows.rows,
                 [&](std::uint64_t row) { return entries() + (row < first ? 0 : rows.offsets[row - first]); });
   const auto append_to = [&](PieceWriter& file, auto numbers) {
@@ -115,9 +116,7 @@ Writer::Writer(const std::filesystem::path& directory, const IdImage& users, con
       user_ids_(staged_.path(), "users.ids", key),
       item_ids_(staged_.path(), "items.ids", key),
       by_user_(staged_.path(), "by_user", users.rows, key),
-      by_item_(staged_.path(), "by_item", items.rows, key),
-      test_(staged_.path(), "test", users.rows, key),
-      unknown_(staged_.path(), "test.unknown", key) {
+      by_item_(staged_.path(), "by_item", items.rows, key) {
   header_.users = users.rows;
   header_.items = items.rows;
   users.write([this](std::span<const std::byte> bytes) { user_ids_.append(0, bytes); });
@@ -126,10 +125,13 @@ Writer::Writer(const std::filesystem::path& directory, const IdImage& users, con
   item_ids_.begin_storing();
 }
 
-void Writer::append_unknown(std::span<const UnknownEntry> entries, std::uint64_t users) {
-  unknown_.append(0, std::as_bytes(entries));
-  header_.test_unknown += entries.size();
-  header_.test_unknown_users += users;
+PartWriter& Writer::part(const std::string& name) {
+  return parts_.try_emplace(name, staged_.path(), name, header_.users, key_).first->second;
+}
+
+void PartWriter::append_unknown(std::span<const UnknownEntry> entries, std::uint64_t users) {
+  unknown.append(0, std::as_bytes(entries));
+  unknown_users += users;
 }
 
 void Writer::commit(const MergeFacts& merging, const std::function<void()>& last_look) {
@@ -141,12 +143,15 @@ void Writer::commit(const MergeFacts& merging, const std::function<void()>& last
   header_.files.push_back(item_ids_.finish(1));
   by_user_.finish(header_.files);
   by_item_.finish(header_.files);
-  if (test_.is_begun()) {
+  for (auto& [name, files] : parts_) {
+    files.known.finish(header_.files);
+    header_.files.push_back(files.unknown.finish(1));
+    if (name != kTestPart) continue;
     header_.has_test = true;
-    header_.test_entries = test_.entries();
-    header_.test_has_values = test_.has_values();
-    test_.finish(header_.files);
-    header_.files.push_back(unknown_.finish(1));
+    header_.test_entries = files.known.entries();
+    header_.test_has_values = files.known.has_values();
+    header_.test_unknown = files.unknown.bytes() / sizeof(UnknownEntry);
+    header_.test_unknown_users = files.unknown_users;
   }
   StoredOutput file(staged_.path() / kHeaderName, key_);
   file.write(header_image(header_));

@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <functional>
 #include <future>
+#include <map>
 #include <optional>
 #include <span>
 #include <string>
@@ -50,7 +51,6 @@ class MatrixWriter {
   /// Adds rows from `first` on, which is the next one, or the last one again if that has more entries.
   void append(RowIndex first, const CompressedRows& rows, const EntryTimes& times = {});
 
-  [[nodiscard]] bool is_begun() const noexcept { return is_begun_; }
   [[nodiscard]] bool has_values() const noexcept { return values_.bytes() > 0; }
   [[nodiscard]] bool has_times() const noexcept { return times_.bytes() > 0; }
   [[nodiscard]] EntryIndex entries() const noexcept { return columns_.bytes() / sizeof(RowIndex); }
@@ -62,12 +62,23 @@ class MatrixWriter {
   void write_offsets(std::uint64_t end, const OffsetOf& offset_of);
 
   RowIndex rows_;
-  bool is_begun_ = false;
   PieceWriter offsets_;
   PieceWriter columns_;
   PieceWriter values_;
   PieceWriter times_;
   PieceWriter places_;
+};
+
+/// The files of a held-out part.
+struct PartWriter {
+  PartWriter(const std::filesystem::path& folder, const std::string& name, RowIndex users, const SharedKey& key)
+      : known(folder, name, users, key), unknown(folder, name + ".unknown", key) {}
+  /// Adds entries, among which are so many more unknown `users`.
+  void append_unknown(std::span<const UnknownEntry> entries, std::uint64_t users);
+
+  MatrixWriter known;
+  PieceWriter unknown;
+  std::uint64_t unknown_users = 0;
 };
 
 /// The stored form of an id map, which need not be in memory.
@@ -87,10 +98,8 @@ class Writer {
 
   [[nodiscard]] MatrixWriter& by_user() noexcept { return by_user_; }
   [[nodiscard]] MatrixWriter& by_item() noexcept { return by_item_; }
-  /// There is a test part if rows are added to this.
-  [[nodiscard]] MatrixWriter& test() noexcept { return test_; }
-  /// More entries of it, among which are so many more unknown `users`.
-  void append_unknown(std::span<const UnknownEntry> entries, std::uint64_t users);
+  /// The directory has the held-out parts that were asked for here.
+  [[nodiscard]] PartWriter& part(const std::string& name);
   /// `last_look` is called when all is stored, and may throw to keep the directory from appearing.
   void commit(const MergeFacts& merging, const std::function<void()>& last_look = {});
 
@@ -102,8 +111,7 @@ class Writer {
   PieceWriter item_ids_;
   MatrixWriter by_user_;
   MatrixWriter by_item_;
-  MatrixWriter test_;
-  PieceWriter unknown_;
+  std::map<std::string, PartWriter> parts_;
 };
 
 }  // namespace concerto::prepared

@@ -4,6 +4,9 @@
 #include <algorithm>
 #include <bit>
 #include <iterator>
+#include <mutex>
+#include <shared_mutex>
+#include <utility>
 
 namespace concerto::spill {
 namespace {
@@ -13,37 +16,91 @@ void sort_unique(std::vector<std::uint32_t>& ids) {
   ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
 }
 
-/// Moves `pending` into `known`, which is ascending and distinct.
-void merge_pending(std::vector<std::uint32_t>& known, std::vector<std::uint32_t>& pending) {
-  sort_unique(pending);
-  std::vector<std::uint32_t> both;
-  both.reserve(known.size() + pending.size());
-  std::ranges::set_union(known, pending, std::back_inserter(both));
-  known.swap(both);
-  pending.clear();
+using AscendingIds = std::vector<std::uint32_t>;
+
+AscendingIds union_of_ids(const AscendingIds& known, const AscendingIds& more) {
+  AscendingIds both;
+  both.reserve(known.size() + more.size());
+  std::ranges::set_union(known, more, std::back_inserter(both));
+  return both;
 }
 
+/// The distinct ids that are too high for a bit set.
+class HighIds {
+ public:
+  /// Sorts the ids, and leaves out most of those that were added. Several threads may call this at once.
+  void keep_new(std::vector<std::uint32_t>& ids) const {
+    sort_unique(ids);
+    const std::shared_lock lock(mutex_);
+    std::erase_if(ids, [this](std::uint32_t id) { return std::ranges::binary_search(known_, id); });
+  }
+
+  void add(const AscendingIds& ids) {
+    pending_ = union_of_ids(pending_, ids);
+    if (pending_.size() > known_.size() / 4) merge_pending();  // This keeps the cost of merging low.
+  }
+
+  /// Each member passes on what it knows at doubling distances, until all know everything.
+  [[nodiscard]] AscendingIds take_all(const data::Team& team) {
+    merge_pending();
+    for (std::size_t distance = 1; distance < team.size(); distance *= 2) {
+      std::vector<data::Message> messages(team.size());
+      data::pack(messages[(team.index() + team.size() - distance) % team.size()], known_);
+      data::MessageReader(team.exchange(std::move(messages))[(team.index() + distance) % team.size()]).read(pending_);
+      merge_pending();
+    }
+    return std::move(known_);
+  }
+
+ private:
+  void merge_pending() {
+    AscendingIds both = union_of_ids(known_, std::exchange(pending_, {}));
+    const std::scoped_lock lock(mutex_);
+    known_.swap(both);
+  }
+
+  mutable std::shared_mutex mutex_;
+  AscendingIds known_;
+  AscendingIds pending_;
+};
+
 }  // namespace
+
+void KeyCounts::add_up(const data::Team& team) {
+  constexpr RowIndex kKeysAtATime = RowIndex{1} << 16U;
+  std::vector<EntryIndex> sums;
+  for (RowIndex first = 0; team.size() > 1 && first < size(); first += static_cast<RowIndex>(sums.size())) {
+    sums.resize(std::min(kKeysAtATime, size() - first));
+    for (RowIndex k = 0; k < sums.size(); ++k) sums[k] = (*this)[first + k];
+    team.reduce(std::span(sums));
+    for (RowIndex k = 0; k < sums.size(); ++k) add(first + k, sums[k] - (*this)[first + k]);
+  }
+}
 
 std::vector<std::uint32_t> distinct_ids(const Column<std::uint32_t>& column, EntryIndex entries,
                                         const Workspace& space) {
   const std::uint64_t most_bits = std::max(std::uint64_t{1} << 26U, 16 * space.ids());
   std::vector<std::uint64_t> low;
-  std::vector<std::uint32_t> high;
-  std::vector<std::uint32_t> pending;
-  space.for_each_batch(entries, [&](EntryIndex begin, EntryIndex end) {
-    for (const std::uint32_t id : column.read(begin, end)) {
-      if (id < most_bits) {
+  HighIds high_ids;
+  space.batches_in_lanes(entries, [&](EntryIndex begin, EntryIndex end) {
+    std::vector<std::uint32_t> ids = column.read(begin, end);
+    ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
+    const auto beyond = std::ranges::partition(ids, [most_bits](std::uint32_t id) { return id < most_bits; });
+    std::vector<std::uint32_t> others(beyond.begin(), beyond.end());
+    ids.erase(beyond.begin(), beyond.end());
+    high_ids.keep_new(others);
+    return [&, ids = std::move(ids), others = std::move(others)] {
+      for (const std::uint32_t id : ids) {
         if (id / 64 >= low.size()) low.resize(id / 64 + 1);
         low[id / 64] |= std::uint64_t{1} << (id % 64);
-      } else if (pending.empty() || pending.back() != id) {
-        pending.push_back(id);
       }
-    }
-    if (pending.size() > high.size() / 4) merge_pending(high, pending);  // This keeps the cost of merging linear.
+      high_ids.add(others);
+      return true;
+    };
   });
-  merge_pending(high, pending);
-  std::vector<std::uint32_t>().swap(pending);
+  low.resize(space.team().most(low.size()));
+  space.team().reduce(std::span(low), std::bit_or{});
+  const AscendingIds high = high_ids.take_all(space.team());
   std::size_t count = high.size();
   for (const std::uint64_t bits : low) count += static_cast<std::size_t>(std::popcount(bits));
   std::vector<std::uint32_t> all;
@@ -60,13 +117,20 @@ std::vector<std::uint32_t> distinct_ids(const Column<std::uint32_t>& column, Ent
 KeyCounts count_ids(const Column<std::uint32_t>& column, EntryIndex entries, const IdRanks& ranks,
                     const Workspace& space) {
   KeyCounts counts(ranks.size());
-  space.for_each_batch(entries, [&](EntryIndex begin, EntryIndex end) {
+  space.batches_in_lanes(entries, [&](EntryIndex begin, EntryIndex end) {
     const std::vector<std::uint32_t> ids = column.read(begin, end);
+    std::vector<std::pair<RowIndex, std::uint32_t>> runs;
+    runs.reserve(ids.size());
     for (std::size_t first = 0, last = 0; first < ids.size(); first = last) {
       while (last < ids.size() && ids[last] == ids[first]) ++last;
-      counts.add(ranks.rank(ids[first]), last - first);
+      runs.emplace_back(ranks.rank(ids[first]), static_cast<std::uint32_t>(last - first));
     }
+    return [&counts, runs = std::move(runs)] {
+      for (const auto& [rank, count] : runs) counts.add(rank, count);
+      return true;
+    };
   });
+  counts.add_up(space.team());
   return counts;
 }
 

@@ -1,4 +1,5 @@
-// Finding and counting the distinct ids of a spilled column, in a few bytes for each.
+// Finding and counting the distinct ids of a spilled column, in a few bytes for each. Every member of the team passes
+// its own share, and gets the result for the whole column.
 #pragma once
 
 #include <cstdint>
@@ -25,6 +26,8 @@ class KeyCounts {
     const auto rest = rest_.find(key);
     return low_[key] + (rest == rest_.end() ? 0 : rest->second);
   }
+  /// Adds the counts of the other members.
+  void add_up(const data::Team& team);
   [[nodiscard]] RowIndex size() const noexcept { return static_cast<RowIndex>(low_.size()); }
 
  private:

@@ -22,6 +22,8 @@ class LabelSorter {
   [[nodiscard]] data::LabelTable& table() noexcept { return table_; }
   [[nodiscard]] std::size_t current_run() const noexcept { return runs_.size(); }
   void end_run(ThreadPool& pool);
+  /// Adds ascending labels that no entry refers to.
+  void add_run(const LabelBlock& block);
   /// Records that the next `count` entries of the column have their numbers from the table of `run`.
   void add_entries(std::size_t run, EntryIndex count);
 

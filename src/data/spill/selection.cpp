@@ -2,6 +2,8 @@
 #include "data/spill/selection.hpp"
 
 #include <algorithm>
+#include <array>
+#include <optional>
 #include <utility>
 
 #include "concerto/base/pages.hpp"
@@ -28,15 +30,15 @@ Triples entries_of(const RawRatings& batch, const std::vector<Part>& parts, Part
   Triples entries;
   entries.users = copy_part(batch.users.values, parts, part);
   entries.items = copy_part(batch.items.values, parts, part);
-  if (options.use_values) entries.values = copy_part(batch.values, parts, part);
+  if (options.use_values && part != Part::kDropped) entries.values = copy_part(batch.values, parts, part);
   if (options.keep_times && part == Part::kTrain) entries.times = copy_part(batch.times, parts, part);
   return entries;
 }
 
 void cap_spilled_values(EntryFile& all, const SpilledRatings& file, const DatasetOptions& options, BuildCounts& counts,
                         const Workspace& space) {
-  if (!data::ValueCapping::is_wanted(options) || !all.values.is_there()) return;
-  data::ValueCapping capping(options, all.size);
+  if (!data::ValueCapping::is_wanted(options) || !space.team().any(all.values.is_there())) return;
+  data::ValueCapping capping(options, space.team().sum(all.size), space.team());
   space.for_each_batch(all.size,
                        [&](EntryIndex begin, EntryIndex end) { capping.survey(all.values.read(begin, end)); });
   if (!capping.finds_outliers()) return;
@@ -45,7 +47,7 @@ void cap_spilled_values(EntryFile& all, const SpilledRatings& file, const Datase
     capping.cap(batch.users, batch.items, batch.values);
     all.values.write(begin, batch.values);
   });
-  capping.report([&file](Side side, std::uint32_t id) { return file.id_text(side, id); }, counts);
+  capping.report(std::bind_front(&SpilledRatings::id_text, &file), counts);
 }
 
 data::ColumnHashes hash_ids(const SpilledRatings& file, Side side) {
@@ -54,87 +56,141 @@ data::ColumnHashes hash_ids(const SpilledRatings& file, Side side) {
   return {file.column(side), std::move(hashes)};
 }
 
-/// The point in time depends on all entries that the filters leave, so the split is a pass of its own.
-Selection select_by_time(SpilledRatings& ratings, const DatasetOptions& options, const SplitOptions& split,
-                         const Workspace& space) {
-  DatasetOptions filters = options;
-  filters.keep_times = true;
-  Selection result = select_entries(ratings, filters, std::nullopt, space);
-  if (result.kept.size == 0) return result;
-  const EntryFile all = std::exchange(result.kept, EntryFile(space.place()));
-  const auto for_each_time = [&](const std::function<void(std::int64_t)>& visit) {
-    space.for_each_batch(
-        all.size, [&](EntryIndex begin, EntryIndex end) { std::ranges::for_each(all.times.read(begin, end), visit); });
-  };
-  const std::int64_t first = first_held_out_time(for_each_time, split, Part::kTest);
-  space.for_each_batch(all.size, [&](EntryIndex begin, EntryIndex end) {
-    const RawRatings batch = as_ratings(all.read(begin, end));
-    std::vector<Part> parts(batch.size());
-    std::ranges::transform(batch.times, parts.begin(),
-                           [first](std::int64_t time) { return time >= first ? Part::kTest : Part::kTrain; });
-    result.held_out.append(entries_of(batch, parts, Part::kTest, options));
-    result.kept.append(entries_of(batch, parts, Part::kTrain, options));
-  });
-  result.counts.held_out = result.held_out.size;
-  return result;
-}
+constexpr std::array kFilterCounts{&BuildCounts::merged_duplicates, &BuildCounts::below_min_value,
+                                   &BuildCounts::above_max_value,   &BuildCounts::only_seen,
+                                   &BuildCounts::of_rare_items,     &BuildCounts::not_positive};
+
+/// One pass over the kept entries, which filters them or splits them or both.
+class SelectionPass {
+ public:
+  /// A split by time must come first, and without filters, because its cut depends on all entries that they leave.
+  SelectionPass(const SpilledRatings& file, DatasetOptions options, bool filters, std::span<const HeldOutSplit> splits,
+                const Workspace& space)
+      : options_(std::move(options)), filters_(filters), splits_(splits), file_(&file), space_(&space) {}
+
+  void run(Selection& result, bool keeps_newest) {
+    EntryFile all = std::exchange(result.kept, EntryFile(space_->place()));
+    bool needs_users = filters_ && (keeps_newest || options_.min_item_entries > 1);
+    for (const auto& [part, split] : splits_) {
+      needs_users = needs_users || split.by == SplitBy::kUser || split.by == SplitBy::kLast;
+      if (split.by == SplitBy::kTime) first_time_ = find_cut(all, split, part);
+    }
+    if (!needs_users) {
+      find_hashes();
+      return space_->batches_in_lanes(
+          all.size, [&](EntryIndex begin, EntryIndex end) { return select(all.read(begin, end), result); });
+    }
+    if (filters_ && options_.min_item_entries > 1)
+      audiences_.emplace(IdRanks::of_ascending(distinct_ids(all.items, all.size, *space_), space_->pool()));
+    const Buckets users = gather_users(all, *space_);
+    all.clear();
+    release_freed_memory();
+    find_hashes();
+    EntryIndex most = 1;
+    for (std::size_t round = 0; round < users.rounds(); ++round) most = std::max(most, users.entries(users.own(round)));
+    if (audiences_) count_audiences(users, most, *audiences_);
+    space_->in_lanes(users.rounds(), most, [&](std::size_t round, ThreadPool& /*pool*/) {
+      return select(users.read(users.own(round)), result);
+    });
+  }
+
+ private:
+  [[nodiscard]] std::int64_t find_cut(const EntryFile& all, const SplitOptions& split, Part part) const {
+    const auto for_each_time = [&](const std::function<void(std::int64_t)>& visit) {
+      space_->for_each_batch(all.size, [&](EntryIndex begin, EntryIndex end) {
+        std::ranges::for_each(all.times.read(begin, end), visit);
+      });
+    };
+    return first_held_out_time(for_each_time, split, part, space_->team());
+  }
+
+  void find_hashes() {
+    if (!splits_.empty() && splits_.back().options.by != SplitBy::kTime)
+      hashes_.emplace(hash_ids(*file_, Side::kUsers), hash_ids(*file_, Side::kItems));
+  }
+
+  void count_audiences(const Buckets& users, EntryIndex most, ItemAudiences& audiences) const {
+    space_->in_lanes(users.rounds(), most, [&](std::size_t round, ThreadPool& pool) {
+      RawRatings batch = as_ratings(users.read(users.own(round)));
+      BuildCounts counted_later;
+      return [&audiences, pairs = audiences.pairs_of(filter(batch, options_, counted_later, pool), batch)] {
+        audiences.add(pairs);
+        return true;
+      };
+    });
+    space_->team().reduce(audiences.counts());
+  }
+
+  [[nodiscard]] Workspace::InTurn select(Triples entries, Selection& result) const {
+    if (entries.size() == 0) return {};
+    ThreadPool alone(1);
+    RawRatings batch = as_ratings(std::move(entries));
+    BuildCounts counts;
+    std::vector<Part> parts =
+        filters_ ? filter(batch, options_, counts, alone) : std::vector(batch.size(), Part::kTrain);
+    if (audiences_) counts.of_rare_items = audiences_->drop_rare(parts, batch, options_.min_item_entries);
+    std::vector<std::pair<EntryFile*, Triples>> pieces;
+    for (const HeldOutSplit& split : splits_) {
+      if (split.options.by == SplitBy::kTime) {
+        std::ranges::transform(batch.times, parts.begin(),
+                               [&](std::int64_t time) { return time >= first_time_ ? split.part : Part::kTrain; });
+      } else if (hashes_) {
+        split_off(parts, split.part, batch, *hashes_, split.options, alone);
+      }
+      pieces.emplace_back(split.part == Part::kTest ? &result.test : &result.validation,
+                          entries_of(batch, parts, split.part, options_));
+    }
+    if (options_.keep_left_out || options_.names_unknown)
+      pieces.emplace_back(&result.dropped, entries_of(batch, parts, Part::kDropped, options_));
+    pieces.emplace_back(&result.kept, entries_of(batch, parts, Part::kTrain, options_));
+    return [&result, counts, pieces = std::move(pieces)] {
+      for (const auto count : kFilterCounts) result.counts.*count += counts.*count;
+      for (const auto& [file, piece] : pieces) file->append(piece);
+      return true;
+    };
+  }
+
+  DatasetOptions options_;
+  bool filters_;
+  std::span<const HeldOutSplit> splits_;
+  const SpilledRatings* file_;
+  const Workspace* space_;
+  std::int64_t first_time_ = 0;
+  std::optional<ItemAudiences> audiences_;
+  std::optional<IdHashes> hashes_;
+};
 
 }  // namespace
 
-Selection select_entries(SpilledRatings& ratings, const DatasetOptions& options,
-                         const std::optional<SplitOptions>& split, const Workspace& space) {
-  if (split && split->by == SplitBy::kTime) return select_by_time(ratings, options, *split, space);
-  EntryFile all = std::move(ratings.entries);
-  Selection result{EntryFile(space.place()), EntryFile(space.place()), {}};
+Selection select_entries(SpilledRatings& ratings, const DatasetOptions& options, std::span<const HeldOutSplit> splits,
+                         const Workspace& space) {
+  const data::Team& team = space.team();
+  Selection result(space.place());
+  EntryFile& kept = result.kept = std::move(ratings.entries);
   BuildCounts& counts = result.counts;
-  counts.read = all.size;
+  counts.read = team.sum(kept.size);
   if (!options.use_values) {
-    space.for_each_batch(all.size, [&](EntryIndex begin, EntryIndex end) {
-      counts.not_positive += count_not_positive(all.values.read(begin, end), options);
+    space.for_each_batch(kept.size, [&](EntryIndex begin, EntryIndex end) {
+      counts.not_positive += count_not_positive(kept.values.read(begin, end), options);
     });
-    if (!options.filters_values()) all.values.discard();
+    if (!options.filters_values()) kept.values.discard();
   }
-  cap_spilled_values(all, ratings, options, counts, space);
-  const bool needs_users = is_newest_kept(as_ratings(all.read(0, 1)), options) || options.min_item_entries > 1 ||
-                           (split && (split->by == SplitBy::kUser || split->by == SplitBy::kLast));
-  if (!needs_users && !split && !options.filters_values()) {
-    if (!options.keep_times) all.times.discard();
-    result.kept = std::move(all);
-    return result;
+  cap_spilled_values(kept, ratings, options, counts, space);
+  const bool keeps_newest = team.any(kept.size > 0 && is_newest_kept(as_ratings(kept.read(0, 1)), options));
+  const bool keeps_times = options.keep_times || options.half_life_seconds > 0.0;
+  bool filters = keeps_newest || options.filters_values() || options.min_item_entries > 1;
+  while ((filters || !splits.empty()) && team.any(kept.size > 0)) {
+    std::size_t count = filters ? 0 : 1;
+    while (count < splits.size() && splits[count].options.by != SplitBy::kTime) ++count;
+    DatasetOptions of_pass = options;
+    of_pass.keep_times = keeps_times || count < splits.size();
+    SelectionPass(ratings, of_pass, std::exchange(filters, false), splits.first(count), space)
+        .run(result, keeps_newest);
+    splits = splits.subspan(count);
   }
-
-  std::optional<ItemAudiences> audiences;
-  if (options.min_item_entries > 1)
-    audiences.emplace(IdRanks::of_ascending(distinct_ids(all.items, all.size, space), space.pool()));
-  std::optional<Buckets> users;
-  if (needs_users) {
-    users.emplace(gather_users(all, space));
-    all.clear();
-    release_freed_memory();
-  }
-  std::optional<IdHashes> hashes;
-  if (split) hashes.emplace(hash_ids(ratings, Side::kUsers), hash_ids(ratings, Side::kItems));
-  const auto select = [&](Triples entries) {
-    RawRatings batch = as_ratings(std::move(entries));
-    std::vector<Part> parts = filter(batch, options, counts, space.pool());
-    if (audiences) counts.of_rare_items += audiences->drop_rare(parts, batch, options.min_item_entries);
-    if (split && hashes) {
-      split_off(parts, Part::kTest, batch, *hashes, *split, space.pool());
-      result.held_out.append(entries_of(batch, parts, Part::kTest, options));
-    }
-    result.kept.append(entries_of(batch, parts, Part::kTrain, options));
-  };
-  if (users) {
-    for (std::size_t bucket = 0; audiences && bucket < users->size(); ++bucket) {
-      RawRatings batch = as_ratings(users->read(bucket));
-      BuildCounts counted_later;
-      audiences->add(filter(batch, options, counted_later, space.pool()), batch);
-    }
-    for (std::size_t bucket = 0; bucket < users->size(); ++bucket) select(users->read(bucket));
-  } else {
-    space.for_each_batch(all.size, [&](EntryIndex begin, EntryIndex end) { select(all.read(begin, end)); });
-  }
-  counts.held_out = result.held_out.size;
+  if (!keeps_times) kept.times.discard();
+  for (const auto count : kFilterCounts) counts.*count = team.sum(counts.*count);
+  counts.held_out = team.sum(result.test.size + result.validation.size);
   return result;
 }
 

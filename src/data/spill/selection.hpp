@@ -2,20 +2,31 @@
 // keep the ids of their file, and those of a user their order.
 #pragma once
 
-#include <optional>
+#include <span>
 
+#include "data/dataset/split.hpp"
 #include "data/spill/spilled_ratings.hpp"
 
 namespace concerto::spill {
 
 struct Selection {
+  explicit Selection(const SpillPlace& place) : kept(place), test(place), validation(place), dropped(place) {}
+
   EntryFile kept;
-  EntryFile held_out;
-  BuildCounts counts;
+  EntryFile test;
+  EntryFile validation;
+  EntryFile dropped;   ///< Only with DatasetOptions::keep_left_out or names_unknown.
+  BuildCounts counts;  ///< of the whole team
+};
+
+/// A part to hold out of what the earlier ones have left.
+struct HeldOutSplit {
+  Part part;
+  SplitOptions options;
 };
 
 /// Takes the entries out of `ratings`. Values and times stay only where `options` have a use for them.
 [[nodiscard]] Selection select_entries(SpilledRatings& ratings, const DatasetOptions& options,
-                                       const std::optional<SplitOptions>& split, const Workspace& space);
+                                       std::span<const HeldOutSplit> splits, const Workspace& space);
 
 }  // namespace concerto::spill

@@ -24,7 +24,7 @@ SpilledIds::SpilledIds(Side side, const SpilledRatings& file, const EntryFile& t
   IdColumn column = file.column(side);
   column.values = distinct_ids(ids, training.size, space);
   used_ = static_cast<RowIndex>(column.values.size());
-  const IdChoice choice = choose_ids(column, training.size, role, space.pool());
+  const IdChoice choice = choose_ids(column, space.team().sum(training.size), role, space.pool());
   kind_ = choice.kind;
   lookup_.ranks = kind_ == IdKind::kIndex ? IdRanks::all_below(choice.indices)
                                           : IdRanks::of_ascending(std::move(column.values), space.pool());

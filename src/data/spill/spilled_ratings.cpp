@@ -14,6 +14,7 @@
 #include "data/spill/id_survey.hpp"
 #include "data/spill/label_folding.hpp"
 #include "data/spill/label_sorter.hpp"
+#include "data/spill/label_union.hpp"
 #include "data/text/ids.hpp"
 #include "data/text/missing.hpp"
 #include "data/text/times.hpp"
@@ -30,6 +31,8 @@ class FileSink final : public data::EntrySink {
         labels_{LabelFile(space.place()), LabelFile(space.place())},
         other_tables_(other != nullptr ? other->tables : IdTables{}),
         other_entries_(other != nullptr ? other->entries.size : 0) {}
+
+  [[nodiscard]] data::Team team() const override { return space_->team(); }
 
   void begin(const data::ParseRules& rules) override {
     rules_ = rules;
@@ -72,16 +75,20 @@ class FileSink final : public data::EntrySink {
 
   void end() override {
     tables_ = {};
+    const EntryIndex entries = team().sum(file_.size);
     for (std::size_t side = 0; side < 2; ++side) {
       if (rules_.is_label[side]) {
         labels_[side] = sorters_[side]->merge();
+        if (team().size() > 1)
+          own_labels_.insert_or_assign(side, std::exchange(labels_[side], unite_labels(labels_[side], *space_)));
         tables_ = tables_ + IdTables{labels_[side].size(), labels_[side].size() * kBytesOfId};
       } else {
         const std::uint64_t declared = rules_.is_declared[side] ? rules_.limit[side] : 0;
-        tables_ = tables_ + surveys_[side].tables(declared, file_.size, forces_indices_);
+        for (const IdSurvey& survey : team().gather(surveys_[side])) surveys_[side].add(survey);
+        tables_ = tables_ + surveys_[side].tables(declared, entries, forces_indices_);
       }
     }
-    space_->plan(tables_ + other_tables_, file_.size + other_entries_);
+    space_->plan(tables_ + other_tables_, entries + team().sum(other_entries_));
   }
 
   std::string sort_labels(std::size_t side, bool saw_decimal, IdColumn& /*column*/) override {
@@ -94,11 +101,15 @@ class FileSink final : public data::EntrySink {
     });
     if (!cut.empty()) return cut;
     const auto renumber = [&](EntryIndex begin, EntryIndex end, std::span<const std::uint32_t> ranks) {
-      rewrite(column(side), begin, end, [ranks](std::span<std::uint32_t> ids) {
+      space_->batches_in_lanes(end - begin, [&](EntryIndex first, EntryIndex last) {
+        std::vector<std::uint32_t> ids = column(side).read(begin + first, begin + last);
         for (std::uint32_t& id : ids) id = ranks[id];
+        column(side).write(begin + first, ids);
+        return Workspace::InTurn();
       });
     };
     std::exchange(sorters_[side], nullptr)->for_each_range(renumber);
+    if (const auto own = own_labels_.extract(side)) renumber(0, file_.size, positions_in(labels_[side], own.mapped()));
     if (needs_folding) renumber(0, file_.size, fold_labels(labels_[side], *space_));
     return {};
   }
@@ -135,7 +146,7 @@ class FileSink final : public data::EntrySink {
   }
 
   [[nodiscard]] SpilledRatings finish(RawRatings about, const std::string& file) {
-    data::settle_times([this](const auto& change) { this->rewrite(file_.times, 0, file_.size, change); }, file);
+    if (rules_.keep_times) data::settle_times(std::bind_front(&FileSink::rewrite_times, this), file, {}, team());
     return {std::move(about), std::move(file_), std::move(labels_[0]), std::move(labels_[1]), tables_};
   }
 
@@ -144,12 +155,11 @@ class FileSink final : public data::EntrySink {
     return side == 0 ? file_.users : file_.items;
   }
 
-  template <class T, class Change>
-  void rewrite(Column<T>& stored, EntryIndex begin, EntryIndex end, const Change& change) {
-    space_->for_each_batch(end - begin, [&](EntryIndex first, EntryIndex last) {
-      std::vector<T> numbers = stored.read(begin + first, begin + last);
-      change(numbers);
-      stored.write(begin + first, numbers);
+  void rewrite_times(const std::function<void(std::span<std::int64_t>)>& change) {
+    space_->for_each_batch(file_.size, [&](EntryIndex begin, EntryIndex end) {
+      std::vector<std::int64_t> times = file_.times.read(begin, end);
+      change(times);
+      file_.times.write(begin, times);
     });
   }
 
@@ -169,6 +179,7 @@ class FileSink final : public data::EntrySink {
   data::ParseRules rules_;
   EntryFile file_;
   std::array<LabelFile, 2> labels_;
+  std::map<std::size_t, LabelFile> own_labels_;  // by side: those of this member's share, if there are other members
   IdTables tables_;
   IdTables other_tables_;
   EntryIndex other_entries_;

@@ -11,8 +11,8 @@
 namespace concerto::spill {
 
 struct SpilledRatings {
-  RawRatings about;  ///< all but the entries and the labels
-  EntryFile entries;
+  RawRatings about;       ///< all but the entries and the labels
+  EntryFile entries;      ///< this member's share, in the numbers of the whole file
   LabelFile user_labels;  ///< what IdColumn::labels would hold
   LabelFile item_labels;
   IdTables tables;

@@ -9,7 +9,9 @@
 
 #include <fmt/format.h>
 
+#include "base/progress/long_step.hpp"
 #include "data/spill/id_shortage.hpp"
+#include "data/spill/job_preparation.hpp"
 
 namespace concerto::spill {
 namespace {
@@ -24,7 +26,7 @@ constexpr std::uint64_t kTimesChunk = 16;
 constexpr EntryIndex kUsualBatch = EntryIndex{1} << 18U;
 constexpr EntryIndex kLeastBatch = EntryIndex{1} << 15U;
 /// More would wait for their turn to write.
-constexpr unsigned kMostLanes = 4;
+constexpr unsigned kMostLanes = 8;
 
 /// A batch is dealt to entries / batch buckets. The one of which each then gets `piece` entries in one write.
 EntryIndex batch_for_pieces(EntryIndex entries, double piece) {
@@ -37,10 +39,20 @@ Workspace::Workspace(std::filesystem::path folder, SpillOptions options, ThreadP
     : folder_(std::move(folder)),
       options_(std::move(options)),
       pool_(&pool),
-      chunk_bytes_(std::max<std::size_t>(ReadOptions().chunk_bytes / pool.size(), std::size_t{1} << 15U)) {}
+      team_(options_.job != nullptr ? options_.job->team : data::Team()),
+      writers_(team_.gather(options_.job == nullptr || options_.job->writes ? 1 : 0)),
+      threads_(team_.most(pool.size())),
+      chunk_bytes_(std::max<std::size_t>(ReadOptions().chunk_bytes / threads_, std::size_t{1} << 15U)) {
+  options_.memory_bytes = team_.least(options_.memory_bytes);
+}
+
+/// For each entry of a batch. A member may receive one batch from each of the others, and holds two copies of it.
+std::uint64_t Workspace::bytes_in_transit() const noexcept {
+  return 40 * (team_.size() - 1);
+}
 
 std::uint64_t Workspace::bytes_for(const IdTables& tables, EntryIndex batch) const noexcept {
-  return kFixedBytes + kTimesChunk * chunk_bytes_ * pool_->size() + tables.bytes + batch * kBytesOfEntry;
+  return kFixedBytes + kTimesChunk * chunk_bytes_ * threads_ + tables.bytes + batch * kBytesOfEntry;
 }
 
 std::uint64_t Workspace::label_bytes() const noexcept {
@@ -51,17 +63,23 @@ std::uint64_t Workspace::label_bytes() const noexcept {
 void Workspace::plan(const IdTables& tables, EntryIndex entries) {
   constexpr double kLeastPiece = 256;
   constexpr double kGoodPiece = 8192;
+  constexpr std::uint64_t kBatchesOfMember = 4;
   tables_ = tables;
   const EntryIndex least = std::max(kLeastBatch, batch_for_pieces(entries, kLeastPiece));
-  if (bytes_for(tables, least) > options_.memory_bytes) throw IdShortage(tables.ids, bytes_for(tables, least));
-  most_entries_ = (options_.memory_bytes - bytes_for(tables, 0)) / kBytesOfEntry;
-  const EntryIndex best = std::max(kUsualBatch, batch_for_pieces(entries, kGoodPiece));
-  batch_ = options_.batch_entries > 0 ? std::min(most_entries_, options_.batch_entries)
-                                      : std::clamp(most_entries_ / std::min(pool_->size(), kMostLanes), least, best);
+  const std::uint64_t needed = bytes_for(tables, least) + least * bytes_in_transit();
+  if (needed > options_.memory_bytes) throw IdShortage(tables.ids, needed);
+  const std::uint64_t room = options_.memory_bytes - bytes_for(tables, 0);
+  const auto batch_for = [&](unsigned lanes) { return room / (lanes * kBytesOfEntry + bytes_in_transit()); };
+  EntryIndex best = std::max(kUsualBatch, batch_for_pieces(entries, kGoodPiece));
+  if (team_.size() > 1) best = std::clamp(entries / (kBatchesOfMember * team_.size()), least, best);
+  batch_ = options_.batch_entries > 0 ? std::min(batch_for(1), options_.batch_entries)
+                                      : std::clamp(batch_for(std::min(threads_, kMostLanes)), least, best);
+  most_entries_ = (room - batch_ * bytes_in_transit()) / kBytesOfEntry;
 }
 
 bool Workspace::in_lanes(std::size_t count, EntryIndex entries,
-                         const std::function<InTurn(std::size_t, ThreadPool&)>& work) const {
+                         const std::function<InTurn(std::size_t, ThreadPool&)>& work, const char* name) const {
+  LongStep step(name);
   const auto lanes = std::clamp<std::size_t>(most_entries_ / entries, 1, std::min(pool_->size(), kMostLanes));
   std::mutex mutex;  // guards the next three
   std::size_t turn = 0;
@@ -80,18 +98,24 @@ bool Workspace::in_lanes(std::size_t count, EntryIndex entries,
         end_if_stopped();
         ThreadPool alone(1);
         const InTurn rest = work(batch, alone);
-        goes_on = wait_for_turn() && rest();
+        goes_on = wait_for_turn() && (!rest || rest());
       } catch (...) {
         if (wait_for_turn()) failure = std::current_exception();
         goes_on = false;
       }
-      ++turn;
+      step.reach(++turn, count);
       next_turn.notify_all();
       if (!goes_on) return;
     }
   });
   if (failure) std::rethrow_exception(failure);
   return goes_on;
+}
+
+void Workspace::batches_in_lanes(EntryIndex entries, const std::function<InTurn(EntryIndex, EntryIndex)>& work) const {
+  in_lanes((entries + batch_ - 1) / batch_, batch_, [&](std::size_t number, ThreadPool& /*pool*/) {
+    return work(number * batch_, std::min(entries, (number + 1) * batch_));
+  });
 }
 
 void Workspace::require_user(EntryIndex entries) const {

@@ -6,10 +6,12 @@
 #include <cstdint>
 #include <filesystem>
 #include <functional>
+#include <vector>
 
 #include "concerto/data/spill.hpp"
 
 #include "data/spill/entry_file.hpp"
+#include "data/team/team.hpp"
 
 namespace concerto::spill {
 
@@ -31,6 +33,8 @@ class Workspace {
   [[nodiscard]] SpillPlace place() const { return {folder_, options_.key != nullptr}; }
   [[nodiscard]] const SharedKey& key() const noexcept { return options_.key; }
   [[nodiscard]] ThreadPool& pool() const noexcept { return *pool_; }
+  [[nodiscard]] const data::Team& team() const noexcept { return team_; }
+  [[nodiscard]] bool writes() const noexcept { return writers_[team_.index()] != 0; }
   /// How much text a thread parses at a time.
   [[nodiscard]] std::size_t chunk_bytes() const noexcept { return chunk_bytes_; }
   /// How many entries are worked on at a time, by the last plan.
@@ -41,7 +45,8 @@ class Workspace {
   /// The memory for the labels that are sorted together.
   [[nodiscard]] std::uint64_t label_bytes() const noexcept;
 
-  /// Gives batches what the tables leave. IdShortage where that is too little for so many entries.
+  /// Gives batches what the tables leave. IdShortage where that is too little for so many entries. The arguments are
+  /// those of the whole team, and all members get the same plan.
   void plan(const IdTables& tables, EntryIndex entries);
   /// The entries of a user are in one batch, however many they are: MemoryShortage where they are too many.
   void require_user(EntryIndex entries) const;
@@ -56,20 +61,44 @@ class Workspace {
     }
   }
 
-  /// What is left to do for a batch when its turn has come; false: no others are wanted.
+  /// What is left to do for a batch when its turn has come, if anything; false: no others are wanted.
   using InTurn = std::function<bool()>;
   /// Works on `count` batches of at most `entries`, as many at a time as there are threads and memory for.
   /// `work(batch, pool)` has the pool to itself; what it returns is called, or what it throws is thrown, in the order
   /// of batches and for one at a time. False where one of those calls said so.
-  bool in_lanes(std::size_t count, EntryIndex entries,
-                const std::function<InTurn(std::size_t, ThreadPool&)>& work) const;
+  bool in_lanes(std::size_t count, EntryIndex entries, const std::function<InTurn(std::size_t, ThreadPool&)>& work,
+                const char* name = "preparing the data") const;
+  /// The same for the batches of so many entries, with `work(begin, end)`.
+  void batches_in_lanes(EntryIndex entries, const std::function<InTurn(EntryIndex, EntryIndex)>& work) const;
+
+  /// Calls `write` with the piece of each member in turn, on the members that write. `Piece::fields(visit)` passes the
+  /// members of a piece to `visit`.
+  template <class Piece>
+  void deliver(Piece& own, const std::function<void(Piece&)>& write) const {
+    std::vector<data::Message> messages(team_.size());
+    for (std::size_t to = 0; to < team_.size(); ++to) {
+      if (writers_[to] != 0 && to != team_.index())
+        own.fields([&](const auto&... values) { data::pack(messages[to], values...); });
+    }
+    messages = team_.exchange(std::move(messages));
+    for (std::size_t from = 0; writes() && from < team_.size(); ++from) {
+      Piece other;
+      data::MessageReader reader(messages[from]);
+      if (from != team_.index()) other.fields([&](auto&... values) { reader.read(values...); });
+      write(from == team_.index() ? own : other);
+    }
+  }
 
  private:
+  [[nodiscard]] std::uint64_t bytes_in_transit() const noexcept;
   [[nodiscard]] std::uint64_t bytes_for(const IdTables& tables, EntryIndex batch) const noexcept;
 
   std::filesystem::path folder_;
   SpillOptions options_;
   ThreadPool* pool_;
+  data::Team team_;
+  std::vector<int> writers_;  ///< by member
+  unsigned threads_;          ///< The plan is for the largest pool and the smallest memory of any member.
   std::size_t chunk_bytes_;
   IdTables tables_;
   EntryIndex batch_ = 1;

@@ -64,12 +64,6 @@ void Team::together(const std::function<void()>& work) const {
   }
 }
 
-void Team::fail_as(std::size_t member, const std::function<void()>& fail) const {
-  if (member == index()) fail();
-  (void)exchange(std::vector<Message>(size()));
-  CONCERTO_CHECK(false, "a member was expected to fail");
-}
-
 std::vector<Message> Team::exchange(std::vector<Message> messages) const {
   return size() == 1 ? std::move(messages) : exchange(std::move(messages), false);
 }

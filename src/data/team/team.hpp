@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <span>
 #include <utility>
 #include <vector>
@@ -42,8 +43,6 @@ class Team {
   /// of the first member that failed. Errors may be caught only outside of such a call, or by code that exchanges
   /// nothing.
   void together(const std::function<void()>& work) const;
-  /// Throws on all members what `fail` throws on one of them. It must be called within `together`.
-  [[noreturn]] void fail_as(std::size_t member, const std::function<void()>& fail) const;
 
   /// Sends one message to each member, and returns the message from each.
   [[nodiscard]] std::vector<Message> exchange(std::vector<Message> messages) const;
@@ -57,6 +56,14 @@ class Team {
     std::vector<T> all(size());
     for (std::size_t member = 0; member < size(); ++member) MessageReader(messages[member]).read(all[member]);
     return all;
+  }
+  /// Returns the value of the first member that has one.
+  template <class T>
+  [[nodiscard]] std::optional<T> first(const std::optional<T>& own) const {
+    for (const std::optional<T>& value : gather(own)) {
+      if (value) return value;
+    }
+    return std::nullopt;
   }
   [[nodiscard]] std::uint64_t sum(std::uint64_t own) const;
   [[nodiscard]] bool any(bool own) const { return sum(own ? 1 : 0) > 0; }

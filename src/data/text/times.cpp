@@ -290,7 +290,8 @@ bool continues_log(const TimePieces& pieces, bool is_day_first, double end_of_lo
 }
 
 /// Decides where the day stands in dates with the year last.
-void settle_days(const TimePieces& pieces, const std::string& file, std::optional<double> end_of_log) {
+void settle_days(const TimePieces& pieces, const std::string& file, std::optional<double> end_of_log,
+                 const Team& team) {
   std::optional<YearLast> with_day_first;
   std::optional<YearLast> with_month_first;
   std::optional<YearLast> unclear;
@@ -299,12 +300,13 @@ void settle_days(const TimePieces& pieces, const std::string& file, std::optiona
     if (time < YearLast::kBegin) return;
     has_any = true;
     const YearLast date = YearLast::of(time);
-    if (date.first > kMostMonths) with_day_first = date;
-    if (date.second > kMostMonths) with_month_first = date;
+    if (date.first > kMostMonths && !with_day_first) with_day_first = date;
+    if (date.second > kMostMonths && !with_month_first) with_month_first = date;
     const bool is_clear = date.first > kMostMonths || date.second > kMostMonths || date.first == date.second;
     if (!is_clear && !unclear) unclear = date;
   });
-  if (!has_any) return;
+  if (!team.any(has_any)) return;
+  for (std::optional<YearLast>* date : {&with_day_first, &with_month_first, &unclear}) *date = team.first(*date);
   constexpr const char* kRemedy = "write dates as YYYY-MM-DD";
   if (with_day_first && with_month_first) {
     throw Error(ErrorCode::kBadInput,
@@ -371,8 +373,9 @@ void settle_times(std::vector<std::int64_t>& times, const std::string& file, std
   settle_times([&times](const auto& visit) { visit(times); }, file, end_of_log);
 }
 
-void settle_times(const TimePieces& pieces, const std::string& file, std::optional<double> end_of_log) {
-  settle_days(pieces, file, end_of_log);
+void settle_times(const TimePieces& pieces, const std::string& file, std::optional<double> end_of_log,
+                  const Team& team) {
+  settle_days(pieces, file, end_of_log, team);
   std::int64_t unit = kTicksPerSecond;
   std::uint64_t positive = 0;
   std::uint64_t day_numbers = 0;
@@ -381,6 +384,9 @@ void settle_times(const TimePieces& pieces, const std::string& file, std::option
     positive += time > 0 ? 1 : 0;
     day_numbers += is_day_number(time / kTicksPerSecond) ? 1 : 0;
   });
+  unit = team.least(unit);
+  positive = team.sum(positive);
+  day_numbers = team.sum(day_numbers);
   // In thousandths, a spreadsheet's 45292.5 could not be told from a number of seconds later on (see TimeScale).
   if (unit == 1000 && day_numbers > 0 && 10 * day_numbers >= 9 * positive) unit = 1;
   if (unit > 1) for_each_time(pieces, [unit](std::int64_t& time) { time /= unit; });

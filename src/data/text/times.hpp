@@ -9,6 +9,8 @@
 #include <string_view>
 #include <vector>
 
+#include "data/team/team.hpp"
+
 namespace concerto::data {
 
 /// What the functions below give for a second.
@@ -55,8 +57,9 @@ void settle_times(std::vector<std::int64_t>& times, const std::string& file, std
 
 /// Shows all of a column, piece by piece and in order, to a function that may change it.
 using TimePieces = std::function<void(const std::function<void(std::span<std::int64_t>)>&)>;
-/// The same for a column that is not in memory.
-void settle_times(const TimePieces& pieces, const std::string& file, std::optional<double> end_of_log = {});
+/// The same for a column that is not in memory, and of which each member of `team` has a share.
+void settle_times(const TimePieces& pieces, const std::string& file, std::optional<double> end_of_log = {},
+                  const Team& team = {});
 
 /// A number that stands for a moment between 1985 and 2128, in seconds, with decimals or not, or in a finer unit.
 [[nodiscard]] bool is_unix_time(std::string_view text) noexcept;

@@ -68,10 +68,6 @@ void spill_with_times(SpilledPreparation& work, Input input, const std::filesyst
 
 }  // namespace
 
-bool met_repeats(const BuildCounts& counts) {
-  return counts.merged_duplicates + counts.held_out_merged + counts.held_out_known > 0;
-}
-
 void warn_of_unread_times(const Error& error, const Log& log) {
   log.warn(fmt::format(
       "{}: {}; ignoring timestamps, so duplicate user-item pairs keep the last line instead of the newest one",
@@ -143,21 +139,25 @@ HeldOut build_in_rows(const std::filesystem::path& path, RawRatings raw, const I
 }
 
 PreparedFacts spill_file(SpilledPreparation& work, const std::filesystem::path& path, const FileRules& rules,
-                         const std::optional<SplitOptions>& split,
-                         const std::function<void(const RawRatings&)>& after_reading,
+                         const Splits& splits, const std::function<void(const RawRatings&)>& after_reading,
                          const std::function<void()>& add_test) {
   ReadOptions reading = rules.reading;
-  reading.keep_times = rules.building.keep_times || needs_times(split);
-  const RawRatings& about = work.read(Input::kTraining, path, reading);
+  DatasetOptions building = rules.building;
+  const bool needs_all_times = building.keep_times || building.half_life_seconds > 0.0;
+  reading.keep_times = needs_all_times || needs_times(splits.test) || needs_times(splits.validation);
+  building.keep_times = building.keep_times || rules.wants_times;
+  const auto read = [&](const ReadOptions& options) { return work.read(Input::kTraining, path, options); };
+  const RawRatings about =
+      rules.wants_times && !reading.keep_times ? read_with_any_times(read, reading, rules.log) : read(reading);
   after_reading(about);
-  const bool may_read_again = !rules.building.keep_times && may_need_times(about.read_as, rules.building);
+  const bool may_read_again = !needs_all_times && !rules.wants_times && may_need_times(about.read_as, building);
   if (!may_read_again || !rules.building.filters_values() || !work.has_repeats(Input::kTraining)) {
     add_test();
-    if (auto facts = work.write(rules.building, split, may_read_again)) return std::move(*facts);
+    if (auto facts = work.write(building, splits.test, may_read_again)) return std::move(*facts);
   }
   spill_with_times(work, Input::kTraining, path, reading, rules.log);
   add_test();
-  return work.write(rules.building, split, false).value();
+  return work.write(building, splits.test, false).value();
 }
 
 void spill_test_file(SpilledPreparation& work, const std::filesystem::path& path, const FileRules& rules) {

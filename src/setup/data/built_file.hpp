@@ -11,6 +11,7 @@
 #include "concerto/data/dataset.hpp"
 #include "concerto/data/spill.hpp"
 
+#include "data/dataset/repeats.hpp"
 #include "setup/data/entry_files.hpp"
 
 namespace concerto {
@@ -28,9 +29,6 @@ struct Splits {
   std::optional<SplitOptions> validation;
 };
 
-/// Whether a pair of user and item occurred more than once.
-[[nodiscard]] bool met_repeats(const BuildCounts& counts);
-
 /// Warns that the order of lines decides between duplicates, because of this error in a timestamp.
 void warn_of_unread_times(const Error& error, const Log& log);
 
@@ -45,9 +43,9 @@ void warn_of_unread_times(const Error& error, const Log& log);
                                     const IdMap& items, const FileRules& rules, ThreadPool& pool);
 
 /// What build_file does, for text that is spilled and written as it is built. `add_test` is called before each
-/// attempt to write.
+/// attempt to write. A validation split must also be in the JobPreparation of `work`.
 [[nodiscard]] PreparedFacts spill_file(SpilledPreparation& work, const std::filesystem::path& path,
-                                       const FileRules& rules, const std::optional<SplitOptions>& split,
+                                       const FileRules& rules, const Splits& splits,
                                        const std::function<void(const RawRatings&)>& after_reading,
                                        const std::function<void()>& add_test);
 

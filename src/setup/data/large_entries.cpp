@@ -156,7 +156,7 @@ SpilledText::SpilledText(const std::filesystem::path& path, const IdMap& users, 
   };
   try {
     SpilledPreparation work(directory, {memory_left({}), 0, {}, {}, false}, pool);
-    const BuildCounts counts = spill_file(work, path, how, std::nullopt, after_reading, [] {}).counts;
+    const BuildCounts counts = spill_file(work, path, how, {}, after_reading, [] {}).counts;
     counts_.merged = counts.merged_duplicates;
     counts_.not_positive = counts.not_positive;
   } catch (const MemoryShortage& shortage) {

@@ -5,7 +5,10 @@
 
 #include <fmt/format.h>
 
+#include "concerto/base/pages.hpp"
+
 #include "data/spill/id_shortage.hpp"
+#include "data/spill/job_preparation.hpp"
 #include "setup/data/overlaps.hpp"
 #include "setup/data/value_checks.hpp"
 
@@ -56,25 +59,44 @@ PreparedSizes prepare_in_memory(const Preparation& task, ThreadPool& pool, const
 void log_prepared(const PreparedFacts& facts, const Preparation& task, const Log& log) {
   const PreparedTestFacts test = facts.test.value_or(PreparedTestFacts{});
   if (const std::string& file = task.data.test; !file.empty()) {
-    log_unknown_ids(file, test.user_ids, test.item_ids, log);
-    if (!Dataset::is_prepared(file)) log_match(file, test.known, test.entries, "the training data", FitLog(log));
-    warn_of_known_answers(file, test.trained, test.known, log);
+    if (!dataset_options(task.data, task.rules).names_unknown) log_unknown_ids(file, test.user_ids, test.item_ids, log);
+    if (!Dataset::is_prepared(file))
+      log_held_out_match(file, test.known, test.entries, dataset_options(task.data, task.rules).names_unknown, log);
+    if (!task.rules.keeps_repeats) warn_of_known_answers(file, test.trained, test.known, log);
     log_not_positive(test.not_positive, file, log);
   }
-  log.info(fmt::format("{} users, {} items, {} training interactions{}", facts.users, facts.items, facts.entries,
-                       facts.test ? fmt::format(", {} test interactions", test.entries) : ""));
+  const PreparedTestFacts validation = task.job != nullptr ? task.job->results.validation : PreparedTestFacts{};
+  if (task.job != nullptr && task.rules.wants_times) log_latest_time(task.job->results.sampled_times, log);
+  log.info(fmt::format("{} users, {} items, {} training interactions{}{}", facts.users, facts.items, facts.entries,
+                       facts.test ? fmt::format(", {} test interactions", test.entries) : "",
+                       validation.entries > 0 ? fmt::format(", {} validation interactions", validation.entries) : ""));
   log_counts(facts.counts, log);
   log_not_positive(facts.counts.not_positive, task.data.train, log);
   log_equal_values(facts.extremes, task.rules, log);
   log_large_values(facts.extremes, task.rules, log);
   if (task.rules.is_implicit) log_dislikes(test.dislikes, "test", log);
+  if (task.rules.is_implicit) log_dislikes(validation.dislikes, "validation", log);
 }
 
-PreparedSizes prepare_spilled(const Preparation& task, std::uint64_t memory_bytes, ThreadPool& pool, const Log& log) {
+/// The memory for a test set that cannot be spilled.
+std::uint64_t bytes_of_test(const Preparation& task) {
+  return task.data.test.empty() || is_text_file(task.data.test, task) ? 0
+                                                                      : 3 * predict_part_bytes(task.data.test, true);
+}
+
+}  // namespace
+
+PreparedSizes prepare_spilled(const Preparation& task, ThreadPool& pool, const Log& log) {
   const DataConfig& data = task.data;
-  log.info(fmt::format("reading {}; the data may not fit in memory, so it is spilled to disk", data.train));
-  SpilledPreparation work(task.directory, {memory_bytes, 0, task.stop, task.key, false}, pool);
-  const FileRules how{read_options(data, task.rules), dataset_options(data, task.rules), {}, {}, log};
+  const std::size_t workers = task.job != nullptr ? task.job->team.size() : 1;
+  log.info(workers > 1
+               ? fmt::format("reading {} with {} workers", data.train, workers)
+               : fmt::format("reading {}; the data may not fit in memory, so it is spilled to disk", data.train));
+  const std::uint64_t left = memory_left(task.budget);
+  SpilledPreparation work(task.directory,
+                          {left - std::min(left, bytes_of_test(task)), 0, task.stop, task.key, false, task.job}, pool);
+  FileRules how{read_options(data, task.rules), dataset_options(data, task.rules), {}, {}, log};
+  how.wants_times = task.rules.wants_times && !recognize(data.train, how.reading).columns.time.empty();
   FileRules beside;
   FileFormat format = FileFormat::kAuto;
   ReadAs read_as;
@@ -94,36 +116,41 @@ PreparedSizes prepare_spilled(const Preparation& task, std::uint64_t memory_byte
       });
     }
   };
-  const PreparedFacts facts = spill_file(work, data.train, how, held_out_splits(data).test, after_reading, add_test);
+  const PreparedFacts facts = spill_file(work, data.train, how, held_out_splits(data), after_reading, add_test);
   log_prepared(facts, task, log);
   return {facts.users, facts.items, facts.entries, facts.test ? facts.test->entries : 0, facts.counts, format, read_as};
 }
 
-}  // namespace
+bool can_spill(const Preparation& task) {
+  return is_text_file(task.data.train, task);
+}
 
 bool needs_spilling(const Preparation& task) {
-  return !surely_fits(task, memory_left(task.budget)) && is_text_file(task.data.train, task);
+  return !surely_fits(task, memory_left(task.budget)) && can_spill(task);
+}
+
+void require_room_without_spilling(const Preparation& task, const MemoryShortage& shortage) {
+  const DataConfig& data = task.data;
+  release_freed_memory();
+  const std::uint64_t left = memory_left(task.budget);
+  // That figure errs on the high side, so data that may well fit is not refused. Ids take more in memory, though.
+  constexpr std::uint64_t kMoreBytesOfId = 30;
+  const auto* const of_ids = dynamic_cast<const spill::IdShortage*>(&shortage);
+  const std::uint64_t least = predict_loading_bytes(data.train, task.rules.use_values, 0) +
+                              shortage.needed_bytes() / 2 + (of_ids != nullptr ? kMoreBytesOfId * of_ids->ids() : 0);
+  if (least <= left) return;
+  // A test file that is still to be read may have as many ids again.
+  const std::uint64_t needed = shortage.needed_bytes() * (is_text_file(data.test, task) ? 2 : 1) + bytes_of_test(task);
+  throw memory_error(needed, left, task.budget, fmt::format("preparing {} ({})", data.train, shortage.message()), "");
 }
 
 PreparedSizes prepare(const Preparation& task, ThreadPool& pool, const Log& log) {
-  const DataConfig& data = task.data;
-  if (!needs_spilling(task)) return prepare_in_memory(task, pool, log);
-  const bool spills_test = is_text_file(data.test, task);
-  const std::uint64_t of_test = spills_test || data.test.empty() ? 0 : 3 * predict_part_bytes(data.test, true);
-  const std::uint64_t left = memory_left(task.budget);
   try {
-    return prepare_spilled(task, left - std::min(left, of_test), pool, log);
+    if (needs_spilling(task)) return prepare_spilled(task, pool, log);
   } catch (const MemoryShortage& shortage) {
-    // That figure errs on the high side, so data that may well fit is not refused. Ids take more in memory, though.
-    constexpr std::uint64_t kMoreBytesOfId = 30;
-    const auto* const of_ids = dynamic_cast<const spill::IdShortage*>(&shortage);
-    const std::uint64_t least = predict_loading_bytes(data.train, task.rules.use_values, 0) +
-                                shortage.needed_bytes() / 2 + (of_ids != nullptr ? kMoreBytesOfId * of_ids->ids() : 0);
-    if (least <= left) return prepare_in_memory(task, pool, log);
-    // A test file that is still to be read may have as many ids again.
-    const std::uint64_t needed = shortage.needed_bytes() * (spills_test ? 2 : 1) + of_test;
-    throw memory_error(needed, left, task.budget, fmt::format("preparing {} ({})", data.train, shortage.message()), "");
+    require_room_without_spilling(task, shortage);
   }
+  return prepare_in_memory(task, pool, log);
 }
 
 }  // namespace concerto

@@ -19,6 +19,7 @@ struct Preparation {
   std::stop_token stop;
   std::function<void()> on_last_step;  ///< is called where a stop would no longer keep the directory from appearing
   SharedKey key{};                     ///< null: plain files
+  spill::JobPreparation* job = nullptr;
 };
 
 struct PreparedSizes {
@@ -31,10 +32,17 @@ struct PreparedSizes {
   ReadAs read_as{};
 };
 
+/// Whether the data is text or Parquet.
+[[nodiscard]] bool can_spill(const Preparation& task);
 /// Whether `prepare` would spill the data.
 [[nodiscard]] bool needs_spilling(const Preparation& task);
 
 /// The errors of load_data and Dataset::write. Error{kOutOfMemory} names the memory that would do.
 [[nodiscard]] PreparedSizes prepare(const Preparation& task, ThreadPool& pool, const Log& log);
+
+/// The same through the disk. Throws MemoryShortage if the ids or the interactions of one user do not fit.
+[[nodiscard]] PreparedSizes prepare_spilled(const Preparation& task, ThreadPool& pool, const Log& log);
+/// Returns if the data may fit in memory after all, and otherwise throws the error of `prepare`.
+void require_room_without_spilling(const Preparation& task, const MemoryShortage& shortage);
 
 }  // namespace concerto

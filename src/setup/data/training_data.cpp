@@ -11,6 +11,7 @@
 #include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/base/pages.hpp"
+#include "concerto/data/partition.hpp"
 
 #include "base/storage/storage.hpp"
 #include "config/period.hpp"
@@ -45,30 +46,6 @@ SplitBy parse_split_by(const std::string& name) {
   if (name == "new_users") return SplitBy::kNewUsers;
   throw Error(ErrorCode::kBadInput, "must be random, user, last, last_basket, time, new_items or new_users",
               fmt::format("data.split.by = \"{}\"", name));
-}
-
-/// Says which setting wants times of a file that has none.
-void require_times(const DataConfig& data, const ReadingRules& rules) {
-  if (rules.key_of_times == nullptr || !recognize(data.train, read_options(data, rules)).columns.time.empty()) return;
-  throw Error(ErrorCode::kBadInput,
-              fmt::format("timestamps are required, but no timestamp column was found in {}; set data.columns.time",
-                          data.train),
-              rules.key_of_times);
-}
-
-DataConfig without_validation(DataConfig data) {
-  data.validation_share = 0.0;
-  data.validation_period.clear();
-  data.validation_file.clear();
-  return data;
-}
-
-void log_latest_time(std::span<const std::int64_t> times, const Log& log) try {
-  if (times.empty() || std::ranges::max(times) <= 0) return;
-  const data::TimeScale scale(times);
-  log.info("the latest training interaction is from " + scale.text(scale.seconds(std::ranges::max(times))));
-} catch (const Error& error) {
-  log.info(error.message());  // A split needs only the order of the times.
 }
 
 void ignore_values(HeldOut& part) {
@@ -133,13 +110,7 @@ LoadedData read_and_build(const DataConfig& data, const std::string& also, const
     end_if_stopped(stop);
   };
   BuiltFile file = build_file(data.train, how, held_out_splits(data), pool, after_reading);
-  if (rules.hides_held_out() && !data.validation_file.empty() && !Dataset::is_prepared(data.validation_file)) {
-    FileRules beside = held_out_rules(data, rules, file.format, Log());
-    beside.reading.declared_users = beside.reading.declared_items = 0;
-    RawRatings validation = read_entries(data.validation_file, beside, pool);
-    if (file.data.left_out.size() > 0) append(validation, std::move(file.data.left_out));
-    file.data.left_out = std::move(validation);
-  }
+  leave_out_validation_file(file.data.left_out, file.format, data, rules, pool);
   const MergeFacts merging{how.building.duplicates, file.data.counts.merged_duplicates, data.events};
   LoadedData loaded = loaded_from(std::move(file.data), merging, how.building, pool);
   loaded.format = file.format;
@@ -186,8 +157,7 @@ struct SharedPart {
 /// With features, users and items that training does not know are expected.
 void log_held_out_match(const fs::path& file, const HeldOut& part, const Log& log) {
   if (part.named_unknown.empty()) return log_match(file, part, "the training data", FitLog(log));
-  log.info(fmt::format("{}: {} of {} interactions have a user or an item that is not in the training data",
-                       file.string(), part.unknown.size(), part.entries()));
+  concerto::log_held_out_match(file.string(), part.known.columns.size(), part.entries(), true, log);
 }
 
 /// A file beside opened training data, whose header has the digest `train_digest`: opened too where it is prepared.
@@ -237,19 +207,7 @@ void check_loaded(const LoadedData& loaded, const std::string& name, const Readi
 void read_held_out_files(LoadedData& loaded, const DataConfig& data, const ReadingRules& rules,
                          const MemoryBudget& budget, ThreadPool& pool, const Log& log) {
   const auto read_part = [&](const std::string& file) {
-    require_loading_memory(predict_part_bytes(file, rules.use_values), budget, file);
-    HeldOut part = load_into_rows(file, loaded.train.users(), loaded.train.items(),
-                                  held_out_rules(data, rules, loaded.format, log), PreparedPart::kTest, pool);
-    if (!Dataset::is_prepared(file)) log_held_out_match(file, part, log);
-    if (!rules.keeps_repeats)
-      warn_of_known_answers(file, count_common(part.known.view(), loaded.train.by_user()), part.known.columns.size(),
-                            log);
-    log_not_positive(part.not_positive, file, log);
-    if (!rules.is_implicit) {
-      log_outliers(part.known.view(), loaded.train.users(), loaded.train.items(), dataset_options(data, rules), file,
-                   "correct the file, because such a value dominates the error metrics", log);
-    }
-    return part;
+    return read_held_out_file(file, loaded.train, loaded.format, data, rules, budget, pool, log);
   };
   const bool has_it = loaded.test && is_same_directory(data.test, data.train);  // it came with the training data
   if (!data.test.empty() && !has_it) loaded.test = read_part(data.test);
@@ -302,6 +260,63 @@ LoadedData load(const DataConfig& data, const std::string& also, ReadingRules ru
 }
 
 }  // namespace
+
+void require_times(const DataConfig& data, const ReadingRules& rules) {
+  if (rules.key_of_times == nullptr || !recognize(data.train, read_options(data, rules)).columns.time.empty()) return;
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("timestamps are required, but no timestamp column was found in {}; set data.columns.time",
+                          data.train),
+              rules.key_of_times);
+}
+
+DataConfig without_validation(DataConfig data) {
+  data.validation_share = 0.0;
+  data.validation_period.clear();
+  data.validation_file.clear();
+  return data;
+}
+
+void log_latest_time(std::span<const std::int64_t> times, const Log& log) try {
+  if (times.empty() || std::ranges::max(times) <= 0) return;
+  const data::TimeScale scale(times);
+  log.info("the latest training interaction is from " + scale.text(scale.seconds(std::ranges::max(times))));
+} catch (const Error& error) {
+  log.info(error.message());  // A split needs only the order of the times.
+}
+
+HeldOut read_held_out_file(const std::string& file, const Dataset& train, FileFormat format, const DataConfig& data,
+                           const ReadingRules& rules, const MemoryBudget& budget, ThreadPool& pool, const Log& log) {
+  require_loading_memory(predict_part_bytes(file, rules.use_values), budget, file);
+  HeldOut part = load_into_rows(file, train.users(), train.items(), held_out_rules(data, rules, format, log),
+                                PreparedPart::kTest, pool);
+  if (!Dataset::is_prepared(file)) log_held_out_match(file, part, log);
+  if (!rules.keeps_repeats)
+    warn_of_known_answers(file, count_common(part.known.view(), train.all_by_user().rows), part.known.columns.size(),
+                          log);
+  log_not_positive(part.not_positive, file, log);
+  if (!rules.is_implicit) {
+    log_outliers(part.known.view(), train.users(), train.items(), dataset_options(data, rules), file,
+                 "correct the file, because such a value dominates the error metrics", log);
+  }
+  return part;
+}
+
+void leave_out_validation_file(RawRatings& left_out, FileFormat format, const DataConfig& data,
+                               const ReadingRules& rules, ThreadPool& pool) {
+  if (!rules.hides_held_out() || data.validation_file.empty() || Dataset::is_prepared(data.validation_file)) return;
+  FileRules beside = held_out_rules(data, rules, format, Log());
+  beside.reading.declared_users = beside.reading.declared_items = 0;
+  RawRatings validation = read_entries(data.validation_file, beside, pool);
+  if (left_out.size() > 0) append(validation, std::move(left_out));
+  left_out = std::move(validation);
+}
+
+void log_held_out_match(const std::string& file, EntryIndex known, EntryIndex entries, bool expects_unknown,
+                        const Log& log) {
+  if (!expects_unknown || known == entries) return log_match(file, known, entries, "the training data", FitLog(log));
+  log.info(fmt::format("{}: {} of {} interactions have a user or an item that is not in the training data", file,
+                       entries - known, entries));
+}
 
 Splits held_out_splits(const DataConfig& data) {
   const SplitConfig manner = data.split.value_or(SplitConfig{});
@@ -423,19 +438,28 @@ void require_joinable_validation(const DataConfig& data, const ReadingRules& rul
           first.time, second.time, "timestamps");
 }
 
-std::vector<DataPart> data_parts(const Dataset& train, const HeldOut* test, const HeldOut* validation,
+std::vector<DataPart> data_parts(const Dataset& train, const SharedHeldOut& test, const SharedHeldOut& validation,
                                  const DataConfig& data) {
-  std::vector<DataPart> parts = {training_part(train, digest_of(train.all_by_user().rows))};
-  const auto add = [&](const char* key, const std::string& file, const HeldOut& part) {
-    const std::uint64_t digest = digest_of(part.known.view());
+  const RowIndex users = train.lengths(Side::kUsers).rows;
+  const auto digest_in_batches = [&](const auto& read) {
+    std::uint64_t digest = 0;
+    for (const RowRange batch : cut_batches(users, 8 * (1 + train.entries() / users)))
+      digest = combined(digest, digest_of(read(std::vector{batch}).view()));
+    return digest;
+  };
+  std::vector<DataPart> parts = {
+      training_part(train, digest_in_batches([&](const auto& rows) { return train.local_rows(Side::kUsers, rows); }))};
+  const auto add = [&](const char* key, const std::string& file, const SharedHeldOut& part) {
+    const std::uint64_t digest =
+        digest_in_batches([&](const auto& rows) { return part.of_users(rows, false, LocalRows(rows)).known; });
     if (file.empty()) {
       parts.front().digest = combined(parts.front().digest, digest);
     } else {
-      parts.push_back(held_out_part(key, digest, part.entries()));
+      parts.push_back(held_out_part(key, digest, part.facts().entries()));
     }
   };
-  if (test != nullptr) add("data.test", data.test, *test);
-  if (validation != nullptr) add("data.validation", data.validation_file, *validation);
+  if (test.is_there()) add("data.test", data.test, test);
+  if (validation.is_there()) add("data.validation", data.validation_file, validation);
   return parts;
 }
 

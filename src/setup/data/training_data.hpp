@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <stop_token>
 #include <string>
 #include <vector>
@@ -51,6 +52,21 @@ void log_counts(const BuildCounts& counts, const Log& log);
 /// One line on how a file of text was read, so that columns taken for others are seen before anything is trained.
 void log_reading(const ReadAs& read_as, const Log& log);
 
+// These steps of load_data are also those of a job that spills its data.
+
+/// Says which setting wants times of a file that has none.
+void require_times(const DataConfig& data, const ReadingRules& rules);
+[[nodiscard]] DataConfig without_validation(DataConfig data);
+void log_latest_time(std::span<const std::int64_t> times, const Log& log);
+void log_held_out_match(const std::string& file, EntryIndex known, EntryIndex entries, bool expects_unknown,
+                        const Log& log);
+[[nodiscard]] HeldOut read_held_out_file(const std::string& file, const Dataset& train, FileFormat format,
+                                         const DataConfig& data, const ReadingRules& rules, const MemoryBudget& budget,
+                                         ThreadPool& pool, const Log& log);
+/// Adds the pairs of the validation file, if they are to be stored as seen.
+void leave_out_validation_file(RawRatings& left_out, FileFormat format, const DataConfig& data,
+                               const ReadingRules& rules, ThreadPool& pool);
+
 /// Reads data.train and the held-out parts that `data` names, which `require_data` passed. Predicts memory first.
 /// Error{kCancelled} where a stop was requested by the time something is read or built.
 [[nodiscard]] LoadedData load_data(const DataConfig& data, const ReadingRules& rules, const MemoryBudget& budget,
@@ -72,9 +88,9 @@ struct DataPart {
   friend bool operator==(const DataPart&, const DataPart&) = default;
 };
 
-/// Of data that was read from text. The held-out parts may be null.
-[[nodiscard]] std::vector<DataPart> data_parts(const Dataset& train, const HeldOut* test, const HeldOut* validation,
-                                               const DataConfig& data);
+/// Of data that was read from text.
+[[nodiscard]] std::vector<DataPart> data_parts(const Dataset& train, const SharedHeldOut& test,
+                                               const SharedHeldOut& validation, const DataConfig& data);
 
 /// The data of a run as one of its ranks has it. Prepared data is opened, and only the rank's own rows are ever read of
 /// it; other files are read whole.

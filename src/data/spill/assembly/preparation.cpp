@@ -7,7 +7,8 @@
 
 #include "base/storage/storage.hpp"
 #include "data/dataset/split.hpp"
-#include "data/spill/assembly.hpp"
+#include "data/spill/assembly/assembly.hpp"
+#include "data/spill/spilled_ages.hpp"
 
 namespace concerto {
 namespace {
@@ -28,12 +29,13 @@ struct SpilledPreparation::State {
   std::unique_ptr<spill::SpilledRatings> test;
   MakeTest make_test;
   bool returns_labels;
+  spill::JobPreparation* job;
 };
 
 SpilledPreparation::SpilledPreparation(const std::filesystem::path& directory, const SpillOptions& options,
                                        ThreadPool& pool)
-    : state_(std::make_unique<State>(
-          State{directory, {folder_around(directory), options, pool}, {}, {}, {}, options.returns_labels})) {
+    : state_(std::make_unique<State>(State{
+          directory, {folder_around(directory), options, pool}, {}, {}, {}, options.returns_labels, options.job})) {
   (void)remove_abandoned(directory);  // its room may be needed
 }
 
@@ -44,7 +46,14 @@ const RawRatings& SpilledPreparation::read(Input input, const std::filesystem::p
   const auto& other = input == Input::kTraining ? state_->test : state_->training;
   own.reset();
   release_freed_memory();
-  own = std::make_unique<spill::SpilledRatings>(spill::read_spilled(path, options, other.get(), state_->space));
+  const data::Team& team = state_->space.team();
+  team.together([&] {
+    own = std::make_unique<spill::SpilledRatings>(spill::read_spilled(path, options, other.get(), state_->space));
+  });
+  if (state_->job != nullptr && input == Input::kTraining) {
+    const auto total = static_cast<double>(team.sum(own->entries.size));
+    state_->job->largest_share = static_cast<double>(team.most(own->entries.size)) / total;
+  }
   release_freed_memory();
   if (state_->returns_labels) {
     own->user_labels.for_each([&](std::uint32_t, std::string_view id) { own->about.users.labels.emplace_back(id); });
@@ -57,8 +66,9 @@ bool SpilledPreparation::has_repeats(Input input) {
   const auto& own = input == Input::kTraining ? state_->training : state_->test;
   CONCERTO_CHECK(own != nullptr, "the input was read");
   const spill::Buckets users = spill::gather_users(own->entries, state_->space);
-  for (std::size_t bucket = 0; bucket < users.size(); ++bucket) {
-    if (concerto::has_repeats(spill::as_ratings(users.read(bucket)), state_->space.pool())) return true;
+  for (std::size_t round = 0; round < users.rounds(); ++round) {
+    const RawRatings batch = spill::as_ratings(users.read(users.own(round)));
+    if (state_->space.team().any(batch.size() > 0 && concerto::has_repeats(batch, state_->space.pool()))) return true;
   }
   return false;
 }
@@ -72,20 +82,36 @@ std::optional<PreparedFacts> SpilledPreparation::write(const DatasetOptions& opt
   const auto training = std::move(state_->training);
   const auto test = std::move(state_->test);
   CONCERTO_CHECK(training != nullptr, "the input was read");
-  CONCERTO_CHECK(options.half_life_seconds == 0.0, "weights of age are not prepared");
+  CONCERTO_CHECK(options.half_life_seconds == 0.0 || state_->job != nullptr, "weights of age are not prepared");
   CONCERTO_CHECK(!split || (!test && !state_->make_test), "one test part");
+  const data::Team& team = state_->space.team();
   if (!test && state_->make_test) {
     // Its callback needs id maps: a row, a word, an offset and a rank for each id, and the text of the labels.
     const std::uint64_t text = training->user_labels.text_bytes() + training->item_labels.text_bytes();
-    state_->space.plan(training->tables + spill::IdTables{0, 24 * training->tables.ids + text}, training->entries.size);
+    state_->space.plan(training->tables + spill::IdTables{0, 24 * training->tables.ids + text},
+                       team.sum(training->entries.size));
   }
-  DatasetOptions selecting = options;
-  selecting.by_time = options.by_time && !stops_at_repeat;
-  spill::Selection selected = spill::select_entries(*training, selecting, split, state_->space);
-  require_training_part(selected.kept.size, selected.counts, options);
-  if (split) require_held_out_part(selected.held_out.size, Part::kTest);
+  spill::JobPreparation alone;
+  spill::JobPreparation& job = state_->job != nullptr ? *state_->job : alone;
+  spill::JobResults& results = job.results = {};
+  DatasetOptions building = options;
+  if (state_->job == nullptr) building.keep_left_out = building.names_unknown = building.keeps_merged = false;
+  std::vector<spill::HeldOutSplit> splits;
+  if (split) splits.push_back({Part::kTest, *split});
+  if (job.validation) splits.push_back({Part::kValidation, *job.validation});
 
-  spill::Assembly assembly(state_->directory, *training, std::move(selected), options, state_->space);
+  DatasetOptions selecting = building;
+  selecting.by_time = options.by_time && !stops_at_repeat;
+  spill::Selection selected = spill::select_entries(*training, selecting, splits, state_->space);
+  if (state_->job != nullptr) results.sampled_times = spill::sample_times(selected.kept, state_->space);
+  if (options.half_life_seconds > 0.0 && !results.sampled_times.empty())
+    results.reference_time =
+        spill::weigh_kept_by_age(selected, results.sampled_times, *training, options, state_->space);
+  require_training_part(team.sum(selected.kept.size), selected.counts, options);
+  if (split) require_held_out_part(team.sum(selected.test.size), Part::kTest);
+  if (job.validation) require_held_out_part(team.sum(selected.validation.size), Part::kValidation);
+
+  spill::Assembly assembly(state_->directory, *training, std::move(selected), building, results, state_->space);
   if (test) {
     assembly.add_test(std::move(*test));
   } else if (state_->make_test) {

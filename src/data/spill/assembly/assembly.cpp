@@ -1,0 +1,342 @@
+// The steps of build_dataset behind the split, a bucket at a time (see assembly.hpp).
+#include "data/spill/assembly/assembly.hpp"
+
+#include <algorithm>
+#include <array>
+#include <iterator>
+#include <utility>
+
+#include "concerto/base/pages.hpp"
+
+#include "data/dataset/held_out.hpp"
+#include "data/dataset/repeats.hpp"
+#include "data/dataset/row_assignment.hpp"
+#include "data/dataset/split.hpp"
+#include "data/prepared/held_out_parts.hpp"
+
+namespace concerto::spill {
+namespace {
+
+/// Rows of a bucket, counted from its first one.
+GroupedEntries group_bucket(RowEntries entries, RowRange rows, RowIndex columns, ThreadPool& pool) {
+  if (rows.size() == 0) return {{0, columns, {0}, {}, {}}, {}};
+  for (RowIndex& row : entries.rows) row -= rows.begin;
+  return group_stably(std::move(entries), rows.size(), columns, pool);
+}
+
+/// The entries of users from row `first` on.
+Buckets::Dealt deal_to_items(CompressedMatrix& by_user, RowIndex first, const Buckets& items) {
+  Triples lent{{}, std::move(by_user.columns), std::move(by_user.values), {}};
+  lent.users.reserve(lent.items.size());
+  for (RowIndex row = 0; row < by_user.rows; ++row) lent.users.resize(by_user.offsets[row + 1], first + row);
+  Buckets::Dealt dealt = items.deal(lent, lent.items);
+  by_user.columns = std::move(lent.items);
+  by_user.values = std::move(lent.values);
+  return dealt;
+}
+
+void widen_extremes(std::vector<float>& extremes, std::span<const float> values) {
+  if (values.empty()) return;
+  float low = extremes.empty() ? values.front() : extremes.front();
+  float high = extremes.empty() ? values.front() : extremes.back();
+  for (const float value : values) {
+    low = std::min(low, value);
+    high = std::max(high, value);
+  }
+  extremes = {low, high};
+}
+
+constexpr std::array kTestCounts{&PreparedTestFacts::known, &PreparedTestFacts::dislikes, &PreparedTestFacts::trained};
+
+/// `train` is null if pairs that it has too are not to be counted.
+void count_held_out(const CompressedRows& part, const CompressedRows* train, PreparedTestFacts& facts) {
+  for (RowIndex row = 0; row < part.rows; ++row) {
+    facts.known += part.count(row);
+    for (const float value : part.row_values(row)) facts.dislikes += value <= 0.0F ? 1 : 0;
+    if (train == nullptr) continue;
+    for (const RowIndex item : part.row_columns(row))
+      facts.trained += std::ranges::binary_search(train->row_columns(row), item) ? 1 : 0;
+  }
+}
+
+}  // namespace
+
+/// Finished rows on their way to the members that write.
+struct Assembly::RowPiece {
+  RowIndex first = 0;
+  CompressedMatrix matrix;
+  EntryTimes times;
+  void fields(const auto& visit) {
+    visit(first, matrix.rows, matrix.column_count, matrix.offsets, matrix.columns, matrix.values, times.times,
+          times.places, times.merged);
+  }
+};
+
+Assembly::Assembly(const std::filesystem::path& directory, const SpilledRatings& file, Selection training,
+                   const DatasetOptions& options, JobResults& results, const Workspace& space)
+    : space_(&space),
+      options_(options),
+      results_(&results),
+      train_(std::move(training.kept)),
+      users_(Side::kUsers, file, train_, options, space),
+      items_(Side::kItems, file, train_, options, space),
+      other_counts_(users_.size()) {
+  if (space.writes())
+    writer_ = std::make_unique<prepared::Writer>(directory, users_.image(), items_.image(), space.key());
+  facts_.counts = training.counts;
+  const FileRows rows{&file, &users_.lookup(), &items_.lookup()};
+  if (options.names_unknown) facts_.counts.filtered_items = filtered_items(training.dropped, file, items_, space);
+  if (options.keep_left_out) take_left_out(training, rows);
+  if (space.team().any(training.test.size > 0))
+    take_held_out(prepared::kTestPart, "data.split", std::move(training.test), rows);
+  if (space.team().any(training.validation.size > 0))
+    take_held_out(prepared::kValidationPart, "data.validation", std::move(training.validation), rows);
+}
+
+void Assembly::add_test(SpilledRatings file) {
+  const RowLookup users = users_.look_up(file);
+  const RowLookup items = items_.look_up(file);
+  DatasetOptions options = options_;
+  options.min_item_entries = 1;
+  options.keep_times = options.keep_left_out = options.names_unknown = false;
+  options.half_life_seconds = 0.0;
+  options.outliers = OutlierAction::kKeep;
+  if (!space_->team().any(file.entries.values.is_there())) options.accept_all_values();
+  Selection selected = select_entries(file, options, {}, *space_);
+  if (!space_->team().any(selected.kept.size > 0))
+    throw all_values_dropped("all interactions in the held-out file", options);
+  take_held_out(prepared::kTestPart, nullptr, std::move(selected.kept), {&file, &users, &items}).facts = {
+      0, 0, 0, 0, users_.match_of(users), items_.match_of(items), selected.counts.not_positive};
+}
+
+void Assembly::add_test(const SpilledPreparation::MakeTest& make) {
+  HeldOut part = make(users_.id_map(), items_.id_map());
+  if (writer_) {
+    writer_->part(prepared::kTestPart).known.append(0, part.known.view());
+    writer_->part(prepared::kTestPart).append_unknown(part.unknown, part.unknown_users);
+  }
+  OtherPart& test = others_.emplace_back(
+      OtherPart{prepared::kTestPart, nullptr, Duplicates::kKeep, false, false, EntryFile(space_->place())});
+  test.facts = {0, 0, 0, 0, part.user_ids, part.item_ids, part.not_positive};
+  test.unknown = part.unknown.size();
+  results_->named_test = std::move(part.named_unknown);
+  made_test_ = std::move(part.known);
+}
+
+/// Known entries wait for their users' training entries; the others are written now.
+Assembly::OtherPart& Assembly::take_held_out(const char* name, const char* key, EntryFile entries,
+                                             const FileRows& rows) {
+  const bool drops_trained = key != nullptr && options_.duplicates != Duplicates::kKeep && !options_.keeps_repeats;
+  OtherPart& part = others_.emplace_back(
+      OtherPart{name, key, options_.duplicates, options_.use_values, drops_trained, EntryFile(space_->place())});
+  EntryFile unknown(space_->place());
+  divide_by_rows(entries, rows, part.known, other_counts_, unknown, *space_);
+  entries.clear();
+  const bool is_test = part.name == prepared::kTestPart;
+  const auto write = [&](HeldOut& piece) {
+    writer_->part(name).append_unknown(piece.unknown, piece.unknown_users);
+    std::ranges::move(piece.named_unknown,
+                      std::back_inserter(is_test ? results_->named_test : results_->named_validation));
+    if (!is_test) results_->unknown_validation_users += piece.unknown_users;
+  };
+  part.unknown = merge_unknown_entries(unknown, rows, options_, write, *space_);
+  if (key != nullptr) facts_.counts.held_out_merged += space_->team().sum(unknown.size) - part.unknown;
+  return part;
+}
+
+void Assembly::take_left_out(const Selection& selection, const FileRows& rows) {
+  OtherPart part{prepared::kLeftOutPart,
+                 nullptr,
+                 Duplicates::kLast,
+                 false,
+                 options_.keeps_repeats && !options_.hides_rejected(),
+                 EntryFile(space_->place())};
+  EntryFile unknown(space_->place());
+  for (const EntryFile* entries : {&selection.dropped, &selection.test, &selection.validation}) {
+    if (entries == &selection.dropped || !options_.keeps_repeats)
+      divide_by_rows(*entries, rows, part.known, other_counts_, unknown, *space_);
+  }
+  part.known.values.discard();
+  results_->unknown_left_out = collect_pairs(unknown, *rows.file, *space_);
+  if (space_->team().any(part.known.size > 0)) others_.push_back(std::move(part));
+}
+
+Assembly::RowPiece Assembly::merge(const Buckets& users, std::size_t bucket, MergeRule rule, bool needs_values,
+                                   ThreadPool& pool) const {
+  const RowRange rows = users.keys(bucket);
+  Triples batch = users.read(bucket);
+  GroupedEntries grouped =
+      group_bucket({std::move(batch.users), std::move(batch.items), std::move(batch.values), std::move(batch.times)},
+                   rows, items_.size(), pool);
+  if (options_.keep_times) grouped.times.places.resize(grouped.times.times.size());
+  rule.pair_text = [&](RowIndex user, RowIndex item) {
+    return "user " + users_.text(rows.begin + user) + ", item " + items_.text(item);
+  };
+  (void)sort_and_merge(grouped, rule, pool);
+  if (needs_values) grouped.matrix.values.resize(grouped.matrix.columns.size(), 1.0F);
+  return {rows.begin, std::move(grouped.matrix), options_.keep_times ? std::move(grouped.times) : EntryTimes()};
+}
+
+bool Assembly::gains_values(const Buckets& users, const MergeRule& rule) const {
+  if (!rule.use_values || rule.duplicates != Duplicates::kSum || users.has_values()) return false;
+  for (std::size_t round = 0; round < users.rounds(); ++round) {
+    if (space_->team().any(!merge(users, users.own(round), rule, false, space_->pool()).matrix.values.empty()))
+      return true;
+  }
+  return false;
+}
+
+Workspace::InTurn Assembly::merge_other(OtherPart& part, std::size_t bucket, const CompressedRows& train,
+                                        ThreadPool& pool) {
+  RowPiece piece = merge(*part.buckets, bucket, part.rule(), part.gains_values, pool);
+  HeldOut rows{std::move(piece.matrix), {}};
+  const EntryIndex merged = part.buckets->entries(bucket) - rows.entries();
+  const EntryIndex dropped = part.drops_trained ? drop_known_pairs(rows, train) : 0;
+  piece.matrix = std::move(rows.known);
+  const bool is_made = part.name == prepared::kTestPart && made_test_.rows > 0;
+  CompressedRows counted = is_made ? made_test_.view() : piece.matrix.view();
+  if (is_made)
+    counted = {train.rows, counted.column_count, counted.offsets.subspan(piece.first), counted.columns, counted.values};
+  PreparedTestFacts facts;
+  count_held_out(counted, part.key == nullptr ? &train : nullptr, facts);
+  return [=, this, &part, piece = std::move(piece)]() mutable {
+    for (const auto count : kTestCounts) part.facts.*count += facts.*count;
+    if (part.key != nullptr) {
+      part.dropped += dropped;
+      repeats_.held_out_known += dropped;
+      repeats_.held_out_merged += merged;
+    }
+    if (!is_made)
+      space_->deliver<RowPiece>(
+          piece, [&](RowPiece& one) { writer_->part(part.name).known.append(one.first, one.matrix.view()); });
+    return true;
+  };
+}
+
+void Assembly::write_training(RowPiece& own) {
+  facts_.entries += own.matrix.columns.size();
+  widen_extremes(facts_.extremes, own.matrix.values);
+  space_->deliver<RowPiece>(own, [this](RowPiece& piece) {
+    prepared::MatrixWriter& by_user = writer_->by_user();
+    for (const MergedEntry& one : piece.times.merged)
+      results_->merged.push_back({one.time, by_user.entries() + one.entry, one.value});
+    by_user.append(piece.first, piece.matrix.view(), piece.times);
+  });
+}
+
+/// False where it stopped at a repeated pair.
+bool Assembly::write_users(Buckets& items, bool stops_at_repeat) {
+  if (!others_.empty()) other_counts_.add_up(space_->team());
+  const CountOf in_train = [this](RowIndex user) { return users_.counts()[user]; };
+  const CountOf in_others = [this](RowIndex user) { return other_counts_[user]; };
+  const CountOf in_all = [&](RowIndex user) { return in_train(user) + in_others(user); };
+  const EntryIndex most = std::max(space_->batch(), most_entries(users_.size(), in_all));
+  space_->require_user(most);
+  const std::vector<RowRange> ranges = cut_keys(users_.size(), in_all, space_->batch());
+
+  Buckets train(ranges, in_train, *space_);
+  train.add_all(train_, [this](Triples& batch, ThreadPool& pool) {
+    replace_by_rows(batch.users, users_.lookup(), pool);
+    replace_by_rows(batch.items, items_.lookup(), pool);
+    return batch.users;
+  });
+  train_.clear();
+  for (OtherPart& part : others_) {
+    part.buckets = std::make_unique<Buckets>(ranges, in_others, *space_);
+    part.buckets->add_all(part.known, [](const Triples& batch, ThreadPool&) { return batch.users; });
+    part.known.clear();
+    part.gains_values = gains_values(*part.buckets, part.rule());
+  }
+  release_freed_memory();
+
+  const MergeRule rule = rule_of_training({options_.duplicates, options_.use_values, {}}, options_);
+  const bool train_gains = gains_values(train, rule);
+  const auto sort_bucket = [&](std::size_t round, ThreadPool& pool) {
+    const std::size_t bucket = train.own(round);
+    RowPiece merged = merge(train, bucket, rule, train_gains, pool);
+    std::vector<Workspace::InTurn> others;
+    others.reserve(others_.size());
+    for (OtherPart& part : others_) others.push_back(merge_other(part, bucket, merged.matrix.view(), pool));
+    Buckets::Dealt dealt = deal_to_items(merged.matrix, merged.first, items);
+    return [&, bucket, merged = std::move(merged), others = std::move(others), dealt = std::move(dealt)]() mutable {
+      repeats_.merged_duplicates += train.entries(bucket) - merged.matrix.columns.size();
+      for (const Workspace::InTurn& write_other : others) write_other();
+      write_training(merged);
+      items.add(dealt);
+      return !stops_at_repeat || !space_->team().any(met_repeats(repeats_) || met_repeats(facts_.counts));
+    };
+  };
+  return space_->in_lanes(train.rounds(), most, sort_bucket, "sorting the interactions by user");
+}
+
+void Assembly::write_items(const Buckets& items) {
+  struct Batch {
+    std::size_t bucket;
+    EntryIndex begin = 0;
+    EntryIndex end = 0;
+  };
+  const data::Team& team = space_->team();
+  std::vector<EntryIndex> sizes(items.rounds() * team.size());
+  for (std::size_t round = 0; round < items.rounds(); ++round)
+    sizes[items.own(round)] = items.entries(items.own(round));
+  team.reduce(std::span(sizes));
+  // A bucket with several batches is a single item. In each turn, the members have consecutive batches or none.
+  std::vector<std::optional<Batch>> turns;
+  std::size_t last_owner = team.size();
+  for (std::size_t bucket = 0; bucket < items.size(); ++bucket) {
+    const std::size_t owner = bucket % team.size();
+    space_->for_each_batch(std::max<EntryIndex>(sizes[bucket], 1), [&](EntryIndex begin, EntryIndex end) {
+      if (std::exchange(last_owner, owner) >= owner) turns.emplace_back();
+      if (owner == team.index()) turns.back() = {bucket, begin, std::min(end, sizes[bucket])};
+    });
+  }
+  const auto sort_batch = [&](std::size_t turn, ThreadPool& pool) {
+    const std::optional<Batch>& batch = turns[turn];
+    const RowRange rows = batch ? items.keys(batch->bucket) : RowRange{};
+    Triples read = batch ? items.read(batch->bucket, batch->begin, batch->end) : Triples();
+    RowEntries entries{std::move(read.items), std::move(read.users), std::move(read.values), {}};
+    return [this, own = RowPiece{
+                      rows.begin, group_bucket(std::move(entries), rows, users_.size(), pool).matrix, {}}]() mutable {
+      space_->deliver<RowPiece>(
+          own, [this](RowPiece& piece) { writer_->by_item().append(piece.first, piece.matrix.view()); });
+      return true;
+    };
+  };
+  space_->in_lanes(turns.size(), space_->batch(), sort_batch, "sorting the interactions by item");
+}
+
+void Assembly::add_up() {
+  const data::Team& team = space_->team();
+  for (const auto count :
+       {&BuildCounts::merged_duplicates, &BuildCounts::held_out_merged, &BuildCounts::held_out_known})
+    facts_.counts.*count += team.sum(repeats_.*count);
+  facts_.users = users_.used();
+  facts_.items = items_.used();
+  facts_.entries = team.sum(facts_.entries);
+  for (const std::vector<float>& extremes : team.gather(facts_.extremes)) widen_extremes(facts_.extremes, extremes);
+  for (OtherPart& part : std::exchange(others_, {})) {
+    for (const auto count : kTestCounts) part.facts.*count = team.sum(part.facts.*count);
+    part.facts.entries = part.facts.known + part.unknown;
+    if (part.key != nullptr)
+      check_dropped_pairs(team.sum(part.dropped), part.facts.entries, options_.duplicates, part.key);
+    if (part.name == prepared::kTestPart) facts_.test = part.facts;
+    if (part.name == prepared::kValidationPart) results_->validation = part.facts;
+  }
+}
+
+std::optional<PreparedFacts> Assembly::write(bool stops_at_repeat) {
+  release_freed_memory();
+  {  // its files are gone before the disk is waited for
+    const CountOf count_of = [this](RowIndex item) { return items_.counts()[item]; };
+    Buckets items(cut_keys(items_.size(), count_of, space_->batch()), count_of, *space_, Buckets::Order::kByCall);
+    if (!write_users(items, stops_at_repeat)) return std::nullopt;
+    add_up();
+    write_items(items);
+  }
+  if (writer_)
+    writer_->commit({options_.duplicates, facts_.counts.merged_duplicates, options_.events},
+                    [this] { space_->end_if_stopped(); });
+  return facts_;
+}
+
+}  // namespace concerto::spill

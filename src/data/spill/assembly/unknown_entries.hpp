@@ -1,0 +1,36 @@
+// Held-out and dropped entries whose user or item has no row in the training data.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "data/spill/spilled_ids.hpp"
+
+namespace concerto::spill {
+
+/// A file, and the training rows of its ids.
+struct FileRows {
+  const SpilledRatings* file;
+  const RowLookup* users;
+  const RowLookup* items;
+};
+
+/// Appends the entries that have rows to `known`, in those rows, and counts them by user. The others go to `unknown`.
+void divide_by_rows(const EntryFile& entries, const FileRows& rows, EntryFile& known, KeyCounts& counts,
+                    EntryFile& unknown, const Workspace& space);
+
+/// Merges duplicates, a bucket of users at a time. The members that write get all buckets in order. Returns how many
+/// entries the team has left.
+EntryIndex merge_unknown_entries(const EntryFile& entries, const FileRows& rows, const DatasetOptions& options,
+                                 const std::function<void(HeldOut&)>& write, const Workspace& space);
+
+/// Returns the pairs of the whole team with their ids, on the members that write.
+[[nodiscard]] RawRatings collect_pairs(const EntryFile& entries, const SpilledRatings& file, const Workspace& space);
+
+/// See BuildCounts::filtered_items.
+[[nodiscard]] std::vector<std::string> filtered_items(const EntryFile& dropped, const SpilledRatings& file,
+                                                      const SpilledIds& items, const Workspace& space);
+
+}  // namespace concerto::spill

@@ -1,0 +1,108 @@
+// A sample sort: each member merges one range of the labels, and then sends it to all. The work of a member therefore
+// depends on the number of distinct labels, and not on the number of members.
+#include "data/spill/label_union.hpp"
+
+#include <algorithm>
+#include <ranges>
+#include <string>
+#include <utility>
+
+#include "data/spill/label_sorter.hpp"
+
+namespace concerto::spill {
+namespace {
+
+/// Returns where the range of each member begins in `own`, and the end.
+std::vector<std::uint64_t> cut_labels(const LabelFile& own, const data::Team& team) {
+  constexpr std::uint64_t kSamplesOfMember = 256;
+  const auto label_at = [&own](std::uint64_t k) { return std::string(own.read(k, k + 1)[0]); };
+  const std::uint64_t stride = team.most(own.size()) / kSamplesOfMember + 1;
+  data::Message drawn;
+  for (std::uint64_t k = 0; k < own.size(); k += stride) data::pack(drawn, label_at(k));
+  std::vector<std::string> sample;
+  for (const data::Message& message : team.gather(drawn)) {
+    for (data::MessageReader reader(message); !reader.is_at_end();) reader.read(sample.emplace_back());
+  }
+  std::ranges::sort(sample);
+  const auto positions = std::views::iota(std::uint32_t{0}, static_cast<std::uint32_t>(own.size()));
+  std::vector<std::uint64_t> borders(team.size() + 1, own.size());
+  for (std::size_t member = 0; member < team.size() && !sample.empty(); ++member) {
+    const auto first = std::ranges::lower_bound(positions, sample[member * sample.size() / team.size()], {}, label_at);
+    borders[member] = static_cast<std::uint64_t>(first - positions.begin());
+  }
+  return borders;
+}
+
+/// Packs the labels from `next` on, up to `end` or a bounded size, and advances `next`.
+data::Message next_labels(const LabelFile& labels, std::uint64_t& next, std::uint64_t end, const Workspace& space) {
+  constexpr std::uint64_t kMostBytes = std::uint64_t{4} << 20U;
+  space.end_if_stopped();
+  const std::uint64_t count = labels.labels_in(std::min(kMostBytes, space.label_bytes() / 4 / space.team().size()));
+  const std::uint64_t first = std::exchange(next, std::min(end, next + count));
+  const LabelBlock block = labels.read(first, next);
+  data::Message message;
+  data::pack(message, block.offsets, block.text);
+  return message;
+}
+
+LabelBlock labels_in(const data::Message& message) {
+  LabelBlock block;
+  data::MessageReader(message).read(block.offsets, block.text);
+  return block;
+}
+
+LabelFile merge_own_range(const LabelFile& own, const Workspace& space) {
+  const data::Team& team = space.team();
+  const std::vector<std::uint64_t> borders = cut_labels(own, team);
+  std::vector<std::uint64_t> next(borders.begin(), borders.end() - 1);
+  LabelSorter sorter(space);
+  while (team.any(!std::equal(next.begin(), next.end(), borders.begin() + 1))) {
+    std::vector<data::Message> messages(team.size());
+    for (std::size_t to = 0; to < team.size(); ++to) messages[to] = next_labels(own, next[to], borders[to + 1], space);
+    for (const data::Message& message : team.exchange(std::move(messages))) sorter.add_run(labels_in(message));
+  }
+  return sorter.merge();
+}
+
+}  // namespace
+
+LabelFile unite_labels(const LabelFile& own, const Workspace& space) {
+  const data::Team& team = space.team();
+  const LabelFile range = merge_own_range(own, space);
+  const std::vector<std::uint64_t> sizes = team.gather(range.size());
+  LabelFile all(space.place());
+  std::uint64_t next = 0;
+  for (std::size_t member = 0; member < team.size(); ++member) {
+    const std::uint64_t end = all.size() + sizes[member];
+    if (end >= kMaxRows) throw data::too_many_labels();
+    while (all.size() < end) {
+      const data::Message sent =
+          member == team.index() ? next_labels(range, next, range.size(), space) : data::Message();
+      const LabelBlock block = labels_in(team.exchange(std::vector(team.size(), sent))[member]);
+      for (std::size_t k = 0; k < block.size(); ++k) all.append(block[k]);
+    }
+  }
+  all.flush();
+  return all;
+}
+
+std::vector<std::uint32_t> positions_in(const LabelFile& all, const LabelFile& own) {
+  constexpr std::uint64_t kBlockBytes = std::uint64_t{128} << 10U;
+  std::vector<std::uint32_t> positions;
+  positions.reserve(own.size());
+  LabelBlock block;
+  std::size_t next = 0;
+  all.for_each([&](std::uint32_t position, std::string_view label) {
+    if (positions.size() == own.size()) return;
+    if (next == block.size()) {
+      block = own.read(positions.size(), std::min(own.size(), positions.size() + own.labels_in(kBlockBytes)));
+      next = 0;
+    }
+    if (block[next] != label) return;
+    positions.push_back(position);
+    ++next;
+  });
+  return positions;
+}
+
+}  // namespace concerto::spill

@@ -1,0 +1,105 @@
+"""Workers that prepare a file together get the data, the defaults and the errors of one process."""
+import gzip
+import random
+import re
+import unittest
+
+from elastic_jobs import ElasticJobsTest
+from launching import PROGRAM
+
+CONFIG = """
+data = {train = "train.csv"}
+model = {rank = 4}
+solver = {kind = "als", epochs = 2}
+compute = {backend = "cpu", threads = 1, deterministic = true}
+output = {model = "out/model", report = "report.json"}
+"""
+HEADER = "user,item,rating,timestamp\n"
+IMPLICIT = "model.objective=implicit"
+
+
+def interactions(count, seed, user="customer-{}"):
+    """Lines with repeated pairs, rare users and rare items. Workers share files of more than a megabyte."""
+    draw = random.Random(seed)
+    return [f"{user.format(int(draw.expovariate(1 / 500)))},article-{int(draw.expovariate(1 / 80))},"
+            f"{draw.randint(1, 5)},{draw.randrange(10**9, 10**9 + 10**7)}\n" for _ in range(count)]
+
+
+class PreparingTest(ElasticJobsTest):
+    def setUp(self):
+        super().setUp()
+        (self.scratch / "run.toml").write_text(CONFIG)
+        self.lines = interactions(40_000, 1)
+        self.write("train.csv", self.lines)
+
+    def write(self, name, lines):
+        (self.scratch / name).write_text(HEADER + "".join(lines))
+
+    def outcome(self):
+        report = self.read_json("report.json")
+        files = {path.name: hash(path.read_bytes()) for path in (self.scratch / "out/model").glob("*.bin")}
+        metrics = {name: round(value, 8) for name, value in report["final"].get("metrics", {}).items()}
+        return {**files, **report["data"], **metrics, **report["config"]["model"]}
+
+    def expect_same(self, *settings):
+        self.maxDiff = None
+        self.train(0, *settings)
+        expected = self.outcome()
+        log = self.train(3, *settings)
+        self.assertIn("with 3 workers", log)
+        self.assertEqual(self.outcome(), expected)
+        self.assertEqual(self.outputs(), ["model"])
+        return log
+
+    def test_splits_filters_and_duplicates(self):
+        self.write("test.csv", interactions(3000, 2))
+        self.write("validation.csv", interactions(3000, 3))
+        (self.scratch / "items.csv").write_text("item,kind\n" + "".join(f"article-{k},k{k % 7}\n" for k in range(900)))
+        for settings in (
+                ["data.split.test=0.1", "data.validation=0.1", "solver.stop_after=1"],
+                [IMPLICIT, "data.test=test.csv", "data.validation=validation.csv", "data.min_value=3"],
+                [IMPLICIT, "data.split.test=0.2", "data.split.by=last", "data.validation=0.1", "data.min_count=5"],
+                [IMPLICIT, "data.split.test=0.2", "data.split.by=time", "model.half_life=30d"],
+                [IMPLICIT, "model.values=weight", "data.max_value=4", "data.item_features=items.csv",
+                 "data.split.test=0.1", "data.validation=0.1"],
+                [IMPLICIT, "model.auto=true"]):
+            with self.subTest(settings):
+                self.expect_same(*settings)
+
+    def test_ids_are_text_if_any_worker_finds_text(self):
+        numbered = interactions(45_000, 1, "{}000")
+        for last in ("7,article-1,3,1000000000\n", "007,article-1,3,1000000000\n"):
+            self.write("train.csv", [*numbered, last])
+            self.expect_same("data.split.test=0.1")
+
+    def test_line_breaks_in_quotes_do_not_begin_a_share(self):
+        notes = [line[:-1] + ',"a\nu,i,1,1000000000,b\nu,j,1,1000000000,c"\n' for line in self.lines]
+        (self.scratch / "train.csv").write_text(HEADER[:-1] + ",note\n" + "".join(notes))
+        self.expect_same()
+
+    def test_compressed_files_are_shared_whole(self):
+        (self.scratch / "parts").mkdir()
+        texts = {f"parts/{k}.csv.gz": self.lines[k::4] for k in range(4)} | {"one.csv.gz": self.lines}
+        for name, lines in texts.items():
+            (self.scratch / name).write_bytes(gzip.compress((HEADER + "".join(lines)).encode(), 0))
+        self.assertNotIn("to share this work", self.expect_same("data.train=parts"))
+        self.assertIn("to share this work", self.expect_same("data.train=one.csv.gz"))
+
+    def test_the_first_bad_line_is_reported_with_its_number(self):
+        for number in (39_000, 20_000):
+            self.lines[number - 2] = "customer-1,article-1,good,1000000000\n"
+            self.write("train.csv", self.lines)
+            message = re.search(rf"train.csv:{number}.*", self.train(0, status=2))[0]
+            self.assertIn(message, self.train(3, status=2))
+            self.assertEqual(self.outputs(), [])
+
+    def test_an_encrypted_job_has_the_same_loss(self):
+        self.train(0)
+        expected = self.read_json("report.json")["final"]["loss"]
+        self.call(PROGRAM, "key", "new", "key")
+        self.assertIn("with 2 workers", self.train(2, "security.at_rest_key=key", "output.model=out/secret"))
+        self.assertEqual(self.read_json("report.json")["final"]["loss"], expected)
+
+
+if __name__ == "__main__":
+    unittest.main()
