@@ -352,9 +352,9 @@ const std::vector<KeyRule>& rules() {
        "that it needs are older. A larger value reduces the waiting for slow workers, but lets workers compute with "
        "older factors."},
       {"replication.layout", WordKey{at<&Config::replication, &ReplicationConfig::layout>, kLayouts},
-       "Where the user factors are kept. With \"replicated\", every worker has all of them. With \"partitioned\", each "
-       "worker has only its own users. \"auto\" partitions them if that causes less traffic, or if the replicated "
-       "layout does not fit in memory."},
+       "Where the factors of the longer side, users or items, are kept. With \"replicated\", every worker has all of "
+       "them. With \"partitioned\", each worker has only its own. \"auto\" partitions them if that causes less "
+       "traffic, or if the replicated layout does not fit in memory."},
       {"replication.collective", WordKey{at<&Config::replication, &ReplicationConfig::collective>, kMoves},
        "What synchronous ALS workers exchange: the updated factors (\"factors\"), or partial Gram matrices of the "
        "items (\"grams\"). The softmax loss sends gradients in their place. With \"grams\", user factors need not be "
@@ -443,7 +443,7 @@ const std::vector<KeyRule>& rules() {
        "How long workers wait for each other at the rendezvous, in milliseconds."},
       {"cluster.operation_limit_ms",
        CountKey{at<&Config::cluster, &ClusterConfig::operation_limit_ms>, 1, kMostMilliseconds},
-       "The timeout of one collective operation, in milliseconds."},
+       "A collective operation fails if no worker has made progress for this many milliseconds."},
       {"cluster.heartbeat_ms", CountKey{at<&Config::cluster, &ClusterConfig::heartbeat_ms>, 10, kMostMilliseconds},
        "The interval between heartbeats, in milliseconds."},
       {"cluster.dead_after_ms", CountKey{at<&Config::cluster, &ClusterConfig::dead_after_ms>, 100, kMostMilliseconds},

@@ -331,13 +331,15 @@ PieceChecksums write_all_rows(const Model& model, const fs::path& folder) {
   const ModelShape shape{model.users.shape(), model.items.shape()};
   ModelRowFiles files(folder, shape, ModelRowFiles::Open::kMake, model.key);
   PieceChecksums checksums(shape);
-  if (model.read_users) {
-    for (const RowRange rows : user_batches(model))
-      files.write_batch(Side::kUsers, rows, model.read_users(rows), checksums);
-  } else {
-    files.write(Side::kUsers, {0, shape.users.rows}, model.users, checksums);
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    const FactorTable& table = side == Side::kUsers ? model.users : model.items;
+    if (const RowReader& read = model.reader_of(side)) {
+      for (const RowRange rows : cut_batches(table.rows(), table.stride() * sizeof(float)))
+        files.write_batch(side, rows, read(rows), checksums);
+    } else {
+      files.write(side, {0, table.rows()}, table, checksums);
+    }
   }
-  files.write(Side::kItems, {0, shape.items.rows}, model.items, checksums);
   files.finish();
   return checksums;
 }

@@ -1,6 +1,7 @@
 // Access to the user factors of a model, whether they are in memory or read on demand (see model.hpp).
 #include <algorithm>
 #include <numeric>
+#include <utility>
 
 #include "concerto/data/partition.hpp"
 #include "concerto/model/model.hpp"
@@ -16,6 +17,14 @@ FactorTable user_rows(const Model& model, RowRange rows) {
 
 std::vector<RowRange> user_batches(const Model& model) {
   return cut_batches(model.users.rows(), FactorTable::bytes({1, model.users.rank(), model.users.shape().biases}));
+}
+
+void load_items(Model& model) {
+  const RowReader read = std::exchange(model.read_items, {});
+  if (!read) return;
+  model.items = FactorTable(model.items.shape());
+  for (const RowRange rows : cut_batches(model.items.rows(), model.items.stride() * sizeof(float)))
+    model.items.copy_rows(read(rows), {0, rows.size()}, rows.begin);
 }
 
 FactorTable gather_users(const Model& model, std::span<const RowIndex> rows) {

@@ -189,8 +189,9 @@ void review_model(const Model& model, const TrainingOutcome& outcome, const Log&
   if (collapse.degree != Collapse::Degree::kNone) log.warn("training has begun to collapse: " + collapse.advice);
   constexpr RowIndex kMoreThanAnExample = 20;
   if (!model.objective.is_implicit() || model.user_ids.used() < kMoreThanAnExample) return;
-  for (RowIndex item = 0; item < model.items.rows(); ++item) {
-    if (std::ranges::any_of(model.items.row(item), [](float value) { return std::fabs(value) > kVanishing; })) return;
+  const FactorTable& held = model.read_items ? model.users : model.items;  // Both sides vanish together.
+  for (RowIndex row = 0; row < held.rows(); ++row) {
+    if (std::ranges::any_of(held.row(row), [](float value) { return std::fabs(value) > kVanishing; })) return;
   }
   log.warn(fmt::format("all item factors are nearly zero, so the scores mean little; lower model.regularization ({:g})",
                        model.objective.regularization));

@@ -13,6 +13,7 @@
 
 #include "data/streaming/read_ahead.hpp"
 #include "train/features/row_priors.hpp"
+#include "train/metrics/item_measures.hpp"
 #include "train/metrics/item_penalty.hpp"
 #include "train/metrics/ranking.hpp"
 #include "train/metrics/stopwatch.hpp"
@@ -244,7 +245,7 @@ MetricSums EpochMeasures::measure_metrics(const MeasuredPart& part, const std::v
   scorer.backend = &run_.backend;
   scorer.users = &run_.users.store.buffer();
   scorer.items = &run_.items.store.buffer();
-  if (!part.own->unknown.empty()) {  // Only their biases are read.
+  if (!part.own->unknown.empty() || !part.of_own_items.unknown.empty()) {  // Only their biases are read.
     scorer.host_users = &run_.users.store.with_biases();
     scorer.host_items = &run_.items.store.with_biases();
   }
@@ -254,7 +255,11 @@ MetricSums EpochMeasures::measure_metrics(const MeasuredPart& part, const std::v
   scorer.item_order = item_order_;
   scorer.user_numbers = run_.users.numbers;
   MetricSums sums(metrics, part.whole);
-  if (are_own_finite()) sums.measure(scorer, *part.own, run_.users.entries, one_in);  // else the run ends here
+  if (run_.sharding.is_transposed) {
+    measure_with_own_items(run_, part, std::move(scorer), one_in, sums);
+  } else if (are_own_finite()) {  // Otherwise the run ends here.
+    sums.measure(scorer, *part.own, run_.users.entries, one_in);
+  }
   run_.advance(1);
   return sums;
 }
@@ -306,10 +311,10 @@ void EpochMeasures::compare_digests(std::uint32_t epoch) const {
         differing += fmt::format("{}{}", differing.empty() ? "" : ", ", run_.sharding.rank_at(r));
       }
       if (differing.empty()) continue;
-      const std::string message =
-          fmt::format("{}: block {} of {} (rows {} to {}) is owned by rank {} but has different contents on rank {}",
-                      kCopiesDiffer, b, shards == &run_.plan.users ? "users" : "items", shards->blocks[b].begin,
-                      shards->blocks[b].end, run_.sharding.rank_at(owner), differing);
+      const std::string message = fmt::format(
+          "{}: block {} of {} (rows {} to {}) is owned by rank {} but has different contents on rank {}", kCopiesDiffer,
+          b, side_name(run_.model_side(shards == &run_.plan.users ? Side::kUsers : Side::kItems)),
+          shards->blocks[b].begin, shards->blocks[b].end, run_.sharding.rank_at(owner), differing);
       throw Error(ErrorCode::kCorrupt, message, fmt::format("epoch {}", epoch)).because(ErrorReason::kReplicasDiffer);
     }
   }

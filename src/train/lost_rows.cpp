@@ -74,30 +74,29 @@ void LostRows::estimate_rates(std::span<const RowRange> rows, std::span<float> r
   }
 }
 
-RowReader complete_users(Backend& backend, const Dataset& data, const TrainOptions& options, FactorTable held,
-                         FactorTable items) {
+RowReader complete_rows_of(Backend& backend, const Dataset& data, const TrainOptions& options, Side side,
+                           FactorTable held, FactorTable fixed) {
   struct Sources {
     FactorTable held;
-    FactorTable items;  ///< until the first row is missing
+    FactorTable other;  ///< until the first row is missing
     RowStore fixed{};
     std::optional<RowPriors> priors{};
     std::optional<LostRows> solver{};
   };
-  const auto sources = std::make_shared<Sources>(Sources{std::move(held), std::move(items)});
-  return [&backend, &data, options, sources](RowRange rows) {
-    const FactorTable& users = sources->held;
-    FactorTable batch({rows.size(), users.rank(), users.shape().biases});
-    for (const RowRange part : rows_within(users.held(), rows)) batch.copy_rows(users, part, part.begin - rows.begin);
-    const std::vector<RowRange> missing = rows_without(std::span(&rows, 1), users.held());
+  const auto sources = std::make_shared<Sources>(Sources{std::move(held), std::move(fixed)});
+  return [&backend, &data, options, side, sources](RowRange rows) {
+    const FactorTable& own = sources->held;
+    FactorTable batch({rows.size(), own.rank(), own.shape().biases});
+    for (const RowRange part : rows_within(own.held(), rows)) batch.copy_rows(own, part, part.begin - rows.begin);
+    const std::vector<RowRange> missing = rows_without(std::span(&rows, 1), own.held());
     if (missing.empty()) return batch;
     if (!sources->solver) {
-      sources->fixed = RowStore(backend, std::move(sources->items));
-      const RowRange all{0, users.rows()};
-      const auto known = [&users]() -> const FactorTable& { return users; };
-      RowPriors& priors =
-          sources->priors.emplace(data, Side::kUsers, options, known, rows_without({&all, 1}, users.held()));
+      sources->fixed = RowStore(backend, std::move(sources->other));
+      const RowRange all{0, own.rows()};
+      const auto known = [&own]() -> const FactorTable& { return own; };
+      RowPriors& priors = sources->priors.emplace(data, side, options, known, rows_without({&all, 1}, own.held()));
       priors.fit();
-      sources->solver.emplace(backend, data, options, Side::kUsers, sources->fixed, priors);
+      sources->solver.emplace(backend, data, options, side, sources->fixed, priors);
     }
     sources->solver->solve(missing, batch, rows.begin);
     return batch;

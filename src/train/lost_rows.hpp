@@ -42,9 +42,9 @@ class LostRows {
   std::unique_ptr<RowSweep> sweep_;
 };
 
-/// Reads the users of a model of which `held` has some, and solves the others against `items` when they are asked for.
+/// Reads the rows of a side of which `held` has some, and solves the others against `fixed` when they are asked for.
 /// The backend and the data outlive the result.
-[[nodiscard]] RowReader complete_users(Backend& backend, const Dataset& data, const TrainOptions& options,
-                                       FactorTable held, FactorTable items);
+[[nodiscard]] RowReader complete_rows_of(Backend& backend, const Dataset& data, const TrainOptions& options, Side side,
+                                         FactorTable held, FactorTable fixed);
 
 }  // namespace concerto

@@ -95,12 +95,12 @@ TrainingState::TrainingState(TrainingCourse its_course, const Dataset& data, con
     : TrainingState(std::move(its_course), data, options, false) {}
 
 TrainingState::TrainingState(TrainingCourse its_course, const Dataset& data, const TrainOptions& options,
-                             bool is_partitioned)
+                             bool is_partitioned, Side partitioned)
     : course(std::move(its_course)) {
   for (const Side side : {Side::kUsers, Side::kItems}) {
     const TableShape shape{data.lengths(side).rows, options.rank, options.objective.biases};
     const auto make = [&] {
-      return is_partitioned && side == Side::kUsers ? FactorTable::partial(shape) : FactorTable(shape);
+      return is_partitioned && side == partitioned ? FactorTable::partial(shape) : FactorTable(shape);
     };
     of(side).factors = make();
     if (options.traits().has_row_rates) of(side).rates.resize(shape.rows, is_partitioned ? 1.0F : 0.0F);

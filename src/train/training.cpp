@@ -100,7 +100,7 @@ ValueRange Training::range_of_facts(std::size_t chunks) const {
 
 void Training::begin_sweep(std::uint32_t epoch, Side side) {
   run_.epoch = epoch;
-  if (side == Side::kItems) {
+  if (side == (run_.options.traits().solves_rows ? run_.model_side(Side::kItems) : Side::kItems)) {
     epoch_begin_ = Clock::now();
     if (run_.device != nullptr && (has_others() || is_state_deferred_)) start_.emplace(run_);
     is_epoch_complete_ = false;
@@ -108,7 +108,7 @@ void Training::begin_sweep(std::uint32_t epoch, Side side) {
     have_steps_ended_ = false;
     run_.momentum = epoch < run_.options.epochs && !course_.loss_rose ? run_.options.momentum : 0.0;
   }
-  if (run_.options.accelerate) run_.momentum = run_.solver()->scheduled_momentum(epoch, side);
+  if (run_.options.accelerate) run_.momentum = run_.solver()->scheduled_momentum(epoch, run_.model_side(side));
   const bool changes_users = side == Side::kUsers || !run_.options.traits().solves_rows;
   if (changes_users && !is_aside(Side::kUsers)) std::ranges::fill(run_.users.kept_clocks, kNoClock);
   way_->begin_sweep(side);
@@ -230,9 +230,11 @@ void Training::show(std::array<TableView, 2> tables) {
   course_.is_unsettled = is_kept_unsettled();
   StateView view{course_, {}, run_.are_users_apart};
   FactorTable none;
-  for (const Side side : {Side::kUsers, Side::kItems}) {
+  for (const Side of_model : {Side::kUsers, Side::kItems}) {
+    const Side side = run_.model_side(of_model);
     const TableView& table = tables[static_cast<std::size_t>(side)];
-    append_arrays(side, *table.factors, table.rates, kept_.epoch == course_.epoch ? none : kept_.of(side), view.arrays);
+    append_arrays(of_model, *table.factors, table.rates, kept_.epoch == course_.epoch ? none : kept_.of(side),
+                  view.arrays);
   }
   taker_->take(view);
 }
@@ -244,6 +246,7 @@ void Training::tie(Continuity continuity) {
 
 /// What was measured of the kept epoch is measured again, should it be the result.
 void Training::resume(TrainingState state) {
+  if (run_.sharding.is_transposed) std::swap(state.users, state.items);
   for (const Side side : {Side::kUsers, Side::kItems}) {
     TrainedTable& mine = run_.table(side);
     mine.store.assign(std::move(state.of(side).factors), state.of(side).rates);
@@ -403,6 +406,7 @@ TrainResult Training::finish() {
   result.final_validation = std::move(kept_.validation);
   result.users = std::move(run_.users.store.factors());
   result.items = std::move(run_.items.store.factors());
+  if (run_.sharding.is_transposed) std::swap(result.users, result.items);
   return result;
 }
 

@@ -15,7 +15,7 @@ namespace {
 /// The random users serve only the first sweep. Over-relaxation would keep a trace of them, which the loss does not
 /// show, but which outweighs the solution of a user with tiny weights. Exact zeros would mark a user without
 /// interactions.
-void forget_start(Backend& backend, const TrainedTable& users, RowRange rows) {
+void set_nearly_zero(Backend& backend, const TrainedTable& users, RowRange rows) {
   constexpr float kNearlyZero = 1e-12F;
   auto* const in_host = dynamic_cast<HostTable*>(&users.store.buffer());
   FactorTable staged;
@@ -44,8 +44,8 @@ TrainingRun::TrainingRun(Backend& its_backend, const Dataset& its_data, const Sh
   check_options(options);
   for (const Side side : {Side::kUsers, Side::kItems}) {
     const auto rows = [this, side]() -> const FactorTable& { return table(side).store.factors(); };
-    table(side).priors =
-        std::make_shared<RowPriors>(data, side, options, rows, std::span<const RowRange>(), [this] { advance(1); });
+    table(side).priors = std::make_shared<RowPriors>(data, model_side(side), options, rows, std::span<const RowRange>(),
+                                                     [this] { advance(1); });
   }
   if (!supports(options.solver, "solver.momentum")) options.momentum = 0.0;
   if (!supports(options.solver, "solver.tolerance")) options.tolerance = 0.0;
@@ -76,7 +76,7 @@ void TrainingRun::create_tables(const std::optional<WarmStart>& warm_start, std:
     // Beside the backend, which waits for fresh memory meanwhile. Where no thread can be had, afterwards.
     auto values = std::async(std::launch::async | std::launch::deferred, [&] {
       const WorkingThread working;
-      return start_values(options, side, data.lengths(side), warm_start,
+      return start_values(options, model_side(side), lengths(side), warm_start,
                           is_partitioned(side) ? std::optional(mine.own) : std::nullopt);
     });
     create_store(side, host[static_cast<std::size_t>(side)]);
@@ -107,19 +107,28 @@ void TrainingRun::fit_priors(Side side) {
 
 std::unique_ptr<RowSweep> TrainingRun::begin_sweep(Side side) {
   fit_priors(side);
-  const Side fixed = side == Side::kUsers ? Side::kItems : Side::kUsers;
-  return solver()->begin(backend, whole_side(data, fixed, table(fixed).store.buffer()), epoch);
+  const Side fixed = other_side(side);
+  return solver()->begin(backend, whole_side(data, model_side(fixed), table(fixed).store.buffer()), epoch);
+}
+
+void TrainingRun::forget_start(Side side, std::span<const RowRange> ranges) {
+  if (model_side(side) != Side::kUsers || epoch != 1 || starts_warm || options.is_warm || !solver()->starts_positive())
+    return;
+  TrainedTable& mine = table(side);
+  for (const RowRange rows : ranges) {
+    set_nearly_zero(backend, mine, mine.numbers.local(rows));
+    if (sharding.is_transposed) mine.store.note_changed(rows);  // Tiles may begin with the rows of the host.
+  }
 }
 
 void TrainingRun::solve(RowSweep& sweep, Side side, std::span<const RowRange> ranges, double step_momentum) {
   const TrainedTable& mine = table(side);
-  if (side == Side::kUsers && epoch == 1 && !starts_warm && !options.is_warm && solver()->starts_positive()) {
-    for (const RowRange rows : mine.local(ranges)) forget_start(backend, mine, rows);
-  }
+  forget_start(side, ranges);
   const FactorTable* const prior = priors(side).of(mine.own, mine.numbers);
   MovedSide moved{&mine.store.buffer(), mine.ratings.get(), mine.entries, prior, step_momentum, true};
   // The loss of the last epoch is measured on the model itself.
-  if (side == Side::kItems || device != nullptr || !options.preconditions || epoch >= options.epochs)
+  if (side == Side::kItems || sharding.is_transposed || device != nullptr || !options.preconditions ||
+      epoch >= options.epochs)
     return sweep.solve(moved, mine.local(ranges));
   for (const RowRange& rows : ranges) {
     std::vector<float> losses(rows.size(), SweptLoss::kUnknown);

@@ -17,6 +17,7 @@
 #include "concerto/data/dataset.hpp"
 #include "concerto/train/shards.hpp"
 
+#include "data/team/team.hpp"
 #include "train/row_store.hpp"
 #include "train/solvers/row_solver.hpp"
 #include "train/start.hpp"
@@ -63,6 +64,9 @@ struct MeasuredPart {
   HeldOutFacts whole;
   const HeldOut* own = nullptr;  ///< none: there is no such part
   HeldOut taken;                 ///< what `own` shows, where ranks share the part
+  // Only if the items are partitioned (item_measures.hpp):
+  HeldOut of_own_items{};   ///< transposed, for rating metrics
+  CompressedMatrix seen{};  ///< the entries of `own` that are also in the training set
 };
 
 struct TrainingRun {
@@ -92,6 +96,10 @@ struct TrainingRun {
   [[nodiscard]] bool is_partitioned(Side side) const noexcept {
     return sharding.is_partitioned && side == Side::kUsers;
   }
+  [[nodiscard]] Side model_side(Side side) const noexcept { return sharding.model_side(side); }
+  [[nodiscard]] RowLengths lengths(Side side) const noexcept { return data.lengths(model_side(side)); }
+  /// Must be called before these rows are solved in a training epoch.
+  void forget_start(Side side, std::span<const RowRange> ranges);
   /// The options with the mean of the values.
   [[nodiscard]] TrainOptions settled_options() const;
   [[nodiscard]] std::unique_ptr<RowSolver> solver() const { return make_row_solver(settled_options()); }
@@ -125,6 +133,7 @@ struct TrainingRun {
   Backend& backend;
   Device* const device;  ///< the backend, if it is a GPU
   std::function<bool()> has_link_failed;
+  data::Team team;  ///< of the workers, while they train; measuring needs it if the items are partitioned
   double queued_work = 0.0;
   const Dataset& data;
   TrainOptions options;

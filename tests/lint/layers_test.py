@@ -231,7 +231,10 @@ def impurities(tree, graph):
     for path in graph:
         if path not in pure:
             own_header = posixpath.basename(path).replace(".cpp", ".hpp")
-            is_state_machine = any(header in listed or (header in pure and posixpath.basename(header) == own_header)
+            # The drivers in other folders may include the header of a listed source.
+            private = {header for header in graph[path] & listed if header.replace(".hpp", ".cpp") not in listed or
+                       posixpath.dirname(header) == posixpath.dirname(path)}
+            is_state_machine = any(header in private or (header in pure and posixpath.basename(header) == own_header)
                                    for header in graph[path])
             if is_state_machine and path.startswith("src/"):
                 found.append(f"{path}:1: a state machine must be listed in {STATE_MACHINES}")

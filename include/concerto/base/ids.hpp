@@ -35,6 +35,13 @@ using Incarnation = std::uint64_t;
 /// Which factor table.
 enum class Side : std::uint8_t { kUsers = 0, kItems = 1 };
 
+[[nodiscard]] constexpr Side other_side(Side side) noexcept {
+  return side == Side::kUsers ? Side::kItems : Side::kUsers;
+}
+[[nodiscard]] constexpr const char* side_name(Side side) noexcept {
+  return side == Side::kUsers ? "users" : "items";
+}
+
 /// What a piece of work belongs to. `round` counts the steps of a rank within a sweep.
 struct StepId {
   std::uint32_t epoch = 1;

@@ -97,7 +97,13 @@ struct Model {
   std::shared_ptr<Lineage> lineage{};
   /// How `users` and `items` were derived from the trained rows, for example by a trend. It may be null.
   std::shared_ptr<const Adjustments> adjustments{};
+  /// As `read_users`, on the workers of a job that partitions the items. Such a model can only be saved; see
+  /// load_items.
+  RowReader read_items{};
 
+  [[nodiscard]] const RowReader& reader_of(Side side) const noexcept {
+    return side == Side::kUsers ? read_users : read_items;
+  }
   [[nodiscard]] const SideFeatures& features_of(Side side) const noexcept {
     return features[static_cast<std::size_t>(side)];
   }
@@ -109,6 +115,8 @@ struct Model {
 [[nodiscard]] FactorTable gather_users(const Model& model, std::span<const RowIndex> rows);
 /// Ranges for user_rows that cover all users and take a few megabytes each.
 [[nodiscard]] std::vector<RowRange> user_batches(const Model& model);
+/// Reads the items into `items` if they are behind Model::read_items.
+void load_items(Model& model);
 
 /// Error{kBadInput} where the model at `path`, or its current version, is encrypted, and not with `key`.
 void require_key_to_follow(const std::filesystem::path& path, const SharedKey& key);

@@ -42,8 +42,9 @@ struct NodeOptions {
   std::uint32_t rounds = 16;  ///< kAlternating, kSumming: of a sweep; the same on all ranks
   Rotation rotation;          ///< kRotating: of as many ranks
   JudgeOptions judge;
-  std::uint32_t first_epoch = 1;  ///< above `epochs`: only the result is left to make
-  std::uint32_t item_rounds = 0;  ///< kAlternating, kSumming: of the items' sweep; 0: `rounds`
+  std::uint32_t first_epoch = 1;   ///< above `epochs`: only the result is left to make
+  std::uint32_t item_rounds = 0;   ///< kAlternating, kSumming: of the items' sweep; 0: `rounds`
+  Side first_side = Side::kItems;  ///< kSumming: the sweep with which an epoch begins
 };
 
 /// A worker begins a round of a sweep only when it has installed the round that is so many before it. This bounds its

@@ -62,9 +62,10 @@ struct RecoveryLayout {
   ScheduleKind schedule = ScheduleKind::kAlternating;
   std::vector<Rank> staying;  ///< places of the members that go on
   std::uint32_t item_blocks = 0;
-  std::vector<Rank> user_owners;  ///< by block; indices into `staying`
-  std::vector<Rank> successors;   ///< distances in `staying`
-  bool keeps_best_users = true;   ///< Otherwise the kept epoch is always the last, and newer users replace its users.
+  std::vector<Rank> user_owners;   ///< by block; indices into `staying`
+  std::vector<Rank> successors;    ///< distances in `staying`
+  bool keeps_best_users = true;    ///< Otherwise the kept epoch is always the last, and newer users replace its users.
+  Side first_side = Side::kItems;  ///< See NodeOptions.
 };
 
 /// Members are named by their places.

@@ -152,6 +152,10 @@ class MetricSums {
   /// Adds what `part` gives; `train_by_user` is masked in rankings. Users are ranked in batches: memory O(batch * K).
   /// Rankings look at one user in `one_in`, those whose rows it divides.
   void measure(const Scorer& scorer, const HeldOut& part, const CompressedRows& train_by_user, RowIndex one_in = 1);
+  /// The two halves of that.
+  void measure_rankings(const Scorer& scorer, const HeldOut& part, const CompressedRows& train_by_user,
+                        RowIndex one_in);
+  void measure_ratings(const Scorer& scorer, const HeldOut& part);
   /// The same of the popularity baseline.
   void measure(const ItemPopularity& popularity, const HeldOut& part, const CompressedRows& train_by_user);
   /// The same of any scores, ranking metrics alone: `score` puts one for each item of a user's into its span, and is

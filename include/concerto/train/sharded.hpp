@@ -84,6 +84,7 @@ struct RankShare {
   HeldOutFacts whole_test;
   const HeldOut* validation = nullptr;  ///< as `test`
   LocalRows user_numbers = {};          ///< of the users in these matrices; global unless users are partitioned
+  std::shared_ptr<const CompressedMatrix> memory = {};  ///< of `by_user`, unless the trainer has it
 };
 
 /// Rows of one of the tables.
@@ -93,6 +94,9 @@ struct TableRows {
 };
 
 class ShardedWay;
+namespace data {
+class Team;
+}
 
 class ShardedTrainer {
  public:
@@ -105,7 +109,12 @@ class ShardedTrainer {
   ~ShardedTrainer();
 
   [[nodiscard]] const ShardPlan& plan() const noexcept;
-  [[nodiscard]] RankShare share() const noexcept;
+  /// The same with the model's sides. See ShardedOptions::is_transposed.
+  [[nodiscard]] ShardPlan model_plan() const;
+  [[nodiscard]] Side model_side(Side side) const noexcept;
+  /// If the trainer is transposed, this reads the interactions of its users.
+  [[nodiscard]] RankShare share() const;
+  [[nodiscard]] bool has_entries() const noexcept;
 
   /// What all ranks must know of the data before the first epoch: to be exchanged once, then taken up.
   [[nodiscard]] Exchange facts();
@@ -120,6 +129,8 @@ class ShardedTrainer {
   /// For Concerto's own driver, before the first effect. With `has_link_failed`, the exchange buffers of steps are in
   /// GPU memory; without it they are in host memory, as they are at first. Sets the rounds of `node` to match.
   const ShardedWay& exchange_through(std::function<bool()> has_link_failed, NodeOptions& node);
+  /// Likewise. A transposed trainer exchanges ranked lists through `team` while it measures.
+  void measure_with(const data::Team& team);
 
   // The node's compute effects, one at a time.
   void begin_sweep(std::uint32_t epoch, Side side);

@@ -71,6 +71,14 @@ struct ShardedOptions {
   bool is_partitioned = false;
   std::uint32_t item_tiles = 0;       ///< what item_tiles() says; 0: `rounds`
   std::vector<RangeLeases> leases{};  ///< See plan_ranges_after.
+  /// The items are partitioned instead of the users. The trainer then works on the transposed matrix: what its plan,
+  /// steps and holdings call users are the model's items. Data, states, metrics and results keep the model's sides.
+  bool is_transposed = false;
+
+  /// Converts a side of the trainer to that of the model, or back.
+  [[nodiscard]] Side model_side(Side side) const noexcept { return is_transposed ? other_side(side) : side; }
+  /// The side of the model that is partitioned, if any is.
+  [[nodiscard]] Side partitioned_side() const noexcept { return model_side(Side::kUsers); }
 
   [[nodiscard]] Rank rank_at(Rank place) const { return lineups.empty() ? place : lineups.back()[place]; }
 };

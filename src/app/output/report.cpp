@@ -146,6 +146,7 @@ Json common_replication_json(const ReplicationFacts& facts) {
   return {{"level", facts.level},
           {"ranks", facts.ranks},
           {"layout", facts.is_partitioned ? "partitioned" : "replicated"},
+          {"partitioned_side", facts.is_partitioned ? side_name(facts.partitioned_side) : "none"},
           {"predicted_peak_bytes", facts.predicted_peak_bytes},
           {"schedule", facts.schedule},
           {"rounds", facts.rounds},

@@ -89,7 +89,7 @@ void RunSnapshots::take(const StateView& state) {
     };
     if (do_all_write_) {
       for (const RowRange rows : owned_rows(plan_.of(array.side), place_)) copy(rows);
-    } else if (state.are_users_apart && array.side == Side::kUsers) {
+    } else if (state.are_users_apart && array.side == apart_) {
       of_owners.push_back(array);
     } else if (ranks_ == 1) {
       copy({0, array.rows});
@@ -112,7 +112,7 @@ void RunSnapshots::copy_for_gather(std::span<const StateArray> users) {
     gather_.tables.push_back({array.name, array.rows, array.width});
     width += array.width;
   }
-  const std::vector<RowRange> own = owned_rows(plan_.users, place_);
+  const std::vector<RowRange> own = owned_rows(plan_.of(apart_), place_);
   for (const RowRange batch : cut_batches(users.front().rows, width * sizeof(float), kBatchBytes)) {
     std::vector<float>& mine = gather_.batches.emplace_back(Gather::Batch{batch, {}}).mine;
     for (const StateArray& array : users) {
@@ -133,7 +133,7 @@ std::optional<PartialGather> RunSnapshots::gathering() {
   for (const SnapshotTable& table : gather_.tables) width += table.width;
   std::vector<std::size_t> sizes(ranks_);
   for (Rank owner = 0; owner < ranks_; ++owner) {
-    for (const RowRange rows : rows_within(owned_rows(plan_.users, owner), batch.rows)) {
+    for (const RowRange rows : rows_within(owned_rows(plan_.of(apart_), owner), batch.rows)) {
       sizes[owner] += rows.size() * width * sizeof(float);
     }
   }
@@ -150,7 +150,7 @@ void RunSnapshots::gathered() {
   for (Rank owner = 0; owner < ranks_ && taken_; ++owner) {
     const std::uint32_t epoch = taken_->head.epoch;
     for (const SnapshotTable& table : gather_.tables) {
-      for (const RowRange rows : rows_within(owned_rows(plan_.users, owner), batch)) {
+      for (const RowRange rows : rows_within(owned_rows(plan_.of(apart_), owner), batch)) {
         taken_->part.add({table.name, rows, formed_, epoch, epoch}, table.width, next, table.width);
         next += std::size_t{rows.size()} * table.width;
       }

@@ -46,6 +46,8 @@ class RunSnapshots final : public StateTaker {
   /// Checkpoints then record the model that the run started from.
   void set_lineage(std::shared_ptr<const Lineage> lineage) { lineage_ = std::move(lineage); }
 
+  /// If the items are partitioned, what this class says about users applies to them instead.
+  void set_partitioned_side(Side side) noexcept { apart_ = side; }
   /// The users that this worker needs of a state if they are partitioned; nothing if it needs all.
   using NeededUsers = std::optional<std::vector<RowRange>>;
 
@@ -175,6 +177,7 @@ class RunSnapshots final : public StateTaker {
   std::uint32_t formed_ = kFirstMembership;
   Rank ranks_ = 1;
   ShardPlan plan_;  ///< of ranks
+  Side apart_ = Side::kUsers;
   bool do_all_write_ = false;
   bool are_writers_known_ = false;
   SnapshotOrigin origin_;

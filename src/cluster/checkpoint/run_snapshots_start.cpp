@@ -54,18 +54,19 @@ void add_targets(TrainingState& state, Side side, std::vector<SnapshotTarget>& t
   }
 }
 
-void hold_users(TrainingState& state, std::span<const RowRange> users) {
-  for (const RowRange rows : users) {
-    state.users.factors.hold(rows);
-    state.users.best.hold(rows);
+void hold_state_rows(TableState& table, std::span<const RowRange> ranges) {
+  for (const RowRange rows : ranges) {
+    table.factors.hold(rows);
+    table.best.hold(rows);
   }
 }
 
-void load_users(const Snapshot& snapshot, std::span<const RowRange> users, TrainingState& state, ThreadPool& pool) {
-  hold_users(state, users);
+void load_state_rows(const Snapshot& snapshot, Side side, std::span<const RowRange> rows, TrainingState& state,
+                     ThreadPool& pool) {
+  hold_state_rows(state.of(side), rows);
   std::vector<SnapshotTarget> targets;
-  add_targets(state, Side::kUsers, targets);
-  load_snapshot_rows(snapshot, targets, users, pool);
+  add_targets(state, side, targets);
+  load_snapshot_rows(snapshot, targets, rows, pool);
 }
 
 }  // namespace
@@ -84,10 +85,10 @@ TrainingCourse RunSnapshots::course_of(const Snapshot& snapshot) const {
 
 std::vector<SnapshotTarget> RunSnapshots::make_room(const Snapshot& snapshot, bool is_partitioned,
                                                     std::optional<TrainingState>& state) const {
-  TrainingState& made = state.emplace(course_of(snapshot), train_, options_, is_partitioned);
+  TrainingState& made = state.emplace(course_of(snapshot), train_, options_, is_partitioned, apart_);
   std::vector<SnapshotTarget> targets;
-  if (!is_partitioned) add_targets(made, Side::kUsers, targets);
-  add_targets(made, Side::kItems, targets);
+  if (!is_partitioned) add_targets(made, apart_, targets);
+  add_targets(made, other_side(apart_), targets);
   return targets;
 }
 
@@ -148,12 +149,12 @@ void RunSnapshots::spread(Rank root, const std::string& name, const NeededUsers&
   std::string record = state ? encode_course(state->course) : "";
   broadcast_list(steps, root, record);
   auto course = parse_course(record);
-  if (course && !state) state.emplace(*std::move(course), train_, options_, needed.has_value());
+  if (course && !state) state.emplace(*std::move(course), train_, options_, needed.has_value(), apart_);
   find_writers(steps);
   if (state) {
-    spread_rows(steps, root, *state, Side::kItems, {0, state->items.factors.rows()});
+    spread_rows(steps, root, *state, other_side(apart_), {0, state->of(other_side(apart_)).factors.rows()});
     needed ? spread_users(root, name, *needed, *state, steps)
-           : spread_rows(steps, root, *state, Side::kUsers, {0, state->users.factors.rows()});
+           : spread_rows(steps, root, *state, apart_, {0, state->of(apart_).factors.rows()});
   }
   count_from(turn_of(state ? state->course.epoch : 0, true));
 }
@@ -165,17 +166,19 @@ void RunSnapshots::spread_users(Rank root, const std::string& name, std::span<co
   Snapshot snapshot;
   steps.work_together([&] {
     if (do_all_read || steps.rank() == root) snapshot = read_snapshot(find_snapshot(folder(), name).path);
-    if (do_all_read) load_users(snapshot, needed, state, pool_);
+    if (do_all_read) load_state_rows(snapshot, apart_, needed, state, pool_);
   });
   if (do_all_read) return;
-  for (const RowRange batch : cut_batches(state.users.factors.rows(), options_.rank * sizeof(float))) {
+  for (const RowRange batch : cut_batches(state.of(apart_).factors.rows(), options_.rank * sizeof(float))) {
     const auto all = std::span(&batch, 1);
-    steps.work_together(
-        [&] { steps.rank() == root ? load_users(snapshot, all, state, pool_) : hold_users(state, all); });
-    spread_rows(steps, root, state, Side::kUsers, batch);
+    steps.work_together([&] {
+      steps.rank() == root ? load_state_rows(snapshot, apart_, all, state, pool_)
+                           : hold_state_rows(state.of(apart_), all);
+    });
+    spread_rows(steps, root, state, apart_, batch);
     for (const RowRange rows : rows_without(all, needed)) {
-      state.users.factors.release(rows);
-      state.users.best.release(rows);
+      state.of(apart_).factors.release(rows);
+      state.of(apart_).best.release(rows);
     }
   }
 }
@@ -260,8 +263,8 @@ std::optional<TrainingState> RunSnapshots::last_state(std::span<const RowRange> 
     ThreadPool alone(1);
     const std::optional<Snapshot> restored = restore_snapshot(folder(), targets_of, alone, log_);
     if (!restored || !state) return std::nullopt;
-    state->users.best = {};
-    load_users(*restored, users, *state, alone);
+    state->of(apart_).best = {};
+    load_state_rows(*restored, apart_, users, *state, alone);
     return state;
   } catch (const Error& error) {
     log_.warn(fmt::format("cannot restore the lost rows from a checkpoint: {}", error.what()));

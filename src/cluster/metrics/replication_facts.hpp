@@ -61,6 +61,7 @@ struct ReplicationFacts {
   std::optional<CriticalPath> critical_path;  ///< only for synchronous jobs whose workers never changed
   HotRowsFacts hot_rows{};
   bool is_partitioned = false;
+  Side partitioned_side = Side::kUsers;
   std::uint64_t predicted_peak_bytes = 0;  ///< of this rank, when the job had its fewest workers
 };
 

@@ -64,6 +64,7 @@ enum class NodeBug : std::uint8_t {
   kLeaseBeyondMemory,      ///< a fast worker gets more users than it has memory for
   kLeaseOnOneEpoch,        ///< every slow epoch moves blocks
   kFailWhileLoading,       ///< the loss of a worker ends a run that has not begun to train
+  kAssumeItemsFirst,       ///< a recovery ignores that the partitioned side is solved first
   kCount
 };
 

@@ -144,9 +144,10 @@ class Reconciler {
     }
     std::optional<TrainingState> state = options_->read_snapshot(rows);
     if (!state) return;
+    TableState& read = state->of(options_->sharding.partitioned_side());
     for (const EpochBlock& block : blocks) {
-      trainer_->holdings().save({block}, state->users.factors, state->users.rates);
-      state->users.factors.release(trainer_->plan().users.blocks[block.block]);
+      trainer_->holdings().save({block}, read.factors, read.rates);
+      read.factors.release(trainer_->plan().users.blocks[block.block]);
     }
   }
 

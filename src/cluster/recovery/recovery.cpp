@@ -74,9 +74,13 @@ class RecoveryPlanner {
     for (std::uint32_t b = 0; b < plan_.item_clocks.size(); ++b) {
       if (is_held({Side::kItems, b, base + 1})) ++plan_.item_clocks[b];
     }
-    if (std::ranges::count(plan_.item_clocks, base) > 0 || planted(NodeBug::kRedoHalfSweep)) return;
+    const bool are_users_first = layout_->first_side == Side::kUsers && !planted(NodeBug::kAssumeItemsFirst);
+    if ((!are_users_first && std::ranges::count(plan_.item_clocks, base) > 0) || planted(NodeBug::kRedoHalfSweep))
+      return;
+    const bool is_sweep_over = are_users_first && std::ranges::count(plan_.item_clocks, base + 1) > 0;
     for (std::uint32_t b = 0; b < plan_.user_clocks.size(); ++b) {
-      if (is_held({Side::kUsers, b, base + 1}) || !is_held({Side::kUsers, b, base})) ++plan_.user_clocks[b];
+      if (is_sweep_over || is_held({Side::kUsers, b, base + 1}) || !is_held({Side::kUsers, b, base}))
+        ++plan_.user_clocks[b];
     }
   }
 

@@ -138,17 +138,19 @@ void Training::recompute(std::span<const EpochBlock> users) {
   Holdings& holdings = *run_.holdings;
   RowStore& items = run_.items.store;
   RowStore& scratch = run_.users.store;
+  const bool are_users_first = run_.sharding.is_transposed && run_.options.traits().solves_rows;
   std::vector<EpochBlock> ordered(users.begin(), users.end());
   std::ranges::stable_sort(ordered, {}, &EpochBlock::epoch);
   for (auto next = ordered.begin(); next != ordered.end();) {
     const std::uint32_t epoch = next->epoch;
     for (std::uint32_t b = 0; b < run_.items.clocks.size(); ++b) {
       // Only workers that all hold the whole model may have the next version of a block alone.
-      const std::uint32_t held = holdings.has({Side::kItems, b, epoch}) ? epoch : epoch + 1;
+      std::uint32_t held = holdings.has({Side::kItems, b, epoch}) ? epoch : epoch + 1;
+      if (are_users_first && holdings.has({Side::kItems, b, epoch - 1})) held = epoch - 1;
       holdings.load({Side::kItems, b, held}, items.factors(), items.rates());
     }
     items.upload();
-    const LostRows solver(run_.backend, run_.data, run_.settled_options(), Side::kUsers, items,
+    const LostRows solver(run_.backend, run_.data, run_.settled_options(), run_.model_side(Side::kUsers), items,
                           run_.priors(Side::kUsers));
     for (; next != ordered.end() && next->epoch == epoch; ++next) {
       const auto rows = std::span(run_.plan.users.blocks).subspan(next->block, 1);
@@ -243,11 +245,11 @@ void Training::settle_users_of(Rank owner) {
   const std::vector<RowRange> users = owned_rows(run_.plan.users, owner);
   const LocalRows& numbers = run_.users.numbers;
   const CompressedMatrix entries =
-      numbers.spread(run_.data.local_rows(Side::kUsers, users), users, run_.plan.users.rows);
+      numbers.spread(run_.data.local_rows(run_.model_side(Side::kUsers), users), users, run_.plan.users.rows);
   const auto ratings = run_.backend.load_ratings(entries.view());
   const Buffer& items = run_.items.store.buffer();
-  const auto sweep =
-      run_.solver()->begin(run_.backend, whole_side(run_.data, Side::kItems, items), run_.options.epochs);
+  const auto sweep = run_.solver()->begin(run_.backend, whole_side(run_.data, run_.model_side(Side::kItems), items),
+                                          run_.options.epochs);
   const FactorTable* const prior = run_.priors(Side::kUsers).of(users, numbers);
   for (const RowRange rows : users) {
     sweep->solve({&run_.users.store.buffer(), ratings.get(), entries.view(), prior, 0.0, true},
@@ -273,7 +275,7 @@ Salvage Training::salvage() {
   if (is_suspended_) load_kept(Side::kUsers);
   if (is_partitioned) collect_kept_users();
   run_.items.store.upload();
-  const LostRows lost(run_.backend, run_.data, run_.settled_options(), Side::kUsers, run_.items.store,
+  const LostRows lost(run_.backend, run_.data, run_.settled_options(), run_.model_side(Side::kUsers), run_.items.store,
                       run_.priors(Side::kUsers));
   // Under other levels blocks may have gone to other owners than the plan's.
   std::vector<RowRange> lacking;
@@ -304,7 +306,7 @@ Salvage Training::salvage() {
       remade += lost.solve(owned_rows(run_.plan.users, owner), table);
     }
   }
-  const RowLengths lengths = run_.data.lengths(Side::kUsers);
+  const RowLengths lengths = run_.lengths(Side::kUsers);
   for (const RowRange rows : rows_without(std::vector{users.all_rows()}, table.held())) {
     for (RowIndex r = rows.begin; r < rows.end; ++r) remade += lengths.count(r) > 0 ? 1 : 0;
   }

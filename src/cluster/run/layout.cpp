@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <utility>
 #include <vector>
 
 #include <fmt/format.h>
@@ -56,8 +57,11 @@ std::string obstacle_to_partitioning(const Config& config, const TrainOptions& o
   return fmt::format("set {}{}", fmt::join(changes, " and "), by_sgd);
 }
 
-ShardedOptions job_layout(const Config& config, const TrainOptions& options, const RowLengths& users,
-                          const RowLengths& items, Rank founders, bool lacks_memory) {
+namespace {
+
+/// Returns the layout if only the side that is given as `users` may be partitioned.
+ShardedOptions layout_by_users(const Config& config, const TrainOptions& options, const RowLengths& users,
+                               const RowLengths& items, Rank founders, bool lacks_memory) {
   const ReplicationConfig& replication = config.replication;
   const std::string obstacle = obstacle_to_partitioning(config, options, founders);
   if (replication.layout == "partitioned" && !obstacle.empty()) {
@@ -87,10 +91,32 @@ ShardedOptions job_layout(const Config& config, const TrainOptions& options, con
   return layout;
 }
 
+}  // namespace
+
+/// Softmax samples the negatives of each user from all items, and asynchronous SGD has no transposed form.
+ShardedOptions job_layout(const Config& config, const TrainOptions& options, const RowLengths& users,
+                          const RowLengths& items, Rank founders, bool lacks_memory) {
+  const bool is_symmetric = !options.objective.is_softmax() && !config.replication.is_asynchronous();
+  if (items.rows > users.rows && is_symmetric && founders > 1 && !config.compute.deterministic) {
+    const auto [longer, shorter] = std::pair(items, users);
+    ShardedOptions layout = layout_by_users(config, options, longer, shorter, founders, lacks_memory);
+    layout.is_transposed = layout.is_partitioned;
+    if (layout.is_transposed) return layout;
+  }
+  return layout_by_users(config, options, users, items, founders, lacks_memory);
+}
+
+bool needs_all_items(const Config& config, const SharedData& data) {
+  return !data.features.empty() || config.model.uses_times() ||
+         (!config.output.publish_if.empty() && data.test.is_there());
+}
+
 std::string describe_layout(const Config& config, const TrainOptions& options, const ShardedOptions& layout,
                             RowIndex users, RowIndex items, bool lacks_memory) {
   if (!layout.is_partitioned) return {};
-  std::string head = "the users are partitioned, so each worker holds only its own";
+  std::string head =
+      fmt::format("the {} are partitioned, so each worker holds only its own", side_name(layout.partitioned_side()));
+  if (layout.is_transposed) std::swap(users, items);
   if (config.replication.layout != "auto" || !options.traits().solves_rows) return head;
   if (lacks_memory) return head + "; the replicated layout would not fit in memory";
   const CollectiveBytes bytes = collective_bytes(users, items, options, layout.ranks);

@@ -19,7 +19,7 @@
 
 #include "base/storage/storage.hpp"
 #include "cluster/exchange/rank_steps.hpp"
-#include "cluster/run/spread_users.hpp"
+#include "cluster/run/spread_rows.hpp"
 
 namespace concerto {
 namespace {
@@ -56,7 +56,7 @@ class Writing {
   void find();
   void write_rows();
   /// Whether the first must fetch users from workers that cannot write them.
-  [[nodiscard]] bool has_blind_owners() const { return model_.read_users && writers() < steps_.ranks(); }
+  [[nodiscard]] bool has_blind_owners() const { return spread_reader(model_) && writers() < steps_.ranks(); }
   void write_fetched(const RowReader& fetch);
   void exchange_checksums();
   void commit();
@@ -123,10 +123,10 @@ void Writing::write_rows() {
     const TableShards& shards = plan_.of(side);
     for (std::size_t b = 0; b < shards.blocks.size(); ++b) {
       if (writer_of(shards.owners[b]) != steps_.rank()) continue;
-      if (side == Side::kItems || !model_.read_users) {
+      if (!model_.reader_of(side)) {
         files_->write(side, shards.blocks[b], side == Side::kUsers ? model_.users : model_.items, checksums_);
       } else if (shards.owners[b] == steps_.rank()) {
-        files_->write_batch(side, shards.blocks[b], user_rows(model_, shards.blocks[b]), checksums_);
+        files_->write_batch(side, shards.blocks[b], model_.reader_of(side)(shards.blocks[b]), checksums_);
       }
     }
   }
@@ -134,10 +134,11 @@ void Writing::write_rows() {
 }
 
 void Writing::write_fetched(const RowReader& fetch) {
-  const TableShards& users = plan_.users;
-  for (std::size_t b = 0; b < users.blocks.size() && files_; ++b) {
-    if (writer_of(users.owners[b]) == users.owners[b]) continue;
-    files_->write_batch(Side::kUsers, users.blocks[b], fetch(users.blocks[b]), checksums_);
+  const Side side = spread_side(model_);
+  const TableShards& shards = plan_.of(side);
+  for (std::size_t b = 0; b < shards.blocks.size() && files_; ++b) {
+    if (writer_of(shards.owners[b]) == shards.owners[b]) continue;
+    files_->write_batch(side, shards.blocks[b], fetch(shards.blocks[b]), checksums_);
   }
 }
 
@@ -178,7 +179,7 @@ WritingFacts write_model_together(const Model& model, const ModelTarget& target,
   writing.find();
   if (hooks.on_staged) hooks.on_staged(writing.folder());
   if (writing.has_blind_owners()) {
-    work_with_all_users(steps, plan.users, model, std::bind_front(&Writing::write_fetched, &writing));
+    work_with_all_rows(steps, plan, model, std::bind_front(&Writing::write_fetched, &writing));
   }
   steps.work_together([&] { writing.write_rows(); });
   writing.exchange_checksums();
@@ -202,8 +203,8 @@ WritingFacts write_model_by_first(const Model& model, const std::function<const 
   const fs::path folder = steps.text_of_first(staged ? fs::absolute(staged->folder()).string() : "");
   if (hooks.on_staged) hooks.on_staged(folder);
   std::optional<PieceChecksums> checksums;
-  work_with_all_users(steps, plan.users, model,
-                      [&](const RowReader& all_users) { checksums = write_all_rows(whole(all_users), folder); });
+  work_with_all_rows(steps, plan, model,
+                     [&](const RowReader& all_users) { checksums = write_all_rows(whole(all_users), folder); });
   if (staged && hooks.before_commit) hooks.before_commit();
   steps.work_together([&] {
     if (staged && checksums) staged->commit(whole(model.read_users), *checksums);

@@ -42,7 +42,7 @@ struct WritingHooks {
   std::function<void()> before_commit{};
 };
 
-/// Called by every rank. All have the same tables, or read their own users on demand (spread_users.hpp). Objective, id
+/// Called by every rank. All have the same tables, or read their own users on demand (spread_rows.hpp). Objective, id
 /// maps and the rest of `model` are rank 0's. Waits on this thread, works on another. Error{kIo} naming the rank that
 /// failed or was lost; on that rank its own error.
 WritingFacts write_model_together(const Model& model, const ModelTarget& target, const ShardPlan& plan,

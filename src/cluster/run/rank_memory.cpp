@@ -29,27 +29,37 @@ std::uint64_t grids_of(const ShardedOptions& layout, Rank workers) {
   return layout.only_concludes ? kGridsOfSweep : std::uint64_t{kPartsPerRank} * workers;
 }
 
+/// Returns the shape that the trainer sees.
+MemoryShape trained_shape(MemoryShape shape, const ShardedOptions& layout) {
+  if (layout.is_transposed) std::swap(shape.users, shape.items);
+  return shape;
+}
+
 /// The sizes that a prediction is put together from, in bytes.
 class WorkerSizes {
  public:
   WorkerSizes(const WorkerMemory& job, const ShardedOptions& layout, Rank workers)
       : job_(&job),
         layout_(&layout),
+        shape_(trained_shape(job.shape, layout)),
         workers_(workers),
         descends_(!job.options.traits().solves_rows),
         keeps_best_(job.config.solver.stop_after > 0),
-        users_(FactorTable::bytes({job.shape.users, job.shape.rank, job.shape.biases})),
-        items_(FactorTable::bytes({job.shape.items, job.shape.rank, job.shape.biases})),
-        offsets_(std::uint64_t{job.shape.users} * sizeof(EntryIndex)) {}
+        users_(FactorTable::bytes({shape_.users, shape_.rank, shape_.biases})),
+        items_(FactorTable::bytes({shape_.items, shape_.rank, shape_.biases})),
+        offsets_(std::uint64_t{shape_.users} * sizeof(EntryIndex)) {}
 
   [[nodiscard]] std::uint64_t total() const {
     constexpr std::uint64_t kConnectionsAndThreads = std::uint64_t{20} << 20U;
     const bool has_snapshots = !job_->config.output.snapshots.empty();
     const std::uint64_t snapshot = has_snapshots ? (keeps_best_ ? 2 : 1) * share(users_ + items_) : 0;
-    const std::uint64_t warm = job_->config.model.warm_start.empty() ? 0 : 2 * items_ + share(offsets_);
+    const std::uint64_t all_items = layout_->is_transposed ? users_ : items_;
+    const std::uint64_t warm = job_->config.model.warm_start.empty() ? 0 : 2 * all_items + share(offsets_);
+    const bool gathers_items = layout_->is_transposed && needs_all_items(job_->config, *job_->data);
+    const std::uint64_t publishing = job_->comparison_bytes + (gathers_items ? 2 * all_items : 0);
     // A worker releases its interactions before it measures the previous model.
-    return kConnectionsAndThreads + std::max(entries(), job_->comparison_bytes) + working() + snapshot + warm +
-           recovering() + (layout_->only_concludes ? asynchronous() : synchronous());
+    return kConnectionsAndThreads + std::max(entries(), publishing) + working() + snapshot + warm + recovering() +
+           (layout_->only_concludes ? asynchronous() : synchronous());
   }
 
  private:
@@ -65,11 +75,10 @@ class WorkerSizes {
   }
 
   [[nodiscard]] std::uint64_t entries() const {
-    const std::uint64_t bytes = job_->shape.values ? 8 : 4;
+    const std::uint64_t bytes = shape_.values ? 8 : 4;
     const bool sums = !descends_ && layout_->collective != Collective::kFactors && !layout_->only_concludes;
     const std::uint64_t copies = 1 + (layout_->is_partitioned ? 0 : 1) + (sums ? 1 : 0);
-    std::uint64_t sum =
-        own_offsets() + copies * share(job_->shape.entries * bytes) + 32 * std::uint64_t{job_->shape.items};
+    std::uint64_t sum = own_offsets() + copies * share(shape_.entries * bytes) + 32 * std::uint64_t{shape_.items};
     for (const SharedHeldOut* part : {&job_->data->test, &job_->data->validation}) {
       if (part->is_there()) sum += own_offsets() + share(part->facts().entries() * bytes);
     }
@@ -79,12 +88,12 @@ class WorkerSizes {
   /// After a loss, a synchronous worker reads its larger share while it still has the former one.
   [[nodiscard]] std::uint64_t recovering() const {
     if (workers_ >= layout_->ranks || layout_->only_concludes) return 0;
-    return offsets_ + share(job_->shape.entries * (job_->shape.values ? 8 : 4));
+    return offsets_ + share(shape_.entries * (shape_.values ? 8 : 4));
   }
 
   [[nodiscard]] std::uint64_t working() const {
     MemoryShape own = job_->backend_shape(*layout_, workers_);
-    if (layout_->is_partitioned) own.users = static_cast<RowIndex>(share(job_->shape.users));
+    if (layout_->is_partitioned) own.users = static_cast<RowIndex>(share(shape_.users));
     const std::uint64_t backend = job_->is_cuda ? cuda_host_bytes(own) : cpu_working_bytes(own);
     if (!descends_) return backend;
     // Counts and rates of all users. A GPU needs the offsets of each grid, and the CPU a list of its rows.
@@ -111,10 +120,10 @@ class WorkerSizes {
       const std::uint64_t longer = workers_ > 1 ? std::max(users_, items_) : 0;
       return longer * kRoundsInFlight / std::max(kRoundsInFlight, layout_->rounds - std::min(layout_->rounds, 2U));
     }
-    const MemoryShape& shape = job_->shape;
+
     const std::uint64_t floats =
-        layout_->collective == Collective::kGrams ? 2 * summed_floats(job_->options) : 7 * std::uint64_t{shape.rank};
-    const std::uint64_t tile = shape.items / std::max(kRoundsInFlight, layout_->item_tiles) + 1;
+        layout_->collective == Collective::kGrams ? 2 * summed_floats(job_->options) : 7 * std::uint64_t{shape_.rank};
+    const std::uint64_t tile = shape_.items / std::max(kRoundsInFlight, layout_->item_tiles) + 1;
     return kRoundsInFlight * tile * floats * sizeof(float) + share(offsets_) / 2;
   }
 
@@ -125,11 +134,12 @@ class WorkerSizes {
     sum += descends_ ? 2 * share(users_) + 3 * items_ : share(users_ + items_) + users_ / 2;
     // The best epoch, three that wait for their records, and one that is being measured.
     if (keeps_best_) sum += 5 * (items_ + share(users_));
-    return sum + (replication.sample_seconds > 0.0 ? predict_sampling_bytes(job_->shape) : 0);
+    return sum + (replication.sample_seconds > 0.0 ? predict_sampling_bytes(shape_) : 0);
   }
 
   const WorkerMemory* job_;
   const ShardedOptions* layout_;
+  MemoryShape shape_;
   Rank workers_;
   bool descends_;
   bool keeps_best_;
@@ -150,7 +160,7 @@ bool fits(const WorkerMemory& job, Rank workers, std::uint64_t room) {
 
 /// The exchange buffers of a synchronous worker on a GPU, whether it exchanges in place or through the host.
 std::uint64_t exchange_on_device(const WorkerMemory& job, const ShardedOptions& layout, Rank workers) {
-  const MemoryShape& shape = job.shape;
+  const MemoryShape shape = trained_shape(job.shape, layout);
   const std::uint64_t row = (std::uint64_t{shape.rank} + 2) * sizeof(float);
   if (!job.options.traits().solves_rows) return 2 * row * shape.items;  // Parts are padded to the longest.
   if (layout.collective == Collective::kFactors) {
@@ -238,7 +248,7 @@ std::uint64_t WorkerMemory::bytes(const ShardedOptions& layout, Rank workers) co
 }
 
 MemoryShape WorkerMemory::backend_shape(const ShardedOptions& layout, Rank workers) const {
-  MemoryShape own = shape;
+  MemoryShape own = trained_shape(shape, layout);
   own.entries = (own.entries + workers - 1) / workers;
   own.sums_systems = own.sums_systems || layout.collective == Collective::kGrams;
   // Asynchronous workers keep global row numbers, because blocks change hands while they train.

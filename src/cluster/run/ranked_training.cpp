@@ -118,6 +118,7 @@ void RankedTraining::make_strong_training() {
   layout_ = job_layout(inputs().config, inputs().options, data.train.lengths(Side::kUsers),
                        data.train.lengths(Side::kItems), founders_, origin_.lacks_memory);
   layout_.rank = job_.rank;
+  if (inputs().snapshots != nullptr) inputs().snapshots->set_partitioned_side(layout_.partitioned_side());
   strong_.reset();
   strong_ = std::make_unique<StrongTraining>(StrongSetup{backend_, data.train, data.test, data.validation,
                                                          inputs().options, inputs().warm_start, layout_,
@@ -443,7 +444,7 @@ void RankedTraining::take_refit_inputs() {
 
 void RankedTraining::follow_with_snapshots(const Roster& roster, Communicator& communicator) const {
   RankSteps steps(communicator, roster.formed, Purpose::kSnapshots);
-  if (inputs().snapshots != nullptr) inputs().snapshots->follow_together(roster, trainer().plan(), steps);
+  if (inputs().snapshots != nullptr) inputs().snapshots->follow_together(roster, trainer().model_plan(), steps);
 }
 
 std::optional<TrainingState> RankedTraining::last_snapshot(std::span<const RowRange> users) const {

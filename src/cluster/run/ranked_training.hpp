@@ -63,6 +63,7 @@ class RankedTraining {
   [[nodiscard]] const std::string& mark() const noexcept { return group_->mark(); }
   [[nodiscard]] const JobStore& meeting_place() const noexcept { return group_->setup().meeting_place; }
   [[nodiscard]] bool is_partitioned() const noexcept { return layout_.is_partitioned; }
+  [[nodiscard]] Side partitioned_side() const noexcept { return layout_.partitioned_side(); }
   [[nodiscard]] bool has_ended(GroupEnd::Kind kind) const;
 
   // From the first call of `publish` on.

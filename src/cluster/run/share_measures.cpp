@@ -37,7 +37,8 @@ std::optional<MetricValues> popularity_together(RankSteps& steps, const Dataset&
                                                 const TrainOptions& options) {
   const RankShare share = trainer.share();
   if (share.test == nullptr) return std::nullopt;
-  ShardedPopularity measured(train, trainer.plan(), steps.rank(), share, options.metrics);
+  const ShardPlan plan = trainer.model_plan();
+  ShardedPopularity measured(train, plan, steps.rank(), share, options.metrics);
   Exchange items;
   steps.work_together([&] { items = measured.item_sums(); });
   steps.all_gather(items.buffer, items.blocks);

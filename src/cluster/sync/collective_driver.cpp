@@ -6,6 +6,7 @@
 #include <chrono>
 #include <deque>
 #include <exception>
+#include <future>
 #include <memory>
 #include <thread>
 #include <utility>
@@ -31,6 +32,9 @@ constexpr Tick kLookEvery{20};
 
 /// What others wait for of this rank.
 enum class Debt : std::uint8_t { kNone, kOfNode, kOfStep };
+
+/// Ends work on the compute lane that waits for other workers, after the driver has failed.
+struct WorkAbandoned : std::exception {};
 
 class Driver {
  public:
@@ -68,6 +72,9 @@ class Driver {
   void hold_replicas();
   /// On the compute lane, before a step. False: the run has failed meanwhile.
   [[nodiscard]] bool sit_out_pause() const;
+  /// On the compute lane, as Team::AllToAll.
+  void exchange_for_team(std::span<const std::byte> given, std::span<std::byte> received,
+                         std::span<const std::size_t> sizes);
 
   void perform(const ExchangeFacts& e) {
     if (trainer_.has_facts()) return node_.facts_exchanged();
@@ -173,7 +180,8 @@ class Driver {
   }
   void log(const std::vector<TableRows>& changed) {
     if (run_.watch.versions == nullptr) return;
-    for (const auto& [side, rows] : changed) run_.watch.versions->add(side, rows, trainer_.host_table(side));
+    for (const auto& [side, rows] : changed)
+      run_.watch.versions->add(trainer_.model_side(side), rows, trainer_.host_table(side));
   }
   void exchange(const Exchange& what, std::uint64_t operation, Purpose purpose, std::function<void()> done);
   /// Does `done` on this thread when the operation is done.
@@ -198,15 +206,20 @@ class Driver {
   ReplicaExchange replicas_;
   std::vector<OperationHandle> replica_receipts_;  ///< of replicas_.others
   std::size_t replicas_under_way_ = 0;
-  bool awaits_peers_ = false;            ///< the steps of the epoch have ended here
-  bool awaits_replicas_ = false;         ///< the epoch is measured
-  std::atomic<bool> has_failed_{false};  ///< the compute lane begins nothing more
-  std::optional<FailRun> failed_work_;   ///< written by the compute lane before it sets that
-  bool is_own_failure_ = false;          ///< this thread knows of that
+  std::atomic<bool> awaits_peers_ = false;  ///< the steps of the epoch have ended here
+  bool awaits_replicas_ = false;            ///< the epoch is measured
+  std::atomic<bool> has_failed_{false};     ///< the compute lane begins nothing more
+  std::optional<FailRun> failed_work_;      ///< written by the compute lane before it sets that
+  bool is_own_failure_ = false;             ///< this thread knows of that
   Tick next_report_{0};
   std::uint64_t bytes_before_ = 0;
   double computed_before_epoch_ = computed_seconds();
   std::vector<double> epoch_seconds_;  ///< by worker
+                                       // A failed exchange may use its buffers until it is aborted, so it has copies of
+                                       // those of the compute lane.
+  std::vector<std::byte> team_given_;
+  std::vector<std::byte> team_received_;
+  std::uint64_t team_exchanges_ = 0;
   RankOutcome outcome_;
   std::optional<ComputeLane> lane_;
 };
@@ -221,6 +234,8 @@ void Driver::compute(std::function<void()> work, std::function<void()> finished)
       work();
       if (run_.watch.meter != nullptr) run_.watch.meter->computed(computed_seconds() - before);
       events_.push(finished);
+    } catch (const WorkAbandoned&) {
+      return;
     } catch (const std::exception& error) {
       // In place, a failed exchange leaves kernels with arbitrary inputs, so their errors are not this worker's.
       if (const auto lost = in_place_ != nullptr ? communicator_.failure() : std::nullopt) {
@@ -259,6 +274,25 @@ OperationHandle Driver::exchange_partials(const ExchangePartials& e) {
   }
   const std::span<const std::byte> last = gathers.back().mine;
   return communicator_.all_to_all(tag, {gathers.front().mine.data(), last.data() + last.size()}, own.received, sizes);
+}
+
+void Driver::exchange_for_team(std::span<const std::byte> given, std::span<std::byte> received,
+                               std::span<const std::size_t> sizes) {
+  const PeerWait waiting;
+  team_given_.assign(given.begin(), given.end());
+  team_received_.resize(received.size());
+  const auto done = std::make_shared<std::promise<void>>();
+  const std::future<void> arrival = done->get_future();
+  awaits_peers_ = true;
+  events_.push([this, done, sizes = std::vector(sizes.begin(), sizes.end())] {
+    const OperationTag tag{run_.membership, Purpose::kEpochSums, team_exchanges_++, 2};
+    await(communicator_.all_to_all(tag, team_given_, team_received_, sizes), [done] { done->set_value(); });
+  });
+  while (arrival.wait_for(kLookEvery) != std::future_status::ready) {
+    if (has_failed_) throw WorkAbandoned();
+  }
+  awaits_peers_ = false;
+  std::ranges::copy(team_received_, received.begin());
 }
 
 bool Driver::sit_out_pause() const {
@@ -453,6 +487,7 @@ void Driver::keep_what_came() {
 
 RankOutcome Driver::run() {
   communicator_.on_change(bell_.ringer());
+  trainer_.measure_with({{run_.node.rank, run_.node.ranks}, std::bind_front(&Driver::exchange_for_team, this)});
   if (run_.node.ranks == 1 && !trainer_.has_facts()) {
     (void)trainer_.facts();
     trainer_.take_facts();

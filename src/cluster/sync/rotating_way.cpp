@@ -19,7 +19,7 @@ namespace {
 /// By local row. The users of other workers count 0 and take no memory.
 std::vector<EntryIndex> counts_of(TrainingRun& run, Side side) {
   const TrainedTable& table = run.table(side);
-  const RowLengths lengths = run.data.lengths(side);
+  const RowLengths lengths = run.lengths(side);
   std::vector<EntryIndex> counts(table.numbers.count(lengths.rows));
   if (!counts.empty()) clear_pages(counts.data(), counts.size() * sizeof(EntryIndex));
   for (const RowRange rows : run.is_partitioned(side) ? table.own : std::vector{table.all_rows()}) {
@@ -36,7 +36,7 @@ class RotatingWay final : public ShardedWay {
   explicit RotatingWay(TrainingRun& run)
       : ShardedWay(run),
         rotation_(rotation_of(run.options, run.sharding)),
-        parts_(cut_item_parts(run.data.lengths(Side::kItems), rotation_.parts())),
+        parts_(cut_item_parts(run.lengths(Side::kItems), rotation_.parts())),
         user_counts_(counts_of(run, Side::kUsers)),
         item_counts_(counts_of(run, Side::kItems)),
         row_floats_(packed_floats(run.shape(Side::kItems), true)),
@@ -128,9 +128,9 @@ class RotatingWay final : public ShardedWay {
     const std::uint64_t all = run_.plan.items.rows * row_floats_ * sizeof(float);
     const Rank ranks = run_.sharding.ranks;
     return {"rotating",
-            fmt::format("rotation of items: {} strata of {} parts, {} floats a row with adaptive rate; all-gather of "
-                        "items after an epoch{}",
-                        ranks, rotation_.parts_per_rank, row_floats_,
+            fmt::format("rotation of {0}: {1} strata of {2} parts, {3} floats a row with adaptive rate; all-gather of "
+                        "{0} after an epoch{4}",
+                        side_name(run_.model_side(Side::kItems)), ranks, rotation_.parts_per_rank, row_floats_,
                         run_.sharding.is_partitioned ? "" : ", of users at the end"),
             rotation_.rounds(), load_of({&run_.plan.users}, ranks), 2 * (all * (ranks - 1) / ranks)};
   }

@@ -3,12 +3,12 @@
 #include "concerto/train/sharded.hpp"
 
 #include <algorithm>
-#include <numeric>
 #include <utility>
 
 #include "concerto/base/pages.hpp"
 
 #include "cluster/sync/sharded_way.hpp"
+#include "train/metrics/item_measures.hpp"
 #include "train/metrics/item_penalty.hpp"
 #include "train/metrics/stopwatch.hpp"
 #include "train/solvers/row_solver.hpp"
@@ -35,52 +35,6 @@ std::vector<EpochBlock> users_before(const TrainingRun& run, Rank distance, std:
 }
 
 }  // namespace
-
-ShardPlan shard_plan(const Dataset& data, const TrainOptions& options, const ShardedOptions& sharding) {
-  const RowLengths users = data.lengths(Side::kUsers);
-  const RowLengths items = data.lengths(Side::kItems);
-  std::vector<Lineup> lineups = sharding.lineups;
-  if (lineups.empty()) {
-    Lineup& all = lineups.emplace_back(sharding.ranks);
-    std::iota(all.begin(), all.end(), Rank{0});
-  }
-  // The users of sgd are placed as the asynchronous node places them, whose result this plan may have to conclude.
-  const WorkModel work = make_row_solver(options)->work();
-  if (!sharding.is_partitioned || !options.traits().solves_rows)
-    return plan_shards_after(users, items, work, lineups, sharding.rounds);
-  return plan_ranges_after(users, items, work, lineups, sharding.rounds, sharding.leases);
-}
-
-std::uint32_t best_rounds(const TrainOptions& options, const RowLengths& users, const RowLengths& items, Rank ranks) {
-  constexpr double kLeastWork = 2.5e8;  // multiply-adds of a step: some milliseconds of a core
-  constexpr double kLeastBytes = 2e6;   // of a step's rows: some milliseconds of a link of 1 to 10 Gbit/s
-  constexpr double kFewest = 4;
-  constexpr double kMost = 16;
-  const WorkModel work = make_row_solver(options)->work();
-  const double rows = (static_cast<double>(users.rows) + items.rows) / 2;
-  const double sweep = work.per_entry * static_cast<double>(users.entries()) + work.per_row * rows;
-  const double bytes = rows * options.rank * sizeof(float);
-  const double steps = std::max(sweep / kLeastWork, bytes / kLeastBytes) / ranks;
-  return static_cast<std::uint32_t>(std::clamp(steps, kFewest, kMost));
-}
-
-Rotation rotation_of(const TrainOptions& options, const ShardedOptions& sharding) {
-  return {sharding.ranks, kPartsPerRank, options.seed};
-}
-
-NodeOptions node_options(const TrainOptions& options, const ShardedOptions& sharding) {
-  NodeOptions node;
-  node.rank = sharding.rank;
-  node.ranks = sharding.ranks;
-  node.epochs = options.epochs;
-  node.rounds = sharding.rounds;
-  node.rotation = rotation_of(options, sharding);
-  node.schedule = !options.traits().solves_rows                 ? ScheduleKind::kRotating
-                  : sharding.collective != Collective::kFactors ? ScheduleKind::kSumming
-                                                                : ScheduleKind::kAlternating;
-  if (node.schedule == ScheduleKind::kSumming) node.item_rounds = summing_rounds(options, sharding);
-  return node;
-}
 
 class ShardedTrainer::Impl {
  public:
@@ -185,16 +139,22 @@ void ShardedTrainer::Impl::take_entries(const ShardPlan& plan, Rank place) {
   const LocalRows numbers = run_.sharding.is_partitioned ? local_numbers(run_.backend, users, plan.users.rows,
                                                                          run_.options.traits().has_row_rates)
                                                          : LocalRows();
-  CompressedMatrix of_users = numbers.spread(run_.data.local_rows(Side::kUsers, users), users, plan.users.rows);
+  CompressedMatrix of_users =
+      numbers.spread(run_.data.local_rows(run_.model_side(Side::kUsers), users), users, plan.users.rows);
   std::vector<RowRange> items = owned_rows(plan.items, place);
   if (run_.sharding.is_partitioned)
-    run_.item_counts = counted_entries(run_.data, run_.objective, std::exchange(items, {}));
+    run_.item_counts =
+        counted_entries(run_.data, run_.objective, std::exchange(items, {}), run_.model_side(Side::kItems));
   if (run_.sharding.is_partitioned && run_.device != nullptr)
     run_.item_counts_on_device = run_.device->load_counts(run_.item_counts, plan.users.rows);
-  run_.items.taken = run_.data.rows(Side::kItems, items);
+  run_.items.taken = run_.data.rows(run_.model_side(Side::kItems), items);
   for (const auto& [whole, part] : {std::pair(&test_, &run_.test), std::pair(&validation_, &run_.validation)}) {
     if (!whole->is_there()) continue;
-    part->taken = whole->of_users(users, place == 0, numbers);
+    if (run_.sharding.is_transposed) {
+      take_share_of_items(run_, *whole, plan, place, numbers, *part);
+    } else {
+      part->taken = whole->of_users(users, place == 0, numbers);
+    }
     part->own = &part->taken;
   }
   run_.users.ratings.reset();
@@ -228,8 +188,9 @@ void ShardedTrainer::Impl::save_initial(std::vector<EpochBlock> users) {
   if (users.empty()) return;
   std::vector<RowRange> rows;
   for (const EpochBlock& block : users) add_rows(rows, run_.plan.users.blocks[block.block]);
-  run_.holdings->save(std::move(users),
-                      start_values(run_.options, Side::kUsers, run_.data.lengths(Side::kUsers), warm_start_, rows), {});
+  run_.holdings->save(
+      std::move(users),
+      start_values(run_.options, run_.model_side(Side::kUsers), run_.lengths(Side::kUsers), warm_start_, rows), {});
 }
 
 /// Initial values are the solution for no items: they are drawn again.
@@ -382,8 +343,26 @@ ShardedTrainer::~ShardedTrainer() = default;
 const ShardPlan& ShardedTrainer::plan() const noexcept {
   return impl_->run_.plan;
 }
-RankShare ShardedTrainer::share() const noexcept {
+ShardPlan ShardedTrainer::model_plan() const {
+  ShardPlan plan = impl_->run_.plan;
+  if (impl_->run_.sharding.is_transposed) std::swap(plan.users, plan.items);
+  return plan;
+}
+Side ShardedTrainer::model_side(Side side) const noexcept {
+  return impl_->run_.model_side(side);
+}
+bool ShardedTrainer::has_entries() const noexcept {
+  return impl_->run_.users.entries.rows > 0;
+}
+void ShardedTrainer::measure_with(const data::Team& team) {
+  impl_->run_.team = team;
+}
+RankShare ShardedTrainer::share() const {
   const TrainingRun& run = impl_->run_;
+  if (run.sharding.is_transposed) {
+    const auto read = std::make_shared<const CompressedMatrix>(run.data.rows(Side::kUsers, run.items.own));
+    return {read->view(), {}, run.test.own, run.test.whole, run.validation.own, {}, read};
+  }
   return {run.users.entries, run.items.entries, run.test.own, run.test.whole, run.validation.own, run.users.numbers};
 }
 const Objective& ShardedTrainer::objective() const noexcept {

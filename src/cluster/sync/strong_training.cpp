@@ -215,6 +215,7 @@ RecoveryFacts StrongTraining::recover(const ConnectedRoster& formation, const St
   const ShardPlan plan = shard_plan(setup_.data, setup_.options, sharding);
   RecoveryLayout layout;
   layout.schedule = node_options(setup_.options, sharding).schedule;
+  layout.first_side = node_options(setup_.options, sharding).first_side;
   for (const Rank rank : sharding.lineups.back()) layout.staying.push_back(roster.index_of(rank).value_or(kNoRank));
   layout.item_blocks = static_cast<std::uint32_t>(plan.items.blocks.size());
   layout.user_owners = plan.users.owners;
@@ -248,9 +249,9 @@ auto StrongTraining::make_balancer(const Roster& roster, const StrongHooks& hook
     const auto slowest = static_cast<std::size_t>(std::ranges::max_element(seconds) - seconds.begin());
     order_ = encode_range_order({*blocks, record.epoch, hooks.lease_clock()});
     order_reason_ = fmt::format(
-        "rank {} took {:.1f} times as long as the fastest worker in epoch {}, so it now gets {} of {} blocks of users",
+        "rank {} took {:.1f} times as long as the fastest worker in epoch {}, so it now gets {} of {} blocks of {}",
         roster.members[slowest].rank, seconds[slowest] / std::ranges::min(seconds), record.epoch, (*blocks)[slowest],
-        std::reduce(blocks->begin(), blocks->end()));
+        std::reduce(blocks->begin(), blocks->end()), side_name(setup_.sharding.partitioned_side()));
     return true;
   };
 }
@@ -307,7 +308,7 @@ void StrongTraining::follow(const Group& group, const Roster& roster) {
   const ShardedOptions sharding = sharding_of(history_up_to(group, roster));
   if (trainer_ == nullptr) {
     load(sharding);
-  } else if (roster.formed > 1 || sharding.only_concludes || trainer_->share().by_user.rows == 0) {
+  } else if (roster.formed > 1 || sharding.only_concludes || !trainer_->has_entries()) {
     trainer_->take_share(sharding);
   }
 }

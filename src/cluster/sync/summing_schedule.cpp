@@ -1,4 +1,4 @@
-// Two sweeps an epoch, items first. A round of the items: every rank sums partial systems over its own users' entries,
+// Two sweeps an epoch. A round of the items: every rank sums partial systems over its own users' entries,
 // partials go to the items' owners, owners solve, and the rows go to all. Users are solved by their owners and stay
 // there.
 //
@@ -22,13 +22,14 @@ class SummingSchedule final : public EpochSchedule {
  public:
   explicit SummingSchedule(const NodeOptions& options)
       : ranks_(options.ranks),
+        first_side_(options.first_side),
         user_rounds_(options.rounds),
         item_rounds_(options.item_rounds > 0 ? options.item_rounds : options.rounds) {}
 
   void begin(std::uint32_t epoch, EffectList& out) override {
     epoch_ = epoch;
     is_complete_ = false;
-    begin_sweep(Side::kItems, out);
+    begin_sweep(first_side_, out);
   }
 
   void sweep_begun(EffectList& out) override {
@@ -41,7 +42,7 @@ class SummingSchedule final : public EpochSchedule {
     ++finished_;
     run_next_steps(out);
     if (side_ == Side::kUsers) {
-      is_complete_ = finished_ == rounds_;
+      if (finished_ == rounds_) end_sweep(out);
     } else if (ranks_ == 1) {
       out.push(SolveSystems{step});
     } else {
@@ -82,7 +83,7 @@ class SummingSchedule final : public EpochSchedule {
     return is_beginning_ || finished_ < started_ || solved_ < arrived_;
   }
   [[nodiscard]] std::string place() const override {
-    return fmt::format("{}, round {}", side_ == Side::kItems ? "items" : "users", std::min(finished_, rounds_ - 1));
+    return fmt::format("{}, round {}", side_ == first_side_ ? "items" : "users", std::min(finished_, rounds_ - 1));
   }
 
  private:
@@ -114,11 +115,15 @@ class SummingSchedule final : public EpochSchedule {
     }
   }
 
-  void end_items_round(EffectList& out) {
-    ++installed_ == rounds_ ? begin_sweep(Side::kUsers, out) : run_next_steps(out);
+  void end_items_round(EffectList& out) { ++installed_ == rounds_ ? end_sweep(out) : run_next_steps(out); }
+
+  void end_sweep(EffectList& out) {
+    is_complete_ = side_ != first_side_;
+    if (!is_complete_) begin_sweep(other_side(side_), out);
   }
 
   Rank ranks_;
+  Side first_side_;  ///< It has the model's items.
   std::uint32_t user_rounds_;
   std::uint32_t item_rounds_;
   std::uint32_t rounds_ = 1;  ///< of the present sweep

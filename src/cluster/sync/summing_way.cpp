@@ -72,6 +72,7 @@ class SummingWay final : public ShardedWay {
   void begin_sweep(Side side) override {
     if (side == Side::kUsers) {
       deal(side);
+      run_.measured_gram.clear();
       sweep_.reset();  // The next one may reuse its memory.
       sweep_ = run_.begin_sweep(side);
     } else {
@@ -168,10 +169,12 @@ class SummingWay final : public ShardedWay {
     const CollectiveBytes bytes =
         collective_bytes(run_.plan.users.rows, run_.plan.items.rows, run_.options, run_.sharding.ranks);
     const std::uint64_t sent = passes_ > 1 ? bytes.products_epoch : bytes.grams_epoch;
-    const char* const what = passes_ > 1 ? "products to the owners of items, and an all-gather of their directions"
-                             : !supports(run_.options.solver, "solver.inner")
-                                 ? "gradients to the owners of items, and an all-gather of items"
-                                 : "Gram partials to the owners of items, and an all-gather of items";
+    const char* const sums = passes_ > 1                                     ? "products"
+                             : supports(run_.options.solver, "solver.inner") ? "Gram partials"
+                                                                             : "gradients";
+    const char* const summed = side_name(run_.model_side(Side::kItems));
+    const std::string what = fmt::format("{} to the owners of {}, and an all-gather of {}", sums, summed,
+                                         passes_ > 1 ? "their directions" : summed);
     const std::string end =
         run_.sharding.is_partitioned ? "" : fmt::format(", and {} of users at the end", bytes.grams_end);
     return {"summing",
@@ -208,7 +211,7 @@ class SummingWay final : public ShardedWay {
     std::vector<RowRange> slices;
     for (std::uint32_t t = 0; t < tiles_; ++t)
       add_rows(slices, slice_of(even_part(all_items, t, tiles_), run_.sharding.rank));
-    inputs_.counts = counted_entries(run_.data, run_.objective, slices);
+    inputs_.counts = counted_entries(run_.data, run_.objective, slices, run_.model_side(Side::kItems));
     if (run_.device != nullptr) counts_on_device_ = run_.device->load_counts(inputs_.counts, run_.plan.users.rows);
     slots_.clear();
     while (slots_.size() < kRoundsInFlight)
@@ -268,6 +271,7 @@ class SummingWay final : public ShardedWay {
     for (std::size_t b = 0; b < run_.items.clocks.size(); ++b) {
       if (run_.items.clocks[b] != step.epoch) add_rows(unsolved_, run_.plan.items.blocks[b]);
     }
+    run_.forget_start(Side::kItems, unsolved_);
     slot.tile = {};
     const std::vector<float> for_map = run_.priors(Side::kUsers).sums_over(run_.users.own);
     lay_out(step, slot, gram_floats() + for_map.size());

@@ -137,7 +137,16 @@ MetricSums& MetricSums::operator=(MetricSums&&) noexcept = default;
 
 void MetricSums::measure(const Scorer& scorer, const HeldOut& part, const CompressedRows& train_by_user,
                          RowIndex one_in) {
+  measure_rankings(scorer, part, train_by_user, one_in);
+  measure_ratings(scorer, part);
+}
+
+void MetricSums::measure_rankings(const Scorer& scorer, const HeldOut& part, const CompressedRows& train_by_user,
+                                  RowIndex one_in) {
   if (sums_->ranking.longest() > 0) rank_users(scorer, part, train_by_user, one_in, sums_->ranking);
+}
+
+void MetricSums::measure_ratings(const Scorer& scorer, const HeldOut& part) {
   if (!sums_->has_ratings()) return;
   const ErrorSums errors = rating_errors(scorer, part);
   sums_->errors.squared += errors.squared;

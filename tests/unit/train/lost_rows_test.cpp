@@ -39,7 +39,8 @@ TEST(LostRows, AreRegularizedTowardsTheirFeatures) {
     FactorTable held = FactorTable::partial(trained.users.shape());
     held.hold(kHeld);
     held.copy_rows(trained.users, kHeld, 0);
-    const FactorTable solved = complete_users(*backend, data, options, std::move(held), trained.items)({0, kUsers});
+    const FactorTable solved =
+        complete_rows_of(*backend, data, options, Side::kUsers, std::move(held), trained.items)({0, kUsers});
     float error = 0.0F;
     for (RowIndex user = kHeld.end; user < kUsers; ++user) {
       for (std::size_t k = 0; k < options.rank; ++k)

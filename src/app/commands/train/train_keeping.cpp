@@ -16,7 +16,7 @@
 
 #include "base/storage/storage.hpp"
 #include "cluster/exchange/rank_steps.hpp"
-#include "cluster/run/spread_users.hpp"
+#include "cluster/run/spread_rows.hpp"
 #include "pipeline/finishing.hpp"
 #include "pipeline/trained_model.hpp"
 #include "setup/paths.hpp"
@@ -109,8 +109,10 @@ void LastEpochKeeper::write_in_turn(RankAchievement achieved, bool may_go_on) {
   Model model = achieved.model ? std::move(*achieved.model) : salvaged_model();
   const SharedData& data = training_.inputs().data;
   add_run_facts(run_, data, training_.kept_epoch(), output.keep_seen, model);
-  if (rewrites_rows(run_.config, data.features))
+  if (rewrites_rows(run_.config, data.features)) {
+    load_items(model);
     complete_rows(model, run_.config, data.train, data.features, run_.engine.pool(), Log());
+  }
   mark_as_salvaged(model, mark);
   const bool is_unjudged = !output.publish_if.empty() && achieved.fate != Fate::kPublished;
   std::string beside;
@@ -133,16 +135,17 @@ void LastEpochKeeper::write_in_turn(RankAchievement achieved, bool may_go_on) {
 }
 
 Model LastEpochKeeper::salvaged_model() {
+  const Side side = training_.partitioned_side();
   Salvage salvage = training_.salvage();
   if (salvage.remade_users > 0) {
     run_.console.log.info(
-        fmt::format("recomputed the factors of {} users that were lost or partly updated, from the item factors and "
+        fmt::format("recomputed the factors of {} {} that were lost or partly updated, from the {} factors and "
                     "the interactions",
-                    salvage.remade_users));
+                    salvage.remade_users, side_name(side), side == Side::kUsers ? "item" : "user"));
   }
   Model model = trained_model(salvage.result, run_.options, training_.inputs().data.train, run_.kept);
   if (training_.is_partitioned())
-    read_users_on_demand(model, run_.engine.backend(), training_.inputs().data.train, run_.options);
+    read_rows_on_demand(model, side, run_.engine.backend(), training_.inputs().data.train, run_.options);
   return model;
 }
 

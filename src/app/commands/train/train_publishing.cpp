@@ -21,9 +21,10 @@
 #include "cluster/checkpoint/run_snapshots.hpp"
 #include "cluster/exchange/critical_path.hpp"
 #include "cluster/exchange/gathered_values.hpp"
+#include "cluster/run/layout.hpp"
 #include "cluster/run/model_writing.hpp"
 #include "cluster/run/share_measures.hpp"
-#include "cluster/run/spread_users.hpp"
+#include "cluster/run/spread_rows.hpp"
 #include "pipeline/finishing.hpp"
 #include "pipeline/trained_model.hpp"
 #include "pipeline/unpublished.hpp"
@@ -111,21 +112,23 @@ void RankPublisher::fence_predecessor() {
 }
 
 void RankPublisher::measure(const Roster& roster, Communicator& communicator, RankSteps& steps) {
+  const Side side = training_.partitioned_side();
   if (!std::exchange(has_model_, true)) {
     run_.options = training_.inputs().options;
     model_ = trained_model(training_.result(), run_.options, data().train, run_.kept);
     outcome_.result = training_.result();
     if (training_.is_refitting()) outcome_.follow(training_.first_result(), data().train.entries());
     if (training_.is_partitioned())
-      held_users_ = read_users_on_demand(model_, run_.engine.backend(), data().train, run_.options);
+      held_rows_ = read_rows_on_demand(model_, side, run_.engine.backend(), data().train, run_.options);
   }
-  plan_ = training_.trainer().plan();
-  if (const std::size_t lost = model_.read_users ? locate_users(steps, held_users_, plan_.users) : 0;
+  plan_ = training_.trainer().model_plan();
+  TableShards& spread = side == Side::kUsers ? plan_.users : plan_.items;
+  if (const std::size_t lost = spread_reader(model_) ? locate_rows(steps, held_rows_, spread) : 0;
       lost > 0 && is_first_) {
     run_.console.log.warn(
-        fmt::format("{} of {} blocks of users were lost after training, and are recomputed from the item factors and "
+        fmt::format("{} of {} blocks of {} were lost after training, and are recomputed from the {} factors and "
                     "the interactions",
-                    lost, plan_.users.blocks.size()));
+                    lost, spread.blocks.size(), side_name(side), side == Side::kUsers ? "item" : "user"));
   }
   model_.trained_pairs = sample_pairs_together(steps, data().train, training_.trainer().share(), run_.engine.pool());
   RankSteps counting(communicator, roster.formed, Purpose::kPopularity);
@@ -140,13 +143,16 @@ void RankPublisher::agree_on_verdict(RankSteps& steps) {
   const bool is_unfinished = result.was_stopped && (run_.signals.was_terminated() || training_.is_refitting());
   const bool was_terminated = sum_over_ranks(steps, is_unfinished ? 1 : 0) > 0;
   std::string bytes;
-  work_with_all_users(
-      steps, plan_.users, model_,
-      [&](const RowReader& all_users) {
+  work_with_all_rows(
+      steps, plan_, model_,
+      [&](const RowReader& all_rows) {
         add_run_facts(run_, data(), result.kept_epoch, run_.config.output.keep_seen, model_);
-        if (all_users || is_written_by_first()) whole_ = model_;
-        if (all_users) whole_.value().read_users = [this](RowRange rows) { return all_users_(rows); };
-        Model& model = model_to_write(all_users);
+        if (all_rows || is_written_by_first()) whole_ = model_;
+
+        Model& model = model_to_write(all_rows);
+        if (all_rows)
+          (model.read_items ? model.read_items : model.read_users) = [this](RowRange rows) { return all_rows_(rows); };
+        if (needs_all_items(run_.config, data())) load_items(model);
         finish_model(model, run_, data(), outcome_, run_.engine, run_.console.log);
         bytes = encode_verdict(has_verdict_ ? verdict_ : judged(model, was_terminated));
         if (is_written_by_first()) return;
@@ -167,8 +173,8 @@ bool RankPublisher::is_written_by_first() const {
   return rewrites_rows(run_.config, data().features);
 }
 
-Model& RankPublisher::model_to_write(const RowReader& all_users) {
-  all_users_ = all_users;
+Model& RankPublisher::model_to_write(const RowReader& all_rows) {
+  all_rows_ = all_rows;
   return whole_ ? *whole_ : model_;
 }
 

@@ -35,7 +35,7 @@ class RankPublisher {
   void fence_predecessor();
   void agree_on_verdict(RankSteps& steps);
   [[nodiscard]] const SharedData& data() const { return training_.inputs().data; }
-  [[nodiscard]] Model& model_to_write(const RowReader& all_users);
+  [[nodiscard]] Model& model_to_write(const RowReader& all_rows);
   [[nodiscard]] ModelVerdict judged(const Model& model, bool was_terminated);
   void place_model(const Roster& roster, Communicator& communicator, RankSteps& steps);
   void tell(const std::string& word, const std::string& writers, bool is_displaced);
@@ -51,9 +51,9 @@ class RankPublisher {
   TrainingOutcome outcome_;
   /// On the first member, the model with the users of all workers and with the cold rows, unless that is `model_`.
   std::optional<Model> whole_;
-  RowReader all_users_;               ///< Reads the partitioned users for `whole_`.
-  std::vector<RowRange> held_users_;  ///< if they are partitioned
-  ShardPlan plan_;                    ///< who writes which rows
+  RowReader all_rows_;               ///< Reads the partitioned side for `whole_`.
+  std::vector<RowRange> held_rows_;  ///< if they are partitioned
+  ShardPlan plan_;                   ///< who writes which rows
   ModelVerdict verdict_;
   std::vector<std::filesystem::path> staged_;  ///< temporary directories that the members were told of
   bool is_first_ = false;

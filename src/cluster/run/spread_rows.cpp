@@ -1,5 +1,5 @@
-// See spread_users.hpp. The first worker announces each request, and all workers then serve it together.
-#include "cluster/run/spread_users.hpp"
+// See spread_rows.hpp. The first worker announces each request, and all workers then serve it together.
+#include "cluster/run/spread_rows.hpp"
 
 #include <exception>
 #include <memory>
@@ -14,20 +14,20 @@ namespace concerto {
 namespace {
 
 /// Returns the rows on the first worker.
-FactorTable gather_batch(RankSteps& steps, const TableShards& users, const Model& model, RowRange batch) {
+FactorTable gather_batch(RankSteps& steps, const TableShards& shards, const Model& model, RowRange batch) {
   const TableShape shape{batch.size(), model.users.rank(), model.users.shape().biases};
   const std::size_t floats = packed_floats(shape, false);
   std::vector<std::size_t> sizes(steps.ranks());
   std::vector<RowRange> in_order;
   std::vector<float> mine;
   for (Rank owner = 0; owner < steps.ranks(); ++owner) {
-    for (const RowRange rows : rows_within(owned_rows(users, owner), batch)) {
+    for (const RowRange rows : rows_within(owned_rows(shards, owner), batch)) {
       in_order.push_back({rows.begin - batch.begin, rows.end - batch.begin});
       sizes[owner] += rows.size() * floats * sizeof(float);
       if (owner != steps.rank()) continue;
       const std::size_t before = mine.size();
       mine.resize(before + rows.size() * floats);
-      pack_rows(user_rows(model, rows), {}, {0, rows.size()}, &mine[before]);
+      pack_rows(spread_reader(model)(rows), {}, {0, rows.size()}, &mine[before]);
     }
   }
   std::vector<float> all(steps.rank() == 0 ? batch.size() * floats : 0);
@@ -41,8 +41,8 @@ FactorTable gather_batch(RankSteps& steps, const TableShards& users, const Model
 
 class FirstWorkerService {
  public:
-  FirstWorkerService(RankSteps& steps, const TableShards& users, const Model& model, Engine* engine)
-      : steps_(&steps), users_(&users), model_(&model), engine_(steps.ranks() > 1 ? engine : nullptr) {
+  FirstWorkerService(RankSteps& steps, const TableShards& shards, const Model& model, Engine* engine)
+      : steps_(&steps), shards_(&shards), model_(&model), engine_(steps.ranks() > 1 ? engine : nullptr) {
     if (engine_ != nullptr) ranking_ = std::make_unique<SharedRanking>(engine_->backend());
   }
 
@@ -52,7 +52,7 @@ class FirstWorkerService {
     if (engine_ != nullptr) engine_->share_ranking(std::bind_front(&FirstWorkerService::share_items, this));
     try {
       const OwedWork owed;
-      work(model_->read_users ? std::bind_front(&FirstWorkerService::read_users, this) : RowReader());
+      work(spread_reader(*model_) ? std::bind_front(&FirstWorkerService::read_rows, this) : RowReader());
     } catch (const std::exception&) {
       failure = std::current_exception();
     }
@@ -68,9 +68,9 @@ class FirstWorkerService {
       Request request;
       steps_->broadcast(0, std::as_writable_bytes(std::span(&request, 1)));
       if (request.kind == Kind::kEnd) return;
-      if (request.kind == Kind::kUsers) {
+      if (request.kind == Kind::kRows) {
         const WorkingThread working;
-        (void)gather_batch(*steps_, *users_, *model_, request.rows);
+        (void)gather_batch(*steps_, *shards_, *model_, request.rows);
         continue;
       }
       steps_->work_as_team([&](const data::Team& team) {
@@ -81,7 +81,7 @@ class FirstWorkerService {
   }
 
  private:
-  enum class Kind : std::uint32_t { kEnd, kUsers, kItems, kRanking };
+  enum class Kind : std::uint32_t { kEnd, kRows, kItems, kRanking };
   struct Request {
     Kind kind = Kind::kEnd;
     RowRange rows{};
@@ -99,12 +99,12 @@ class FirstWorkerService {
       broken_by_ = std::current_exception();
     }
     if (request.kind == Kind::kEnd) std::rethrow_exception(broken_by_);
-    throw Error(ErrorCode::kCancelled, "a worker was lost while its users were being read");
+    throw Error(ErrorCode::kCancelled, "a worker was lost while its factors were being read");
   }
 
-  FactorTable read_users(RowRange rows) {
+  FactorTable read_rows(RowRange rows) {
     FactorTable table;
-    ask({Kind::kUsers, rows}, [&] { table = gather_batch(*steps_, *users_, *model_, rows); });
+    ask({Kind::kRows, rows}, [&] { table = gather_batch(*steps_, *shards_, *model_, rows); });
     return table;
   }
 
@@ -120,7 +120,7 @@ class FirstWorkerService {
   }
 
   RankSteps* steps_;
-  const TableShards* users_;
+  const TableShards* shards_;
   const Model* model_;
   Engine* engine_;
   std::unique_ptr<SharedRanking> ranking_;
@@ -129,36 +129,40 @@ class FirstWorkerService {
 
 }  // namespace
 
-std::vector<RowRange> read_users_on_demand(Model& model, Backend& backend, const Dataset& data, TrainOptions options) {
-  std::vector<RowRange> held = model.users.held();
+std::vector<RowRange> read_rows_on_demand(Model& model, Side side, Backend& backend, const Dataset& data,
+                                          TrainOptions options) {
+  const bool is_users = side == Side::kUsers;
+  FactorTable& table = is_users ? model.users : model.items;
+  std::vector<RowRange> held = table.held();
   options.objective = model.objective;
-  FactorTable users = std::exchange(model.users, FactorTable::partial(model.users.shape()));
-  model.read_users = complete_users(backend, data, options, std::move(users), model.items);
+  FactorTable own = std::exchange(table, FactorTable::partial(table.shape()));
+  (is_users ? model.read_users : model.read_items) =
+      complete_rows_of(backend, data, options, side, std::move(own), is_users ? model.items : model.users);
   return held;
 }
 
-std::size_t locate_users(RankSteps& steps, std::span<const RowRange> held, TableShards& users) {
+std::size_t locate_rows(RankSteps& steps, std::span<const RowRange> held, TableShards& shards) {
   std::vector<std::byte> mine;
-  mine.reserve(users.blocks.size());
-  for (const RowRange rows : users.blocks) mine.push_back(has_rows(held, rows) ? std::byte{1} : std::byte{0});
+  mine.reserve(shards.blocks.size());
+  for (const RowRange rows : shards.blocks) mine.push_back(has_rows(held, rows) ? std::byte{1} : std::byte{0});
   const std::vector<std::string> holdings = gather_messages(steps, mine);
   std::size_t lost = 0;
-  for (std::size_t b = 0; b < users.blocks.size(); ++b) {
+  for (std::size_t b = 0; b < shards.blocks.size(); ++b) {
     const auto holds = [b](const std::string& of_worker) { return of_worker.at(b) != 0; };
-    if (holds(holdings[users.owners[b]])) continue;
+    if (holds(holdings[shards.owners[b]])) continue;
     const auto holder = std::ranges::find_if(holdings, holds);
     if (holder == holdings.end()) {
       ++lost;
     } else {
-      users.owners[b] = static_cast<Rank>(holder - holdings.begin());
+      shards.owners[b] = static_cast<Rank>(holder - holdings.begin());
     }
   }
   return lost;
 }
 
-void work_with_all_users(RankSteps& steps, const TableShards& users, const Model& model,
-                         const std::function<void(const RowReader&)>& work, Engine* engine) {
-  FirstWorkerService service(steps, users, model, engine);
+void work_with_all_rows(RankSteps& steps, const ShardPlan& plan, const Model& model,
+                        const std::function<void(const RowReader&)>& work, Engine* engine) {
+  FirstWorkerService service(steps, plan.of(spread_side(model)), model, engine);
   std::exception_ptr failure;
   if (steps.rank() == 0) {
     failure = service.lead(work);

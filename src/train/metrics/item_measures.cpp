@@ -1,0 +1,153 @@
+// See item_measures.hpp. In this file, users and items are those of the model.
+#include "train/metrics/item_measures.hpp"
+
+#include <algorithm>
+#include <limits>
+#include <utility>
+#include <vector>
+
+#include "concerto/data/partition.hpp"
+
+#include "compute/row_copies.hpp"
+
+namespace concerto {
+namespace {
+
+/// The entries of unknown items go to the first worker.
+HeldOut entries_of_items(const SharedHeldOut& whole, std::span<const RowRange> items, const LocalRows& numbers,
+                         bool is_first) {
+  const HeldOutFacts& facts = whole.facts();
+  const auto own_row = [&](RowIndex item) { return has_rows(items, {item, item + 1}) ? numbers.local(item) : kNoRow; };
+  HeldOut own;
+  CompressedMatrix by_user{facts.users, numbers.count(facts.items), {0}, {}, {}};
+  for (const RowRange batch : cut_batches(facts.users, 32 * (1 + facts.known_entries / facts.users))) {
+    const HeldOut read = whole.of_users({&batch, 1}, batch.begin == 0, LocalRows({batch}));
+    const CompressedMatrix kept =
+        select_entries(read.known.view(), by_user.column_count, [&](RowIndex, RowIndex item) { return own_row(item); });
+    for (RowIndex row = 1; row <= kept.rows; ++row)
+      by_user.offsets.push_back(by_user.columns.size() + kept.offsets[row]);
+    by_user.columns.insert(by_user.columns.end(), kept.columns.begin(), kept.columns.end());
+    by_user.values.insert(by_user.values.end(), kept.values.begin(), kept.values.end());
+    for (const UnknownEntry& entry : read.unknown) {
+      const RowIndex row = entry.item == kNoRow ? kNoRow : own_row(entry.item);
+      if (entry.item == kNoRow ? is_first : row != kNoRow)
+        own.unknown.push_back({row, entry.user == kNoRow ? kNoRow : batch.begin + entry.user, entry.value});
+    }
+  }
+  ThreadPool one(1);
+  own.known = transpose(by_user.view(), one);
+  return own;
+}
+
+/// The best items so far for the users that one worker has asked for.
+class BestLists {
+ public:
+  explicit BestLists(const data::Message& request) {
+    if (!request.empty()) data::MessageReader(request).read(users, length, hides_seen);
+    lists.candidates.assign(users.size() * length, kNoRow);
+    lists.scores.assign(users.size() * length, -std::numeric_limits<float>::infinity());
+  }
+
+  void merge(const TopKResult& more, std::span<const RowIndex> tie_order) {
+    const auto place = [&](const TopKResult& of, std::size_t at) {
+      const RowIndex item = of.candidates[at];
+      return std::pair(-of.scores[at], item == kNoRow || tie_order.empty() ? item : tie_order[item]);
+    };
+    const TopKResult earlier = lists;
+    for (std::size_t first = 0; first < lists.scores.size(); first += length) {
+      for (std::size_t to = first, old = first, fresh = first; to < first + length; ++to) {
+        const bool is_fresh = place(more, fresh) < place(earlier, old);
+        const std::size_t from = is_fresh ? fresh++ : old++;
+        lists.candidates[to] = (is_fresh ? more : earlier).candidates[from];
+        lists.scores[to] = (is_fresh ? more : earlier).scores[from];
+      }
+    }
+  }
+
+  std::vector<RowIndex> users;
+  std::uint32_t length = 0;
+  bool hides_seen = false;
+  TopKResult lists;
+};
+
+/// The items are copied a batch at a time, because their table has gaps where other workers' items are.
+void rank_own_items(TrainingRun& run, std::span<const RowIndex> tie_order, std::vector<BestLists>& asked) {
+  constexpr RowIndex kLeastBatch = 4096;
+  constexpr RowIndex kBatches = 16;
+  const TrainedTable& items = run.users;
+  const RowIndex most = std::max(kLeastBatch, items.all_rows().size() / run.sharding.ranks / kBatches);
+  ThreadPool one(1);
+  ThreadPool& pool = run.backend.host_threads() != nullptr ? *run.backend.host_threads() : one;
+  for (const RowRange own : items.own) {
+    for (RowRange batch{own.begin, own.begin}; batch.end < own.end;) {
+      batch = {batch.end, batch.end + std::min(most, own.end - batch.end)};
+      FactorTable copy({batch.size(), run.options.rank, run.objective.biases});
+      copy.copy_rows(items.store.factors(), batch, 0);
+      const RowStore candidates(run.backend, std::move(copy));
+      const CompressedMatrix seen = transpose(local_rows(items.entries, items.local({&batch, 1})).view(), pool);
+      const CompressedRows hidden = seen.view();
+      for (BestLists& best : asked) {
+        if (best.users.empty()) continue;
+        TopKQuery query{&run.items.store.buffer(), best.users, &candidates.buffer(),
+                        best.hides_seen ? &hidden : nullptr, best.length};
+        if (!tie_order.empty()) query.tie_order = tie_order.subspan(batch.begin, batch.size());
+        TopKResult found = run.backend.top_k(query);
+        for (RowIndex& item : found.candidates) item += item == kNoRow ? 0 : batch.begin;
+        best.merge(found, tie_order);
+        run.advance(1);
+      }
+    }
+  }
+}
+
+/// Serves one query of each worker. Returns the answer to this worker's, or nothing if no worker had one.
+std::optional<TopKResult> rank_together(TrainingRun& run, std::span<const RowIndex> tie_order, const TopKQuery* query) {
+  const data::Team& team = run.team;
+  data::Message request;
+  if (query != nullptr) data::pack(request, query->rows, query->k, query->exclude != nullptr);
+  const std::vector<data::Message> requests = team.exchange(std::vector(team.size(), request));
+  if (std::ranges::all_of(requests, [](const data::Message& one) { return one.empty(); })) return std::nullopt;
+  std::vector<BestLists> asked(requests.begin(), requests.end());
+  if (run.users.is_finite && run.items.is_finite) rank_own_items(run, tie_order, asked);
+  std::vector<data::Message> answers(team.size());
+  for (std::size_t to = 0; to < team.size(); ++to) {
+    const TopKResult lists = std::move(asked[to].lists);
+    data::pack(answers[to], lists.candidates, lists.scores);
+  }
+  BestLists own(request);
+  for (const data::Message& answer : team.exchange(std::move(answers))) {
+    TopKResult more;
+    data::MessageReader(answer).read(more.candidates, more.scores);
+    own.merge(more, tie_order);
+  }
+  return std::move(own.lists);
+}
+
+}  // namespace
+
+void take_share_of_items(const TrainingRun& run, const SharedHeldOut& whole, const ShardPlan& plan, Rank place,
+                         const LocalRows& numbers, MeasuredPart& part) {
+  const std::vector<RowRange> users = owned_rows(plan.items, place);
+  part.taken = whole.of_users(users, place == 0);
+  std::vector<Metric> metrics = stop_metrics(run.options);
+  metrics.insert(metrics.end(), run.options.metrics.begin(), run.options.metrics.end());
+  if (!std::ranges::all_of(metrics, &Metric::is_ranking))
+    part.of_own_items = entries_of_items(whole, owned_rows(plan.users, place), numbers, place == 0);
+  if (std::ranges::none_of(metrics, &Metric::is_ranking)) return;
+  const CompressedMatrix trained = run.data.rows(Side::kUsers, users);
+  part.seen = select_entries(part.taken.known.view(), plan.users.rows, [&](RowIndex user, RowIndex item) {
+    return std::ranges::binary_search(trained.view().row_columns(user), item) ? item : kNoRow;
+  });
+}
+
+void measure_with_own_items(TrainingRun& run, const MeasuredPart& part, Scorer scorer, RowIndex one_in,
+                            MetricSums& sums) {
+  if (run.users.is_finite && run.items.is_finite) sums.measure_ratings(scorer, part.of_own_items);
+  if (part.seen.rows == 0) return;
+  scorer.user_numbers = {};
+  scorer.top_k = [&](const TopKQuery& query) { return rank_together(run, scorer.item_order, &query).value(); };
+  sums.measure_rankings(scorer, *part.own, part.seen.view(), one_in);
+  while (rank_together(run, scorer.item_order, nullptr)) continue;  // Other workers may have more users.
+}
+
+}  // namespace concerto
