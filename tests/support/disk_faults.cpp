@@ -5,12 +5,15 @@
 // Calls that change a path with WORD in it are counted from 1. KIND is what happens at the Nth:
 //   kill         SIGKILL before it; of a write, half is written
 //   stop         SIGSTOP before it
+//   hang         it never returns
+//   busy         it computes for three seconds first
 //   eio          it fails with EIO
 //   enospc       it and all later ones that need room fail with ENOSPC
 //   unreadable   reads are counted instead, and it and all later ones fail with EIO
 //   trace        nothing, and every call is told
 // Each fault is a line "disk fault: CALL PATH" on standard error. bench/end_to_end/damage_trials.py compiles it.
 #include <cerrno>
+#include <chrono>
 #include <climits>
 #include <csignal>
 #include <cstdio>
@@ -39,7 +42,10 @@ Fault fault_at(const char* name, Call call, const char* path) {
   if (count < chosen || (count > chosen && !lasts) || (is("enospc") && call == Call::kRemoves)) return Fault::kNone;
   ::dprintf(STDERR_FILENO, "disk fault: %s %s\n", name, path);
   if (is("stop")) ::raise(SIGSTOP);
-  if (is("trace") || is("stop")) return Fault::kNone;
+  while (is("hang")) ::pause();
+  const auto end = std::chrono::steady_clock::now() + std::chrono::seconds(3);
+  while (is("busy") && std::chrono::steady_clock::now() < end) continue;
+  if (is("trace") || is("stop") || is("busy")) return Fault::kNone;
   errno = is("enospc") ? ENOSPC : EIO;
   return is("kill") ? Fault::kKills : Fault::kFails;
 }

@@ -50,6 +50,8 @@ class WideDataTest(ElasticJobsTest):
                 self.expect_reported_model()
 
     def test_early_stopping_a_warm_start_and_a_condition(self):
+        self.call(PROGRAM, "synth", "--users", 400, "--items", 3000, "--entries", 50000, "--rank", 3, "--implicit",
+                  "--zipf", 0.3, "--out", "wide")
         self.train(0, *CLICKS, "solver.epochs=2", "output.model=out/first")
         settings = (*CLICKS, "model.warm_start=out/first", "data.validation=0.1", "solver.stop_after=2")
         self.train(0, *settings)

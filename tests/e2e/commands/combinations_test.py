@@ -34,6 +34,7 @@ KINDS = {"ALS": CLICKS, "ALS with features": CLICKS + FEATURES,
          "auto": [*DATED, "model.auto=true"],
          "ratings with features": ["solver.kind=als", *FEATURES], "non-negative SGD": NONNEGATIVE_SGD}
 JOBS = {"replicated": ["replication.layout=replicated"], "partitioned": ["replication.layout=partitioned"],
+        "leased": ["replication.layout=partitioned", "replication.placement=leased", "evaluate.final_users=50"],
         "bounded": ["replication.level=bounded", "replication.max_lag=1"]}
 
 
@@ -107,7 +108,7 @@ class CombinationsTest(ProgramTest):
             self.train(*refit)
             alone = self.report()
             for job, settings in JOBS.items():
-                if job == "partitioned" and "solver.kind=subspace" in kind:
+                if job in ("partitioned", "leased") and "solver.kind=subspace" in kind:
                     continue
                 with self.subTest(kind=name, job=job):
                     self.train(*refit, *settings)

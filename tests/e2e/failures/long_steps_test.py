@@ -1,0 +1,81 @@
+"""Loading and evaluating run under heartbeats: a lost worker is replaced there, and a slow one is not."""
+import re
+import unittest
+
+from elastic_jobs import ElasticJobsTest
+from launching import PROGRAM
+
+CONFIG = """
+data = {train = "large/train.txt", test = "large/test.txt"}
+model = {rank = 16, objective = "implicit"}
+solver = {epochs = 3}
+compute = {backend = "cpu", threads = 1}
+output = {model = "out/model", report = "report.json"}
+"""
+SHORT_LIMITS = ("cluster.heartbeat_ms=100", "cluster.stalled_after_ms=1000", "cluster.operation_limit_ms=1000")
+
+
+class LongStepsTest(ElasticJobsTest):
+    def setUp(self):
+        super().setUp()
+        (self.scratch / "run.toml").write_text(CONFIG)
+        self.call(PROGRAM, "synth", "--users", 12000, "--items", 500, "--entries", 200000, "--implicit",
+                  "--zipf", 0.3, "--rank", 4, "--out", "large")
+
+    def final(self):
+        return self.read_json("report.json")["final"]
+
+    def run_with(self, faults, *settings):
+        """Returns the log of a job whose first processes have these faults, and which must end as one process does."""
+        self.train(0)
+        expected = self.final()["loss"]
+        script = self.with_faults(faults) + '[ $CONCERTO_INCARNATION = 1 ] || unset DISK_FAULT; exec "$@"'
+        log = self.start_job(3, *settings, script=script).await_end(0)
+        self.assertEqual(log.count("disk fault"), len(faults))
+        self.assertAlmostEqual(self.final()["loss"] / expected, 1, delta=1e-3)
+        return log
+
+    def test_a_worker_that_dies_while_preparing_is_replaced(self):
+        for rank, fault in ((1, "kill 6 .concerto-data"), (0, "kill 1 prepared.bin")):
+            with self.subTest(fault):
+                self.assertRegex(self.run_with({rank: fault}), rf"rank {rank}\b.* is lost")
+                self.assertEqual(self.outputs(), ["model"])
+
+    def test_a_worker_whose_disk_hangs_while_preparing_is_evicted(self):
+        self.assertRegex(self.run_with({2: "hang 6 .concerto-data"}, *SHORT_LIMITS[:2]), r"rank 2\b.*no progress")
+
+    def test_steps_may_take_longer_than_every_limit(self):
+        log = self.run_with({1: "busy 6 .concerto-data", 0: "busy 1 manifest.json"}, *SHORT_LIMITS)
+        self.assertEqual(self.read_json("report.json")["membership"]["changes"], [], log)
+        path = self.read_json("report.json")["replication"]["critical_path"]
+        self.assertGreaterEqual(path["seconds"], max(worker["seconds"] for worker in path["workers"]))
+        self.assertLess(path["seconds"], sum(worker["seconds"] for worker in path["workers"]))
+
+    def test_a_sample_of_users_is_the_same_everywhere(self):
+        self.train(0)
+        whole = self.final()
+        self.train(0, "evaluate.final_users=1000")
+        sampled = self.final()
+        error = sampled["standard_errors"]["recall@20"]
+        self.assertGreater(error, 2 * whole["standard_errors"]["recall@20"])
+        self.assertAlmostEqual(sampled["metrics"]["recall@20"], whole["metrics"]["recall@20"], delta=3 * error)
+        self.train(3, "evaluate.final_users=1000", "replication.collective=factors",
+                   'output.publish_if=["recall@20 >= 0.9999 * previous", "recall@20 <= 1.0001 * previous"]')
+        self.assertAlmostEqual(self.final()["metrics"]["recall@20"], sampled["metrics"]["recall@20"], places=5)
+
+    def test_a_slow_worker_gets_fewer_partitioned_users(self):
+        slow = ("emulation.pace=20", "emulation.slow_ranks=1", "emulation.slow_factor=4", "replication.placement=leased")
+        for loss, tolerance in (("squared", 1e-3), ("softmax", 0.02)):
+            with self.subTest(loss):
+                settings = (f"model.loss={loss}", "solver.epochs=6")
+                self.train(0, *settings)
+                expected = self.final()["loss"]
+                rank = int(re.search(r"rank (\d) took .* times as long", self.train(3, *settings, *slow))[1])
+                report = self.read_json("report.json")
+                self.assertEqual(report["replication"]["layout"], "partitioned")
+                self.assertLess(report["replication"]["leases"]["shares"][rank], 0.25)
+                self.assertAlmostEqual(self.final()["loss"] / expected, 1, delta=tolerance)
+
+
+if __name__ == "__main__":
+    unittest.main()
