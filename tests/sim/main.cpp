@@ -18,6 +18,7 @@
 
 #include "sim/control/protocol_trial.hpp"
 #include "sim/membership/group_run.hpp"
+#include "sim/membership/range_lease_run.hpp"
 #include "sim/membership/recovery_run.hpp"
 #include "sim/membership/tile_run.hpp"
 #include "sim/membership/whole_run.hpp"
@@ -60,6 +61,7 @@ bool ends_well(std::uint64_t seed, bool trace) {
   auto violation = simulate_whole_run(seed, trace);
   if (!violation) violation = simulate_recovery(seed);
   if (!violation) violation = simulate_tiles(seed);
+  if (!violation) violation = simulate_range_leases(seed);
   if (!violation) violation = simulate_group(seed, trace);
   for (const ProtocolTrial& trial : protocol_trials()) {
     if (violation) break;
@@ -150,7 +152,7 @@ std::uint64_t seeds_to_find(const std::function<void()>& plant, std::uint64_t fi
 }
 
 bool is_of_members(NodeBug bug) {
-  return bug >= NodeBug::kTrustStarvedClock && bug <= NodeBug::kGrantAgain;
+  return (bug >= NodeBug::kTrustStarvedClock && bug <= NodeBug::kGrantAgain) || bug == NodeBug::kFailWhileLoading;
 }
 
 bool is_of_whole_run(NodeBug bug) {
@@ -162,6 +164,7 @@ std::optional<std::string> look_for(NodeBug bug, std::uint64_t seed) {
   if (is_of_members(bug)) return simulate_group(seed);
   if (is_of_whole_run(bug)) return simulate_whole_run(seed);
   if (bug == NodeBug::kIgnoreRoundsInFlight) return simulate_tiles(seed);
+  if (bug == NodeBug::kLeaseBeyondMemory || bug == NodeBug::kLeaseOnOneEpoch) return simulate_range_leases(seed);
   const auto violation = simulate_recovery(seed);
   return violation ? violation : simulate(draw_scenario(seed)).violation;
 }

@@ -146,6 +146,8 @@ const char* name_of(NodeBug bug) {
       return "lease-on-one-epoch";
     case NodeBug::kFailWhileLoading:
       return "fail-while-loading";
+    case NodeBug::kAssumeItemsFirst:
+      return "assume-items-first";
     case NodeBug::kTrustStarvedClock:
       return "trust-starved-clock";
     case NodeBug::kCountStoreSilence:

@@ -102,6 +102,25 @@ TEST_P(Communicators, GatherToEachRoot) {
   });
 }
 
+TEST_P(Communicators, AllToAllWithEmptyAndLargeParts) {
+  const auto bytes = [](Rank from, Rank to) { return std::size_t{(from + to + 1) % 3} * (to == 1 ? 600'001 : 5); };
+  const Group group(GetParam(), patient());
+  group.each([&](Communicator& communicator) {
+    const Rank own = communicator.rank();
+    std::vector<std::size_t> sizes;
+    Bytes given;
+    Bytes expected;
+    for (Rank other = 0; other < size(); ++other) {
+      for (Rank to = 0; to < size(); ++to) sizes.push_back(bytes(other, to));
+      std::ranges::copy(pattern(bytes(own, other), 7 * own + other), std::back_inserter(given));
+      std::ranges::copy(pattern(bytes(other, own), 7 * other + own), std::back_inserter(expected));
+    }
+    Bytes received(expected.size());
+    ASSERT_TRUE(communicator.wait(communicator.all_to_all(tag(0), given, received, sizes)));
+    EXPECT_TRUE(received == expected);
+  });
+}
+
 TEST_P(Communicators, BroadcastFromEachRoot) {
   const Group group(GetParam(), patient());
   group.each([&](Communicator& communicator) {

@@ -72,6 +72,7 @@ void GroupDrivers::start(RankLife life) {
   if (now_ > Tick{0}) write({StoreCall::Kind::kCreate, run_keys::application(life.rank, life.incarnation)}, life);
   MemberOptions options;
   options.self = life;
+  options.replaces_founder = life.rank < plot_.ranks;
   options.min_ranks = plot_.min_ranks;
   options.limits = plot_.limits;
   options.store_silence = plot_.store_silence;

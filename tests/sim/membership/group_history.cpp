@@ -79,7 +79,13 @@ void GroupHistory::take_roster(const Roster& next, RankLife author, Tick now) {
       require(granted_.insert(next.evidence).second, "a request is granted twice");
       [[fallthrough]];
     case RosterChange::kJoined:
-      require(last.stage == RunStage::kTraining, "a join, leave or rollback outside training");
+      require(last.stage == RunStage::kTraining ||
+                  (next.change == RosterChange::kJoined && last.is_first_start() && subject.rank < plot_.ranks),
+              "a join, leave or rollback outside training");
+      break;
+    case RosterChange::kLeased:
+      require(last.stage == RunStage::kTraining && next.members == last.members && next.formed == next.epoch,
+              "blocks move without a reconnection of the same members");
       break;
     default:
       break;
@@ -89,7 +95,7 @@ void GroupHistory::take_roster(const Roster& next, RankLife author, Tick now) {
 void GroupHistory::check_loss(const Roster& next, RankLife author) {
   const Rank rank = next.subject.rank;
   const Incarnation life = next.subject.incarnation;
-  require(plot_.min_ranks > 0 && next.epoch > 2, "a loss is survived that must end the run");
+  require(plot_.min_ranks > 0, "a loss is survived that must end the run");
   require(plot_.may_be_lost == kEveryRank || ((plot_.may_be_lost & mask_of(rank)) != 0 && life == 1),
           "a sound rank is expelled");
   const bool has_second = std::ranges::any_of(roster().members, [&](const RosterMember& other) {
@@ -130,7 +136,7 @@ void GroupHistory::check_end(const Member& member, RankLife life) {
   if (member.has_joined() && (end->kind == GroupEnd::Kind::kExpelled || end->kind == GroupEnd::Kind::kLeft)) {
     require(removed_at(life).has_value(), "a member believes that it is none");
   }
-  if (end->kind == GroupEnd::Kind::kFailed && plot_.min_ranks > 0 && known.size() > 1) {
+  if (end->kind == GroupEnd::Kind::kFailed && plot_.min_ranks > 0) {
     require(failed_in_.has_value(), "a rank keeps a model of its own while the run goes on");
   }
 }

@@ -43,6 +43,13 @@ class PlotDrawer {
     const Tick unaided = plot_.with_channels == kEveryRank ? Tick{1'000} : kGroupLimits.dead_after;
     lose_victim_within(plot_.launchers_tell ? Tick{100} : unaided);
   }
+  void replacement_while_loading() {
+    add(Kind::kKill, Tick{1'500}, victim());
+    plot_.launchers_tell = plot_.launchers_restart = true;
+    plot_.may_be_lost = victim();
+    plot_.ends_with = plot_.ranks;
+    plot_.loads_until = 3 * kGroupStoreSilence;
+  }
   void long_freeze() {
     const Tick length = between(2'100, 4'000);
     add(Kind::kFreeze, length, victim());
@@ -197,6 +204,7 @@ void PlotDrawer::storm() {
 
 GroupPlot PlotDrawer::draw() {
   constexpr std::array kPlots{std::pair("kill", &PlotDrawer::kill),
+                              std::pair("replacement while loading", &PlotDrawer::replacement_while_loading),
                               std::pair("long freeze", &PlotDrawer::long_freeze),
                               std::pair("starvation", &PlotDrawer::starvation),
                               std::pair("all frozen", &PlotDrawer::all_frozen),
@@ -231,6 +239,11 @@ GroupPlot PlotDrawer::draw() {
     plot_.name = name;
     (this->*write)();
   }
+  if (plot_.loads_until == Tick{0} && one_in(3)) {
+    plot_.loads_until = between(1'000, 5'000);
+    plot_.trains_until += plot_.loads_until;
+  }
+  plot_.moves_blocks = one_in(3);
   return plot_;
 }
 

@@ -58,6 +58,8 @@ struct GroupPlot {
   bool launchers_witness = true;
   bool launchers_restart = true;
   bool store_ends_before_done = false;
+  bool moves_blocks = false;  ///< between epochs, for which the members reconnect
+  Tick loads_until{0};
   Tick trains_until{0};
   std::vector<Incident> incidents;
 

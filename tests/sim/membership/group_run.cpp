@@ -35,7 +35,8 @@ class GroupRun final : public GroupDrivers {
 
   std::uint32_t steps_ = 1;
   std::uint32_t formed_ = 1;
-  std::uint32_t broken_ = 0;  ///< the formation whose collectives have failed
+  std::uint32_t broken_ = 0;       ///< the formation whose collectives have failed
+  std::uint32_t moves_after_ = 0;  ///< the roster under which all members have decided to move blocks
   Tick held_up_for_{0};
 };
 
@@ -65,6 +66,8 @@ void GroupRun::follow_work(GroupProcess& process) {
   if (history_.is_complete(roster.epoch)) {
     const auto next = static_cast<RunStage>(static_cast<int>(roster.stage) + 1);
     if (std::exchange(process.advanced_from, roster.epoch) != roster.epoch) member.advance(roster.epoch, next, {});
+  } else if (roster.epoch == moves_after_) {
+    member.offer(roster.epoch, RosterChange::kLeased, "a worker is slow", "order", true);
   } else if (roster.formed == broken_) {
     member.collective_failed(broken_, {FailureKind::kTimeout, "an exchange failed"}, {});
   } else if (random_.below(2) == 0 || now_ >= plot_.trains_until) {
@@ -96,9 +99,13 @@ void GroupRun::work() {
   }
   held_up_for_ = is_held_up ? held_up_for_ + times_.tick_every : Tick{0};
   if (held_up_for_ > 2 * times_.dead_after) broken_ = formed_;
-  if (is_held_up || waits || broken_ == formed_) return;
+  if (is_held_up || waits || broken_ == formed_ || moves_after_ == roster.epoch) return;
   ++steps_;
-  if (roster.stage != RunStage::kTraining || now_ >= plot_.trains_until) history_.complete_stage();
+  if (now_ >= (roster.stage == RunStage::kTraining ? plot_.trains_until : plot_.loads_until)) {
+    history_.complete_stage();
+  } else if (plot_.moves_blocks && roster.stage == RunStage::kTraining && random_.below(8) == 0) {
+    moves_after_ = roster.epoch;
+  }
   if (roster.stage == RunStage::kPublishing && std::exchange(plot_.store_ends_before_done, false)) {
     plot_.incidents.push_back({Kind::kStoreAway, now_, kGroupHorizon, kEveryRank});
   }

@@ -19,6 +19,7 @@ class RecoveryRun {
   explicit RecoveryRun(std::uint64_t seed) : random_(seed, 0x5245'4356), replicas_(1 + draw(3)), members_(1 + draw(4)) {
     layout_.schedule = static_cast<ScheduleKind>(draw(3));
     layout_.item_blocks = kBlocks;
+    if (layout_.schedule == ScheduleKind::kSumming && draw(2) == 0) layout_.first_side = Side::kUsers;
     layout_.keeps_best_users = layout_.schedule == ScheduleKind::kAlternating || draw(2) == 0;
     for (Member& member : members_) {
       member.standing = Standing{.are_users_apart = layout_.schedule != ScheduleKind::kAlternating};
@@ -57,6 +58,7 @@ class RecoveryRun {
   }
   std::uint32_t draw(std::size_t below) { return static_cast<std::uint32_t>(random_.below(below)); }
   [[nodiscard]] bool is_sgd() const { return layout_.schedule == ScheduleKind::kRotating; }
+  [[nodiscard]] bool are_users_first() const { return layout_.first_side == Side::kUsers; }
   /// Partitioned users are solved in place, unless training stops early.
   [[nodiscard]] bool keeps_best(Side side) const { return side == Side::kItems || layout_.keeps_best_users; }
   [[nodiscard]] bool does_any_hold(const EpochBlock& block) const {
@@ -137,10 +139,10 @@ class RecoveryRun {
 
   void judge_lost_work() const {
     const std::uint32_t next = plan_.standing.epoch + 1;
-    const bool are_items_solved = std::ranges::count(plan_.item_clocks, next) == kBlocks;
+    const bool may_users_be_solved = are_users_first() || std::ranges::count(plan_.item_clocks, next) == kBlocks;
     for (std::uint32_t b = 0; b < kBlocks && !is_sgd(); ++b) {
       require(plan_.item_clocks[b] == next || !does_any_hold({Side::kItems, b, next}), "solved items are dropped");
-      require(plan_.user_clocks[b] == next || !are_items_solved || !does_any_hold({Side::kUsers, b, next}),
+      require(plan_.user_clocks[b] == next || !may_users_be_solved || !does_any_hold({Side::kUsers, b, next}),
               "solved users are dropped");
     }
     require(plan_.missing.empty() || (lost_ > spare_copies_ && plan_.standing.are_users_apart),
@@ -149,7 +151,7 @@ class RecoveryRun {
 
   void make_missing() {
     for (const auto& [block, owner] : plan_.missing) {
-      read_side(owner, Side::kItems, block.epoch);
+      read_side(owner, Side::kItems, are_users_first() ? std::min(block.epoch, plan_.standing.epoch) : block.epoch);
       if (happens()) make(owner, block);
     }
   }
@@ -189,10 +191,10 @@ class RecoveryRun {
     const EpochBlock before{block.side, block.block, block.epoch - 1};
     read(places.front(), before);
     if (block.side == Side::kUsers) {
-      read_side(places.front(), Side::kItems, block.epoch);
+      read_side(places.front(), Side::kItems, are_users_first() ? before.epoch : block.epoch);
     } else {
       for (std::uint32_t b = 0; b < kBlocks; ++b)
-        read(holders(Side::kUsers, b).front(), {Side::kUsers, b, before.epoch});
+        read(holders(Side::kUsers, b).front(), {Side::kUsers, b, are_users_first() ? block.epoch : before.epoch});
     }
     make(places.front(), block);
     const bool is_saved = is_sgd() || (before.epoch == plan_.standing.best_epoch && keeps_best(block.side)) ||
@@ -209,7 +211,7 @@ class RecoveryRun {
     Standing next = plan_.standing;
     if (++next.epoch == 1 || !layout_.keeps_best_users || draw(3) > 0) next.best_epoch = next.epoch;
     if (next.epoch == kEpochs) next.phase = Standing::Phase::kOver;
-    for (const Side side : {Side::kItems, Side::kUsers}) {
+    for (const Side side : {layout_.first_side, other_side(layout_.first_side)}) {
       for (std::uint32_t b = 0; b < kBlocks; ++b) {
         const bool is_due = std::exchange(clocks(side)[b], next.epoch) < next.epoch || is_sgd();
         if (is_due && happens()) solve({side, b, next.epoch});

@@ -22,6 +22,7 @@ class TileRun {
     options_.schedule = ScheduleKind::kSumming;
     options_.ranks = 1 + draw(4);
     options_.epochs = 2;
+    options_.first_side = draw(2) == 0 ? Side::kItems : Side::kUsers;
     options_.rounds = 1 + draw(3);
     options_.item_rounds = 1 + kRoundsInFlight * (1 + draw(2)) * (1 + draw(3));
     workers_.reserve(options_.ranks);
@@ -51,6 +52,7 @@ class TileRun {
     std::vector<std::pair<std::size_t, std::uint32_t>> begun;  ///< the kind and round of each exchange
     std::array<Stage, kRoundsInFlight> slots{};
     std::uint32_t installed = 0;  ///< rounds of the items in this epoch
+    std::uint32_t solved = 0;     ///< rounds of the users in all epochs
   };
 
   static void require(bool holds, const char* otherwise) {
@@ -97,7 +99,12 @@ class TileRun {
   void perform(Worker& worker, const RunStep& run) {
     worker.lane.emplace_back([this, &worker, step = run.step] {
       if (step.side == Side::kItems) advance(worker, step, Stage::kFree, Stage::kSummed);
-      require(step.side == Side::kItems || worker.installed == options_.item_rounds,
+      const bool is_first_sweep = step.epoch == 1 && step.side == options_.first_side;
+      worker.solved += step.side == Side::kUsers ? 1 : 0;
+      const std::uint32_t sweeps = step.epoch - (options_.first_side == Side::kItems ? 1 : 0);
+      require(step.side == Side::kUsers || worker.solved == sweeps * options_.rounds,
+              "items are summed over unfinished users");
+      require(step.side == Side::kItems || is_first_sweep || worker.installed == options_.item_rounds,
               "users are solved from unfinished items");
       worker.node.step_finished(step);
     });

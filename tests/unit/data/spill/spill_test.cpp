@@ -1,7 +1,10 @@
 // Text that goes through the disk in small batches gives the directory that it gives in memory.
 #include "concerto/data/spill.hpp"
 
+#include <barrier>
 #include <map>
+#include <numeric>
+#include <thread>
 
 #include <fmt/format.h>
 #include <gmock/gmock.h>
@@ -9,6 +12,7 @@
 #include "concerto/base/checksum.hpp"
 #include "concerto/base/rng.hpp"
 
+#include "data/spill/job_preparation.hpp"
 #include "unit/data/reader_support.hpp"
 
 namespace concerto::test {
@@ -54,6 +58,39 @@ class SpillTest : public ReaderTest {
     return work.write(options_, split_, stops);
   }
 
+  /// Three workers prepare the files of the last spill(). The first and the last write a directory.
+  void spill_as_team(bool has_test) {
+    constexpr std::size_t kWorkers = 3;
+    std::barrier<> meeting(kWorkers);
+    std::array<std::span<const std::byte>, kWorkers> offered;
+    const auto work = [&](std::size_t own) {
+      const data::Team team({own, kWorkers}, [&](auto given, auto received, auto sizes) {
+        offered[own] = given;
+        meeting.arrive_and_wait();
+        auto next = received.begin();
+        for (std::size_t from = 0; from < kWorkers; ++from) {
+          const auto before = sizes.subspan(from * kWorkers, own);
+          const auto part =
+              offered[from].subspan(std::reduce(before.begin(), before.end()), sizes[from * kWorkers + own]);
+          next = std::ranges::copy(part, next).out;
+        }
+        meeting.arrive_and_wait();
+      });
+      spill::JobPreparation job{team, own != 1};
+      SpillOptions room = room_;
+      room.job = &job;
+      ThreadPool pool(own == 0 ? 2 : 1);
+      EXPECT_NO_THROW(team.together([&] {
+        SpilledPreparation preparation(directory_ / fmt::format("worker{}", own), room, pool);
+        preparation.read(Input::kTraining, directory_ / "train.txt", reading_);
+        if (has_test) preparation.read(Input::kTest, directory_ / "test.txt", reading_);
+        (void)preparation.write(options_, split_, false);
+      }));
+    };
+    std::array<std::jthread, kWorkers> workers;
+    for (std::size_t own = 0; own < kWorkers; ++own) workers[own] = std::jthread(work, own);
+  }
+
   void expect_same(const std::string& text, const std::string& test = "") {
     const PreparedFacts facts = spill(text, test).value();
     BuiltDataset built = build_dataset(read_text(text, reading_), options_, split_, std::nullopt, pool_);
@@ -62,6 +99,9 @@ class SpillTest : public ReaderTest {
     built.train.write(directory_ / "whole", built.test ? &*built.test : nullptr,
                       {options_.duplicates, built.counts.merged_duplicates});
     EXPECT_EQ(files_of("spilled"), files_of("whole"));
+    spill_as_team(!test.empty());
+    EXPECT_EQ(files_of("worker0"), files_of("whole"));
+    EXPECT_EQ(files_of("worker2"), files_of("whole"));
     const auto fields = [](const BuildCounts& counts) {
       const auto& [read, below, merged, held_out, known, held_out_merged, not_positive, rare, above, capped, outliers,
                    only_seen, filtered] = counts;
