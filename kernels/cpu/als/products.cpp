@@ -27,6 +27,8 @@ HWY_AFTER_NAMESPACE();
 
 #if HWY_ONCE
 
+#include <array>
+
 #include "concerto/compute/system_checks.hpp"
 
 #include "core/cpu_backend.hpp"
@@ -45,13 +47,19 @@ struct Segment {
   std::size_t spare = 0;  ///< 0 for the first of a row; otherwise its place among the others, from 1
 };
 
-/// Writes the sums of a segment of the row whose vector is `given`. `scratch` has three padded rows.
-void sum_segment(const RowStep& step, ProductForm form, const Segment& segment, const float* given, float* scratch,
-                 float* sums) {
+/// A task passes over at most so many segments at once, so that it can prefetch across them.
+constexpr std::size_t kSegmentsOfTask = 32;
+
+/// `scratch` has three padded rows. A row that has finished its steps has a zero vector, and gets an empty piece.
+EntryPiece piece_of(const RowStep& step, ProductForm form, const Segment& segment, const float* given, float* scratch) {
   std::fill_n(scratch, 3 * step.width, 0.0F);
   std::copy_n(given, step.rank, scratch);
-  EntryPiece piece{segment.begin, segment.end, scratch, scratch + step.width, scratch + 2 * step.width};
-  pass_over_entries(step, form, {&piece, 1});
+  const bool is_idle =
+      form != ProductForm::kResidual && std::all_of(given, given + step.rank, [](float x) { return x == 0.0F; });
+  return {is_idle ? segment.end : segment.begin, segment.end, scratch, scratch + step.width, scratch + 2 * step.width};
+}
+
+void write_sums(const RowStep& step, ProductForm form, const EntryPiece& piece, float* sums) {
   const bool has_biases = form == ProductForm::kResidual && step.objective.biases;
   if (form != ProductForm::kCurvature) sums = std::copy_n(piece.sum, step.rank, sums);
   if (has_biases) sums = std::copy_n(piece.plain_sum, step.rank, sums);
@@ -72,7 +80,8 @@ void CpuBackend::sum_products(const ProductStep& step, std::span<float> sums) {
     for (EntryIndex begin = first; begin == first || begin < end; begin += kSegmentEntries) {
       segments.push_back(
           {r - step.rows.begin, begin, std::min(end, begin + kSegmentEntries), begin == first ? 0 : ++spares});
-      if (segments.back().end - segments[task_ends.back()].begin >= kSegmentEntries)
+      if (segments.back().end - segments[task_ends.back()].begin >= kSegmentEntries ||
+          segments.size() - task_ends.back() == kSegmentsOfTask)
         task_ends.push_back(segments.size());
     }
   }
@@ -81,12 +90,17 @@ void CpuBackend::sum_products(const ProductStep& step, std::span<float> sums) {
   std::vector<float> spare_sums(spares * floats);
   std::vector<AlignedVector<float>> scratch(pool_.size());
   pool_.parallel_for(task_ends.size() - 1, 1, [&](std::size_t task, std::size_t, unsigned worker) {
-    scratch[worker].resize(3 * view.width);
-    for (std::size_t k = task_ends[task]; k < task_ends[task + 1]; ++k) {
-      const std::size_t row = segments[k].row;
-      const std::size_t spare = segments[k].spare;
-      float* const to = spare == 0 ? &sums[row * floats] : &spare_sums[(spare - 1) * floats];
-      sum_segment(view, step.form, segments[k], &step.vectors[row * view.rank], scratch[worker].data(), to);
+    scratch[worker].resize(kSegmentsOfTask * 3 * view.width);
+    const auto own = std::span(segments).first(task_ends[task + 1]).subspan(task_ends[task]);
+    std::array<EntryPiece, kSegmentsOfTask> pieces;
+    for (std::size_t k = 0; k < own.size(); ++k)
+      pieces[k] = piece_of(view, step.form, own[k], &step.vectors[own[k].row * view.rank],
+                           &scratch[worker][k * 3 * view.width]);
+    pass_over_entries(view, step.form, std::span(pieces).first(own.size()));
+    for (std::size_t k = 0; k < own.size(); ++k) {
+      const std::size_t spare = own[k].spare;
+      write_sums(view, step.form, pieces[k],
+                 spare == 0 ? &sums[own[k].row * floats] : &spare_sums[(spare - 1) * floats]);
     }
   });
   for (const Segment& segment : segments) {
