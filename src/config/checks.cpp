@@ -179,7 +179,10 @@ class Checker {
     }
     table_level("replication.items", config_.replication.items);
     table_level("replication.users", config_.replication.users);
-    if (!config_.replication.is_asynchronous()) {
+    ReplicationConfig run = config_.replication;
+    run.leases_between_epochs |= run.layout == "partitioned" && config_.solver.kind != "sgd" &&
+                                 (given("solver.kind") || config_.model.objective == "implicit");
+    if (!run.is_asynchronous()) {
       const ReplicationConfig usual;
       need_messages("replication.window_kib", config_.replication.window_kib == usual.window_kib);
       need_messages("replication.precision", config_.replication.precision == usual.precision);

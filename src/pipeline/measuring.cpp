@@ -81,10 +81,11 @@ MetricValues measure_model(const Model& model, const HeldOut& held_out, const Co
 }
 
 void warn_of_unranked_users(const MetricValues& values, const Log& log) {
-  if (values.users_evaluated == 0 || values.unknown_users <= values.users_evaluated) return;
+  const std::uint64_t known = values.users_evaluated * values.ranked_one_in;
+  if (known == 0 || values.unknown_users <= known) return;
   log.warn(fmt::format(
       "ranking metrics cover only {} of the {} users in the test set, because the others are not in the training set",
-      values.users_evaluated, values.users_evaluated + values.unknown_users));
+      known, known + values.unknown_users));
 }
 
 CompressedMatrix nothing_seen(const Model& model) {

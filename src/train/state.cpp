@@ -95,6 +95,10 @@ TrainingState::TrainingState(TrainingCourse its_course, const Dataset& data, con
     : TrainingState(std::move(its_course), data, options, false) {}
 
 TrainingState::TrainingState(TrainingCourse its_course, const Dataset& data, const TrainOptions& options,
+                             bool is_partitioned)
+    : TrainingState(std::move(its_course), data, options, is_partitioned, Side::kUsers) {}
+
+TrainingState::TrainingState(TrainingCourse its_course, const Dataset& data, const TrainOptions& options,
                              bool is_partitioned, Side partitioned)
     : course(std::move(its_course)) {
   for (const Side side : {Side::kUsers, Side::kItems}) {

@@ -92,8 +92,8 @@ class Member {
   /// A joiner suits the members of that roster.
   void suits(std::uint32_t epoch) noexcept { suited_epoch_ = epoch; }
   void advance(std::uint32_t from, RunStage stage, std::string note);
-  void offer(std::uint32_t after, RosterChange change, std::string evidence, std::string order,
-             bool reconnects = false);
+  void offer(std::uint32_t after, RosterChange change, std::string evidence, std::string order, bool reconnects);
+  void offer(std::uint32_t after, RosterChange change, std::string evidence, std::string order);
   /// Replaces MemberOptions::level_refusal.
   void refuse_levels(std::string why) { options_.level_refusal = std::move(why); }
   /// To the request that level_to_set() gave, where no roster will grant it.

@@ -57,9 +57,10 @@ struct TableState {
 struct TrainingState {
   /// Zeros in the shapes that such a training has, to be filled through arrays().
   TrainingState(TrainingCourse its_course, const Dataset& data, const TrainOptions& options);
-  /// With `is_partitioned`, the tables of that side are partial, and hold no rows yet.
+  /// With `is_partitioned`, the tables of the users, or of the given side, are partial, and hold no rows yet.
+  TrainingState(TrainingCourse its_course, const Dataset& data, const TrainOptions& options, bool is_partitioned);
   TrainingState(TrainingCourse its_course, const Dataset& data, const TrainOptions& options, bool is_partitioned,
-                Side partitioned = Side::kUsers);
+                Side partitioned);
   [[nodiscard]] std::vector<StateArray> arrays();
   [[nodiscard]] TableState& of(Side side) noexcept { return side == Side::kUsers ? users : items; }
 

@@ -44,10 +44,14 @@ std::vector<Rank> place_along(std::span<const PlacedBlock> blocks, std::vector<R
                               std::span<const RangeLeases> leases) {
   for (std::size_t k = 1; k < lineups.size(); ++k) {
     if (k < leases.size() && !leases[k].empty()) {
+      // The data of a refit may have another number of blocks than that for which the leases were made.
+      const std::size_t total = std::reduce(leases[k].begin(), leases[k].end());
+      std::size_t given = 0;
       std::size_t block = 0;
       for (std::size_t place = 0; place < leases[k].size(); ++place) {
         const Rank holder = lineups[k].at(place);
-        for (std::uint32_t left = leases[k][place]; left > 0; --left)
+        given += leases[k][place];
+        while (block < given * owners.size() / total)
           moved[k] += std::exchange(owners.at(block++), holder) != holder ? 1 : 0;
       }
     }
@@ -107,6 +111,11 @@ ShardPlan plan_shards(const RowLengths& by_user, const RowLengths& by_item, cons
 ShardPlan plan_shards_after(const RowLengths& by_user, const RowLengths& by_item, const WorkModel& work,
                             std::span<const Lineup> lineups, std::uint32_t rounds) {
   return plan_both(by_user, by_item, work, lineups, rounds, false, {});
+}
+
+ShardPlan plan_ranges_after(const RowLengths& by_user, const RowLengths& by_item, const WorkModel& work,
+                            std::span<const Lineup> lineups, std::uint32_t rounds) {
+  return plan_ranges_after(by_user, by_item, work, lineups, rounds, {});
 }
 
 ShardPlan plan_ranges_after(const RowLengths& by_user, const RowLengths& by_item, const WorkModel& work,

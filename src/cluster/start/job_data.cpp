@@ -82,6 +82,11 @@ std::unique_ptr<SharedDirectory> filled_directory(const std::filesystem::path& f
                                shortage.message()));
     release_freed_memory();
     is_shared = false;
+  } catch (const Error& error) {
+    if (error.code() != ErrorCode::kIo) throw;
+    team.together([] {});  // This throws if the cause was a lost worker.
+    if (team.index() == 0) job.log.warn(std::string("the workers cannot share the preparation: ") + error.what());
+    is_shared = false;
   }
   if (!made->is_own()) return made;
   if (!is_shared) fill(made->path());

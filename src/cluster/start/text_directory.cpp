@@ -20,6 +20,7 @@
 #include "data/spill/job_preparation.hpp"
 #include "setup/data/user_items.hpp"
 #include "setup/data/value_checks.hpp"
+#include "setup/memory.hpp"
 
 namespace concerto {
 namespace {
@@ -105,6 +106,12 @@ TextRecord record_of_spilled(const Preparation& task, const PreparedSizes& sizes
                     std::move(results.named_test),
                     results.reference_time,
                     std::move(results.merged)};
+  if (results.lacks_merged)
+    log.warn("the data exceeds the memory, so model.auto validates with only the latest time of each repeated pair");
+  if (results.lacks_unknown_left_out)
+    log.warn(
+        "the data exceeds the memory, so dropped and held-out interactions of unknown users or items are not stored as "
+        "seen; to leave them out of recommendations, pass the original file as --exclude");
   leave_out_validation_file(results.unknown_left_out, sizes.format, data, task.rules, pool);
   if (results.unknown_left_out.size() > 0)
     record.untrained = untrained_pairs(results.unknown_left_out, train.users(), train.items(), pool);
@@ -124,6 +131,12 @@ TextRecord record_of_spilled(const Preparation& task, const PreparedSizes& sizes
   const std::array first_users{cut_batches(users, 8 * (1 + train.entries() / users)).front()};
   log_unrated_marks(train.local_rows(Side::kUsers, first_users).values, task.rules, log);
   log_odd_users(train, log);
+  const std::uint64_t test_bytes = 8 * opened.held_out.facts().entries() + 32 * std::uint64_t{users};
+  if (!task.rules.is_implicit && !data.test.empty() && test_bytes < memory_left(task.budget) / 2) {
+    log_outliers(opened.held_out.of_users(std::array{RowRange{0, users}}, false).known.view(), train.users(),
+                 train.items(), dataset_options(data, task.rules), data.test,
+                 "correct the file, because such a value dominates the error metrics", log);
+  }
   return record;
 }
 

@@ -297,6 +297,7 @@ void ShardedTrainer::Impl::prepare_result() {
   const bool is_solved_anew = training_->restore_kept([&] {
     // Solving them twice would give other bytes. Partitioned users are not worth a second copy for that.
     if (run_.sharding.is_elastic && !is_partitioned) training_->save_kept(Side::kUsers);
+    if (run_.sharding.is_elastic && run_.sharding.is_transposed) training_->save_kept(Side::kItems);
   });
   gathered_users_ = std::vector<float>();
   if (is_partitioned || !(run_.are_users_apart || is_solved_anew)) return;

@@ -161,6 +161,7 @@ class SummingWay final : public ShardedWay {
   }
 
   void settle() override {
+    if (run_.sharding.is_transposed) return settle_summed_side();
     begin_sweep(Side::kUsers);
     settle_users(*sweep_);
   }
@@ -216,6 +217,36 @@ class SummingWay final : public ShardedWay {
     slots_.clear();
     while (slots_.size() < kRoundsInFlight)
       slots_.emplace_back(run_).solver = run_.solver()->tiles(inputs_, passes_ > 1);
+  }
+
+  /// Takes one more sweep without momentum, a round at a time and through host memory. Its rows belong to no epoch.
+  void settle_summed_side() {
+    if (std::exchange(run_.has_link_failed, nullptr)) cut_tiles();
+    run_.momentum = 0.0;
+    run_.measured_gram.clear();
+    begin_sweep(Side::kItems);
+    for (StepId step{0, Side::kItems, 0}; step.round <= tiles_ * passes_; ++step.round) {
+      run_step(step);
+      if (run_.sharding.ranks > 1) exchange_partials_now(step);
+      solve_systems(step);
+      const Exchange results = rows(step);
+      const GatherBlock& own = results.blocks[run_.sharding.rank];
+      const auto mine = results.buffer.subspan(own.offset, own.bytes);
+      auto next = results.buffer.begin();
+      for (const auto& part : run_.team.gather(data::Message(mine.begin(), mine.end())))
+        next = std::ranges::copy(part, next).out;
+      install(step);
+    }
+    if (run_.device != nullptr) run_.end_on_device();
+  }
+
+  void exchange_partials_now(const StepId& step) {
+    const std::vector<PartialGather> gathers = partials(step);
+    std::vector<data::Message> messages;
+    messages.reserve(gathers.size());
+    for (const PartialGather& to : gathers) messages.emplace_back(to.mine.begin(), to.mine.end());
+    auto next = gathers[run_.sharding.rank].received.begin();
+    for (const data::Message& part : run_.team.exchange(std::move(messages))) next = std::ranges::copy(part, next).out;
   }
 
   void pose_problem() {

@@ -69,14 +69,23 @@ bool have_same_files(const Team& team, const std::filesystem::path& path) {
     pack(times, file.modified_ns);
   }
   if (!is_common(checksum(listing))) return false;
-  if (is_common(checksum(times))) return true;
+  // Copies with equal times are compared only in places, because archives may give all files the same time.
+  constexpr std::size_t kPlaces = 16;
+  constexpr std::uint64_t kBytesOfPlace = 4096;
+  const bool are_times_equal = is_common(checksum(times));
   const LongStep step("comparing the copies of " + path.string());
   ChecksumStream contents;
-  for (const PartFile& file : files) {
-    scan_bytes(file.path, {0, file.size}, [&contents](std::string_view block) {
-      contents.update(std::as_bytes(std::span(block)));
-      return true;
-    });
+  for (Share place{0, kPlaces}; place.index < kPlaces; ++place.index) {
+    const std::vector<ByteRange> ranges = bytes_of_share(files, place);
+    for (std::size_t k = 0; k < files.size(); ++k) {
+      ByteRange range = ranges[k];
+      if (are_times_equal) range.end = std::min(range.end, range.begin + kBytesOfPlace);
+      scan_bytes(files[k].path, range, [&contents](std::string_view block) {
+        contents.update(std::as_bytes(std::span(block)));
+        return true;
+      });
+      if (are_times_equal && !range.empty()) break;
+    }
   }
   return is_common(contents.digest());
 }

@@ -11,7 +11,14 @@ namespace concerto::data {
 namespace {
 
 std::uint64_t lines_in(std::string_view text) {
-  return static_cast<std::uint64_t>(std::count(text.begin(), text.end(), '\n'));
+  constexpr std::size_t kBlock = 240;  // Counts that fit in a byte take an eighth of the vector instructions.
+  std::uint64_t lines = 0;
+  for (std::size_t first = 0; first < text.size(); first += kBlock) {
+    std::uint8_t count = 0;
+    for (const char c : text.substr(first, kBlock)) count = static_cast<std::uint8_t>(count + (c == '\n' ? 1 : 0));
+    lines += count;
+  }
+  return lines;
 }
 
 std::string_view last_line(std::string_view text) {

@@ -21,6 +21,8 @@ struct JobResults {
   RawRatings unknown_left_out;  ///< The left-out pairs whose user or item has no row.
   std::optional<double> reference_time;
   std::vector<MergedEntry> merged;
+  bool lacks_unknown_left_out = false;  ///< This and the next one are set if those entries did not fit in memory.
+  bool lacks_merged = false;
   std::vector<std::int64_t> sampled_times;  ///< Some times of the training set, including the latest.
 };
 

@@ -13,6 +13,13 @@ void LabelFile::append(std::string_view label) {
   if (unwritten_.text.size() + unwritten_.size() * sizeof(std::uint64_t) >= kBufferBytes) flush();
 }
 
+void LabelFile::append(const LabelBlock& block) {
+  for (std::size_t k = 0; k < block.size(); ++k) unwritten_.offsets.push_back(text_bytes_ += block[k].size());
+  unwritten_.text.insert(unwritten_.text.end(), block.text.begin(), block.text.end());
+  size_ += block.size();
+  flush();
+}
+
 void LabelFile::flush() {
   offsets_.write(size_ - unwritten_.size(), unwritten_.offsets);
   text_.write(unwritten_.offsets.front(), unwritten_.text);
@@ -37,6 +44,13 @@ LabelFinder::LabelFinder(const LabelFile& labels) : labels_(&labels) {
 }
 
 std::optional<std::uint32_t> LabelFinder::find(std::string_view label) {
+  // Labels are mostly asked for in ascending order.
+  constexpr std::size_t kNearby = 8;
+  for (std::size_t k = next_; k < std::min(block_.size(), next_ + kNearby); ++k) {
+    if (block_[k] != label) continue;
+    next_ = k + 1;
+    return static_cast<std::uint32_t>(begin_ + k);
+  }
   const auto after = std::ranges::upper_bound(firsts_, label, std::less<>{});
   if (after == firsts_.begin()) return std::nullopt;
   const std::uint64_t begin = static_cast<std::uint64_t>(after - firsts_.begin() - 1) * kBlockLabels;
@@ -47,6 +61,7 @@ std::optional<std::uint32_t> LabelFinder::find(std::string_view label) {
   const auto places = std::views::iota(std::uint32_t{0}, static_cast<std::uint32_t>(block_.size()));
   const auto found = std::ranges::partition_point(places, [&](std::uint32_t k) { return block_[k] < label; });
   if (found == places.end() || block_[*found] != label) return std::nullopt;
+  next_ = *found + 1;
   return static_cast<std::uint32_t>(begin + *found);
 }
 

@@ -29,6 +29,7 @@ class LabelFile {
 
   /// Adds a label. It can be read after the next `flush`.
   void append(std::string_view label);
+  void append(const LabelBlock& block);
   void flush();
 
   [[nodiscard]] std::uint64_t size() const noexcept { return size_; }
@@ -70,6 +71,7 @@ class LabelFinder {
   const LabelFile* labels_;
   std::vector<std::string> firsts_;
   std::uint64_t begin_ = 0;  // of `block_`
+  std::size_t next_ = 0;     // in `block_`, after the label that was last found
   LabelBlock block_;
 };
 

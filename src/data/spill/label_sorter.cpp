@@ -64,7 +64,7 @@ void LabelSorter::end_run(ThreadPool& pool) {
 void LabelSorter::add_run(const LabelBlock& block) {
   const std::uint64_t numbers = runs_.empty() ? 0 : runs_.back().end_number;
   runs_.push_back({labels_.size(), labels_.size() + block.size(), numbers, numbers});
-  for (std::size_t k = 0; k < block.size(); ++k) labels_.append(block[k]);
+  labels_.append(block);
 }
 
 void LabelSorter::add_entries(std::size_t run, EntryIndex count) {

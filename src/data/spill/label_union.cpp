@@ -79,7 +79,7 @@ LabelFile unite_labels(const LabelFile& own, const Workspace& space) {
       const data::Message sent =
           member == team.index() ? next_labels(range, next, range.size(), space) : data::Message();
       const LabelBlock block = labels_in(team.exchange(std::vector(team.size(), sent))[member]);
-      for (std::size_t k = 0; k < block.size(); ++k) all.append(block[k]);
+      all.append(block);
     }
   }
   all.flush();

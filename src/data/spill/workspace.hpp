@@ -45,6 +45,9 @@ class Workspace {
   /// The memory for the labels that are sorted together.
   [[nodiscard]] std::uint64_t label_bytes() const noexcept;
 
+  /// Whether optional results of this size may be kept in memory.
+  [[nodiscard]] bool can_keep(std::uint64_t bytes) const noexcept { return bytes <= options_.memory_bytes / 4; }
+
   /// Gives batches what the tables leave. IdShortage where that is too little for so many entries. The arguments are
   /// those of the whole team, and all members get the same plan.
   void plan(const IdTables& tables, EntryIndex entries);

@@ -50,11 +50,15 @@ std::vector<RowIndex> RankingSums::users_to_rank(const HeldOut& held_out, std::s
 }
 
 RankingSums::RankingSums(const std::vector<Metric>& metrics, RowIndex items, RowIndex test_users) : items_(items) {
+  constexpr std::uint32_t kLeastSample = 100;
+  const bool has_coverage =
+      std::ranges::count(metrics, MetricKind::kCoverage, &Metric::kind) > 0;  // A sample lowers it.
   for (const Metric& metric : metrics) {
     if (!metric.is_ranking()) continue;
     longest_ = std::max(longest_, metric.k);
     includes_seen_ = includes_seen_ || metric.includes_seen;
-    one_in_ = sampling_ratio(test_users, metric.sampled_users);
+    if (metric.sampled_users > 0 && !has_coverage)
+      one_in_ = sampling_ratio(test_users, std::max(metric.sampled_users, kLeastSample));
     One one{metric};
     if (metric.kind == MetricKind::kCoverage) one.seen.resize(items);
     metrics_.push_back(std::move(one));

@@ -1,5 +1,6 @@
 """Workers that prepare a file together get the data, the defaults and the errors of one process."""
 import gzip
+import os
 import random
 import re
 import unittest
@@ -92,6 +93,17 @@ class PreparingTest(ElasticJobsTest):
             message = re.search(rf"train.csv:{number}.*", self.train(0, status=2))[0]
             self.assertIn(message, self.train(3, status=2))
             self.assertEqual(self.outputs(), [])
+
+    def test_copies_in_another_order_are_not_spliced(self):
+        self.train(0)
+        expected = self.read_json("report.json")["data"]["train_entries"]
+        (self.scratch / "other/out").mkdir(parents=True)
+        (self.scratch / "other/run.toml").write_text(CONFIG)
+        self.write("other/train.csv", self.lines[::-1])
+        for name in ("train.csv", "other/train.csv"):
+            os.utime(self.scratch / name, (10**9, 10**9))
+        self.train(2, IMPLICIT, script='[ $CONCERTO_RANK = 0 ] || cd other; exec "$@"')
+        self.assertEqual(self.read_json("report.json")["data"]["train_entries"], expected)
 
     def test_an_encrypted_job_has_the_same_loss(self):
         self.train(0)

@@ -51,7 +51,7 @@ class WideDataTest(ElasticJobsTest):
 
     def test_early_stopping_a_warm_start_and_a_condition(self):
         self.call(PROGRAM, "synth", "--users", 400, "--items", 3000, "--entries", 50000, "--rank", 3, "--implicit",
-                  "--zipf", 0.3, "--out", "wide")
+                  "--zipf", 0.1, "--signal", 3, "--out", "wide")
         self.train(0, *CLICKS, "solver.epochs=2", "output.model=out/first")
         settings = (*CLICKS, "model.warm_start=out/first", "data.validation=0.1", "solver.stop_after=2")
         self.train(0, *settings)
@@ -69,6 +69,15 @@ class WideDataTest(ElasticJobsTest):
                        "--resume")
         self.assertEqual(self.read_json("report.json")["snapshots"]["resumed_epoch"], 4)
         self.expect_near(self.final(), expected, 2e-4)
+
+    def test_the_users_of_an_epoch_with_momentum_are_solved_again(self):
+        settings = (*RATINGS, "solver.accelerate=false", "solver.momentum=0.6", "data.validation=0.1",
+                    "solver.stop_after=1", "model.regularization=0.02", "solver.epochs=50")
+        self.train(0, *settings)
+        expected = self.final()
+        self.train(3, *settings)
+        self.assertLess(self.read_json("report.json")["final"]["kept_epoch"], 50)
+        self.assertAlmostEqual(self.final()["rmse"], expected["rmse"], delta=3e-4)
 
     def test_lost_items_are_recomputed(self):
         settings = (*CLICKS, "solver.epochs=40", "evaluate.every=1")

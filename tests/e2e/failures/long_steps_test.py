@@ -12,6 +12,7 @@ solver = {epochs = 3}
 compute = {backend = "cpu", threads = 1}
 output = {model = "out/model", report = "report.json"}
 """
+SLOW = ("emulation.pace=10", "emulation.slow_ranks=1", "emulation.slow_factor=4", "replication.placement=leased")
 SHORT_LIMITS = ("cluster.heartbeat_ms=100", "cluster.stalled_after_ms=1000", "cluster.operation_limit_ms=1000")
 
 
@@ -64,17 +65,26 @@ class LongStepsTest(ElasticJobsTest):
         self.assertAlmostEqual(self.final()["metrics"]["recall@20"], sampled["metrics"]["recall@20"], places=5)
 
     def test_a_slow_worker_gets_fewer_partitioned_users(self):
-        slow = ("emulation.pace=20", "emulation.slow_ranks=1", "emulation.slow_factor=4", "replication.placement=leased")
         for loss, tolerance in (("squared", 1e-3), ("softmax", 0.02)):
             with self.subTest(loss):
                 settings = (f"model.loss={loss}", "solver.epochs=6")
                 self.train(0, *settings)
                 expected = self.final()["loss"]
-                rank = int(re.search(r"rank (\d) took .* times as long", self.train(3, *settings, *slow))[1])
+                rank = int(re.search(r"rank (\d) took .* times as long", self.train(3, *settings, *SLOW))[1])
                 report = self.read_json("report.json")
                 self.assertEqual(report["replication"]["layout"], "partitioned")
                 self.assertLess(report["replication"]["leases"]["shares"][rank], 0.25)
                 self.assertAlmostEqual(self.final()["loss"] / expected, 1, delta=tolerance)
+        self.call(PROGRAM, "recommend", "out/model", "--users", 1)
+
+    def test_leases_outlast_a_refit_with_other_blocks(self):
+        # The validation set takes all interactions of some users. With them, the users have larger chunks.
+        lines = (f"u{k % 16390},i{k * k % 499}\n" for k in range(30000))
+        (self.scratch / "few.csv").write_text("user,item\n" + "".join(lines))
+        log = self.train(2, "data.train=few.csv", 'data.test=""', "data.validation=0.2", "solver.refit=true",
+                         "solver.epochs=4", "solver.stop_after=9", *SLOW)
+        self.assertRegex(log, "(?s)times as long.*refitting")
+        self.call(PROGRAM, "recommend", "out/model", "--users", "u1")
 
 
 if __name__ == "__main__":

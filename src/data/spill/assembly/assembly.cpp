@@ -157,7 +157,9 @@ void Assembly::take_left_out(const Selection& selection, const FileRows& rows) {
       divide_by_rows(*entries, rows, part.known, other_counts_, unknown, *space_);
   }
   part.known.values.discard();
-  results_->unknown_left_out = collect_pairs(unknown, *rows.file, *space_);
+  constexpr std::uint64_t kBytesOfPair = 50;
+  results_->lacks_unknown_left_out = !space_->can_keep(kBytesOfPair * space_->team().sum(unknown.size));
+  if (!results_->lacks_unknown_left_out) results_->unknown_left_out = collect_pairs(unknown, *rows.file, *space_);
   if (space_->team().any(part.known.size > 0)) others_.push_back(std::move(part));
 }
 
@@ -220,6 +222,9 @@ void Assembly::write_training(RowPiece& own) {
     prepared::MatrixWriter& by_user = writer_->by_user();
     for (const MergedEntry& one : piece.times.merged)
       results_->merged.push_back({one.time, by_user.entries() + one.entry, one.value});
+    constexpr std::uint64_t kCopies = 4;  // while they are written and read
+    results_->lacks_merged |= !space_->can_keep(kCopies * sizeof(MergedEntry) * results_->merged.size());
+    if (results_->lacks_merged) results_->merged = std::vector<MergedEntry>();
     by_user.append(piece.first, piece.matrix.view(), piece.times);
   });
 }
