@@ -72,7 +72,9 @@ TrainOptions train_options(const Config& given) {
   if (options.preconditions) {
     options.cg_steps = 2;
     const bool is_turned_off = !config.solver.accelerate && std::ranges::count(config.named, "solver.accelerate") > 0;
-    options.accelerate = is_synchronous && !is_turned_off && config.solver.momentum == 0.0;
+    const bool starts_strong =
+        is_synchronous || (config.replication.control == "auto" && options.objective.is_implicit());
+    options.accelerate = starts_strong && !is_turned_off && config.solver.momentum == 0.0;
   }
   options.tolerance = is_synchronous ? config.solver.tolerance : 0.0;
   options.threads = config.compute.threads;

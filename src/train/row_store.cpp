@@ -127,6 +127,20 @@ void RowStore::for_each_part(RowRange rows, const std::function<void(RowRange)>&
   });
 }
 
+void RowStore::forget(RowRange rows) {
+  constexpr float kNearlyZero = 1e-12F;
+  const RowRange local = numbers_.local(rows);
+  auto* const in_host = dynamic_cast<HostTable*>(buffer_.get());
+  FactorTable staged;
+  if (in_host == nullptr) staged = FactorTable::partial({local_rows_, shape_.rank, false});
+  FactorTable& table = in_host != nullptr ? in_host->factors : staged;
+  table.hold(local);
+  for_each_part(local, [&](RowRange part) {
+    for (RowIndex row = part.begin; row < part.end; ++row) std::ranges::fill(table.row(row), kNearlyZero);
+  });
+  if (in_host == nullptr) backend_->write_rows(*buffer_, local, staged);
+}
+
 bool RowStore::take_changed(RowRange rows) {
   std::atomic<bool> is_finite = true;
   for_each_part(rows, [&](RowRange part) {

@@ -107,6 +107,11 @@ class RowStore {
   /// The host has the rows after Backend::finish_reads().
   void begin_download(RowRange rows) const;
 
+  /// Makes these rows of the backend nearly zero. Random users serve only the first sweep. Over-relaxation would keep a
+  /// trace of them, which outweighs the solution of a user with tiny weights. Exact zeros would mark a user without
+  /// interactions.
+  void forget(RowRange rows);
+
   /// As note_changed(), and returns whether the rows are finite.
   [[nodiscard]] bool take_changed(RowRange rows);
   /// Makes `copy` equal to factors().

@@ -10,25 +10,6 @@
 #include "train/solvers/support.hpp"
 
 namespace concerto {
-namespace {
-
-/// The random users serve only the first sweep. Over-relaxation would keep a trace of them, which the loss does not
-/// show, but which outweighs the solution of a user with tiny weights. Exact zeros would mark a user without
-/// interactions.
-void set_nearly_zero(Backend& backend, const TrainedTable& users, RowRange rows) {
-  constexpr float kNearlyZero = 1e-12F;
-  auto* const in_host = dynamic_cast<HostTable*>(&users.store.buffer());
-  FactorTable staged;
-  if (in_host == nullptr) staged = FactorTable::partial({users.entries.rows, users.store.shape().rank, false});
-  FactorTable& table = in_host != nullptr ? in_host->factors : staged;
-  table.hold(rows);
-  users.store.for_each_part(rows, [&](RowRange part) {
-    for (RowIndex row = part.begin; row < part.end; ++row) std::ranges::fill(table.row(row), kNearlyZero);
-  });
-  if (in_host == nullptr) backend.write_rows(users.store.buffer(), rows, staged);
-}
-
-}  // namespace
 
 TrainingRun::TrainingRun(Backend& its_backend, const Dataset& its_data, const SharedHeldOut& test_part,
                          const SharedHeldOut& validation_part, const TrainOptions& its_options,
@@ -116,7 +97,7 @@ void TrainingRun::forget_start(Side side, std::span<const RowRange> ranges) {
     return;
   TrainedTable& mine = table(side);
   for (const RowRange rows : ranges) {
-    set_nearly_zero(backend, mine, mine.numbers.local(rows));
+    mine.store.forget(rows);
     if (sharding.is_transposed) mine.store.note_changed(rows);  // Tiles may begin with the rows of the host.
   }
 }

@@ -34,6 +34,7 @@ struct AutoDialOptions {
   bool has_step_overhead = false;   ///< a step costs something however few its blocks
   bool may_change_steps = true;
   double window_bytes = 1 << 20;  ///< on their way to one rank
+  double stale_epochs = 1.0;      ///< So many asynchronous epochs make the progress of one synchronous epoch.
 };
 
 /// Where the run is.

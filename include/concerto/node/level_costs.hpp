@@ -26,6 +26,7 @@ struct RunConditions {
   double slowest = 0.0;             ///< its sweep
   double lockstep = 0.0;            ///< a sweep of the slowest half-sweeps
   std::array<double, 2> fastest{};  ///< half-sweeps, by Side: what stragglers leave as it is
+  double stale_epochs = 1.0;        ///< See AutoDialOptions.
 };
 
 /// `mean.sweeps` and `mean.waiting` are of the setting that began with that sweep. O(ranks).

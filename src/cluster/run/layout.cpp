@@ -93,10 +93,9 @@ ShardedOptions layout_by_users(const Config& config, const TrainOptions& options
 
 }  // namespace
 
-/// Softmax samples the negatives of each user from all items, and asynchronous SGD has no transposed form.
 ShardedOptions job_layout(const Config& config, const TrainOptions& options, const RowLengths& users,
                           const RowLengths& items, Rank founders, bool lacks_memory) {
-  const bool is_symmetric = !options.objective.is_softmax() && !config.replication.is_asynchronous();
+  const bool is_symmetric = make_row_solver(options)->is_symmetric() && !config.replication.is_asynchronous();
   if (items.rows > users.rows && is_symmetric && founders > 1 && !config.compute.deterministic) {
     const auto [longer, shorter] = std::pair(items, users);
     ShardedOptions layout = layout_by_users(config, options, longer, shorter, founders, lacks_memory);

@@ -8,6 +8,7 @@
 #include "cluster/run/rank_memory.hpp"
 #include "cluster/run/ranked_training.hpp"
 #include "comm/nccl/device_collectives.hpp"
+#include "train/solvers/row_solver.hpp"
 
 namespace concerto {
 namespace {
@@ -53,7 +54,9 @@ void RankedTraining::take_result(const TrainObserver& observer) {
 }
 
 void RankedTraining::gather_facts(const Roster& roster, Communicator& communicator) {
-  facts_.level = inputs().config.replication.level;
+  const bool began_strong =
+      inputs().config.replication.control == "auto" && make_row_solver(inputs().options)->prefers_lockstep();
+  facts_.level = began_strong ? "strong" : inputs().config.replication.level;
   facts_.ranks = communicator.size();
   facts_.collectives = transport_name(communicator);
   facts_.is_partitioned = layout_.is_partitioned;
@@ -71,7 +74,7 @@ void RankedTraining::gather_facts(const Roster& roster, Communicator& communicat
     if (const std::unique_ptr<VersionLog> versions = std::move(versions_)) versions->finish();
   });
   const ReplicationConfig& config = inputs().config.replication;
-  facts_.dial = gather_dial_facts(steps, config, group_->rosters_after(0), dial_meter_);
+  facts_.dial = gather_dial_facts(steps, config, origin_.dial.setting, group_->rosters_after(0), dial_meter_);
   if (config.leases_between_epochs) facts_.leases = strong_->lease_facts(group_->rosters_after(0));
   facts_.sentinel.max_drift = config.sentinel.max_drift;
   facts_.sentinel.within_ms = config.sentinel.within_ms;

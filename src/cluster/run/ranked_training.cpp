@@ -31,10 +31,14 @@ namespace {
 DialOrigin dial_origin_of(Rank founders, const RankedInputs& inputs) {
   const ReplicationConfig& config = inputs.config.replication;
   DialSetting setting = first_setting(founders > 1 ? config : ReplicationConfig{});
+  const bool chooses_strong = config.control == "auto" && make_row_solver(inputs.options)->prefers_lockstep();
+  if (chooses_strong) {
+    for (TableLevel& table : setting.levels) table.level = Level::kStrong;
+  }
   // Short steps cost more than they hide, so strong takes as many as it does by collectives.
   // Leases that alternate need short ones, to tell speeds early.
   const bool descends = !inputs.options.traits().solves_rows;
-  if (config.rounds == 0 && (config.placement == "ring" ? config.level == "strong" : descends)) {
+  if (config.rounds == 0 && (config.placement == "ring" ? config.level == "strong" || chooses_strong : descends)) {
     const Dataset& train = inputs.data.train;
     setting.steps.fill(
         descends ? kPartsPerRank * founders

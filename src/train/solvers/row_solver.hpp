@@ -101,6 +101,10 @@ class RowSolver {
   [[nodiscard]] virtual double scheduled_momentum(std::uint32_t /*epoch*/, Side /*side*/) const { return 0.0; }
   /// Whether training from scratch begins with positive users and zero items, instead of normal values for both.
   [[nodiscard]] virtual bool starts_positive() const { return false; }
+  /// Whether the solver follows a schedule that stale or skipped sweeps spoil.
+  [[nodiscard]] virtual bool prefers_lockstep() const = 0;
+  /// Whether tiles() can also solve the users, so that the items can be partitioned.
+  [[nodiscard]] virtual bool is_symmetric() const = 0;
   [[nodiscard]] virtual UpdatePlan update_plan() const = 0;
 
   /// Everything that `items` refers to must outlive the result.

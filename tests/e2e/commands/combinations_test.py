@@ -119,6 +119,13 @@ class CombinationsTest(ProgramTest):
                     if name in ("ALS with features", "ratings with features"):  # The loss includes the priors.
                         self.assertAlmostEqual(self.report()["final"]["loss"] / alone["final"]["loss"], 1, delta=0.02)
 
+    def test_the_automatic_level_begins_with_the_iteration_of_one_process(self):
+        self.train(*CLICKS, "solver.epochs=3")
+        alone = self.report()["final"]["loss"]
+        self.train(*CLICKS, "solver.epochs=3", "replication.control=auto")
+        self.assertEqual(self.report()["replication"]["level"], "strong")
+        self.assertAlmostEqual(self.report()["final"]["loss"] / alone, 1, delta=1e-3)
+
     def test_synchronous_jobs_converge_in_the_epoch_of_one_process(self):
         weighted = [CLICKS[1], "model.alpha=2"]
         for kind in (CLICKS, weighted, ["solver.inner=pcg"]):

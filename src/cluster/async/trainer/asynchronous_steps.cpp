@@ -96,7 +96,14 @@ void AsynchronousTrainer::Impl::solve(const BlockStep& step) {
   const TableSide& mine = sides_[index(step.table)];
   if (are_priors_stale(step)) fit_priors(step);
   const FactorTable* const prior = mine.priors->of(plan_.rows_of(step.blocks, step.table));
-  const MovedSide moved{&target.store().buffer(), ratings_of(step.table), mine.entries.view(), prior, 0.0, is_strong_};
+  const std::unique_ptr<RowSolver> solver = make_row_solver(options_);
+  if (step.table == Side::kUsers && epoch_of(step) == 1 && !starts_warm_ && solver->starts_positive()) {
+    for (const RowRange rows : plan_.rows_of(step.blocks, step.table)) target.store().forget(rows);
+  }
+  const double momentum =
+      is_strong_ && options_.preconditions ? solver->scheduled_momentum(epoch_of(step), step.table) : 0.0;
+  const MovedSide moved{
+      &target.store().buffer(), ratings_of(step.table), mine.entries.view(), prior, momentum, is_strong_};
   RowSweep& sweep = sweep_of(step);
   const auto is_rounded = [this](BlockId b) { return is_to_be_rounded(b, is_strong_); };
   if (device_of(backend_) != nullptr && std::ranges::all_of(step.blocks, is_rounded))

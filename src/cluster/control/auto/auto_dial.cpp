@@ -118,6 +118,7 @@ std::optional<DialWish> AutoDial::decide(const AutoMoment& now) {
   if (run.ranks < 2 || options_.always_takes_turns || std::ranges::any_of(heard_at_, is_silent)) return std::nullopt;
   if (level().level != Level::kStrong) damped_ = run.mean.damped;
   run.mean.damped = damped_;
+  run.stale_epochs = options_.stale_epochs;
   weigh(run, std::min(elapsed, run.slowest));
 
   const double left = options_.epochs - now.progress;
@@ -230,6 +231,9 @@ std::optional<DialWish> AutoDial::choose_level(const RunConditions& run, const A
     }
     const bool is_cheapest = strong < predicted_cost(run, kEventualLevel, options_.is_adding);
     if (!is_strong && is_cheapest && saved_by_strong_ >= kPriceOfTightening * sweep + run.mean.delay) {
+      if (options_.stale_epochs > 1.0)
+        return wish_for(Level::kStrong,
+                        "the solver needs fewer epochs without staleness, so " + gain_in_words(strong, cost));
       return wish_for(Level::kStrong, fmt::format("{:.0f} % of the item updates are lost to concurrent writes, so {}",
                                                   100.0 * run.mean.damped, gain_in_words(strong, cost)));
     }

@@ -130,10 +130,10 @@ std::unique_ptr<DialService> make_dial_service(const ServiceSetup& setup, const 
   return std::make_unique<DialOverMesh>(setup, start, std::move(requests), meter);
 }
 
-DialFacts gather_dial_facts(RankSteps& steps, const ReplicationConfig& config, std::span<const Roster> history,
-                            const DialMeter& meter) {
+DialFacts gather_dial_facts(RankSteps& steps, const ReplicationConfig& config, const DialSetting& first,
+                            std::span<const Roster> history, const DialMeter& meter) {
   DialFacts facts{config.control, config.placement};
-  DialPosition position{first_setting(config)};
+  DialPosition position{first};
   std::vector<DialMeasure> mine;
   for (const Roster& roster : history) {
     const DialSetting from = position.setting;

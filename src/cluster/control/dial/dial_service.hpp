@@ -38,7 +38,7 @@ class DialService : public RunService {
 
 /// Of a whole run, rollbacks included; by all its members. One exchange, and none where nothing has changed. Error{kIo}
 /// as of RankSteps.
-[[nodiscard]] DialFacts gather_dial_facts(RankSteps& steps, const ReplicationConfig& config,
+[[nodiscard]] DialFacts gather_dial_facts(RankSteps& steps, const ReplicationConfig& config, const DialSetting& first,
                                           std::span<const Roster> history, const DialMeter& meter);
 
 }  // namespace concerto

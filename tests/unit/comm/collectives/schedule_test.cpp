@@ -38,7 +38,7 @@ bool run(std::vector<Member>& members) {
     is_moving = false;
     for (Rank self = 0; self < members.size(); ++self) {
       Member& member = members[self];
-      const auto& [peers, neighbours, receives, sends] = member.schedule;
+      const auto& [peers, neighbours, receives, sends, offers_all] = member.schedule;
       for (; member.sent < sends.size() && sends[member.sent].after <= member.received; ++member.sent) {
         const Transfer& send = sends[member.sent];
         const Bytes& from = member.is_one_buffer ? member.fill : member.give;
