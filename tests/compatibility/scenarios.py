@@ -73,6 +73,9 @@ class Player:
         self.port = 0
         (folder / "control").mkdir(mode=0o700)
         self.variables = {"CONCERTO_CONTROL_DIR": str(folder / "control")}  # Other jobs on the machine stay unseen.
+        # Rounding can change which negatives softmax draws, and so move the loss of a tiny model by more than 1 %.
+        if "avx512f" in pathlib.Path("/proc/cpuinfo").read_text(encoding="utf-8"):
+            self.variables["CONCERTO_INSTRUCTION_SET"] = "avx2"
         self.errors = ""  # What the last call wrote to standard error, to explain a failure.
 
     def __enter__(self) -> "Player":

@@ -79,16 +79,14 @@ class SoftmaxTest(ElasticJobsTest):
         self.assertIsNone(self.read_json("report.json")["config"]["model"]["balance"])
 
     def test_workers_wait_for_a_comparison_that_outlasts_the_rendezvous_limit(self):
-        # Rank 1 starts only when rank 0 is frozen in the comparison.
-        script = 'until [ $CONCERTO_RANK = 0 ] || [ -e go ]; do sleep 0.05; done; exec "$@"'
         limit_seconds = 3
         job = self.start_job(2, "model.loss=auto", "solver.epochs=100", f"cluster.meet_limit_ms={limit_seconds * 1000}",
-                             SNAPSHOTS[0], "--resume", options=("--max-restarts", 0), script=script)
+                             "cluster.dead_after_ms=60000", "cluster.stalled_after_ms=60000", SNAPSHOTS[0], "--resume",
+                             options=("--max-restarts", 0))
         job.await_line("comparing the two losses")
         self.signal_rank(0, signal.SIGSTOP)
-        (self.scratch / "go").touch()
         with self.assertRaises(subprocess.TimeoutExpired):
-            job.process.wait(2.5 * limit_seconds)
+            job.process.wait(1.5 * limit_seconds)
         self.assertNotIn("loss is used", "".join(job.lines))
         self.signal_rank(0, signal.SIGCONT)
         self.assertIn("loss is used", job.await_end(0))

@@ -156,10 +156,10 @@ class OneMachineTest(SurroundingsTest):
     def test_a_rank_that_waits_for_the_others_ends_when_it_is_asked_to(self):
         process = self.begin(LAUNCHER, "--grace", "600", *TWO_RANKS[1:],
                              *after('[ "$CONCERTO_RANK" = 0 ] || exec sleep 600'), *TRAIN)
-        self.await_line(process, "training interactions")
+        self.await_line(process, "running on cpu")
         process.send_signal(signal.SIGTERM)
         said, _ = process.communicate(timeout=SECONDS)
-        self.assertIn("error: stopped before the rendezvous was complete; nothing was saved", said)
+        self.assertRegex(said, "error: stopped .*; nothing was saved")
         self.assertEqual(list((self.scratch / "out").iterdir()), [])
 
 

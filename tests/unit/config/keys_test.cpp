@@ -110,7 +110,7 @@ TEST(ConfigToJson, HasEveryKeyWithDefaultsFilledIn) {
       R"("store_silence_ms": 60000, "ports": null}, )"
       R"("security": {"require_encryption": false, "trusted_fabric": false, "plain_channel": false, "authority": null, "certificate": null, )"
       R"("private_key": null, "credentials": null, "at_rest_key": null, "audit_log": null}, )"
-      R"("evaluate": {"metrics": ["rmse", "mae"], "every": 1, "sampled_users": 300, )"
+      R"("evaluate": {"metrics": ["rmse", "mae"], "every": 1, "sampled_users": 300, "final_users": 0, )"
       R"("clip": "none", "item_to_item": false}, )"
       R"("output": {"model": "out", "keep_seen": false, "report": null, "publish_if": null, "versions": null, "tag": null, )"
       R"("snapshots": null, "snapshot_every": "10m", "snapshot_keep": 3}, )"

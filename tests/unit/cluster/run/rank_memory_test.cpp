@@ -72,12 +72,20 @@ TEST(JobLayout, PartitionsWhenThatSendsLessOrMemoryIsShort) {
   EXPECT_TRUE(square.layout().is_partitioned);
 }
 
+TEST(JobLayout, PartitionsTheLongerSideAlsoWithLeases) {
+  JobOfShape wide(100, 100'000, 512);
+  wide.config.replication.placement = "leased";
+  wide.config.replication.leases_between_epochs = true;
+  EXPECT_TRUE(wide.layout(true).is_partitioned);
+  EXPECT_EQ(wide.layout(true).partitioned_side(), Side::kItems);
+}
+
 TEST(JobLayout, KeepsAlsReplicatedWhereASettingNeedsIt) {
   for (const auto& [change, setting] : std::vector<std::pair<void (*)(Config&), std::string>>{
            {[](Config& c) { c.compute.deterministic = true; }, "compute.deterministic"},
            {[](Config& c) { c.replication.collective = "factors"; }, "replication.collective"},
            {[](Config& c) { c.replication.control = "auto"; }, "replication.control"},
-           {[](Config& c) { c.replication.placement = "leased"; }, "replication.placement"},
+           
            {[](Config& c) { c.replication.level = "bounded"; }, "replication.level"}}) {
     JobOfShape tall(100'000, 100, 512);
     change(tall.config);
