@@ -105,11 +105,6 @@ ShardedOptions job_layout(const Config& config, const TrainOptions& options, con
   return layout_by_users(config, options, users, items, founders, lacks_memory);
 }
 
-bool needs_all_items(const Config& config, const SharedData& data) {
-  return !data.features.empty() || config.model.uses_times() ||
-         (!config.output.publish_if.empty() && data.test.is_there());
-}
-
 std::string describe_layout(const Config& config, const TrainOptions& options, const ShardedOptions& layout,
                             RowIndex users, RowIndex items, bool lacks_memory) {
   if (!layout.is_partitioned) return {};

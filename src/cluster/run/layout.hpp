@@ -6,8 +6,6 @@
 #include "concerto/config/config.hpp"
 #include "concerto/train/shards.hpp"
 
-#include "setup/data/training_data.hpp"
-
 namespace concerto {
 
 /// What must change before users can be partitioned, in words that follow "to partition the users, ". Empty if they
@@ -18,9 +16,6 @@ namespace concerto {
 /// layout does not fit on some worker. Error{kUnsupported} if the settings ask for what cannot be done.
 [[nodiscard]] ShardedOptions job_layout(const Config& config, const TrainOptions& options, const RowLengths& users,
                                         const RowLengths& items, Rank founders, bool lacks_memory);
-
-/// Whether the first worker must collect partitioned items after training, to adjust or to judge the model.
-[[nodiscard]] bool needs_all_items(const Config& config, const SharedData& data);
 
 /// One line for the log on the layout and the reason for it; empty for the replicated layout.
 [[nodiscard]] std::string describe_layout(const Config& config, const TrainOptions& options,

@@ -228,6 +228,11 @@ std::string remedies(const WorkerMemory& job, Rank workers, std::uint64_t room) 
 
 }  // namespace
 
+bool needs_all_items(const Config& config, const SharedData& data) {
+  return !data.features.empty() || config.model.uses_times() ||
+         (!config.output.publish_if.empty() && data.test.is_there());
+}
+
 std::uint64_t predict_sampling_bytes(const MemoryShape& shape) {
   const std::uint64_t rows = std::uint64_t{std::min(shape.users, kSampledRows)} + std::min(shape.items, kSampledRows);
   const std::uint64_t bytes = rows * (shape.rank + (shape.biases ? 1 : 0)) * sizeof(float);

@@ -75,7 +75,9 @@ void Node::partials_exchanged(const StepId& step) {
 }
 
 void Node::systems_solved(const StepId& step) {
-  if (phase_ == Phase::kTraining) schedule_->systems_solved(step, out_);
+  if (phase_ != Phase::kTraining) return;
+  schedule_->systems_solved(step, out_);
+  end_epoch_if_complete();
 }
 
 void Node::rows_exchanged(const StepId& step) {

@@ -142,12 +142,12 @@ PreparedFacts spill_file(SpilledPreparation& work, const std::filesystem::path& 
                          const Splits& splits, const std::function<void(const RawRatings&)>& after_reading,
                          const std::function<void()>& add_test) {
   ReadOptions reading = rules.reading;
-    const bool needs_all_times = rules.building.keep_times || rules.building.half_life_seconds > 0.0;
+  const bool needs_all_times = rules.building.keep_times || rules.building.half_life_seconds > 0.0;
   reading.keep_times = needs_all_times || needs_times(splits.test) || needs_times(splits.validation);
-    const auto read = [&](const ReadOptions& options) { return work.read(Input::kTraining, path, options); };
+  const auto read = [&](const ReadOptions& options) { return work.read(Input::kTraining, path, options); };
   const RawRatings about =
       rules.wants_times && !reading.keep_times ? read_with_any_times(read, reading, rules.log) : read(reading);
-    after_reading(about);  // It may change the rules.
+  after_reading(about);  // It may change the rules.
   DatasetOptions building = rules.building;
   building.keep_times = building.keep_times || rules.wants_times;
   const bool may_read_again = !needs_all_times && !rules.wants_times && may_need_times(about.read_as, building);

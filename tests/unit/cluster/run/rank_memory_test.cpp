@@ -85,7 +85,7 @@ TEST(JobLayout, KeepsAlsReplicatedWhereASettingNeedsIt) {
            {[](Config& c) { c.compute.deterministic = true; }, "compute.deterministic"},
            {[](Config& c) { c.replication.collective = "factors"; }, "replication.collective"},
            {[](Config& c) { c.replication.control = "auto"; }, "replication.control"},
-           
+
            {[](Config& c) { c.replication.level = "bounded"; }, "replication.level"}}) {
     JobOfShape tall(100'000, 100, 512);
     change(tall.config);

@@ -133,7 +133,7 @@ class ElasticRanks {
   void ask_to_leave(Rank rank) { std::ranges::find(form().members, rank, &RosterMember::rank)->is_leaving = true; }
   void roll_back(const std::optional<TrainingState>& to) {
     form().stage = RunStage::kStarting;
-history_.back().snapshot = "a checkpoint";
+    history_.back().snapshot = "a checkpoint";
     start(to);
   }
   void advance(RunStage stage) {

@@ -79,7 +79,7 @@ class SpillTest : public ReaderTest {
       spill::JobPreparation job{team, own != 1};
       SpillOptions room = room_;
       room.job = &job;
-room.memory_bytes += std::uint64_t{4} << 20U;  // for the messages
+      room.memory_bytes += std::uint64_t{4} << 20U;  // for the messages
       ThreadPool pool(own == 0 ? 2 : 1);
       EXPECT_NO_THROW(team.together([&] {
         SpilledPreparation preparation(directory_ / fmt::format("worker{}", own), room, pool);

@@ -55,14 +55,14 @@ TEST(JobRecovery, SomeEndsAreNoLosses) {
     job.lose(1, {.value = status}, status == 137 ? "out of memory" : "");
     EXPECT_THAT(job.conclude(), ElementsAre(status));
   }
-  }
+}
 
 TEST(JobRecovery, AWorkerThatDiesWhileLoadingIsRestarted) {
   SimulatedJob starting(pairs(1, 9));
   starting.end_process(1);
   starting.run_for(kWhile);
   EXPECT_EQ(starting.failure, "");
- EXPECT_EQ(starting.starts.size(), 3U);
+  EXPECT_EQ(starting.starts.size(), 3U);
 }
 
 TEST(JobRecovery, AStatusOfItsOwnEndsTheJobAlsoOfAnExpelledOrAdoptedRank) {

@@ -1,5 +1,5 @@
 // See item_measures.hpp. In this file, users and items are those of the model.
-#include "train/metrics/item_measures.hpp"
+#include "train/item_measures.hpp"
 
 #include <algorithm>
 #include <limits>
