@@ -113,7 +113,7 @@ void Member::enter(const Roster& next) {
   next_beat_ = now_;
   reconnections_ = next.change == RosterChange::kReconnected ? reconnections_ + 1 : 0;
   if (next.change == RosterChange::kJoined) epochs_since_join_ = 0;
-  if (next.stage == RunStage::kStarting) furthest_epoch_ = 0;
+  if (next.stage == RunStage::kStarting && reconnections_ == 0) furthest_epoch_ = 0;
   if (next.formed == next.epoch) {
     collective_.reset();
     monitor_.excuse_stalls();
