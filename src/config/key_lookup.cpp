@@ -13,12 +13,12 @@ const KeyRule* find_rule(std::string_view name) {
 }
 
 std::span<const std::string_view> key_names() {
-  static const std::vector<std::string_view> kNames = [] {
+  static const std::vector<std::string_view> all_names = [] {
     std::vector<std::string_view> names;
     for (const KeyRule& rule : key_rules()) names.push_back(rule.name);
     return names;
   }();
-  return kNames;
+  return all_names;
 }
 
 }  // namespace concerto::config

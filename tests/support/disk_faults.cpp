@@ -41,7 +41,7 @@ Fault fault_at(const char* name, Call call, const char* path) {
   const bool lasts = is("enospc") || is("unreadable") || is("trace");
   if (count < chosen || (count > chosen && !lasts) || (is("enospc") && call == Call::kRemoves)) return Fault::kNone;
   ::dprintf(STDERR_FILENO, "disk fault: %s %s\n", name, path);
-  if (is("stop")) ::raise(SIGSTOP);
+  if (is("stop")) (void)::raise(SIGSTOP);
   while (is("hang")) ::pause();
   const auto end = std::chrono::steady_clock::now() + std::chrono::seconds(3);
   while (is("busy") && std::chrono::steady_clock::now() < end) continue;
@@ -52,14 +52,14 @@ Fault fault_at(const char* name, Call call, const char* path) {
 
 Fault fault_at(const char* name, Call call, int descriptor) {
   char link[32];
-  char path[PATH_MAX] = {};
-  std::snprintf(link, sizeof link, "/proc/self/fd/%d", descriptor);
-  return ::readlink(link, path, sizeof path - 1) > 0 ? fault_at(name, call, path) : Fault::kNone;
+  char file[PATH_MAX] = {};
+  (void)std::snprintf(link, sizeof link, "/proc/self/fd/%d", descriptor);
+  return ::readlink(link, file, sizeof file - 1) > 0 ? fault_at(name, call, file) : Fault::kNone;
 }
 
 template <class Result, class... Arguments>
 Result perform(Fault fault, const char* name, Arguments... arguments) {
-  if (fault == Fault::kKills) ::raise(SIGKILL);
+  if (fault == Fault::kKills) (void)::raise(SIGKILL);
   if (fault == Fault::kFails) return -1;
   return reinterpret_cast<Result (*)(Arguments...)>(::dlsym(RTLD_NEXT, name))(arguments...);
 }
@@ -78,38 +78,40 @@ ssize_t put(const char* name, int descriptor, const void* bytes, size_t count, O
 
 }  // namespace
 
+// NOLINTBEGIN(readability-identifier-naming): The parameters have the names that the C library gives them.
 extern "C" {
 
-ssize_t write(int descriptor, const void* bytes, size_t count) {
-  return put("write", descriptor, bytes, count);
+ssize_t write(int fd, const void* buf, size_t n) {
+  return put("write", fd, buf, n);
 }
-ssize_t pwrite(int descriptor, const void* bytes, size_t count, off_t offset) {
-  return put("pwrite", descriptor, bytes, count, offset);
+ssize_t pwrite(int fd, const void* buf, size_t n, off_t offset) {
+  return put("pwrite", fd, buf, n, offset);
 }
-ssize_t pread(int descriptor, void* bytes, size_t count, off_t offset) {
-  return perform<ssize_t>(fault_at("pread", Call::kReads, descriptor), "pread", descriptor, bytes, count, offset);
+ssize_t pread(int fd, void* buf, size_t nbytes, off_t offset) {
+  return perform<ssize_t>(fault_at("pread", Call::kReads, fd), "pread", fd, buf, nbytes, offset);
 }
-int fsync(int descriptor) {
-  return change("fsync", Call::kNeedsRoom, descriptor);
+int fsync(int fd) {
+  return change("fsync", Call::kNeedsRoom, fd);
 }
 int mkdir(const char* path, mode_t mode) noexcept {
   const bool changes_nothing = ::access(path, F_OK) == 0;
   return perform<int>(changes_nothing ? Fault::kNone : fault_at("mkdir", Call::kNeedsRoom, path), "mkdir", path, mode);
 }
-int rename(const char* from, const char* to) noexcept {
-  return change("rename", Call::kNeedsRoom, from, to);
+int rename(const char* old, const char* _new) noexcept {
+  return change("rename", Call::kNeedsRoom, old, _new);
 }
-int renameat2(int from_folder, const char* from, int to_folder, const char* to, unsigned flags) noexcept {
-  return perform<int>(fault_at("rename", Call::kNeedsRoom, from), "renameat2", from_folder, from, to_folder, to, flags);
+int renameat2(int oldfd, const char* old, int newfd, const char* _new, unsigned flags) noexcept {
+  return perform<int>(fault_at("rename", Call::kNeedsRoom, old), "renameat2", oldfd, old, newfd, _new, flags);
 }
-int remove(const char* path) noexcept {
-  return change("remove", Call::kRemoves, path);
+int remove(const char* filename) noexcept {
+  return change("remove", Call::kRemoves, filename);
 }
-int unlink(const char* path) noexcept {
-  return change("unlink", Call::kRemoves, path);
+int unlink(const char* name) noexcept {
+  return change("unlink", Call::kRemoves, name);
 }
-int unlinkat(int folder, const char* name, int flags) noexcept {
-  return change("unlinkat", Call::kRemoves, folder, name, flags);
+int unlinkat(int fd, const char* name, int flag) noexcept {
+  return change("unlinkat", Call::kRemoves, fd, name, flag);
 }
 
 }  // extern "C"
+// NOLINTEND(readability-identifier-naming)

@@ -12,10 +12,12 @@
 namespace concerto {
 namespace {
 
+// NOLINTBEGIN(cppcoreguidelines-avoid-non-const-global-variables): This state describes the whole process.
 std::atomic<std::uint64_t> noted_progress{0};
 std::atomic<int> owed_works{0};
 std::atomic<int> opaque_waits{0};
 thread_local int working_depth = 0;
+// NOLINTEND(cppcoreguidelines-avoid-non-const-global-variables)
 
 struct WorkingClocks {
   std::mutex mutex;

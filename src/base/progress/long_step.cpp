@@ -15,9 +15,11 @@
 namespace concerto {
 namespace {
 
+// NOLINTBEGIN(cppcoreguidelines-avoid-non-const-global-variables): This state describes the whole process.
 std::atomic<bool> are_steps_shown{false};
 std::mutex steps_mutex;
 std::vector<LongStep*> steps_under_way;
+// NOLINTEND(cppcoreguidelines-avoid-non-const-global-variables)
 
 std::string rough_duration(double seconds) {
   return seconds < 120.0 ? fmt::format("{:.0f} s", std::max(seconds, 1.0)) : fmt::format("{:.0f} min", seconds / 60.0);

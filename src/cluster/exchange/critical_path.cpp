@@ -18,7 +18,9 @@ struct PathRecord {
   std::uint64_t phase = 0;
   double seconds = 0.0;
 };
+// NOLINTBEGIN(cppcoreguidelines-avoid-non-const-global-variables): This state describes the whole process.
 PathRecord path_record;
+// NOLINTEND(cppcoreguidelines-avoid-non-const-global-variables)
 
 }  // namespace
 

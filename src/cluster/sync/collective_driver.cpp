@@ -263,6 +263,7 @@ OperationHandle Driver::exchange_partials(const ExchangePartials& e) {
   const PartialGather& own = gathers[run_.node.rank];
   if (e.step.round == 0) {  // All workers get the same sums.
     std::vector<GatherBlock> blocks;
+    blocks.reserve(run_.node.ranks);
     for (Rank from = 0; from < run_.node.ranks; ++from)
       blocks.push_back({from, from * own.mine.size(), own.mine.size()});
     std::ranges::copy(own.mine, own.received.subspan(blocks[run_.node.rank].offset).begin());

@@ -241,7 +241,8 @@ auto StrongTraining::make_balancer(const Roster& roster, const StrongHooks& hook
   const TableShards& users = trainer_->plan().users;
   RangeBalancer balancer({users.work, users.owners, 1.0 / least_workers_, roster.change == RosterChange::kLeased});
   bool is_epoch_partial = roster.change == RosterChange::kLost || roster.change == RosterChange::kReconnected;
-  return [=, this, &roster, &hooks](const EpochRecord& record, std::span<const double> seconds) mutable {
+  return [is_epoch_partial, balancer, this, &roster, &hooks](const EpochRecord& record,
+                                                             std::span<const double> seconds) mutable {
     if (std::exchange(is_epoch_partial, false)) return false;
     const std::uint32_t last = record.last_epoch > 0 ? record.last_epoch : setup_.options.epochs;
     const auto blocks = balancer.decide(seconds, last - record.epoch);

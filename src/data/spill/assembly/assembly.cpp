@@ -201,7 +201,7 @@ Workspace::InTurn Assembly::merge_other(OtherPart& part, std::size_t bucket, con
     counted = {train.rows, counted.column_count, counted.offsets.subspan(piece.first), counted.columns, counted.values};
   PreparedTestFacts facts;
   count_held_out(counted, part.key == nullptr ? &train : nullptr, facts);
-  return [=, this, &part, piece = std::move(piece)]() mutable {
+  return [facts, dropped, merged, is_made, this, &part, piece = std::move(piece)]() mutable {
     for (const auto count : kTestCounts) part.facts.*count += facts.*count;
     if (part.key != nullptr) {
       part.dropped += dropped;
