@@ -25,7 +25,7 @@ class Metrics(dict[str, float]):
     counts : dict
         "users_evaluated" is the number of users that the ranking metrics cover. "users_skipped" have no held-out
         interactions, and "unknown_users" are not in the training set. "unknown_entries" is the number of held-out
-        interactions with an unknown user or item.
+        interactions with an unknown user or item. "ranked_one_in" is above 1 if the users were sampled.
     parts : dict
         If the test set has cold users or items, the `Metrics` of its parts "warm", "cold_items" and "cold_users". The
         baselines of a cold part are "without_features" and, for the items of a test set that `fit` held out,

@@ -135,6 +135,7 @@ nb::dict counts_of(const MetricValues& values) {
   nb::dict counts;
   counts["users_evaluated"] = values.users_evaluated;
   counts["users_skipped"] = values.users_skipped;
+  counts["ranked_one_in"] = values.ranked_one_in;
   counts["unknown_users"] = values.unknown_users;
   counts["unknown_entries"] = values.unknown_entries;
   return counts;
