@@ -98,7 +98,6 @@ void Buckets::write(std::size_t region, const Triples& entries, std::size_t firs
 void Buckets::add(const Dealt& batch) {
   const data::Team& team = space_->team();
   const auto for_buckets_of = [&](std::size_t owner, const auto& visit) {
-    CONCERTO_CHECK(members_ > 0, "a team has members");
     for (std::size_t bucket = owner; bucket < size(); bucket += members_) {
       const std::size_t first = bucket > 0 ? batch.ends[bucket - 1] : 0;
       if (first < batch.ends[bucket]) visit(bucket, first, batch.ends[bucket] - first);

@@ -8,6 +8,8 @@
 #include <span>
 #include <vector>
 
+#include "concerto/base/check.hpp"
+
 #include "data/spill/entry_file.hpp"
 #include "data/spill/workspace.hpp"
 
@@ -59,6 +61,7 @@ class Buckets {
  private:
   [[nodiscard]] std::uint32_t bucket_of(RowIndex key) const noexcept;
   [[nodiscard]] std::size_t region_of(std::size_t bucket, std::size_t sender) const noexcept {
+    CONCERTO_CHECK(members_ > 0 && regions_ > 0, "a team has members");
     return bucket / members_ * regions_ + sender % regions_;
   }
   void write(std::size_t region, const Triples& entries, std::size_t first, std::size_t count);
