@@ -85,7 +85,8 @@ class Driver {
   }
   void perform(const BeginSweep& e) {
     enter_phase(JobPhase::kTraining);
-    compute([this, e] { trainer_.begin_sweep(e.epoch, e.side); }, [this] { node_.sweep_begun(); });
+    compute([this, e] { run_.watch.paced(e.epoch, e.side, [&] { trainer_.begin_sweep(e.epoch, e.side); }); },
+            [this] { node_.sweep_begun(); });
   }
   void perform(const RunStep& e) {
     compute(
@@ -212,7 +213,7 @@ class Driver {
   std::optional<FailRun> failed_work_;      ///< written by the compute lane before it sets that
   bool is_own_failure_ = false;             ///< this thread knows of that
   Tick next_report_{0};
-  std::uint64_t bytes_before_ = 0;
+  std::uint64_t bytes_before_ = communicator_.counters().bytes_sent;  ///< Preparing the data belongs to no epoch.
   double computed_before_epoch_ = computed_seconds();
   std::vector<double> epoch_seconds_;  ///< by worker
                                        // A failed exchange may use its buffers until it is aborted, so it has copies of

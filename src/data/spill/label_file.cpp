@@ -20,6 +20,14 @@ void LabelFile::append(const LabelBlock& block) {
   flush();
 }
 
+void LabelFile::place(Origin origin, std::uint64_t first, LabelBlock block) {
+  for (std::uint64_t& offset : block.offsets) offset += origin.byte;
+  offsets_.write(origin.label + first, block.offsets);
+  text_.write(block.offsets.front(), block.text);
+  size_ += block.size();
+  text_bytes_ += block.text.size();
+}
+
 void LabelFile::flush() {
   offsets_.write(size_ - unwritten_.size(), unwritten_.offsets);
   text_.write(unwritten_.offsets.front(), unwritten_.text);

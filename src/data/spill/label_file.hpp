@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "data/spill/entry_file.hpp"
+#include "data/team/team.hpp"
 
 namespace concerto::spill {
 
@@ -31,6 +32,13 @@ class LabelFile {
   void append(std::string_view label);
   void append(const LabelBlock& block);
   void flush();
+  /// Where the first label and the first byte of another file belong in this one.
+  struct Origin {
+    std::uint64_t label = 0;
+    std::uint64_t byte = 0;
+  };
+  /// Adds the labels from `first` on of that file. Blocks may come in any order, and replace all calls of `append`.
+  void place(Origin origin, std::uint64_t first, LabelBlock block);
 
   [[nodiscard]] std::uint64_t size() const noexcept { return size_; }
   [[nodiscard]] std::uint64_t text_bytes() const noexcept { return text_bytes_; }
@@ -38,12 +46,13 @@ class LabelFile {
   [[nodiscard]] std::uint64_t labels_in(std::uint64_t bytes) const noexcept;
   [[nodiscard]] LabelBlock read(std::uint64_t begin, std::uint64_t end) const;
 
-  /// Calls `visit(position, label)` for all labels in order.
+  /// Calls `visit(position, label)` for all labels of the share, in order.
   template <class Visit>
-  void for_each(const Visit& visit) const {
+  void for_each(const Visit& visit, data::Share share = {}) const {
     const std::uint64_t step = labels_in(kBufferBytes);
-    for (std::uint64_t begin = 0; begin < size_; begin += step) {
-      const LabelBlock block = read(begin, std::min(size_, begin + step));
+    const std::uint64_t end = share.end(size_);
+    for (std::uint64_t begin = share.begin(size_); begin < end; begin += step) {
+      const LabelBlock block = read(begin, std::min(end, begin + step));
       for (std::size_t k = 0; k < block.size(); ++k) visit(static_cast<std::uint32_t>(begin + k), block[k]);
     }
   }

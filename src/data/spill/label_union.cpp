@@ -35,7 +35,7 @@ std::vector<std::uint64_t> cut_labels(const LabelFile& own, const data::Team& te
 
 /// Packs the labels from `next` on, up to `end` or a bounded size, and advances `next`.
 data::Message next_labels(const LabelFile& labels, std::uint64_t& next, std::uint64_t end, const Workspace& space) {
-  constexpr std::uint64_t kMostBytes = std::uint64_t{4} << 20U;
+  constexpr std::uint64_t kMostBytes = std::uint64_t{512} << 10U;
   space.end_if_stopped();
   const std::uint64_t count = labels.labels_in(std::min(kMostBytes, space.label_bytes() / 4 / space.team().size()));
   const std::uint64_t first = std::exchange(next, std::min(end, next + count));
@@ -69,20 +69,21 @@ LabelFile merge_own_range(const LabelFile& own, const Workspace& space) {
 LabelFile unite_labels(const LabelFile& own, const Workspace& space) {
   const data::Team& team = space.team();
   const LabelFile range = merge_own_range(own, space);
-  const std::vector<std::uint64_t> sizes = team.gather(range.size());
+  std::vector<LabelFile::Origin> origins(1);
+  for (const auto& [labels, bytes] : team.gather(LabelFile::Origin{range.size(), range.text_bytes()}))
+    origins.push_back({origins.back().label + labels, origins.back().byte + bytes});
+  if (origins.back().label >= kMaxRows) throw data::too_many_labels();
   LabelFile all(space.place());
-  std::uint64_t next = 0;
-  for (std::size_t member = 0; member < team.size(); ++member) {
-    const std::uint64_t end = all.size() + sizes[member];
-    if (end >= kMaxRows) throw data::too_many_labels();
-    while (all.size() < end) {
-      const data::Message sent =
-          member == team.index() ? next_labels(range, next, range.size(), space) : data::Message();
-      const LabelBlock block = labels_in(team.exchange(std::vector(team.size(), sent))[member]);
-      all.append(block);
+  all.flush();  // An empty file has one offset.
+  std::vector<std::uint64_t> received(team.size());
+  for (std::uint64_t next = 0; all.size() < origins.back().label;) {
+    const auto messages = team.exchange(std::vector(team.size(), next_labels(range, next, range.size(), space)));
+    for (std::size_t member = 0; member < team.size(); ++member) {
+      LabelBlock block = labels_in(messages[member]);
+      const std::uint64_t first = std::exchange(received[member], received[member] + block.size());
+      all.place(origins[member], first, std::move(block));
     }
   }
-  all.flush();
   return all;
 }
 

@@ -62,7 +62,9 @@ RowLookup SpilledIds::look_up(const SpilledRatings& other) const {
   if (column.is_label) {
     found.ranks = IdRanks::all_below(static_cast<RowIndex>(other.labels(side_).size()));
     found.rows.resize(found.ranks.size());
-    other.labels(side_).for_each([&](std::uint32_t rank, std::string_view id) { found.rows[rank] = row_of_text(id); });
+    other.labels(side_).for_each([&](std::uint32_t rank, std::string_view id) { found.rows[rank] = row_of_text(id); },
+                                 space_->team().share());
+    space_->team().reduce(std::span(found.rows));
     return found;
   }
   // As in IdColumn::first_index_in, the rows of a matrix are those of the training matrix.

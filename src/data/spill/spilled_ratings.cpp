@@ -94,12 +94,16 @@ class FileSink final : public data::EntrySink {
   std::string sort_labels(std::size_t side, bool saw_decimal, IdColumn& /*column*/) override {
     std::string cut;
     bool needs_folding = saw_decimal;
-    labels_[side].for_each([&](std::uint32_t, std::string_view label) {
-      if (!data::has_exponent(label)) return;
-      needs_folding = true;
-      if (cut.empty() && data::is_cut_number(label)) cut = label;
-    });
-    if (!cut.empty()) return cut;
+    labels_[side].for_each(
+        [&](std::uint32_t, std::string_view label) {
+          if (!data::has_exponent(label)) return;
+          needs_folding = true;
+          if (cut.empty() && data::is_cut_number(label)) cut = label;
+        },
+        team().share());
+    for (const std::string& first : team().gather(cut)) {
+      if (!first.empty()) return first;
+    }
     const auto renumber = [&](EntryIndex begin, EntryIndex end, std::span<const std::uint32_t> ranks) {
       space_->batches_in_lanes(end - begin, [&](EntryIndex first, EntryIndex last) {
         std::vector<std::uint32_t> ids = column(side).read(begin + first, begin + last);
@@ -110,7 +114,7 @@ class FileSink final : public data::EntrySink {
     };
     std::exchange(sorters_[side], nullptr)->for_each_range(renumber);
     if (const auto own = own_labels_.extract(side)) renumber(0, file_.size, positions_in(labels_[side], own.mapped()));
-    if (needs_folding) renumber(0, file_.size, fold_labels(labels_[side], *space_));
+    if (team().any(needs_folding)) renumber(0, file_.size, fold_labels(labels_[side], *space_));
     return {};
   }
 

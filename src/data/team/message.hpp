@@ -59,7 +59,7 @@ class MessageReader {
   }
   void fill(std::span<std::byte> bytes) {
     CONCERTO_CHECK(bytes.size() <= rest_.size(), "a message has all of its values");
-    std::ranges::copy(rest_.first(bytes.size()), bytes.begin());
+    std::copy_n(rest_.data(), bytes.size(), bytes.data());
     rest_ = rest_.subspan(bytes.size());
   }
 
