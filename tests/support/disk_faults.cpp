@@ -11,6 +11,7 @@
 //   enospc       it and all later ones that need room fail with ENOSPC
 //   unreadable   reads are counted instead, and it and all later ones fail with EIO
 //   trace        nothing, and every call is told
+// A new connection counts as a change of the path "<peer>".
 // Each fault is a line "disk fault: CALL PATH" on standard error. bench/end_to_end/damage_trials.py compiles it.
 #include <cerrno>
 #include <chrono>
@@ -21,6 +22,7 @@
 #include <cstring>
 
 #include <dlfcn.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -89,6 +91,9 @@ ssize_t pwrite(int fd, const void* buf, size_t n, off_t offset) {
 }
 ssize_t pread(int fd, void* buf, size_t nbytes, off_t offset) {
   return perform<ssize_t>(fault_at("pread", Call::kReads, fd), "pread", fd, buf, nbytes, offset);
+}
+int connect(int fd, const sockaddr* addr, socklen_t len) {
+  return perform<int>(fault_at("connect", Call::kRemoves, "<peer>"), "connect", fd, addr, len);
 }
 int fsync(int fd) {
   return change("fsync", Call::kNeedsRoom, fd);

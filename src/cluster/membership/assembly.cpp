@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <chrono>
 #include <condition_variable>
 #include <cstdint>
 #include <mutex>
@@ -165,10 +166,21 @@ class Assembly::Impl {
     connections_ = std::move(made);
   }
 
+  /// A first connection that fails ends the job, unless the cause is a worker that has died and is evicted soon.
+  void await_eviction() const {
+    const ClusterConfig& cluster = group_->setup().config.cluster;
+    const std::chrono::milliseconds limit(std::uint64_t{cluster.dead_after_ms} + cluster.heartbeat_ms);
+    std::mutex mutex;
+    std::unique_lock lock(mutex);
+    std::condition_variable_any().wait_for(lock, stop_.get_token(), limit, [] { return false; });
+  }
+
   [[nodiscard]] std::unique_ptr<RankConnections> meet_members(const Roster& roster) {
     try {
       return std::make_unique<RankConnections>(*group_, roster, stop_.get_token());
     } catch (const NotConnected& error) {
+      const bool may_have_died = error.kind() != FailureKind::kRefused && error.kind() != FailureKind::kMismatch;
+      if (roster.epoch == 1 && may_have_died) await_eviction();
       require_current(roster);
       if (roster.epoch == 1) throw;
       group_->await_verdict(roster, {error.kind(), error.message()}, {});
