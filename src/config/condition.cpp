@@ -130,6 +130,8 @@ bool Condition::is_of_size() const noexcept {
 }
 
 bool Condition::holds(double value, double limit) const noexcept {
+  constexpr double kRounding = 1e-11;  // Workers add up a metric in another order than one process.
+  if (std::abs(value - limit) < kRounding * std::abs(limit)) value = limit;
   switch (relation) {
     case Relation::kBelow:
       return value < limit;

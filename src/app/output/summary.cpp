@@ -26,7 +26,8 @@ void print_better(std::ostream& out, const MetricValues& model, const Baseline& 
   for (const auto& [name, value] : model.values) {
     const double* const simple = value_of(*baseline.values, name);
     if (simple == nullptr) continue;
-    const bool is_better = parse_metric(name).higher_is_better() ? *simple > value : *simple < value;
+    constexpr double kRounding = 1e-11;
+    const bool is_better = (parse_metric(name).higher_is_better() ? *simple - value : value - *simple) > kRounding;
     if (is_better && baseline.suggests_tuning) {
       out << fmt::format(
           "the {} baseline beats this model on {}; run `concerto tune` to search for better hyperparameters\n",

@@ -36,6 +36,11 @@ class LongStepsTest(ElasticJobsTest):
         self.assertAlmostEqual(self.final()["loss"] / expected, 1, delta=1e-3)
         return log
 
+    def test_a_worker_that_dies_while_the_workers_connect_is_replaced(self):
+        for call in (3, 4, 5):  # The first two connections go to the store.
+            with self.subTest(call):
+                self.run_with({2: f"kill {call} <peer>"})
+
     def test_a_worker_that_dies_while_preparing_is_replaced(self):
         for rank, fault in ((1, "kill 6 .concerto-data"), (0, "kill 1 prepared.bin")):
             with self.subTest(fault):
@@ -44,6 +49,10 @@ class LongStepsTest(ElasticJobsTest):
 
     def test_a_worker_whose_disk_hangs_while_preparing_is_evicted(self):
         self.assertRegex(self.run_with({2: "hang 6 .concerto-data"}, *SHORT_LIMITS[:2]), r"rank 2\b.*no progress")
+
+    def test_one_worker_prepares_the_data_if_the_disk_of_another_fails(self):
+        self.assertIn("cannot share the preparation", self.run_with({1: "eio 6 .concerto-data"}))
+        self.assertEqual(self.read_json("report.json")["membership"]["changes"], [])
 
     def test_steps_may_take_longer_than_every_limit(self):
         log = self.run_with({1: "busy 6 .concerto-data", 0: "busy 1 manifest.json"}, *SHORT_LIMITS)
@@ -63,6 +72,11 @@ class LongStepsTest(ElasticJobsTest):
         self.train(3, "evaluate.final_users=1000", "replication.collective=factors",
                    'output.publish_if=["recall@20 >= 0.9999 * previous", "recall@20 <= 1.0001 * previous"]')
         self.assertAlmostEqual(self.final()["metrics"]["recall@20"], sampled["metrics"]["recall@20"], places=5)
+
+    def test_an_equal_model_ties_with_the_previous_one(self):
+        for _ in range(2):
+            self.train(3, 'output.publish_if=["ndcg@20 >= previous", "ndcg@20 <= previous"]')
+        self.train(3, 'output.publish_if=["ndcg@20 > previous"]', status=3)
 
     def test_a_slow_worker_gets_fewer_partitioned_users(self):
         for loss, tolerance in (("squared", 1e-3), ("softmax", 0.02)):
