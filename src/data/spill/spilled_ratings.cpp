@@ -174,8 +174,8 @@ class FileSink final : public data::EntrySink {
     if (!are_full()) return;
     const std::lock_guard lock(tables_mutex_);
     if (!are_full()) return;
-    ThreadPool alone(1);
-    sorters_[bytes_of(0) >= bytes_of(1) ? 0 : 1]->end_run(alone);
+    ThreadPool sorting(space_->pool().size());  // The threads that parse wait for the lock meanwhile.
+    sorters_[bytes_of(0) >= bytes_of(1) ? 0 : 1]->end_run(sorting);
   }
 
   Workspace* space_;

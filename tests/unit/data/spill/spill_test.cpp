@@ -133,6 +133,26 @@ class SpillTest : public ReaderTest {
   std::optional<SplitOptions> split_;
 };
 
+TEST_F(SpillTest, KeepsOptionalResultsOnlyIfTheyFitInMemory) {
+  std::string text = "user,item,rating,timestamp\n";
+  for (int k = 0; k < 100'000; ++k)  // Each time, a pair is repeated, and one of an unknown user is dropped.
+    text += fmt::format("{0},{1},5,{2}\n{3},{1},1,{2}\n", k % 500, k % 7, 1'000'000'000 + k, 500 + k % 500);
+  reading_.keep_times = options_.keep_times = options_.keeps_merged = options_.keep_left_out = true;
+  options_.min_value = 2.0;
+  options_.duplicates = Duplicates::kSum;
+  spill::JobPreparation job;
+  room_.job = &job;
+  room_.batch_entries = 0;
+  for (const bool is_short : {false, true}) {
+    room_.memory_bytes = std::uint64_t{is_short ? 18U : 256U} << 20U;
+    spill(text);
+    EXPECT_EQ(job.results.lacks_merged, is_short);
+    EXPECT_EQ(job.results.merged.empty(), is_short);
+    EXPECT_EQ(job.results.lacks_unknown_left_out, is_short);
+    EXPECT_EQ(job.results.unknown_left_out.size() == 0, is_short);
+  }
+}
+
 TEST_F(SpillTest, GivesTheSameBytesUnderAllSettings) {
   Random random(1, 0);
   reading_.chunk_bytes = 4096;
