@@ -285,8 +285,8 @@ StrongTraining::Ending StrongTraining::drive(const ConnectedRoster& formation, c
   total_.progress = outcome.progress;
   moves_ = trainer_->moves();
   if (run.successors && !run.successors->empty()) {
-    moves_.words +=
-        fmt::format("; replicas of users go to {} of the other workers after each epoch", run.successors->size());
+    moves_.words += fmt::format("; replicas of {} go to {} of the other workers after each epoch",
+                                side_name(setup_.sharding.partitioned_side()), run.successors->size());
   }
   if (outcome.failure) return Ending::kInterrupted;
   if (hooks.snapshots != nullptr && standing.phase != Standing::Phase::kOver) {

@@ -105,6 +105,16 @@ class PreparingTest(ElasticJobsTest):
         self.train(2, IMPLICIT, script='[ $CONCERTO_RANK = 0 ] || cd other; exec "$@"')
         self.assertEqual(self.read_json("report.json")["data"]["train_entries"], expected)
 
+    def test_preparing_is_not_counted_as_the_traffic_of_an_epoch(self):
+        self.train(3)
+        first, second = self.read_json("report.json")["replication"]["bytes_sent"]
+        self.assertLess(first, 1.5 * second)
+
+    def test_a_refit_reports_no_validation_metrics_that_ignore_recency(self):
+        log = self.train(2, IMPLICIT, "data.validation=0.1", "solver.refit=true", "model.recency=1")
+        self.assertIn("no final validation metrics", log)
+        self.assertFalse(self.read_json("report.json")["final"].get("validation"))
+
     def test_an_encrypted_job_has_the_same_loss(self):
         self.train(0)
         expected = self.read_json("report.json")["final"]["loss"]

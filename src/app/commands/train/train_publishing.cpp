@@ -118,6 +118,13 @@ void RankPublisher::measure(const Roster& roster, Communicator& communicator, Ra
     model_ = trained_model(training_.result(), run_.options, data().train, run_.kept);
     outcome_.result = training_.result();
     if (training_.is_refitting()) outcome_.follow(training_.first_result(), data().train.entries());
+    if (training_.is_refitting() && rewrites_rows(run_.config, data().features)) {
+      outcome_.result.final_validation.reset();
+      if (is_first_)
+        run_.console.log.info(
+            "there are no final validation metrics, because a job applies recency, trends and cold rows only after the "
+            "refit");
+    }
     if (training_.is_partitioned())
       held_rows_ = read_rows_on_demand(model_, side, run_.engine.backend(), data().train, run_.options);
   }
