@@ -63,6 +63,6 @@ class DisturbedJobs:
                     log = self.disturb(first, fraction * (end - begin), rank, fault)
                     outcome: dict[str, Any] = {"failure": log[-2000:]}
                     if log.endswith("exit status 0"):
-                        differences = (abs(one / other - 1) for one, other in zip(self.quality(), expected, strict=True))
+                        differences = (abs(got / due - 1) for got, due in zip(self.quality(), expected, strict=True))
                         outcome = {"was_lost": "is lost" in log, "largest_relative_difference": max(differences)}
                     yield f"{phase}, {fault.name}, rank {rank}", outcome

@@ -118,7 +118,7 @@ void RankPublisher::measure(const Roster& roster, Communicator& communicator, Ra
     model_ = trained_model(training_.result(), run_.options, data().train, run_.kept);
     outcome_.result = training_.result();
     if (training_.is_refitting()) outcome_.follow(training_.first_result(), data().train.entries());
-    if (training_.is_refitting() && rewrites_rows(run_.config, data().features)) {
+    if (training_.is_refitting() && is_written_by_first()) {
       outcome_.result.final_validation.reset();
       if (is_first_)
         run_.console.log.info(
