@@ -106,6 +106,14 @@ class SimulatedGpuTest(LaunchingTest):
                 on_cpus = self.train(3, *settings, "compute.backend=cpu")[1]
                 self.assertAlmostEqual(loss / on_cpus, 1, delta=0.02 if "solver.kind=sgd" in settings else 1e-4)
 
+    def test_partitioned_items_give_the_loss_of_one_cpu(self):
+        self.make_data(users=130, items=260)
+        for settings in (("model.biases=true",), PRECONDITIONED):
+            with self.subTest(settings=settings):
+                loss = self.train(3, *settings, *PARTITIONED, "compute.gather=fp32")[1]
+                self.assertEqual(self.read("report.json")["replication"]["partitioned_side"], "items")
+                self.assertAlmostEqual(loss / self.train(1, *settings, "compute.backend=cpu")[1], 1, delta=1e-3)
+
     def test_side_features_give_the_loss_of_cpus(self):
         self.make_data()
         for name, count in (("items", 140), ("users", 270)):
