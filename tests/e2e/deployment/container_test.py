@@ -157,7 +157,9 @@ class ContainerTest(ImageTest):
         finished = self.podman.run(*self.job("--podman=1:--memory=100m --memory-swap=100m", "--", *TRAIN,
                                              "--set", "model.rank=256"))
         self.assertEqual(finished.returncode, 2, finished.stdout)
-        self.assertRegex(finished.stderr, r"\Arun-job: error: container job-1, rank [23]: memory: .* is available")
+        # All workers end with this error, so any of them may be the first. The text names the container at fault.
+        self.assertRegex(finished.stderr,
+                         r"\Arun-job: error: container job-[01], rank \d: memory: .* limit of 100.0 MiB on job-1;")
 
     def test_the_kernel_kills_a_rank_for_its_memory(self):
         greedy = '[ $CONCERTO_RANK = 3 ] || exec sleep 1000; x=x; while :; do x=$x$x; done'
