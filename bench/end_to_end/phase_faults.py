@@ -61,7 +61,7 @@ class DisturbedJobs:
             for fault in (signal.SIGKILL, signal.SIGSTOP):
                 for rank in (0, 2):
                     log = self.disturb(first, fraction * (end - begin), rank, fault)
-                    outcome: dict[str, Any] = {"failure": log[-2000:]}
+                    outcome: dict[str, Any] = {"failure": [line for line in log.splitlines() if "error:" in line]}
                     if log.endswith("exit status 0"):
                         differences = (abs(got / due - 1) for got, due in zip(self.quality(), expected, strict=True))
                         outcome = {"was_lost": "is lost" in log, "largest_relative_difference": max(differences)}
