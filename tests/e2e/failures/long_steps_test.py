@@ -12,7 +12,8 @@ solver = {epochs = 3}
 compute = {backend = "cpu", threads = 1}
 output = {model = "out/model", report = "report.json"}
 """
-SLOW = ("emulation.pace=10", "emulation.slow_ranks=1", "emulation.slow_factor=4", "replication.placement=leased")
+# Blocks move only if that saves a tenth of a second, so the slow worker must be slow on the fastest machine too.
+SLOW = ("emulation.pace=10", "emulation.slow_ranks=1", "emulation.slow_factor=30", "replication.placement=leased")
 SHORT_LIMITS = ("cluster.heartbeat_ms=100", "cluster.stalled_after_ms=1000", "cluster.operation_limit_ms=1000")
 
 
