@@ -65,16 +65,18 @@ void CudaBackend::solve_ranges(const SolveStep& step, std::span<const RowRange> 
     }
     return;
   }
-  const PlanLimits limits{light_entries(rank, step.objective, exactly), kSegmentEntries};
-  const DeviceRowPlan& plan = row_plan(pool_, stream_, ratings, step.objective, ranges, limits);
+
   SystemArguments a = system_arguments(pool_, stream_, ratings, fixed, gram, target, step.objective);
   a.by_cholesky = exactly;
   if (exactly) a.failed_row = failed_row(RowSystem::kRow, ratings, step.objective);
   a.cg = {step, row_terms(pool_, stream_, ratings, step.objective).counts.data(),
           preconditioner_of(pool_, stream_, step), target.stride};
   a.momentum = static_cast<float>(step.momentum);
-  solve_planned_rows(stream_, pool_, a, !fixed.shadow.empty(), has_equal_weights(ratings, step.objective), plan,
-                     partials_);
+  const bool is_bf16 = !fixed.shadow.empty();
+  const bool equal_weights = has_equal_weights(ratings, step.objective);
+  const DeviceRowPlan& plan = row_plan(pool_, stream_, ratings, step.objective, ranges,
+                                       {light_entries(a, is_bf16, equal_weights), kSegmentEntries});
+  solve_planned_rows(stream_, pool_, a, is_bf16, equal_weights, plan, partials_);
   clear_rows(stream_, plan.empty, target);
 }
 

@@ -1,9 +1,11 @@
 // The two products of a conjugate gradient step whose entries are spread over workers (see ProductForm).
 //
-// A warp sums one segment of a row, with its lanes across the columns. A second kernel adds the segments of each row in
-// order, so there are no atomics.
+// A warp sums one segment of a row (entry_products.cuh). A second kernel adds the segments of each row in order, so
+// there are no atomics.
 #include "concerto/compute/system_checks.hpp"
 
+#include "als/rows/entry_products.cuh"
+#include "als/rows/row_solver.hpp"
 #include "core/bf16.cuh"
 #include "core/cuda_backend.hpp"
 #include "core/row_terms.hpp"
@@ -18,58 +20,88 @@ constexpr std::uint32_t kProductSegment = 1024;
 constexpr const char* kProducts = "conjugate gradient products";
 
 struct ProductArguments {
+  SystemArguments entries;
   const WorkItem* segments = nullptr;
   RowIndex first_row = 0;
-  std::uint64_t segment_count = 0;
-  const RowIndex* columns = nullptr;
-  const float* values = nullptr;  ///< null: every value is 1
-  const float* fixed = nullptr;
-  const std::uint16_t* shadow = nullptr;  ///< read instead of `fixed` unless it is null
-  const float* fixed_biases = nullptr;
-  std::uint64_t stride = 0;
-  std::uint32_t rank = 0;
   std::uint32_t floats = 0;  ///< of a segment's sums
-  Objective objective;
   ProductForm form = ProductForm::kProduct;
   const float* vectors = nullptr;
-  float* sums = nullptr;  ///< zeros at first
-
-  [[nodiscard]] __device__ float factor(RowIndex column, std::uint32_t c) const {
-    return shadow != nullptr ? bf16_value(shadow[column * stride + c]) : fixed[column * stride + c];
-  }
+  float* sums = nullptr;
 };
 
-/// Each lane writes only the sums of its own columns.
-__global__ void __launch_bounds__(kProductBlock) sum_product_segments(ProductArguments a) {
-  const std::uint64_t number = (std::uint64_t{blockIdx.x} * blockDim.x + threadIdx.x) / 32;
-  if (number >= a.segment_count) return;
-  const unsigned lane = threadIdx.x % 32;
-  const WorkItem segment = a.segments[number];
-  const float* vector = a.vectors + std::uint64_t{segment.row - a.first_row} * a.rank;
-  float* sums = a.sums + number * a.floats;
-  const bool has_biases = a.floats > a.rank;
+/// A thread block is one warp.
+template <unsigned Width, class Element>
+__global__ void __launch_bounds__(32, 16) sum_product_segments(const ProductArguments a) {
+  const WorkItem segment = a.segments[blockIdx.x];
+  const unsigned rank = a.entries.width;
+  auto* const vector = reinterpret_cast<float*>(dynamic_shared());
+  const float* const given = a.vectors + std::uint64_t{segment.row - a.first_row} * rank;
+  bool is_zero = true;
+  for (unsigned c = threadIdx.x; c < Width; c += 32) {
+    vector[c] = c < rank ? given[c] : 0.0F;
+    is_zero = is_zero && vector[c] == 0.0F;
+  }
+  // An item that takes no more steps has a direction of zero, so its entries need not be read.
+  const bool is_done = __ballot_sync(0xffffffffU, !is_zero) == 0 && a.form != ProductForm::kResidual;
+  __syncwarp();
+  const EntryProducts<Width, Element> entries(a.entries, is_done ? WorkItem() : segment, vector + Width);
+  float* const sums = a.sums + std::uint64_t{blockIdx.x} * a.floats;
+  if (a.form == ProductForm::kCurvature) {
+    const float curvature = entries.template run<Pass::kCurvature>(vector);
+    if (threadIdx.x == 0) sums[0] = curvature;
+    return;
+  }
+  a.form == ProductForm::kResidual ? entries.template run<Pass::kResidual>(vector)
+                                   : entries.template run<Pass::kProduct>(vector);
+  for (unsigned c = threadIdx.x; c < rank; c += 32) sums[c] = entries.total(c);
+  if (a.floats == rank) return;
+  const float ratings = entries.template run<Pass::kPlainSum>(vector);
+  for (unsigned c = threadIdx.x; c < rank; c += 32) sums[rank + c] = entries.total(c);
+  if (threadIdx.x == 0) sums[a.floats - 1] = ratings;
+}
+
+/// For rows that do not fit the registers of a warp. Each lane writes only the sums of its own columns.
+template <class Element>
+__global__ void __launch_bounds__(32) sum_wide_segments(const ProductArguments a) {
+  const SystemArguments& in = a.entries;
+  const WorkItem segment = a.segments[blockIdx.x];
+  const float* vector = a.vectors + std::uint64_t{segment.row - a.first_row} * in.width;
+  float* sums = a.sums + std::uint64_t{blockIdx.x} * a.floats;
+  const bool has_biases = a.floats > in.width;
+  for (std::uint32_t c = threadIdx.x; c < a.floats; c += 32) sums[c] = 0.0F;
+  __syncwarp();
   float single = 0.0F;
   for (EntryIndex e = segment.begin; e < segment.begin + segment.length; ++e) {
-    const RowIndex column = a.columns[e];
+    const Element* row = static_cast<const Element*>(in.fixed) + in.columns[e] * in.fixed_stride;
     float score = 0.0F;
-    for (std::uint32_t c = lane; c < a.rank; c += 32) score += a.factor(column, c) * vector[c];
-    for (unsigned step = 16; step > 0; step /= 2) score += __shfl_xor_sync(0xffffffffU, score, step);
-    const Objective::EntryWeights weights = a.objective.entry_weights(
-        a.values != nullptr ? a.values[e] : 1.0F, a.fixed_biases != nullptr ? a.fixed_biases[column] : 0.0F);
+    for (std::uint32_t c = threadIdx.x; c < in.width; c += 32) score += element_value(row[c]) * vector[c];
+    score = warp_total(score);
+    const Objective::EntryWeights weights =
+        in.objective.entry_weights(in.values != nullptr ? in.values[e] : 1.0F,
+                                   in.column_biases != nullptr ? in.column_biases[in.columns[e]] : 0.0F);
     const float weighted = weights.gram * score;
     if (a.form == ProductForm::kCurvature) {
       single += weighted * score;
       continue;
     }
     const float coefficient = a.form == ProductForm::kResidual ? weights.right - weighted : weighted;
-    for (std::uint32_t c = lane; c < a.rank; c += 32) {
-      const float factor = a.factor(column, c);
-      sums[c] += coefficient * factor;
-      if (has_biases) sums[a.rank + c] += factor;
+    for (std::uint32_t c = threadIdx.x; c < in.width; c += 32) {
+      sums[c] += coefficient * element_value(row[c]);
+      if (has_biases) sums[in.width + c] += element_value(row[c]);
     }
     single += weights.right;
   }
-  if (lane == 0 && (has_biases || a.form == ProductForm::kCurvature)) sums[a.floats - 1] = single;
+  if (threadIdx.x == 0 && (has_biases || a.form == ProductForm::kCurvature)) sums[a.floats - 1] = single;
+}
+
+template <class Element>
+auto product_kernel(std::size_t stride) -> void (*)(ProductArguments) {
+  if (stride <= 32) return sum_product_segments<32, Element>;
+  if (stride <= 64) return sum_product_segments<64, Element>;
+  if (stride <= 128) return sum_product_segments<128, Element>;
+  if (stride <= 256) return sum_product_segments<256, Element>;
+  if (stride <= 512) return sum_product_segments<512, Element>;
+  return sum_wide_segments<Element>;
 }
 
 /// A thread adds one number of a row.
@@ -117,22 +149,14 @@ void CudaBackend::sum_products_into(const ProductStep& step, std::span<float> su
   ProductArguments a;
   a.segments = segments.data();
   a.first_row = step.rows.begin;
-  a.segment_count = segments.size();
-  a.columns = ratings.columns.data();
-  a.values = ratings.values.empty() ? nullptr : ratings.values.data();
-  a.fixed = fixed.master.data();
-  a.shadow = fixed.shadow.empty() ? nullptr : fixed.shadow.data();
-  a.fixed_biases = step.objective.biases ? fixed.biases.data() : nullptr;
-  a.stride = fixed.stride;
-  a.rank = fixed.shape.rank;
-  a.floats = static_cast<std::uint32_t>(product_floats(step.form, a.rank, step.objective.biases));
-  a.objective = step.objective;
+  a.entries = entry_arguments(ratings, fixed, step.objective);
+  a.floats = static_cast<std::uint32_t>(product_floats(step.form, fixed.shape.rank, step.objective.biases));
   a.form = step.form;
   a.vectors = step.vectors.data();
   a.sums = partials_.at_least(pool_, segments.size() * a.floats, kProducts);
-  fill_zero(stream_, a.sums, segments.size() * a.floats * sizeof(float));
-  launch(stream_, "sum_product_segments", sum_product_segments,
-         {.grid_x = blocks_for(32 * segments.size(), kProductBlock), .block = kProductBlock}, a);
+  launch(stream_, "sum_product_segments",
+         fixed.shadow.empty() ? product_kernel<float>(fixed.stride) : product_kernel<std::uint16_t>(fixed.stride),
+         {.grid_x = static_cast<unsigned>(segments.size()), .shared_bytes = 2 * sizeof(float) * kPassFloats}, a);
   launch(stream_, "add_product_segments", add_product_segments,
          {.grid_x = blocks_for(sums.size(), kProductBlock), .block = kProductBlock}, a.sums, plan.giants.data(),
          a.floats, sums.size(), sums.data());

@@ -29,24 +29,4 @@ __device__ inline float residual_total(const LargeRows& a, const LargeRow& row, 
   return block_sum(sum, scratch);
 }
 
-/// The 16 bytes of a row's elements as floats.
-template <class Value>
-__device__ __forceinline__ void widen(const uint4& bits, float (&values)[16 / sizeof(Value)]) {
-  if constexpr (sizeof(Value) == 2) {
-    values[0] = bf16_low(bits.x);
-    values[1] = bf16_high(bits.x);
-    values[2] = bf16_low(bits.y);
-    values[3] = bf16_high(bits.y);
-    values[4] = bf16_low(bits.z);
-    values[5] = bf16_high(bits.z);
-    values[6] = bf16_low(bits.w);
-    values[7] = bf16_high(bits.w);
-  } else {
-    values[0] = __uint_as_float(bits.x);
-    values[1] = __uint_as_float(bits.y);
-    values[2] = __uint_as_float(bits.z);
-    values[3] = __uint_as_float(bits.w);
-  }
-}
-
 }  // namespace concerto::cuda

@@ -431,10 +431,10 @@ class Gatherer {
   float right_ = 0.0F;
 };
 
-/// Writes the sums to the parts of a system: packed triangle (scaled), right side, s, q. Returns synchronized.
+/// Writes the scaled sums to the packed triangle of a system.
 template <unsigned Width, class Element>
-__device__ void store_sums(const Accumulators<TileShape<Width, Element>>& sums, const SystemArguments& a,
-                           const RowSystemView& system) {
+__device__ void store_matrix(const Accumulators<TileShape<Width, Element>>& sums, const SystemArguments& a,
+                             const RowSystemView& system) {
   using Shape = TileShape<Width, Element>;
   const unsigned lane = threadIdx.x % 32;
   const unsigned warp = Shape::warp();
@@ -461,6 +461,18 @@ __device__ void store_sums(const Accumulators<TileShape<Width, Element>>& sums, 
       }
     }
   }
+  __syncthreads();
+}
+
+/// Writes the right side, s and q of a system. Returns synchronized.
+template <unsigned Width, class Element>
+__device__ void store_vectors(const Accumulators<TileShape<Width, Element>>& sums, const SystemArguments& a,
+                              const RowSystemView& system) {
+  using Shape = TileShape<Width, Element>;
+  const unsigned lane = threadIdx.x % 32;
+  const unsigned warp = Shape::warp();
+  const unsigned g = lane / 4;
+  const unsigned t = lane % 4;
 #pragma unroll
   for (unsigned round = 0; round < Shape::kRounds; ++round) {
     const unsigned block = warp + round * Shape::kWarps;
@@ -481,8 +493,7 @@ __device__ void store_sums(const Accumulators<TileShape<Width, Element>>& sums, 
     if (t == 1 && r + 8 < a.width) system.sum[r + 8] = sums.right[round][3];
   }
   if (warp == 0) {
-    float residual_sum = sums.residual_sum;
-    for (unsigned step = 16; step > 0; step /= 2) residual_sum += __shfl_xor_sync(0xffffffffU, residual_sum, step);
+    const float residual_sum = warp_total(sums.residual_sum);
     if (lane == 0) system.scalars[0] = residual_sum;
   }
   __syncthreads();

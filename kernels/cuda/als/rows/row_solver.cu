@@ -1,6 +1,7 @@
 // Which kernel solves which rows, and what they are told (row_solver.hpp).
 #include "als/rows/row_solver.cuh"
 #include "core/row_terms.hpp"
+#include "core/shadow.hpp"
 
 namespace concerto::cuda {
 namespace {
@@ -16,6 +17,18 @@ __global__ void clear_listed_rows(const RowIndex* rows, std::uint64_t count, flo
   master[row * stride + column] = 0.0F;
   if (shadow != nullptr) shadow[row * stride + column] = 0;
   if (biases != nullptr && column == 0) biases[row] = 0.0F;
+}
+
+/// Writes SystemArguments::dense_part, and after it the preconditioner if there is one.
+__global__ void interleave_matrices(const SystemArguments a, unsigned padded, float* to) {
+  const unsigned at = blockIdx.x * blockDim.x + threadIdx.x;
+  const unsigned row = at / padded;
+  const unsigned column = at % padded;
+  const bool is_inside = row < a.width && column < a.width;
+  to += interleaved_place(padded, row, column);
+  to[0] = is_inside ? a.base * a.gram[row * a.gram_stride + column] : 0.0F;
+  if (a.cg.inverse != nullptr)
+    to[padded * padded] = is_inside ? a.cg.inverse[column * a.cg.inverse_stride + row] : 0.0F;
 }
 
 /// The widths that kernels exist for; a system takes the least that holds it.
@@ -47,10 +60,24 @@ std::uint32_t most_partial_sums(std::uint64_t width) noexcept {
       std::max<std::size_t>(kMostSegments, kPartialBytes / (partial_floats(width) * sizeof(float))));
 }
 
-std::uint32_t light_entries(std::uint32_t width, const Objective& objective, bool exactly) {
-  const bool has_dual = !objective.is_implicit() && objective.regularization > 0.0 &&
-                        (!objective.biases || objective.bias_regularization > 0.0);
-  return exactly && !has_dual ? 0 : width / 3;
+std::uint32_t light_entries(const SystemArguments& a, bool is_bf16, bool equal_weights) {
+  const Objective& objective = a.objective;
+  if (a.by_cholesky) {
+    const bool has_dual = !objective.is_implicit() && objective.regularization > 0.0 && a.prior.factors == nullptr &&
+                          (!objective.biases || objective.bias_regularization > 0.0);
+    return has_dual ? a.width / 3 : 0;
+  }
+  // These are counts of executed warp instructions at 32, 64 and 128 factors. Wider systems are extrapolated.
+  const double size = kernels_for(a.width, is_bf16, equal_weights).width / 64.0;
+  const double saved_per_row =
+      size <= 1.0 ? (objective.needs_gram() ? 450.0 : 900.0) * size * size : 1100.0 * size * size;
+  const double equal_gram = size <= 1.0 ? 3.0 + 6.0 * size : 12.0 * size * size;
+  const double gram = !is_bf16 ? 190.0 * size * size : equal_weights ? equal_gram : 2.5 * equal_gram;
+  const double passes = (a.cg.most_steps + (objective.biases ? 2.0 : 1.0)) * (is_bf16 ? 12.0 : 8.0) * size;
+  // The entries of a longer row would leave the cache between two passes.
+  constexpr double kMostEntries = 256.0;
+  return static_cast<std::uint32_t>(passes <= gram ? kMostEntries
+                                                   : std::min(kMostEntries, saved_per_row / (passes - gram)));
 }
 
 bool has_equal_weights(const RatingsBuffer& ratings, const Objective& objective) noexcept {
@@ -106,21 +133,35 @@ void solve_summed_rows(const Stream& stream, const SystemArguments& a, const Gia
   launch(stream, "solve_giant_rows", kernels.giant, shape_of(kernels, count), a, rows, first_segment, sums);
 }
 
-void solve_planned_rows(const Stream& stream, MemoryPool& pool, const SystemArguments& a, bool is_bf16,
-                        bool equal_weights, const DeviceRowPlan& plan, Scratch<float>& partials) {
+void solve_planned_rows(const Stream& stream, MemoryPool& pool, SystemArguments a, bool is_bf16, bool equal_weights,
+                        const DeviceRowPlan& plan, Scratch<float>& partials) {
   const std::vector<GiantBatch> batches = batch_giants(plan.host_giants, most_partial_sums(a.width));
   float* sums = partials.at_least(pool, most_segments(batches) * partial_floats(a.width), "partial sums of long rows");
   for (const GiantBatch& batch : batches) {
     sum_segments(stream, a, is_bf16, equal_weights, plan.segments.data() + batch.first_segment, batch.segments, sums);
     solve_summed_rows(stream, a, plan.giants.data() + batch.first_giant, batch.giants, batch.first_segment, sums);
   }
+  const RowKernels kernels = kernels_for(a.width, is_bf16, equal_weights);
+  const std::size_t square = a.by_cholesky || a.gram == nullptr ? 0 : kernels.width * kernels.width;
+  DeviceArray<float> matrices(pool, 2 * square, "Gram matrices");
+  if (square > 0) {
+    launch(stream, "interleave_matrices", interleave_matrices,
+           {.grid_x = blocks_for(square, kClearThreads), .block = kClearThreads}, a, kernels.width, matrices.data());
+    a.dense_part = matrices.data();
+    if (a.cg.inverse != nullptr) a.preconditioner = matrices.data() + square;
+  }
   if (!plan.medium.empty()) {
-    const RowKernels kernels = kernels_for(a.width, is_bf16, equal_weights);
     launch(stream, "solve_medium_rows", kernels.medium, shape_of(kernels, plan.medium.size()), a, plan.medium.data(),
            nullptr);
   }
   if (plan.light.empty()) return;
-  const unsigned most = light_entries(a.width, a.objective, a.by_cholesky);
+  if (!a.by_cholesky) {
+    return launch(stream, "descend_light_rows", kernels.light,
+                  {.grid_x = static_cast<unsigned>(plan.light.size()),
+                   .shared_bytes = (kMostSystemWidth + kPassFloats) * sizeof(float)},
+                  a, plan.light.data());
+  }
+  const unsigned most = light_entries(a, is_bf16, equal_weights);
   const LaunchShape shape{
       .grid_x = static_cast<unsigned>(plan.light.size()),
       .block = kLightThreads,

@@ -1,20 +1,20 @@
 // The kernels that solve rows, one thread block a row, for one padded width.
 //
-// solve_medium_rows: gather, Gram in registers, system in shared memory, solution, all in one pass: no Gram matrix in
-// device memory. The segments of giant rows end with their sums in device memory instead, which solve_giant_rows adds
-// in their order. solve_light_rows: few entries: the entries' rows are kept in shared memory, conjugate gradient
-// applies them without forming a Gram matrix, and Cholesky solves the system of the entries instead: with Y the n x
-// width matrix of their rows,
+// solve_medium_rows gathers a row's entries, sums their Gram matrix in registers, and solves the system in the same
+// kernel. The segments of giant rows write their sums to device memory instead, and solve_giant_rows adds them in
+// order. Rows with few entries need no Gram matrix. Conjugate gradient passes over the entries (descend_light_rows),
+// and Cholesky solves the system of the entries (solve_light_rows). With Y the n x width matrix of their rows,
 //   x = Y^T z,   (Y Y^T + penalty I + (penalty / w) 1 1^T) z = h,
 // the last term only with biases, w the bias penalty (the inverse of I - 1 1^T / (n + w) is I + 1 1^T / w).
 //
 // Roofline of the medium rows (f = 128, bf16, equal weights): n * 256 bytes gathered, n * 128 * 129 flops on tensor
-// cores, 33 KB of shared memory read a product of conjugate gradient.
+// cores.
 #pragma once
 
 #include "als/rows/accumulate.cuh"
 #include "als/rows/cholesky.cuh"
 #include "als/rows/conjugate_gradient.cuh"
+#include "als/rows/register_cg.cuh"
 #include "als/rows/row_solver.hpp"
 #include "device/launch.cuh"
 
@@ -48,9 +48,10 @@ struct SharedLayout {
 
 /// Solves a finished system and writes the row. The vectors first, second, third and, for Cholesky, the matrix are used
 /// up.
-__device__ inline void solve_and_write(const SystemArguments& a, RowIndex row, const RowSystemView& system) {
+__device__ inline void solve_and_write(const SystemArguments& a, RowIndex row, const RowSystemView& system,
+                                       bool by_cholesky) {
   float* x = system.first;
-  if (a.by_cholesky) {
+  if (by_cholesky) {
     for (unsigned c = threadIdx.x; c < a.width; c += blockDim.x) {
       system.matrix[packed_floats(a.width) + c] = system.right[c];
     }
@@ -100,14 +101,19 @@ __global__ void __launch_bounds__((TileShape<Width, Element>::kThreads), (TileSh
   {
     Accumulators<TileShape<Width, Element>> sums;
     Gatherer<Width, Element, kWeights>(a, item.begin, item.length, dynamic_shared(), Layout::facts()).run(sums);
-    store_sums<Width, Element>(sums, a, system);
+    store_vectors<Width, Element>(sums, a, system);
+    if (partials == nullptr && !a.by_cholesky) {
+      return solve_in_registers(a, item.row, FormedSystem<Width, Element>(a, sums, system), system.first,
+                                system.scalars + 1);
+    }
+    store_matrix<Width, Element>(sums, a, system);
   }
   if (partials != nullptr) {
     write_partial(a, system, partials + blockIdx.x * partial_floats(a.width));
     return;
   }
   finish_system(a, item.row, system);
-  solve_and_write(a, item.row, system);
+  solve_and_write(a, item.row, system, true);
 }
 
 /// Adds the segments of a giant row in their order, and solves it. `partials` begin with those of segment
@@ -136,7 +142,18 @@ __global__ void __launch_bounds__((TileShape<Width, std::uint16_t>::kThreads))
   }
   __syncthreads();
   finish_system(a, giant.row, system);
-  solve_and_write(a, giant.row, system);
+  solve_and_write(a, giant.row, system, a.by_cholesky);
+}
+
+/// One warp takes the steps of conjugate gradient for a row.
+template <unsigned Width, class Element>
+__global__ void __launch_bounds__(32, Width > 128 ? 12 : 16)
+    descend_light_rows(const SystemArguments a, const WorkItem* items) {
+  using System = EntrySystem<Width, Element>;
+  const WorkItem item = items[blockIdx.x];
+  auto* const shared = reinterpret_cast<float*>(dynamic_shared());
+  for (unsigned c = Width + threadIdx.x; c < System::kPadded; c += 32) shared[c] = 0.0F;
+  solve_in_registers(a, item.row, System(a, item, shared + System::kPadded), shared, nullptr);
 }
 
 /// The entries of a light row in shared memory.
@@ -144,55 +161,14 @@ struct LightRow {
   unsigned count;
   unsigned pitch;   ///< floats from row to row
   float* rows;      ///< the entries' factor vectors, fp32
-  float* gram;      ///< weights
   float* right;     ///< h
-  float* products;  ///< of an apply: g_k (y_k.p); of Cholesky: z
-  float* system;    ///< Cholesky: packed, count + 1 rows
+  float* products;  ///< z
+  float* system;    ///< packed, count + 1 rows
 };
 
 /// How much shared memory light rows of up to `most` entries take, after the vectors.
 __host__ __device__ constexpr std::size_t light_bytes(unsigned width, unsigned most) {
-  return (std::size_t{most} * (width + 1) + 4 * most + packed_floats(most + 1)) * sizeof(float);
-}
-
-template <class Element>
-__device__ float element_value(Element element) {
-  if constexpr (std::is_same_v<Element, float>) {
-    return element;
-  } else {
-    return bf16_value(element);
-  }
-}
-
-/// A p of a light row without its matrix: what finish_system adds, written out.
-__device__ inline void apply_light_row(const SystemArguments& a, RowIndex row, const LightRow& light, const float* sum,
-                                       const float* p, float* out, float* scratch) {
-  const unsigned lane = threadIdx.x % 32;
-  const unsigned warps = blockDim.x / 32;
-  for (unsigned k = threadIdx.x / 32; k < light.count; k += warps) {
-    float product = 0.0F;
-    for (unsigned c = lane; c < a.width; c += 32) product += light.rows[k * light.pitch + c] * p[c];
-    for (unsigned step = 16; step > 0; step /= 2) product += __shfl_xor_sync(0xffffffffU, product, step);
-    if (lane == 0) light.products[k] = light.gram[k] * product;
-  }
-  float share = 0.0F;
-  if (a.bias_divisors != nullptr) {
-    for (unsigned c = threadIdx.x; c < a.width; c += blockDim.x) share += sum[c] * p[c];
-    share = block_sum(share, scratch) / a.bias_divisors[row];
-  }
-  __syncthreads();
-  const float penalty = a.penalties[row];
-  for (unsigned c = threadIdx.x; c < a.width; c += blockDim.x) {
-    float value = penalty * p[c] - (a.bias_divisors != nullptr ? share * sum[c] : 0.0F);
-    for (unsigned k = 0; k < light.count; ++k) value += light.products[k] * light.rows[k * light.pitch + c];
-    if (a.base != 0.0F) {
-      float dense = 0.0F;
-      for (unsigned j = 0; j < a.width; ++j) dense += a.gram[j * a.gram_stride + c] * p[j];
-      value += a.base * dense;
-    }
-    out[c] = value;
-  }
-  __syncthreads();
+  return (std::size_t{most} * (width + 1) + 3 * most + packed_floats(most + 1)) * sizeof(float);
 }
 
 /// z of the system of the entries, then x = Y^T z.
@@ -227,24 +203,22 @@ __device__ inline void solve_light_row_exactly(const SystemArguments& a, RowInde
 }
 
 constexpr unsigned kLightThreads = 64;
-/// Vectors of a light row: right side, s, x, residual, direction, image; then scalars.
-constexpr unsigned kLightVectors = 6;
+/// Vectors of a light row: s and x; then scalars.
+constexpr unsigned kLightVectors = 2;
 
 template <class Element>
 __global__ void __launch_bounds__(kLightThreads)
     solve_light_rows(const SystemArguments a, const WorkItem* items, unsigned most) {
   const WorkItem item = items[blockIdx.x];
   auto* vectors = reinterpret_cast<float*>(dynamic_shared());
-  float* right = vectors;
-  float* sum = vectors + a.width;
-  float* x = vectors + 2 * a.width;
+  float* sum = vectors;
+  float* x = vectors + a.width;
   float* scalars = vectors + kLightVectors * a.width;
   LightRow light{};
   light.count = item.length;
   light.pitch = a.width + 1;
   light.rows = scalars + kScalars;
-  light.gram = light.rows + most * light.pitch;
-  light.right = light.gram + most;
+  light.right = light.rows + most * light.pitch;
   light.products = light.right + most;
   float* inverses = light.products + most;
   light.system = inverses + most;
@@ -257,36 +231,18 @@ __global__ void __launch_bounds__(kLightThreads)
     if (lane == 0) {
       const float value = a.values != nullptr ? a.values[item.begin + k] : 1.0F;
       const float bias = a.column_biases != nullptr ? a.column_biases[column] : 0.0F;
-      const auto weights = a.objective.entry_weights(value, bias);
-      light.gram[k] = weights.gram;
-      light.right[k] = weights.right;
+      light.right[k] = a.objective.entry_weights(value, bias).right;
     }
   }
   __syncthreads();
   float residual_sum = 0.0F;
   for (unsigned k = 0; k < light.count; ++k) residual_sum += light.right[k];
-  const float inverse = a.bias_divisors != nullptr ? 1.0F / a.bias_divisors[item.row] : 0.0F;
   for (unsigned c = threadIdx.x; c < a.width; c += kLightThreads) {
-    float of_right = 0.0F;
     float plain = 0.0F;
-    for (unsigned k = 0; k < light.count; ++k) {
-      const float y = light.rows[k * light.pitch + c];
-      of_right += light.right[k] * y;
-      plain += y;
-    }
-    right[c] = of_right - plain * residual_sum * inverse;
+    for (unsigned k = 0; k < light.count; ++k) plain += light.rows[k * light.pitch + c];
     sum[c] = plain;
-    x[c] = a.target[item.row * a.target_stride + c];
   }
-  __syncthreads();
-  if (a.by_cholesky) {
-    solve_light_row_exactly(a, item.row, light, inverses, x);
-  } else {
-    const auto apply = [&](const float* p, float* out) { apply_light_row(a, item.row, light, sum, p, out, scalars); };
-    const std::size_t width = a.width;
-    solve_by_cg(apply, right, a.width, a.cg, item.row, x, vectors + 3 * width, vectors + 4 * width, vectors + 5 * width,
-                scalars);
-  }
+  solve_light_row_exactly(a, item.row, light, inverses, x);
   float sum_product = 0.0F;
   if (a.bias_divisors != nullptr) {
     for (unsigned c = threadIdx.x; c < a.width; c += kLightThreads) sum_product += sum[c] * x[c];
@@ -299,14 +255,17 @@ __global__ void __launch_bounds__(kLightThreads)
 struct RowKernels {
   void (*medium)(SystemArguments, const WorkItem*, float*) = nullptr;  ///< solve_medium_rows
   void (*giant)(SystemArguments, const GiantRow*, std::uint32_t, const float*) = nullptr;
+  void (*light)(SystemArguments, const WorkItem*) = nullptr;  ///< descend_light_rows
+  unsigned width = 0;
   unsigned threads = 0;
   std::size_t shared_bytes = 0;
 };
 
 template <unsigned Width, class Element, Weights kWeights>
 RowKernels row_kernels() {
-  return {solve_medium_rows<Width, Element, kWeights>, solve_giant_rows<Width>, TileShape<Width, Element>::kThreads,
-          SharedLayout<Width, Element>::kBytes};
+  return {solve_medium_rows<Width, Element, kWeights>, solve_giant_rows<Width>,
+          descend_light_rows<Width, Element>,          Width,
+          TileShape<Width, Element>::kThreads,         SharedLayout<Width, Element>::kBytes};
 }
 
 /// The same with the element and the weights chosen at run time. Defined for each width in row_solver_*.cu.

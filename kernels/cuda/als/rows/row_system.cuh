@@ -20,6 +20,7 @@
 
 #include "als/rows/cg_floor.cuh"
 #include "core/bf16.cuh"
+#include "core/prior.hpp"
 
 namespace concerto::cuda {
 
@@ -48,6 +49,10 @@ struct SystemArguments {
   const float* penalties = nullptr;
   const float* bias_divisors = nullptr;
   const float* bias_penalties = nullptr;
+  Prior prior;
+  // base Y^T Y and M^-1 in the layout of interleaved_place(). solve_planned_rows() sets them.
+  const float* dense_part = nullptr;
+  const float* preconditioner = nullptr;
 
   // What is written.
   float* target = nullptr;
@@ -73,6 +78,12 @@ __host__ __device__ constexpr std::uint64_t partial_floats(std::uint64_t width) 
   return packed_floats(width) + 2 * width + 1;
 }
 
+/// The place of an element in a padded symmetric matrix in which four neighbors of a row lie together, and then come
+/// those of the next row. Threads with a row each thus read consecutive memory, 16 bytes at a time.
+__host__ __device__ constexpr unsigned interleaved_place(unsigned width, unsigned row, unsigned column) {
+  return (column / 4 * width + row) * 4 + column % 4;
+}
+
 /// A row's system in shared memory.
 struct RowSystemView {
   float* matrix;  ///< packed, `width` rows and the row of the right side
@@ -84,9 +95,15 @@ struct RowSystemView {
   float* scalars;  ///< 64: q at [0], the rest for reductions
 };
 
+__device__ inline float warp_total(float value) {
+#pragma unroll
+  for (unsigned step = 16; step > 0; step /= 2) value += __shfl_xor_sync(0xffffffffU, value, step);
+  return value;
+}
+
 /// The sum of `value` over the block, the same for all threads. `scratch` holds a float a warp.
 __device__ inline float block_sum(float value, float* scratch) {
-  for (unsigned step = 16; step > 0; step /= 2) value += __shfl_xor_sync(0xffffffffU, value, step);
+  value = warp_total(value);
   const unsigned warps = blockDim.x / 32;
   if (warps == 1) return value;
   __syncthreads();  // whoever still reads the last sum
@@ -114,6 +131,10 @@ __device__ inline void finish_system(const SystemArguments& a, RowIndex row, con
   const unsigned lane = threadIdx.x % 32;
   const unsigned warps = blockDim.x / 32;
   const float penalty = a.penalties[row];
+  if (a.prior.biases != nullptr) {
+    if (threadIdx.x == 0) system.scalars[0] += a.prior.bias_term(row);
+    __syncthreads();
+  }
   const float inverse = a.bias_divisors != nullptr ? 1.0F / a.bias_divisors[row] : 0.0F;
   const float* dense = a.gram != nullptr ? a.gram + a.column_begin * (a.gram_stride + 1) : nullptr;
   for (unsigned r = threadIdx.x / 32; r < a.width; r += warps) {
@@ -129,6 +150,7 @@ __device__ inline void finish_system(const SystemArguments& a, RowIndex row, con
   }
   for (unsigned c = threadIdx.x; c < a.width; c += blockDim.x) {
     float value = system.right[c];
+    if (a.prior.factors != nullptr) value += penalty * a.prior.factors[row * a.target_stride + c];
     if (a.bias_divisors != nullptr) value -= system.sum[c] * system.scalars[0] * inverse;
     if (a.is_slice) {
       value -= penalty * a.target[row * a.target_stride + a.column_begin + c];

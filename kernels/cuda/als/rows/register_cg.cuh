@@ -1,0 +1,281 @@
+// Conjugate gradient for one row with its vectors in registers. All sizes are known at compile time, so a product is
+// straight-line code.
+//
+// The row's system has one of two forms. FormedSystem leaves the Gram matrix in the registers in which it was summed.
+// EntrySystem has no Gram matrix, and passes over the entries for each product. light_entries() chooses between them.
+#pragma once
+
+#include "als/rows/accumulate.cuh"
+#include "als/rows/entry_products.cuh"
+
+namespace concerto::cuda {
+
+/// A vector of `Width` floats with zero padding, spread over a thread block of `kWarps` warps.
+template <unsigned Width, unsigned kWarps>
+struct RowVector {
+  static constexpr unsigned kOwn = (Width / 32 + kWarps - 1) / kWarps;
+
+  /// Calls visit(k, column) for each column of this thread.
+  template <class Visit>
+  __device__ __forceinline__ static void for_each(const Visit& visit) {
+#pragma unroll
+    for (unsigned k = 0; k < kOwn; ++k) {
+      const unsigned column = k * 32 * kWarps + (kWarps == 1 ? threadIdx.x % 32 : threadIdx.x);
+      if (column < Width) visit(k, column);
+    }
+  }
+  template <class Value>
+  __device__ __forceinline__ static RowVector of(const Value& value_at) {
+    RowVector vector;
+    for_each([&](unsigned k, unsigned column) { vector.at[k] = value_at(column); });
+    return vector;
+  }
+  __device__ static RowVector read(const float* from, unsigned size) {
+    return of([&](unsigned column) { return column < size ? from[column] : 0.0F; });
+  }
+  /// Multiplies a vector in shared memory by a matrix in the layout of interleaved_place().
+  __device__ static RowVector product(const float* matrix, const float* vector) {
+    RowVector sums;
+    const auto* fours = reinterpret_cast<const float4*>(matrix);
+#pragma unroll(kOwn > 2 || kWarps > 1 ? 2 : 4)
+    for (unsigned j = 0; j < Width / 4; ++j, fours += Width) {
+      const float4 v = reinterpret_cast<const float4*>(vector)[j];
+      for_each([&](unsigned k, unsigned column) {
+        const float4 m = fours[column];
+        sums.at[k] = sums.at[k] + m.x * v.x + m.y * v.y + m.z * v.z + m.w * v.w;
+      });
+    }
+    return sums;
+  }
+
+  /// Copies the vector to shared memory, where the whole block can read it.
+  __device__ const float* publish(float* shared) const {
+    __syncthreads();
+    for_each([&](unsigned k, unsigned column) { shared[column] = at[k]; });
+    __syncthreads();
+    return shared;
+  }
+  __device__ RowVector& add(float scale, const RowVector& other) {
+#pragma unroll
+    for (unsigned k = 0; k < kOwn; ++k) at[k] += scale * other.at[k];
+    return *this;
+  }
+  [[nodiscard]] __device__ float dot(const RowVector& other, float* scratch) const {
+    float sum = 0.0F;
+#pragma unroll
+    for (unsigned k = 0; k < kOwn; ++k) sum += at[k] * other.at[k];
+    return kWarps == 1 ? warp_total(sum) : block_sum(sum, scratch);
+  }
+
+  float at[kOwn] = {};
+};
+
+/// What the entries and the dense part of a system give for the row's present value, in the terms of row_system.cuh.
+template <class Vector>
+struct FirstSums {
+  Vector residual;
+  Vector sum;                 ///< s
+  float residual_sum = 0.0F;  ///< q
+  float right_norm = 0.0F;    ///< Zero if the right side is not known apart from the residual.
+};
+
+template <unsigned Width, class Element>
+class FormedSystem {
+ public:
+  using Shape = TileShape<Width, Element>;
+  using Vector = RowVector<Width, Shape::kWarps>;
+
+  /// Adds the dense part to `sums`. store_vectors() must have filled `view`, whose matrix serves as scratch.
+  __device__ FormedSystem(const SystemArguments& a, Accumulators<Shape>& sums, const RowSystemView& view)
+      : sums_(sums), view_(view), width_(a.width) {
+    if (a.dense_part != nullptr) add_dense_part(a);  // Otherwise the ratings are explicit, and the scale is 1.
+    if constexpr (!kKnowsSquares) halve_diagonal();
+  }
+
+  [[nodiscard]] __device__ FirstSums<Vector> start(const float* x) const {
+    Vector right = Vector::read(view_.right, width_);
+    const float right_norm = right.dot(right, view_.scalars + 1);
+    return {right.add(-1.0F, product(x)), Vector::read(view_.sum, width_), view_.scalars[0], right_norm};
+  }
+
+  /// Each square of the lower triangle serves its rows and, transposed, its columns.
+  [[nodiscard]] __device__ Vector product(const float* p) const {
+    for_each_square([&](unsigned slot, unsigned number, Square square) {
+      float of_rows[4] = {};
+      float2 of_columns[4] = {};
+      for_each_pair(slot, square, [&](unsigned r, unsigned c, float first, float second) {
+        const float2 pair = *reinterpret_cast<const float2*>(p + square.column * 32 + 2 * t() + 8 * c);
+        of_rows[r] = of_rows[r] + first * pair.x + second * pair.y;
+        if (kKnowsSquares && square.row == square.column && r / 2 == c / 2)
+          return;  // Such a block has both of its triangles.
+        const float value = (p + square.row * 32 + g())[8 * r];
+        of_columns[c] = {of_columns[c].x + first * value, of_columns[c].y + second * value};
+      });
+      float* const terms = view_.matrix + number * 32 * kTerms;
+#pragma unroll
+      for (unsigned k = 0; k < 4; ++k) {
+        (terms + g() * kTerms + t())[8 * k * kTerms] = of_rows[k];
+        (terms + 2 * t() * kTerms + 4 + g())[8 * k * kTerms] = of_columns[k].x;
+        (terms + 2 * t() * kTerms + 4 + g())[(8 * k + 1) * kTerms] = of_columns[k].y;
+      }
+    });
+    __syncthreads();
+    return Vector::of([&](unsigned column) {
+      const unsigned band = column / 32;
+      float sum = 0.0F;
+#pragma unroll
+      for (unsigned other = 0; other < Shape::kBands; ++other) {
+        const unsigned number = max(band, other) * (max(band, other) + 1) / 2 + min(band, other);
+        const auto* terms = reinterpret_cast<const float4*>(view_.matrix + (number * 32 + column % 32) * kTerms);
+        if (other <= band) sum += total(terms[0]);
+        if (other >= band) sum += total(terms[1]) + total(terms[2]);
+      }
+      return sum;
+    });
+  }
+
+ private:
+  /// A square has four terms for each of its rows, and eight for each column. This pitch has no bank conflicts.
+  static constexpr unsigned kTerms = 12;
+  static_assert(Shape::kSquares * 32 * kTerms <= packed_floats(Width));
+  /// A single warp knows at compile time which of its squares lie on the diagonal.
+  static constexpr bool kKnowsSquares = Shape::kWarps == 1;
+
+  __device__ static unsigned g() {
+    return threadIdx.x % 32 / 4;
+  }
+  __device__ static unsigned t() {
+    return threadIdx.x % 4;
+  }
+  __device__ static float total(const float4& four) {
+    return four.x + four.y + (four.z + four.w);
+  }
+
+  template <class Visit>
+  __device__ __forceinline__ static void for_each_square(const Visit& visit) {
+#pragma unroll
+    for (unsigned slot = 0; slot < Shape::kSlots; ++slot) {
+      const unsigned number = Shape::warp() + slot * Shape::kWarps;
+      if (number < Shape::kSquares) visit(slot, number, square_at<Shape::kBands>(number));
+    }
+  }
+
+  /// Visits this thread's elements (8 r + g, 8 c + 2 t) of a square, each with its neighbor to the right.
+  template <class Visit>
+  __device__ __forceinline__ void for_each_pair(unsigned slot, Square square, const Visit& visit) const {
+#pragma unroll
+    for (unsigned block = 0; block < 4; ++block) {
+      if (kKnowsSquares && block == 1 && square.row == square.column) continue;  // It lies above the diagonal.
+#pragma unroll
+      for (unsigned k = 0; k < 4; ++k) {
+        float* const pair = sums_.squares[slot][block / 2][block % 2][k / 2] + k % 2 * 2;
+        visit(block / 2 * 2 + k % 2, block % 2 * 2 + k / 2, pair[0], pair[1]);
+      }
+    }
+  }
+
+  __device__ void add_dense_part(const SystemArguments& a) const {
+    for_each_square([&](unsigned slot, unsigned, Square square) {
+      const float* dense = a.dense_part + interleaved_place(Width, square.row * 32 + g(), square.column * 32 + 2 * t());
+      for_each_pair(slot, square, [&](unsigned r, unsigned c, float& first, float& second) {
+        const float2 pair = *reinterpret_cast<const float2*>(dense + interleaved_place(Width, 8 * r, 8 * c));
+        first = a.scale * first + pair.x;
+        second = a.scale * second + pair.y;
+      });
+    });
+  }
+
+  /// Makes each square on the diagonal add up with its transpose, so that products can treat all squares alike.
+  __device__ void halve_diagonal() const {
+    for_each_square([&](unsigned slot, unsigned, Square square) {
+      if (square.row != square.column) return;
+      for_each_pair(slot, square, [](unsigned r, unsigned c, float& first, float& second) {
+        if (r / 2 > c / 2) return;
+        first = r / 2 == c / 2 ? 0.5F * first : 0.0F;
+        second = r / 2 == c / 2 ? 0.5F * second : 0.0F;
+      });
+    });
+  }
+
+  Accumulators<Shape>& sums_;
+  RowSystemView view_;
+  unsigned width_;
+};
+
+template <unsigned Width, class Element>
+class EntrySystem {
+ public:
+  using Vector = RowVector<Width, 1>;
+  /// Vectors in shared memory must be padded to this size.
+  static constexpr unsigned kPadded = std::bit_ceil(Width);
+
+  __device__ EntrySystem(const SystemArguments& a, const WorkItem& item, float* shared)
+      : a_(a), entries_(a, item, shared) {}
+
+  [[nodiscard]] __device__ FirstSums<Vector> start(const float* x) const {
+    FirstSums<Vector> first;
+    if (a_.bias_divisors != nullptr) {
+      first.residual_sum = entries_.template run<Pass::kPlainSum>(x);
+      first.sum = totals();
+    }
+    entries_.template run<Pass::kResidual>(x);
+    first.residual = totals().add(-1.0F, dense(x));
+    return first;
+  }
+  [[nodiscard]] __device__ Vector product(const float* p) const {
+    entries_.template run<Pass::kProduct>(p);
+    return totals().add(1.0F, dense(p));
+  }
+
+ private:
+  [[nodiscard]] __device__ Vector totals() const {
+    return Vector::of([this](unsigned column) { return entries_.total(column); });
+  }
+  [[nodiscard]] __device__ Vector dense(const float* p) const {
+    return a_.dense_part != nullptr ? Vector::product(a_.dense_part, p) : Vector();
+  }
+
+  const SystemArguments& a_;
+  EntryProducts<kPadded, Element> entries_;
+};
+
+/// Takes the row's steps and writes it. `shared` has room for a vector, and `scratch` is that of block_sum().
+template <class System>
+__device__ __forceinline__ void solve_in_registers(const SystemArguments& a, RowIndex row, const System& system,
+                                                   float* shared, float* scratch) {
+  using Vector = typename System::Vector;
+  const bool has_biases = a.bias_divisors != nullptr;
+  const float penalty = a.penalties[row];
+  const float inverse = has_biases ? 1.0F / a.bias_divisors[row] : 0.0F;
+  Vector x = Vector::read(a.target + row * a.target_stride, a.width);
+  FirstSums<Vector> first = system.start(x.publish(shared));
+  Vector& residual = first.residual.add(-penalty, x);
+  if (a.prior.factors != nullptr) {
+    residual.add(penalty, Vector::read(a.prior.factors + row * a.target_stride, a.width));
+    first.residual_sum += a.prior.bias_term(row);
+  }
+  if (has_biases) residual.add((first.sum.dot(x, scratch) - first.residual_sum) * inverse, first.sum);
+  Vector direction;
+  float norm = 0.0F;
+  float floor = 0.0F;
+  const std::uint32_t steps = a.cg.steps(row);
+#pragma unroll 1
+  for (std::uint32_t step = 0; step < steps; ++step) {
+    Vector z = a.preconditioner != nullptr ? Vector::product(a.preconditioner, residual.publish(shared)) : residual;
+    const float next = residual.dot(z, scratch);
+    if (step == 0) floor = cg_floor(fmaxf(first.right_norm, next), next, a.cg.tolerance);
+    if (!(next > floor)) break;
+    direction = z.add(step == 0 ? 0.0F : next / norm, direction);
+    norm = next;
+    Vector image = system.product(direction.publish(shared)).add(penalty, direction);
+    if (has_biases) image.add(-first.sum.dot(direction, scratch) * inverse, first.sum);
+    const float curvature = direction.dot(image, scratch);
+    if (!(curvature > 0.0F)) break;
+    x.add(norm / curvature, direction);
+    residual.add(-norm / curvature, image);
+  }
+  const float sum_product = has_biases ? first.sum.dot(x, scratch) : 0.0F;
+  write_row(a, row, x.publish(shared), first.residual_sum, sum_product);
+}
+
+}  // namespace concerto::cuda
