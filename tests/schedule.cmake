@@ -33,7 +33,7 @@ set_tests_properties(comm_tls conformance_channel bench_sweep_test gpu_check_tes
 set_property(TEST container_test kubernetes_test slurm_test ssh_test APPEND PROPERTY LABELS services)
 
 # Whole solvers take long on the simulated GPU, so scripts/test --quick leaves them out.
-set(solver_cases Objectives/CudaAlsLarge* *TrainOnCuda* *MemoryOnCuda* Sgd.* SgdOnCuda.* AsynchronousOnCuda.* Orientations.*)
+set(solver_cases Objectives/CudaAlsLarge* *TrainOnCuda* *MemoryOnCuda* Sgd.* SgdOnCuda.* AsynchronousOnCuda.*)
 concerto_cases(kernels_cuda SKIP ${solver_cases})
 concerto_cases(kernels_cuda_solvers RUN ${solver_cases})
 

@@ -7,21 +7,30 @@
 
 namespace concerto {
 
-std::string cuda_obstacle() {
-  const cuda::Availability found = cuda::find_device();
+bool cuda_is_present() {
+  return cuda::find_device().is_present;
+}
+
+std::string cuda_obstacle(int device) {
+  const cuda::Availability found = cuda::find_device(device);
   return found.usable ? "" : found.reason;
 }
 
 std::unique_ptr<Backend> make_cuda_backend(const CudaOptions& options) {
-  cuda::Availability found = cuda::find_device();
+  cuda::Availability found = cuda::find_device(options.device);
   if (!found.usable) {
-    throw Error(ErrorCode::kUnsupported, found.reason + R"(; use "auto" or "cpu")", R"(compute.backend = "cuda")");
+    throw Error(
+        ErrorCode::kUnsupported, found.reason + R"(; use "auto" or "cpu")",
+        fmt::format(R"(compute.backend = "cuda{}")", options.device > 0 ? fmt::format(":{}", options.device) : ""));
   }
+  const cuda::DeviceScope scope(options.device);
   return std::make_unique<cuda::CudaBackend>(options, std::move(found.facts));
 }
 
-std::uint64_t cuda_available_bytes() {
-  return cuda::find_device().usable ? cuda::free_memory() : 0;
+std::uint64_t cuda_available_bytes(int device) {
+  if (!cuda::find_device(device).usable) return 0;
+  const cuda::DeviceScope scope(device);
+  return cuda::free_memory();
 }
 
 namespace cuda {
@@ -42,9 +51,10 @@ CudaBackend::CudaBackend(const CudaOptions& options, DeviceFacts facts)
 std::string CudaBackend::description() const {
   const auto version = [](int number) { return fmt::format("{}.{}", number / 1000, number % 1000 / 10); };
   return fmt::format(
-      "cuda: {}, compute capability {}.{}, driver for CUDA {}, runtime {}, {} multiprocessors, {:.0f} GiB, {} "
+      "cuda{}: {}, compute capability {}.{}, driver for CUDA {}, runtime {}, {} multiprocessors, {:.0f} GiB, {} "
       "gathers{}{}",
-      facts_.name, facts_.major, facts_.minor, version(facts_.driver), version(facts_.runtime), facts_.multiprocessors,
+      options_.device > 0 ? fmt::format(":{}", options_.device) : "", facts_.name, facts_.major, facts_.minor,
+      version(facts_.driver), version(facts_.runtime), facts_.multiprocessors,
       static_cast<double>(facts_.memory_bytes) / (1 << 30), options_.gather == Gather::kBf16 ? "bf16" : "fp32",
       has_bf16_products(facts_) ? "" : " (the GPU has no bf16 tensor cores)",
       options_.deterministic ? ", deterministic" : "");

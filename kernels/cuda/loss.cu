@@ -13,9 +13,9 @@
 #include "chunk_sums.hpp"
 #include "core/cuda_backend.hpp"
 #include "core/row_terms.hpp"
+#include "core/score_row.cuh"
 #include "core/shadow.hpp"
 #include "device/launch.cuh"
-#include "score_row.cuh"
 #include "sgd/sgd_buffer.cuh"
 
 namespace concerto::cuda {
@@ -432,6 +432,20 @@ double CudaBackend::grid_loss(const Buffer& buffer, const Buffer& users, const B
   }
   finish();
   return entries + (user_penalty + item_penalty);
+}
+
+void CudaBackend::measure_errors(const RatingsBuffer& ratings, const TableBuffer& users, const TableBuffer& items,
+                                 double mean, const ErrorMeasure& measure, std::span<double> totals) {
+  check_shapes(ratings.rows, ratings.column_count, users, items);
+  const ChunkParts cut = cut_chunks(ratings.rows, {0, ratings.rows}, ratings.host_offsets, kPieceEntries);
+  if (cut.pieces == 0) return;
+  const Summing on{pool_, stream_, uploads_, results_};
+  DeviceSums sums(on, cut, ErrorMeasure::kSums);
+  ScoreArguments a = score_arguments(score_tables(users, items, mean), sums);
+  a.offsets = ratings.offsets.data();
+  a.entries = {ratings.columns.data(), ratings.values.data(), 0};
+  score(stream_, a, measure);
+  sums.add_up(on, {cut.parts.size(), cut.parts.size()}, totals);
 }
 
 ErrorSums CudaBackend::prediction_errors(const CompressedRows& held_out, const Buffer& users, const Buffer& items,

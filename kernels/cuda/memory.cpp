@@ -25,6 +25,8 @@ namespace concerto::cuda {
 namespace {
 
 constexpr std::uint64_t kMiB = std::uint64_t{1} << 20;
+/// cuBLAS is documented to keep 32 MiB for each stream on sm_90, and the kernels take as much again.
+constexpr std::uint64_t kLibraryBytes = 64 * kMiB;
 
 /// Weights of a row during SGD, and its state (sgd_grid_bytes leaves them out); what its counts take on the host.
 constexpr std::uint64_t kSgdWeightBytes = 4;
@@ -159,7 +161,8 @@ std::uint64_t gram_bytes(const MemoryShape& shape) {
   const std::uint64_t chunks = whole + (rows % chunk != 0 ? 1 : 0);
   const std::uint64_t stack = std::bit_width(chunks - 1) + std::uint64_t{1};
   const std::uint64_t batch = whole > 1 ? std::min<std::uint64_t>(kGramBatchBytes, whole * matrix) : 0;
-  return (1 + stack) * matrix + batch;
+  const std::uint64_t padded = shape.rank <= kMostSystemWidth ? std::max(32U, std::bit_ceil(shape.rank)) : 0;
+  return (2 + stack) * matrix + std::max(batch, array_bytes(2 * padded * padded, sizeof(float)));
 }
 
 /// The room for a sample from a matrix of so many rows.
@@ -264,12 +267,9 @@ std::uint64_t ranking_bytes(const MemoryShape& shape) {
 
 }  // namespace
 
-DeviceBytes predict_device_bytes(const MemoryShape& shape, Gather gather) {
-  // cuBLAS is documented to keep 32 MiB for each stream on sm_90; as much again for kernels, which load when first
-  // used.
-  constexpr std::uint64_t kLibraryBytes = 64 * kMiB;
+DeviceBytes predict_device_bytes(const MemoryShape& shape, Gather gather, int number) {
   const bool is_sgd = shape.solver == MemoryShape::Solver::kSgd;
-  const Availability device = find_device();
+  const Availability device = find_device(number);
   const std::uint32_t widest = device.usable ? widest_system(device.facts) : kMostSystemWidth;
   if (device.usable && device.facts.major < 8) gather = Gather::kFp32;  // These chips have no bf16.
   DeviceBytes bytes;
@@ -282,6 +282,7 @@ DeviceBytes predict_device_bytes(const MemoryShape& shape, Gather gather) {
   if (is_sgd) bytes.ratings = sgd_grid_bytes(shape.entries, shape.users, shape.items);
   bytes.solving = solving_bytes(shape, widest);
   bytes.measuring = std::max({loss_bytes(shape), errors_bytes(shape), ranking_bytes(shape)});
+  if (is_sgd) bytes.measuring = std::max(bytes.measuring, sgd_cutting_bytes(shape.entries, shape.users, shape.items));
   bytes.libraries = kLibraryBytes;
   return bytes;
 }
@@ -290,18 +291,22 @@ DeviceBytes predict_device_bytes(const MemoryShape& shape, Gather gather) {
 
 namespace concerto {
 
-std::uint64_t cuda_device_bytes(const MemoryShape& shape, Gather gather) {
-  return cuda::predict_device_bytes(shape, gather).total();
+std::uint64_t cuda_device_bytes(const MemoryShape& shape, Gather gather, int device) {
+  return cuda::predict_device_bytes(shape, gather, device).total();
+}
+
+std::uint64_t cuda_ranking_bytes(const MemoryShape& shape, Gather gather) {
+  return cuda::table_bytes(shape, shape.users, gather) + cuda::table_bytes(shape, shape.items, gather) +
+         std::max(cuda::errors_bytes(shape), cuda::ranking_bytes(shape)) + cuda::kLibraryBytes;
 }
 
 std::uint64_t cuda_host_bytes(const MemoryShape& shape) {
-  // Of each row where its entries begin and how many count, kept; its plan while it is made. With SGD the grid while it
-  // is made, and of each row how many entries it has.
+  // Of each row where its entries begin and how many count, kept; its plan while it is made. SGD keeps only the counts.
   constexpr std::uint64_t kRowBytes = 2 * sizeof(EntryIndex) + sizeof(cuda::WorkItem);
   const std::uint64_t rows = std::uint64_t{shape.users} + shape.items;
   if (shape.solver == MemoryShape::Solver::kSoftmax) return (kRowBytes + 2 * sizeof(cuda::GiantRow)) * rows;
   if (shape.solver != MemoryShape::Solver::kSgd) return kRowBytes * rows;
-  return cuda::kSgdHostRowBytes * rows + cuda::sgd_grid_bytes(shape.entries, shape.users, shape.items);
+  return cuda::kSgdHostRowBytes * rows;
 }
 
 }  // namespace concerto

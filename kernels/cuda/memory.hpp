@@ -25,6 +25,6 @@ struct DeviceBytes {
   }
 };
 
-[[nodiscard]] DeviceBytes predict_device_bytes(const MemoryShape& shape, Gather gather);
+[[nodiscard]] DeviceBytes predict_device_bytes(const MemoryShape& shape, Gather gather, int number = 0);
 
 }  // namespace concerto::cuda

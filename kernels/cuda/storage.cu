@@ -71,22 +71,32 @@ void require_accumulators(MemoryPool& pool, const Stream& stream, TableBuffer& t
   reset_accumulators(stream, table, {0, table.shape.rows});
 }
 
-std::unique_ptr<Buffer> CudaBackend::create_table(const TableShape& shape) {
+std::unique_ptr<TableBuffer> CudaBackend::plain_table(const TableShape& shape, const char* what) {
   auto table = std::make_unique<TableBuffer>();
   table->shape = shape;
   table->stride = FactorTable::padded(shape.rank);
-  const std::size_t size = std::size_t{shape.rows} * table->stride;
-  table->master = DeviceArray<float>(pool_, size, "factors");
+  table->master = DeviceArray<float>(pool_, shape.rows * table->stride, what);
   fill_zero(stream_, table->master.data(), table->master.bytes());
+  table->biases = DeviceArray<float>(pool_, shape.biases ? shape.rows : 0, "biases");
+  fill_zero(stream_, table->biases.data(), table->biases.bytes());
+  return table;
+}
+
+std::unique_ptr<Buffer> CudaBackend::create_table(const TableShape& shape) {
+  std::unique_ptr<TableBuffer> table = plain_table(shape, "factors");
   if (options_.gather == Gather::kBf16) {
-    table->shadow = DeviceArray<std::uint16_t>(pool_, size, "factors in bf16");
+    table->shadow = DeviceArray<std::uint16_t>(pool_, table->master.size(), "factors in bf16");
     fill_zero(stream_, table->shadow.data(), table->shadow.bytes());
   }
-  if (shape.biases) {
-    table->biases = DeviceArray<float>(pool_, shape.rows, "biases");
-    fill_zero(stream_, table->biases.data(), table->biases.bytes());
-  }
   return table;
+}
+
+std::unique_ptr<Buffer> CudaBackend::copy_table(const Buffer& buffer) {
+  const auto& table = buffer_as<TableBuffer>(&buffer);
+  std::unique_ptr<TableBuffer> copy = plain_table(table.shape, "the best epoch's factors");
+  copy_on_device(stream_, copy->master.data(), table.master.data(), table.master.bytes());
+  copy_on_device(stream_, copy->biases.data(), table.biases.data(), table.biases.bytes());
+  return copy;
 }
 
 void CudaBackend::write_rows(Buffer& buffer, RowRange rows, const FactorTable& host) {

@@ -13,10 +13,17 @@
 
 namespace concerto {
 
+class DeviceRanking;
+class DeviceRidge;
+struct HeldOut;
+struct RankingTask;
+struct RidgeProblem;
+
 /// Consecutive rows of a table, and the float of a buffer at which their packed form begins.
 struct RowRun {
   RowRange rows;
   std::uint64_t offset = 0;
+  friend bool operator==(const RowRun&, const RowRun&) = default;
 };
 
 class DeviceMemory {
@@ -68,6 +75,10 @@ class Device {
   [[nodiscard]] virtual std::unique_ptr<DeviceMemory> allocate(std::size_t floats, const char* what) = 0;
   /// What can be allocated without taking memory that earlier work has needed at its peak.
   [[nodiscard]] virtual std::uint64_t spare_bytes() const = 0;
+  /// Whether something that could also stay on the host fits, with room left for rankings and for a larger share.
+  [[nodiscard]] bool can_keep(std::uint64_t bytes) const {
+    return 2 * bytes + (std::uint64_t{256} << 20U) <= spare_bytes();
+  }
   [[nodiscard]] virtual std::unique_ptr<DeviceEvent> make_event() = 0;
   virtual void record(DeviceEvent& event) = 0;
   /// Later work begins when the event has been reached.
@@ -79,6 +90,9 @@ class Device {
   /// Copies what was there at the event `ready`, and must not have changed since. It does not wait for later work.
   virtual void download_beside_work(const DeviceEvent& ready, const float* from, std::span<float> host) = 0;
   virtual void begin_read_biases(const Buffer& table, RowRange rows, std::span<float> host) = 0;
+  /// Copies the factors and biases of a table. The copy can only be read to the host.
+  [[nodiscard]] virtual std::unique_ptr<Buffer> copy_table(const Buffer& table) = 0;
+  virtual void fill_factors(Buffer& table, RowRange rows, float value) = 0;
 
   // Rows in packed form: the factors, then the bias if the table has biases, then the rate if `has_rates`.
   virtual void pack_rows(const Buffer& table, std::span<const RowRun> runs, bool has_rates, float* to) = 0;
@@ -94,7 +108,8 @@ class Device {
                               Buffer& table) = 0;
 
   // Solving. The steps cover `ranges` in as few kernel launches as they can, and ignore their own field `rows`.
-  virtual void solve_ranges(const SolveStep& step, std::span<const RowRange> ranges) = 0;
+  /// `priors` is from DeviceRidge::predict(), or null.
+  virtual void solve_ranges(const SolveStep& step, std::span<const RowRange> ranges, const Buffer* priors) = 0;
   virtual void solve_ranges(const SubspaceStep& step, std::span<const RowRange> ranges) = 0;
   /// The step must have no sums.
   virtual void solve_ranges(const SoftmaxStep& step, std::span<const RowRange> ranges) = 0;
@@ -103,11 +118,22 @@ class Device {
   /// starts from `total`. `total` may be the first array.
   virtual void add_in_order(const float* parts, std::size_t stride, std::size_t count, std::span<float> total,
                             bool adds) = 0;
+  virtual void subtract(std::span<float> values, const float* others) = 0;
   /// Stands in for ratings where only the number of entries of each row matters. `counts` is in host memory.
   [[nodiscard]] virtual std::unique_ptr<Buffer> load_counts(std::span<const EntryIndex> counts, RowIndex columns) = 0;
   [[nodiscard]] virtual std::unique_ptr<DeviceTile> make_gradient_tile() = 0;
   [[nodiscard]] virtual std::unique_ptr<DeviceTile> make_system_tile() = 0;
   [[nodiscard]] virtual std::unique_ptr<DeviceTile> make_softmax_tile() = 0;
+  [[nodiscard]] virtual std::unique_ptr<DeviceRidge> make_ridge(const RidgeProblem& problem) = 0;
+
+  // Evaluating.
+  [[nodiscard]] virtual std::unique_ptr<Buffer> load_test_set(const HeldOut& part) = 0;
+  /// As Backend::prediction_errors(), but it includes the entries of unknown users and items. It waits.
+  [[nodiscard]] virtual ErrorSums test_errors(const Buffer& test_set, const Buffer& users, const Buffer& items,
+                                              double mean, float low, float high) = 0;
+  /// The test set outlives the result.
+  [[nodiscard]] virtual std::unique_ptr<DeviceRanking> make_ranking(const Buffer& test_set, const RankingTask& task,
+                                                                    std::span<const RowIndex> tie_order) = 0;
 
   // Measuring. The kernels write into one buffer, from which finish() fills the last argument, in host memory.
   /// Backend::entry_loss() and Backend::penalty() of each group of rows.

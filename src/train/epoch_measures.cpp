@@ -239,13 +239,14 @@ void EpochMeasures::add_priors_to_loss() {
   }
 }
 
-MetricSums EpochMeasures::measure_metrics(const MeasuredPart& part, const std::vector<Metric>& metrics,
-                                          RowIndex one_in) {
+MetricSums EpochMeasures::measure_metrics(MeasuredPart& part, const std::vector<Metric>& metrics, RowIndex one_in) {
   Scorer scorer;
   scorer.backend = &run_.backend;
   scorer.users = &run_.users.store.buffer();
   scorer.items = &run_.items.store.buffer();
-  if (!part.own->unknown.empty() || !part.of_own_items.unknown.empty()) {  // Only their biases are read.
+  const HeldOut& rated = run_.sharding.is_transposed ? part.of_own_items : *part.own;
+  scorer.resident = part.resident.load(run_.backend, rated, run_.users.ratings.get());
+  if (scorer.resident == nullptr && !rated.unknown.empty()) {  // Only their biases are read.
     scorer.host_users = &run_.users.store.with_biases();
     scorer.host_items = &run_.items.store.with_biases();
   }

@@ -58,8 +58,7 @@ class EpochMeasures {
   [[nodiscard]] double loss_seconds() const noexcept { return loss_seconds_; }
 
  private:
-  [[nodiscard]] MetricSums measure_metrics(const MeasuredPart& part, const std::vector<Metric>& metrics,
-                                           RowIndex one_in);
+  [[nodiscard]] MetricSums measure_metrics(MeasuredPart& part, const std::vector<Metric>& metrics, RowIndex one_in);
   void measure_loss();
   [[nodiscard]] bool can_use_swept_loss();
   void add_priors_to_loss();

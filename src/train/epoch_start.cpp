@@ -3,6 +3,8 @@
 
 #include <algorithm>
 
+#include "train/features/row_priors.hpp"
+
 namespace concerto {
 
 EpochStart::EpochStart(TrainingRun& run) : run_(&run), copied_(run.device->make_event()) {
@@ -11,6 +13,7 @@ EpochStart::EpochStart(TrainingRun& run) : run_(&run), copied_(run.device->make_
     Table& saved = tables_[static_cast<std::size_t>(side)];
     saved.clocks = mine.clocks;
     saved.kept_clocks = mine.kept_clocks;
+    saved.restore_map = run.priors(side).save_map();
     if (run.is_partitioned(side)) continue;
     const bool are_apart = side == Side::kUsers && run.are_users_apart;
     const std::size_t floats = mine.store.add_runs(are_apart ? mine.own : std::vector{mine.all_rows()}, 0, saved.runs);
@@ -29,6 +32,7 @@ void EpochStart::roll_back() {
   for (const Side side : {Side::kUsers, Side::kItems}) {
     TrainedTable& mine = run_->table(side);
     const Table& saved = of(side);
+    saved.restore_map();
     if (saved.rows != nullptr) mine.store.unpack(saved.rows->floats().data(), saved.runs);
     for (std::size_t b = 0; b < mine.clocks.size(); ++b) {
       const bool is_as_it_was = saved.rows != nullptr || mine.clocks[b] == saved.clocks[b];

@@ -34,6 +34,7 @@ class EpochStart {
   struct Table {
     std::vector<RowRun> runs;
     std::unique_ptr<DeviceMemory> rows;
+    std::function<void()> restore_map;
     std::vector<std::uint32_t> clocks;
     std::vector<std::uint32_t> kept_clocks;
   };

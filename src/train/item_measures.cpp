@@ -70,6 +70,22 @@ class BestLists {
   TopKResult lists;
 };
 
+RowStore copy_of_items(TrainingRun& run, RowRange batch) {
+  const RowStore& items = run.users.store;
+  const TableShape shape{batch.size(), run.options.rank, run.objective.biases};
+  if (run.device == nullptr) {
+    FactorTable copy(shape);
+    copy.copy_rows(items.factors(), batch, 0);
+    return {run.backend, std::move(copy)};
+  }
+  RowStore copy(run.backend, shape, false);
+  const auto packed = run.device->allocate(batch.size() * copy.row_floats(), "a batch of items");
+  run.device->pack_rows(items.buffer(), std::array{RowRun{items.numbers().local(batch)}}, false,
+                        packed->floats().data());
+  copy.unpack(packed->floats().data(), std::array{RowRun{{0, batch.size()}}});
+  return copy;
+}
+
 /// The items are copied a batch at a time, because their table has gaps where other workers' items are.
 void rank_own_items(TrainingRun& run, std::span<const RowIndex> tie_order, std::vector<BestLists>& asked) {
   constexpr RowIndex kLeastBatch = 4096;
@@ -81,9 +97,7 @@ void rank_own_items(TrainingRun& run, std::span<const RowIndex> tie_order, std::
   for (const RowRange own : items.own) {
     for (RowRange batch{own.begin, own.begin}; batch.end < own.end;) {
       batch = {batch.end, batch.end + std::min(most, own.end - batch.end)};
-      FactorTable copy({batch.size(), run.options.rank, run.objective.biases});
-      copy.copy_rows(items.store.factors(), batch, 0);
-      const RowStore candidates(run.backend, std::move(copy));
+      const RowStore candidates = copy_of_items(run, batch);
       const CompressedMatrix seen = transpose(local_rows(items.entries, items.local({&batch, 1})).view(), pool);
       const CompressedRows hidden = seen.view();
       for (BestLists& best : asked) {

@@ -130,6 +130,7 @@ void RowStore::for_each_part(RowRange rows, const std::function<void(RowRange)>&
 void RowStore::forget(RowRange rows) {
   constexpr float kNearlyZero = 1e-12F;
   const RowRange local = numbers_.local(rows);
+  if (device_ != nullptr) return device_->fill_factors(*buffer_, local, kNearlyZero);
   auto* const in_host = dynamic_cast<HostTable*>(buffer_.get());
   FactorTable staged;
   if (in_host == nullptr) staged = FactorTable::partial({local_rows_, shape_.rank, false});
@@ -158,6 +159,23 @@ void RowStore::copy_to(FactorTable& copy) const {
   }
   if (copy.shape() != table.shape()) copy = FactorTable::for_overwrite(table.shape());
   for_each_part({0, table.rows()}, [&](RowRange part) { copy.copy_rows(table, part, part.begin); });
+}
+
+std::function<FactorTable()> RowStore::copy_on_device() const {
+  const std::vector<RowRange>& held = host_table().held();
+  if (device_ == nullptr || !rows_without(held, numbers_.ranges()).empty() || !device_->can_keep(buffer_->bytes()))
+    return {};
+  return [copy = std::shared_ptr(device_->copy_table(*buffer_)), backend = backend_, shape = shape_, numbers = numbers_,
+          held, is_partial = host_table().is_partial()] {
+    FactorTable table = is_partial ? FactorTable::partial(shape) : FactorTable::for_overwrite(shape);
+    for (const RowRange rows : held) {
+      table.hold(rows);
+      const RowIndex first = rows.begin - numbers.local(rows.begin);
+      FactorTable window = table.window({first, first + numbers.count(shape.rows)});
+      backend->read_rows(*copy, numbers.local(rows), window);
+    }
+    return table;
+  };
 }
 
 void RowStore::fetch_stale() const {

@@ -65,6 +65,7 @@ class RowStore {
   [[nodiscard]] bool is_shared() const noexcept { return shared_ != nullptr; }
   [[nodiscard]] const TableShape& shape() const noexcept { return shape_; }
   [[nodiscard]] Buffer& buffer() const noexcept { return *buffer_; }
+  [[nodiscard]] const LocalRows& numbers() const noexcept { return numbers_; }
   [[nodiscard]] FactorTable& factors() {
     fetch();
     return host_table();
@@ -116,6 +117,9 @@ class RowStore {
   [[nodiscard]] bool take_changed(RowRange rows);
   /// Makes `copy` equal to factors().
   void copy_to(FactorTable& copy) const;
+  /// Copies the factors within a GPU, and returns a function that downloads the copy. It returns an empty function if
+  /// there is no GPU, or if that lacks the room or some of the rows.
+  [[nodiscard]] std::function<FactorTable()> copy_on_device() const;
 
   /// A checksum of these rows on the host, with their rates.
   [[nodiscard]] std::uint64_t digest(RowRange rows) const;

@@ -60,6 +60,10 @@ void check_options(const TrainOptions& options) {
   }
 }
 
+unsigned threads_of(const TrainOptions& options) {
+  return options.threads > 0 ? options.threads : default_threads();
+}
+
 std::vector<Metric> stop_metrics(const TrainOptions& options) {
   if (options.stop_metric) return {*options.stop_metric};
   if (options.metrics.empty()) return {};
@@ -84,7 +88,7 @@ void require_warm_shape(const FactorTable& warm, const TableShape& shape) {
 
 ThreadPool threads_to_draw(const TrainOptions& options, const TableShape& shape) {
   constexpr std::uint64_t kBytesOfAThread = std::uint64_t{1} << 20U;  // drawn in far more time than it takes to start
-  const unsigned most = options.threads > 0 ? options.threads : default_threads();
+  const unsigned most = threads_of(options);
   return ThreadPool(
       static_cast<unsigned>(std::min<std::uint64_t>(FactorTable::bytes(shape) / kBytesOfAThread + 1, most)));
 }

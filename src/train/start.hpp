@@ -42,4 +42,7 @@ void require_meaning(const Objective& objective, const ValueRange& values);
 /// "training diverged: ...", naming the epoch, the likely cause and what to change.
 [[nodiscard]] Error diverged_error(const TrainOptions& options, const ValueRange& values, std::uint32_t epoch);
 
+/// The number of threads that a run may use on the host.
+[[nodiscard]] unsigned threads_of(const TrainOptions& options);
+
 }  // namespace concerto

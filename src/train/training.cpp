@@ -262,6 +262,7 @@ void Training::resume(TrainingState state) {
     kept_.epoch = course_.best_epoch;
     kept_.score = course_.best_score;
     kept_.is_aside = true;
+    kept_.downloads = {};
     kept_.users = std::move(state.users.best);
     kept_.items = std::move(state.items.best);
   }
@@ -298,9 +299,17 @@ void Training::keep(std::uint32_t epoch, double score, std::optional<MetricValue
 }
 
 void Training::set_kept_aside() {
+  kept_.downloads = {};
   kept_.is_aside = true;
   for (const Side side : {Side::kUsers, Side::kItems}) {
-    if (can_be_aside(side)) run_.table(side).store.copy_to(kept_.of(side));
+    if (!can_be_aside(side)) continue;
+    const RowStore& store = run_.table(side).store;
+    if (auto download = store.copy_on_device()) {
+      kept_.of(side) = {};
+      kept_.downloads[static_cast<std::size_t>(side)] = std::move(download);
+    } else {
+      store.copy_to(kept_.of(side));
+    }
   }
 }
 

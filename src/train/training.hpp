@@ -135,7 +135,14 @@ class Training {
     std::optional<MetricValues> test;
     std::optional<MetricValues> validation;
 
-    [[nodiscard]] FactorTable& of(Side side) noexcept { return side == Side::kUsers ? users : items; }
+    /// By side. While one is set, the table is on the GPU instead, and of() downloads it.
+    std::array<std::function<FactorTable()>, 2> downloads;
+
+    [[nodiscard]] FactorTable& of(Side side) {
+      FactorTable& table = side == Side::kUsers ? users : items;
+      if (const auto download = std::exchange(downloads[static_cast<std::size_t>(side)], {})) table = download();
+      return table;
+    }
   };
 
   struct TableView {

@@ -27,6 +27,9 @@ TrainingRun::TrainingRun(Backend& its_backend, const Dataset& its_data, const Sh
     const auto rows = [this, side]() -> const FactorTable& { return table(side).store.factors(); };
     table(side).priors = std::make_shared<RowPriors>(data, model_side(side), options, rows, std::span<const RowRange>(),
                                                      [this] { advance(1); });
+    priors(side).use_backend(backend, [&store = table(side).store] {
+      return RowPriors::BackendRows{store.buffer(), store.numbers()};
+    });
   }
   if (!supports(options.solver, "solver.momentum")) options.momentum = 0.0;
   if (!supports(options.solver, "solver.tolerance")) options.tolerance = 0.0;
@@ -64,6 +67,8 @@ void TrainingRun::create_tables(const std::optional<WarmStart>& warm_start, std:
     mine.store.assign(values.get());
     mine.store.upload();
     mine.stamp(mine.all_rows(), 0);
+    // This loads the kernels that cuBLAS chooses for the table. Loading one beside an exchange could block the abort.
+    if (device != nullptr && sharding.ranks > 1 && objective.needs_gram()) (void)backend.gram(mine.store.buffer());
   }
 }
 
@@ -89,7 +94,8 @@ void TrainingRun::fit_priors(Side side) {
 std::unique_ptr<RowSweep> TrainingRun::begin_sweep(Side side) {
   fit_priors(side);
   const Side fixed = other_side(side);
-  return solver()->begin(backend, whole_side(data, model_side(fixed), table(fixed).store.buffer()), epoch);
+  return solver()->begin(backend, whole_side(data, model_side(fixed), table(fixed).store.buffer(), &table(fixed).ahead),
+                         epoch);
 }
 
 void TrainingRun::forget_start(Side side, std::span<const RowRange> ranges) {
@@ -105,8 +111,8 @@ void TrainingRun::forget_start(Side side, std::span<const RowRange> ranges) {
 void TrainingRun::solve(RowSweep& sweep, Side side, std::span<const RowRange> ranges, double step_momentum) {
   const TrainedTable& mine = table(side);
   forget_start(side, ranges);
-  const FactorTable* const prior = priors(side).of(mine.own, mine.numbers);
-  MovedSide moved{&mine.store.buffer(), mine.ratings.get(), mine.entries, prior, step_momentum, true};
+  MovedSide moved{&mine.store.buffer(), mine.ratings.get(), mine.entries, nullptr, step_momentum, true};
+  priors(side).give_to(moved, mine.own, mine.numbers);
   // The loss of the last epoch is measured on the model itself.
   if (side == Side::kItems || sharding.is_transposed || device != nullptr || !options.preconditions ||
       epoch >= options.epochs)

@@ -18,6 +18,7 @@
 #include "concerto/train/shards.hpp"
 
 #include "data/team/team.hpp"
+#include "train/metrics/resident_test_set.hpp"
 #include "train/row_store.hpp"
 #include "train/solvers/row_solver.hpp"
 #include "train/start.hpp"
@@ -45,6 +46,7 @@ struct TrainedTable {
   std::vector<std::uint32_t> clocks;       ///< on ranks, by block: the epoch that left it as it is in the backend
   std::vector<std::uint32_t> kept_clocks;  ///< the same of the kept table; empty: there is none
   std::shared_ptr<RowPriors> priors;
+  std::any ahead;  ///< See FixedSide::ahead.
 
   /// Sets the clocks of the blocks within `rows`. A block that is not held has none.
   void stamp(RowRange rows, std::uint32_t clock);
@@ -67,6 +69,8 @@ struct MeasuredPart {
   // Only if the items are partitioned (item_measures.hpp):
   HeldOut of_own_items{};   ///< transposed, for rating metrics
   CompressedMatrix seen{};  ///< the entries of `own` that are also in the training set
+
+  ResidentTestSet resident{};  ///< It must be reset when the entries change.
 };
 
 struct TrainingRun {

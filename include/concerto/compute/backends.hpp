@@ -33,11 +33,14 @@ struct CudaOptions {
   Gather gather = Gather::kBf16;
   bool deterministic = false;            ///< no float atomics, fixed order: the same bytes each time
   std::uint64_t memory_limit_bytes = 0;  ///< of GPU memory; 0: what the GPU has
+  int device = 0;                        ///< The number of the GPU among those that the process sees.
 };
 
 /// Whether the cuda backend can run here: "" if so, else why not, in a few words ("this machine has no NVIDIA driver").
 /// A program built without CUDA says so.
 [[nodiscard]] std::string cuda_obstacle();
+/// Whether this process sees a GPU, even one that cannot be used.
+[[nodiscard]] bool cuda_is_present();
 /// One GPU. Error{kUnsupported} saying cuda_obstacle() where there is one.
 [[nodiscard]] std::unique_ptr<Backend> make_cuda_backend(const CudaOptions& options);
 /// Into how many blocks the cuda backend cuts for SGD, on any device, so that its order does not depend on the device.
@@ -53,10 +56,15 @@ struct CudaOptions {
 }
 /// GPU memory that a run takes: ratings, tables, scratch; and what the GPU has left now. Bytes. Without a GPU 0.
 [[nodiscard]] std::uint64_t cuda_device_bytes(const MemoryShape& shape, Gather gather);
-/// Host memory that the cuda backend takes beyond the caller's ratings and tables: offsets, plans, an SGD grid while it
-/// is made. Bytes.
+/// Host memory that the cuda backend takes beyond the caller's ratings and tables: offsets and plans. Bytes.
 [[nodiscard]] std::uint64_t cuda_host_bytes(const MemoryShape& shape);
 [[nodiscard]] std::uint64_t cuda_available_bytes();
+/// The same three functions for a given GPU. Those above ask GPU 0.
+[[nodiscard]] std::string cuda_obstacle(int device);
+[[nodiscard]] std::uint64_t cuda_device_bytes(const MemoryShape& shape, Gather gather, int device);
+[[nodiscard]] std::uint64_t cuda_available_bytes(int device);
+/// The GPU memory that evaluating a model of this shape, or recommending from it, takes.
+[[nodiscard]] std::uint64_t cuda_ranking_bytes(const MemoryShape& shape, Gather gather);
 
 /// The vector instruction sets that this processor offers and the cpu backend was built for, best first ("AVX3",
 /// "AVX2", ...), and a switch to one of them for tests ("" = best). Not thread-safe; process-wide.

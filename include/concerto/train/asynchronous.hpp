@@ -145,6 +145,9 @@ class AsynchronousTrainer {
   /// perform() may go on. Entries of `blocks` are read if they are missing. With sgd items are without own deltas.
   void inspect(std::span<const BlockId> blocks, Freshness freshness,
                const std::function<void(const InspectedTables&)>& look);
+  /// The same. Unless `reads_host_users` is set, the users of a GPU are current only in its own memory.
+  void inspect(std::span<const BlockId> blocks, Freshness freshness, bool reads_host_users,
+               const std::function<void(const InspectedTables&)>& look);
   /// Any effect but kSend and those that only report. `payload`: of the message that is being received. False: it has
   /// the wrong length.
   [[nodiscard]] bool perform(const ReplicaEffect& effect, std::span<const std::byte> payload);

@@ -91,6 +91,8 @@ struct PartMetrics {
 inline constexpr std::array kPartBaselines{std::pair("without_features", &PartMetrics::without_features),
                                            std::pair("content_only", &PartMetrics::content_only)};
 
+class ResidentTestSet;
+
 /// What to score with: tables in a backend.
 struct Scorer {
   Backend* backend = nullptr;
@@ -106,6 +108,7 @@ struct Scorer {
   /// The numbers of the rows of `users` and of the matrices that are measured. `host_users` has global numbers.
   LocalRows user_numbers = {};
   std::function<TopKResult(const TopKQuery&)> top_k{};  ///< If it is set, it ranks instead of the backend.
+  ResidentTestSet* resident = nullptr;                  ///< Training on a GPU sets this, to evaluate there.
 };
 
 /// Error{kBadInput} when a metric has nothing to measure on: no entries, or no user that can be ranked. `where` names

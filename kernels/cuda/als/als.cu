@@ -22,11 +22,11 @@ std::uint32_t* CudaBackend::failed_row(RowSystem system, const RatingsBuffer& ra
 }
 
 void CudaBackend::solve_rows(const SolveStep& step) {
-  solve_ranges(step, {&step.rows, 1});
+  solve_ranges(step, {&step.rows, 1}, nullptr);
   if (step.inner == InnerSolver::kCholesky || step.objective.nonnegative) finish();
 }
 
-void CudaBackend::solve_ranges(const SolveStep& step, std::span<const RowRange> ranges) {
+void CudaBackend::solve_ranges(const SolveStep& step, std::span<const RowRange> ranges, const Buffer* priors) {
   const auto& ratings = buffer_as<RatingsBuffer>(step.ratings);
   const auto& fixed = buffer_as<TableBuffer>(step.fixed);
   auto& target = buffer_as<TableBuffer>(step.target);
@@ -42,8 +42,21 @@ void CudaBackend::solve_ranges(const SolveStep& step, std::span<const RowRange> 
                     R"(; set solver.inner = "cg" or solver.kind = "subspace")",
                 "solver.inner");
   }
+  std::unique_ptr<Buffer> uploaded;
+  if (step.prior != nullptr) {
+    uploaded = plain_table(target.shape, "priors");
+    for (const RowRange rows : ranges) write_rows(*uploaded, rows, *step.prior);
+    priors = uploaded.get();
+  }
+  SystemArguments a = system_arguments(pool_, stream_, ratings, fixed, gram, target, step.objective);
+  if (priors != nullptr) {
+    const auto& table = buffer_as<TableBuffer>(priors);
+    CONCERTO_CHECK(table.shape == target.shape, "the priors and their table differ in shape");
+    a.prior = {table.master.data(), step.objective.biases ? table.biases.data() : nullptr, a.bias_penalties};
+  }
+  a.cg = {step, row_terms(pool_, stream_, ratings, step.objective).counts.data(),
+          preconditioner_of(pool_, stream_, step), target.stride};
   if (step.objective.nonnegative) {  // Batches of rows are summed, and then solved from their sums.
-    SystemArguments a = system_arguments(pool_, stream_, ratings, fixed, gram, target, step.objective);
     a.failed_row = failed_row(RowSystem::kRow, ratings, step.objective);
     const std::uint32_t most = systems_at_a_time(rank, widest_system(facts_));
     const std::size_t floats = SystemLayout{rank, step.objective.biases}.floats();
@@ -61,16 +74,13 @@ void CudaBackend::solve_ranges(const SolveStep& step, std::span<const RowRange> 
     SolveStep part = step;
     for (const RowRange rows : ranges) {
       part.rows = rows;
-      solve_rows_large(pool_, stream_, dense_, part);
+      solve_rows_large(pool_, stream_, dense_, part, {}, a.prior);
     }
     return;
   }
 
-  SystemArguments a = system_arguments(pool_, stream_, ratings, fixed, gram, target, step.objective);
   a.by_cholesky = exactly;
   if (exactly) a.failed_row = failed_row(RowSystem::kRow, ratings, step.objective);
-  a.cg = {step, row_terms(pool_, stream_, ratings, step.objective).counts.data(),
-          preconditioner_of(pool_, stream_, step), target.stride};
   a.momentum = static_cast<float>(step.momentum);
   const bool is_bf16 = !fixed.shadow.empty();
   const bool equal_weights = has_equal_weights(ratings, step.objective);

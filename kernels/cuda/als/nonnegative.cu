@@ -28,15 +28,17 @@ class NonnegativeRow {
         penalty_(a.penalties[row]),
         x_(reinterpret_cast<float*>(dynamic_shared())) {
     const SystemLayout layout{rank_, a.bias_divisors != nullptr};
+    const bool has_prior = a.prior.factors != nullptr && a.cg.counts[row] > 0.0F;
     if (layout.biases && a.bias_divisors[row] > 0.0F) {
       sum_ = system + layout.bias_sum();
       inverse_ = 1.0F / a.bias_divisors[row];
-      residual_sum_ = system[layout.residual()];
+      residual_sum_ = system[layout.residual()] + (has_prior ? a.prior.bias_term(row) : 0.0F);
     }
     float squares = 0.0F;
     float positive = 0.0F;
     for (unsigned c = threadIdx.x; c < rank_; c += kNonnegativeBlock) {
-      const float value = system[layout.right() + c] - (sum_ != nullptr ? sum_[c] * residual_sum_ * inverse_ : 0.0F);
+      float value = system[layout.right() + c] - (sum_ != nullptr ? sum_[c] * residual_sum_ * inverse_ : 0.0F);
+      if (has_prior) value += penalty_ * a.prior.factors[row * a.target_stride + c];
       right()[c] = value;
       squares += value * value;
       positive += value > 0.0F ? 1.0F : 0.0F;

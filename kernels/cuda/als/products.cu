@@ -6,6 +6,7 @@
 
 #include "als/rows/entry_products.cuh"
 #include "als/rows/row_solver.hpp"
+#include "als/systems.hpp"
 #include "core/bf16.cuh"
 #include "core/cuda_backend.hpp"
 #include "core/row_terms.hpp"
@@ -129,6 +130,12 @@ __global__ void multiply_by_matrix(const float* matrix, std::uint32_t rank, cons
 
 }  // namespace
 
+void add_segments(const Stream& stream, const DeviceRowPlan& plan, const float* partials, std::span<float> sums) {
+  launch(stream, "add_product_segments", add_product_segments,
+         {.grid_x = blocks_for(sums.size(), kProductBlock), .block = kProductBlock}, partials, plan.giants.data(),
+         sums.size() / plan.giants.size(), sums.size(), sums.data());
+}
+
 void CudaBackend::sum_products(const ProductStep& step, std::span<float> sums) {
   check_products(step, buffer_as<RatingsBuffer>(step.ratings).rows, buffer_as<TableBuffer>(step.fixed).shape.rank,
                  sums);
@@ -157,9 +164,7 @@ void CudaBackend::sum_products_into(const ProductStep& step, std::span<float> su
   launch(stream_, "sum_product_segments",
          fixed.shadow.empty() ? product_kernel<float>(fixed.stride) : product_kernel<std::uint16_t>(fixed.stride),
          {.grid_x = static_cast<unsigned>(segments.size()), .shared_bytes = 2 * sizeof(float) * kPassFloats}, a);
-  launch(stream_, "add_product_segments", add_product_segments,
-         {.grid_x = blocks_for(sums.size(), kProductBlock), .block = kProductBlock}, a.sums, plan.giants.data(),
-         a.floats, sums.size(), sums.data());
+  add_segments(stream_, plan, a.sums, sums);
 }
 
 void CudaBackend::multiply_vectors(std::span<const float> matrix, std::uint32_t rank, std::span<const float> vectors,

@@ -24,4 +24,7 @@ struct SystemRows {
   DeviceArray<GiantRow> with_entries;  ///< Rows and segments are counted from `first`.
 };
 
+/// Adds the `partials` of the segments of each row of a sum_plan() in order. Each row has as many of the `sums`.
+void add_segments(const Stream& stream, const DeviceRowPlan& plan, const float* partials, std::span<float> sums);
+
 }  // namespace concerto::cuda

@@ -119,6 +119,8 @@ template <class T>
   return *typed;
 }
 
+struct ErrorMeasure;
+struct ResidentQuery;
 struct SystemRows;
 
 class CudaBackend final : public Backend, public Device {
@@ -136,6 +138,7 @@ class CudaBackend final : public Backend, public Device {
   /// For benchmarks: what all of the work goes into, and where all of the memory comes from.
   [[nodiscard]] const Stream& stream() const noexcept { return stream_; }
   [[nodiscard]] MemoryPool& pool() noexcept { return pool_; }
+  [[nodiscard]] Results& results() noexcept { return results_; }
 
   // storage.cu
   [[nodiscard]] std::unique_ptr<Buffer> create_table(const TableShape& shape) override;
@@ -147,6 +150,9 @@ class CudaBackend final : public Backend, public Device {
   void write_state(Buffer& table, RowRange rows, std::span<const float> state) override;
   void read_state(const Buffer& table, RowRange rows, std::span<float> state) const override;
   [[nodiscard]] std::unique_ptr<Buffer> load_ratings(const CompressedRows& ratings) override;
+  [[nodiscard]] std::unique_ptr<Buffer> copy_table(const Buffer& buffer) override;
+  /// Returns a table of zeros that is never the fixed side, and so has no bf16 copy.
+  [[nodiscard]] std::unique_ptr<TableBuffer> plain_table(const TableShape& shape, const char* what);
 
   // gram.cu
   [[nodiscard]] std::unique_ptr<Buffer> gram(const Buffer& table) override;
@@ -156,7 +162,8 @@ class CudaBackend final : public Backend, public Device {
   // als.cu, subspace.cu
   void solve_rows(const SolveStep& step) override;
   void solve_slices(const SubspaceStep& step) override;
-  void solve_ranges(const SolveStep& step, std::span<const RowRange> ranges) override;
+  [[nodiscard]] bool takes_prior(const SolveStep& /*step*/) const noexcept override { return true; }
+  void solve_ranges(const SolveStep& step, std::span<const RowRange> ranges, const Buffer* priors) override;
   void solve_ranges(const SubspaceStep& step, std::span<const RowRange> ranges) override;
 
   // systems.cu
@@ -173,11 +180,12 @@ class CudaBackend final : public Backend, public Device {
   void multiply_vectors(std::span<const float> matrix, std::uint32_t rank, std::span<const float> vectors,
                         std::span<float> products) override;
 
-  // sgd.cu
+  // sgd/
   using Backend::load_grid;
   [[nodiscard]] std::unique_ptr<Buffer> load_grid(const CompressedRows& by_user, const CompressedRows& by_item,
                                                   const RowCounts& counts) override;
   void sgd_epoch(const SgdStep& step) override;
+  [[nodiscard]] bool detach_grid(Buffer& /*grid*/) override { return true; }
 
   // softmax/
   [[nodiscard]] std::unique_ptr<Buffer> draw_negatives(const NegativeDraw& draw) override;
@@ -227,16 +235,30 @@ class CudaBackend final : public Backend, public Device {
                        std::span<std::uint64_t> digests) override;
   [[nodiscard]] std::unique_ptr<DeviceTile> make_gradient_tile() override;
   [[nodiscard]] std::unique_ptr<DeviceTile> make_system_tile() override;
+  [[nodiscard]] std::unique_ptr<DeviceRidge> make_ridge(const RidgeProblem& problem) override;
+  void fill_factors(Buffer& buffer, RowRange rows, float value) override;
+  void subtract(std::span<float> values, const float* others) override;
+  [[nodiscard]] std::unique_ptr<Buffer> load_test_set(const HeldOut& part) override;
+  [[nodiscard]] ErrorSums test_errors(const Buffer& test_set, const Buffer& users, const Buffer& items, double mean,
+                                      float low, float high) override;
+  [[nodiscard]] std::unique_ptr<DeviceRanking> make_ranking(const Buffer& test_set, const RankingTask& task,
+                                                            std::span<const RowIndex> tie_order) override;
   void finish() override { results_.deliver(downloads_); }
   void abandon() noexcept override;
 
   // top_k.cu
   [[nodiscard]] TopKResult top_k(const TopKQuery& query) override;
+  /// Ranks in fp32 without copying anything, and passes the lists of each piece of the queries to `take`.
+  void rank_resident(const TopKQuery& query, const ResidentQuery& resident,
+                     const std::function<void(RowRange piece, const RowIndex* lists)>& take);
 
  private:
   /// Where kernels note a row whose system is not positive definite. finish() then throws.
   [[nodiscard]] std::uint32_t* failed_row(RowSystem system, const RatingsBuffer& ratings, const Objective& objective);
   void solve_slice_batch(const SubspaceStep& step, RowRange rows, std::uint32_t* failed_row);
+  /// finish() fills `totals` with the squared and the absolute error.
+  void measure_errors(const RatingsBuffer& ratings, const TableBuffer& users, const TableBuffer& items, double mean,
+                      const ErrorMeasure& measure, std::span<double> totals);
 
   CudaOptions options_;
   DeviceFacts facts_;

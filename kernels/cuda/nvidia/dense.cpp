@@ -46,18 +46,21 @@ constexpr float kZero = 0.0F;
 }  // namespace
 
 Dense::Dense(const Stream& stream) : stream_(stream) {
+  const DeviceScope scope(stream.device());
   auto blas = std::make_unique<Blas>();
   blas->check(blas->library.create(&blas->handle), "initialization");
   blas->check(blas->library.set_stream(blas->handle, static_cast<cudaStream_t>(stream.native())), "stream selection");
   handle_ = blas.release();
 }
 Dense::~Dense() {
+  const DeviceScope scope(stream_.device());
   delete static_cast<Blas*>(handle_);
 }
 
 void Dense::product_transposed(std::size_t rows, std::size_t columns, std::size_t inner, const MatrixView& a,
                                const MatrixView& b, float* c, std::size_t c_stride) {
   if (rows == 0 || columns == 0) return;
+  const DeviceScope scope(stream_.device());
   const Blas& blas = blas_of(handle_);
   blas.check(
       blas.library.product(blas.handle, CUBLAS_OP_T, CUBLAS_OP_N, narrow(columns), narrow(rows), narrow(inner), &kOne,
@@ -69,6 +72,7 @@ void Dense::product_transposed(std::size_t rows, std::size_t columns, std::size_
 void Dense::product(std::size_t rows, std::size_t columns, std::size_t inner, const MatrixView& a, const MatrixView& b,
                     float* c, std::size_t c_stride) {
   if (rows == 0 || columns == 0) return;
+  const DeviceScope scope(stream_.device());
   const Blas& blas = blas_of(handle_);
   blas.check(
       blas.library.product(blas.handle, CUBLAS_OP_N, CUBLAS_OP_N, narrow(columns), narrow(rows), narrow(inner), &kOne,
@@ -79,6 +83,7 @@ void Dense::product(std::size_t rows, std::size_t columns, std::size_t inner, co
 
 void Dense::grams(std::size_t count, std::size_t rows, std::size_t columns, const MatrixView& a, float* c) {
   if (count == 0) return;
+  const DeviceScope scope(stream_.device());
   const Blas& blas = blas_of(handle_);
   const auto part = static_cast<long long>(rows * a.stride);
   blas.check(blas.library.batched_product(blas.handle, CUBLAS_OP_N, CUBLAS_OP_T, narrow(columns), narrow(columns),

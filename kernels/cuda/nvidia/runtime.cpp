@@ -2,6 +2,7 @@
 #include "runtime/runtime.hpp"
 
 #include <cuda_runtime.h>
+#include <dlfcn.h>
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
@@ -21,16 +22,56 @@ void check_cuda(int status, std::string_view what) {
 }
 
 void check_launch(int status, const char* name) {
-  check_cuda(status, fmt::format("kernel {}", name));
+  if (status != cudaSuccess) check_cuda(status, fmt::format("kernel {}", name));
 }
 
-Availability find_device() {
+namespace {
+
+/// Selecting a GPU through the runtime creates a context on it, which takes hundreds of megabytes. Only the driver can
+/// tell that a thread has no context, and return it to that state.
+struct ContextCalls {
+  void* driver = dlopen("libcuda.so.1", RTLD_NOW | RTLD_NODELETE);
+  int (*get)(void**) = driver != nullptr ? reinterpret_cast<int (*)(void**)>(dlsym(driver, "cuCtxGetCurrent"))
+                                         : nullptr;
+  int (*set)(void*) = driver != nullptr ? reinterpret_cast<int (*)(void*)>(dlsym(driver, "cuCtxSetCurrent")) : nullptr;
+};
+
+const ContextCalls& context_calls() {
+  static const ContextCalls calls;
+  return calls;
+}
+
+}  // namespace
+
+int DeviceScope::selected() noexcept {
+  int device = 0;
+  (void)cudaGetDevice(&device);
+  return device;
+}
+
+DeviceScope::DeviceScope(int device) noexcept {
+  const int before = selected();
+  if (before == 0 && device == 0) return;
+  void* context = nullptr;
+  const bool has_none = context_calls().get != nullptr && context_calls().get(&context) == 0 && context == nullptr;
+  if (before == device && !has_none) return;
+  previous_ = has_none ? -1 : before;
+  (void)cudaSetDevice(device);  // find_device() has checked that this works.
+}
+
+DeviceScope::~DeviceScope() {
+  if (!previous_) return;
+  *previous_ < 0 ? (void)context_calls().set(nullptr) : (void)cudaSetDevice(*previous_);
+}
+
+Availability find_device(int device) {
   Availability found;
   int count = 0;
   const cudaError_t status = cudaGetDeviceCount(&count);
   if (status == cudaErrorInsufficientDriver || status == cudaErrorNoDevice || (status == cudaSuccess && count == 0)) {
     int driver = 0;
     const bool has_driver = cudaDriverGetVersion(&driver) == cudaSuccess && driver > 0;
+    found.is_present = has_driver && status == cudaErrorInsufficientDriver;
     found.reason = !has_driver ? "this machine has no NVIDIA driver"
                    : status == cudaErrorInsufficientDriver
                        ? fmt::format("the NVIDIA driver supports CUDA {}.{}, but this program needs {}.{}",
@@ -39,12 +80,20 @@ Availability find_device() {
     (void)cudaGetLastError();
     return found;
   }
+  found.is_present = status != cudaErrorStubLibrary;
   if (status != cudaSuccess) {
     found.reason = fmt::format("the NVIDIA driver reported an error: {}", cudaGetErrorString(status));
     return found;
   }
+  if (device >= count) {
+    found.reason =
+        fmt::format("there is no GPU {}, because this process sees {} of them, numbered from 0", device, count);
+    return found;
+  }
+  const DeviceScope scope(device);
+  check_cuda(cudaSetDevice(device), "cudaSetDevice");
   cudaDeviceProp properties{};
-  check_cuda(cudaGetDeviceProperties(&properties, 0), "cudaGetDeviceProperties");
+  check_cuda(cudaGetDeviceProperties(&properties, device), "cudaGetDeviceProperties");
   found.facts = {properties.name,
                  properties.major,
                  properties.minor,
@@ -71,14 +120,17 @@ Stream::Stream() {
   native_ = stream;
 }
 Stream::~Stream() {
+  const DeviceScope scope(device_);
   if (native_ != nullptr) (void)cudaStreamDestroy(static_cast<cudaStream_t>(native_));
 }
 void Stream::wait() const {
+  const DeviceScope scope(device_);
   count_on_device(DeviceCount::kSynchronizations);
   check_cuda(cudaStreamSynchronize(static_cast<cudaStream_t>(native_)), "cudaStreamSynchronize");
 }
 
 void Stream::wait_for(const Event& event) const {
+  const DeviceScope scope(device_);
   check_cuda(cudaStreamWaitEvent(static_cast<cudaStream_t>(native_), static_cast<cudaEvent_t>(event.native()), 0),
              "cudaStreamWaitEvent");
 }
@@ -89,26 +141,32 @@ Event::Event() {
   native_ = event;
 }
 Event::~Event() {
+  const DeviceScope scope(device_);
   if (native_ != nullptr) (void)cudaEventDestroy(static_cast<cudaEvent_t>(native_));
 }
 void Event::record(const Stream& stream) {
+  const DeviceScope scope(device_);
   check_cuda(cudaEventRecord(static_cast<cudaEvent_t>(native_), static_cast<cudaStream_t>(stream.native())),
              "cudaEventRecord");
 }
 bool Event::is_reached() const {
+  const DeviceScope scope(device_);
   const cudaError_t status = cudaEventQuery(static_cast<cudaEvent_t>(native_));
   if (status == cudaErrorNotReady) return false;
   check_cuda(status, "cudaEventQuery");
   return true;
 }
 void Event::wait() const {
+  const DeviceScope scope(device_);
   count_on_device(DeviceCount::kSynchronizations);
   check_cuda(cudaEventSynchronize(static_cast<cudaEvent_t>(native_)), "cudaEventSynchronize");
 }
 void Event::settle() const noexcept {
+  const DeviceScope scope(device_);
   (void)cudaEventSynchronize(static_cast<cudaEvent_t>(native_));
 }
 double Event::milliseconds_since(const Event& begin) const {
+  const DeviceScope scope(device_);
   float milliseconds = 0.0F;
   wait();
   check_cuda(
@@ -121,6 +179,7 @@ namespace {
 
 void copy(const Stream& stream, void* to, const void* from, std::size_t bytes, cudaMemcpyKind kind) {
   if (bytes == 0) return;
+  const DeviceScope scope(stream.device());
   check_cuda(cudaMemcpyAsync(to, from, bytes, kind, static_cast<cudaStream_t>(stream.native())), "cudaMemcpyAsync");
 }
 
@@ -139,6 +198,7 @@ void copy_on_device(const Stream& stream, void* to, const void* from, std::size_
 }
 void fill_zero(const Stream& stream, void* device, std::size_t bytes) {
   if (bytes == 0) return;
+  const DeviceScope scope(stream.device());
   check_cuda(cudaMemsetAsync(device, 0, bytes, static_cast<cudaStream_t>(stream.native())), "cudaMemsetAsync");
 }
 

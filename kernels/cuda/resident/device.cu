@@ -24,6 +24,11 @@ struct StreamEvent final : DeviceEvent {
   Event event;
 };
 
+__global__ void subtract_values(float* values, const float* others, std::uint64_t size) {
+  const std::uint64_t at = std::uint64_t{blockIdx.x} * blockDim.x + threadIdx.x;
+  if (at < size) values[at] -= others[at];
+}
+
 __global__ void add_parts(const float* parts, std::uint64_t stride, std::uint64_t count, std::uint64_t size, bool adds,
                           float* total) {
   const std::uint64_t at = std::uint64_t{blockIdx.x} * blockDim.x + threadIdx.x;
@@ -40,6 +45,7 @@ std::unique_ptr<DeviceMemory> CudaBackend::allocate(std::size_t floats, const ch
 }
 
 std::unique_ptr<DeviceEvent> CudaBackend::make_event() {
+  const DeviceScope scope(stream_.device());
   return std::make_unique<StreamEvent>();
 }
 
@@ -75,6 +81,12 @@ void CudaBackend::add_in_order(const float* parts, std::size_t stride, std::size
   if (total.empty()) return;
   launch(stream_, "add_parts", add_parts, {.grid_x = blocks_for(total.size(), kAddBlock), .block = kAddBlock}, parts,
          stride, count, total.size(), adds, total.data());
+}
+
+void CudaBackend::subtract(std::span<float> values, const float* others) {
+  if (values.empty()) return;
+  launch(stream_, "subtract_values", subtract_values,
+         {.grid_x = blocks_for(values.size(), kAddBlock), .block = kAddBlock}, values.data(), others, values.size());
 }
 
 std::unique_ptr<Buffer> CudaBackend::load_counts(std::span<const EntryIndex> counts, RowIndex columns) {

@@ -19,11 +19,6 @@ struct PackedTable {
   std::uint64_t stride = 0;
   std::uint32_t rank = 0;
   std::uint32_t floats = 0;
-
-  [[nodiscard]] __device__ Float& at(RowIndex row, std::uint32_t column) const {
-    if (column < rank) return master[row * stride + column];
-    return column == rank && biases != nullptr ? biases[row] : rates[row];
-  }
 };
 
 template <class Table>
@@ -36,36 +31,48 @@ auto packed_table(Table& table, bool has_rates) {
       table.shape.rank,          table.shape.rank + (table.shape.biases ? 1U : 0U) + (has_rates ? 1U : 0U)};
 }
 
-/// Calls visit(row, column, place) for this thread's values of the run. `place` counts floats from the run's first.
-template <class Visit>
-__device__ __forceinline__ void for_each_value(RowRange rows, std::uint32_t floats, const Visit& visit) {
-  for_each_row(rows, [&](RowIndex row, std::uint64_t k) {
-    for (std::uint32_t column = threadIdx.x % 32; column < floats; column += 32)
-      visit(row, column, k * floats + column);
-  });
+/// Calls visit(value, place, rounded) for this thread's values of the run. `place` counts floats from the run's first,
+/// and `rounded` is the value's bf16 copy, or null.
+template <class Float, class Visit>
+__device__ __forceinline__ void for_each_value(RowRange rows, const PackedTable<Float>& table, std::uint16_t* shadow,
+                                               const Visit& visit) {
+  const unsigned lane = threadIdx.x % 32;
+  const std::uint64_t first = (std::uint64_t{blockIdx.x} * blockDim.x + threadIdx.x) / 32 * kRowsOfWarp;
+  if (first >= rows.size()) return;
+  const unsigned count = min(kRowsOfWarp, static_cast<unsigned>(rows.size() - first));
+  for (std::uint32_t column = lane; column < table.rank; column += 32) {
+    std::uint64_t at = (rows.begin + first) * table.stride + column;
+    std::uint64_t place = first * table.floats + column;
+    for (unsigned k = 0; k < count; ++k, at += table.stride, place += table.floats) {
+      visit(table.master[at], place, shadow != nullptr ? shadow + at : nullptr);
+    }
+  }
+  for (std::uint32_t column = table.rank; column < table.floats && lane < count; ++column) {
+    Float* const values = column == table.rank && table.biases != nullptr ? table.biases : table.rates;
+    visit(values[rows.begin + first + lane], (first + lane) * table.floats + column, nullptr);
+  }
 }
 
 __global__ void pack_runs(RunList list, PackedTable<const float> table, float* to) {
   const RowRun run = list.runs[blockIdx.y];
-  for_each_value(run.rows, table.floats, [&](RowIndex row, std::uint32_t column, std::uint64_t place) {
-    to[run.offset + place] = table.at(row, column);
-  });
+  for_each_value(run.rows, table, nullptr,
+                 [&](float value, std::uint64_t place, std::uint16_t*) { to[run.offset + place] = value; });
 }
 
-__global__ void unpack_runs(RunList list, PackedTable<float> table, std::uint16_t* shadow, const float* from) {
+/// If `from` is null, all values become `constant`.
+__global__ void unpack_runs(RunList list, PackedTable<float> table, std::uint16_t* shadow, const float* from,
+                            float constant) {
   const RowRun run = list.runs[blockIdx.y];
-  for_each_value(run.rows, table.floats, [&](RowIndex row, std::uint32_t column, std::uint64_t place) {
-    const float value = from[run.offset + place];
-    table.at(row, column) = value;
-    if (shadow != nullptr && column < table.rank) shadow[row * table.stride + column] = bf16_bits(value);
+  for_each_value(run.rows, table, shadow, [&](float& value, std::uint64_t place, std::uint16_t* rounded) {
+    value = from != nullptr ? from[run.offset + place] : constant;
+    if (rounded != nullptr) *rounded = bf16_bits(value);
   });
 }
 
 __global__ void find_not_finite(RunList list, PackedTable<const float> table, std::uint32_t* is_found) {
   constexpr std::uint32_t kExponent = 0x7F80'0000U;
-  const RowRun run = list.runs[blockIdx.y];
-  for_each_value(run.rows, table.floats, [&](RowIndex row, std::uint32_t column, std::uint64_t /*place*/) {
-    if ((__float_as_uint(table.at(row, column)) & kExponent) == kExponent) *is_found = 1;
+  for_each_value(list.runs[blockIdx.y].rows, table, nullptr, [&](float value, std::uint64_t, std::uint16_t*) {
+    if ((__float_as_uint(value) & kExponent) == kExponent) *is_found = 1;
   });
 }
 
@@ -73,9 +80,9 @@ __global__ void find_not_finite(RunList list, PackedTable<const float> table, st
 __global__ void digest_runs(RunList list, PackedTable<const float> table, unsigned long long* digests) {
   const RowRun run = list.runs[blockIdx.y];
   unsigned long long sum = 0;
-  for_each_value(run.rows, table.floats, [&](RowIndex row, std::uint32_t column, std::uint64_t place) {
+  for_each_value(run.rows, table, nullptr, [&](float value, std::uint64_t place, std::uint16_t*) {
     // Each step is invertible, so a single changed value always changes the sum.
-    unsigned long long mixed = (place + 1) * 0x9E37'79B9'7F4A'7C15ULL + __float_as_uint(table.at(row, column));
+    unsigned long long mixed = (place + 1) * 0x9E37'79B9'7F4A'7C15ULL + __float_as_uint(value);
     mixed = (mixed ^ mixed >> 32U) * 0xD6E8'FEB8'6659'FD93ULL;
     sum += mixed ^ mixed >> 32U;
   });
@@ -96,25 +103,35 @@ void pack_factors(const Stream& stream, const TableBuffer& table, RowRange rows,
   PackedTable<const float> factors = packed_table(table, false);
   factors.floats = factors.rank;
   const RowRun run{rows, 0};
-  launch_over(stream, "pack_runs", pack_runs, table, {&run, 1}, factors, to);
+  launch_over(stream, "pack_runs", pack_runs, table.shape, {&run, 1}, factors, to);
 }
 
 void CudaBackend::pack_rows(const Buffer& buffer, std::span<const RowRun> runs, bool has_rates, float* to) {
   const auto& table = buffer_as<TableBuffer>(&buffer);
-  launch_over(stream_, "pack_runs", pack_runs, table, runs, packed_table(table, has_rates), to);
+  launch_over(stream_, "pack_runs", pack_runs, table.shape, runs, packed_table(table, has_rates), to);
 }
 
 void CudaBackend::unpack_rows(const float* from, std::span<const RowRun> runs, bool has_rates, Buffer& buffer) {
   auto& table = buffer_as<TableBuffer>(&buffer);
-  launch_over(stream_, "unpack_runs", unpack_runs, table, runs, packed_table(table, has_rates), table.shadow.data(),
-              from);
+  if (has_rates) require_accumulators(pool_, stream_, table);
+  launch_over(stream_, "unpack_runs", unpack_runs, table.shape, runs, packed_table(table, has_rates),
+              table.shadow.data(), from, 0.0F);
+}
+
+void CudaBackend::fill_factors(Buffer& buffer, RowRange rows, float value) {
+  auto& table = buffer_as<TableBuffer>(&buffer);
+  PackedTable<float> factors = packed_table(table, false);
+  factors.floats = factors.rank;
+  const RowRun run{rows, 0};
+  launch_over(stream_, "unpack_runs", unpack_runs, table.shape, {&run, 1}, factors, table.shadow.data(), nullptr,
+              value);
 }
 
 void CudaBackend::measure_finiteness(const Buffer& buffer, std::span<const RowRange> ranges, bool& is_finite) {
   const auto& table = buffer_as<TableBuffer>(&buffer);
   auto* is_found = results_.reserve<std::uint32_t>(
       1, [&is_finite](std::span<const std::uint32_t> found) { is_finite = is_finite && found.front() == 0; });
-  launch_over(stream_, "find_not_finite", find_not_finite, table, numbered(ranges), packed_table(table, false),
+  launch_over(stream_, "find_not_finite", find_not_finite, table.shape, numbered(ranges), packed_table(table, false),
               is_found);
 }
 
@@ -124,7 +141,7 @@ void CudaBackend::measure_digests(const Buffer& buffer, std::span<const RowRange
   CONCERTO_CHECK(blocks.size() == digests.size(), "one digest for each block");
   auto* sums = results_.reserve<unsigned long long>(
       digests.size(), [digests](std::span<const unsigned long long> all) { std::ranges::copy(all, digests.begin()); });
-  launch_over(stream_, "digest_runs", digest_runs, table, numbered(blocks), packed_table(table, has_rates), sums);
+  launch_over(stream_, "digest_runs", digest_runs, table.shape, numbered(blocks), packed_table(table, has_rates), sums);
 }
 
 }  // namespace concerto::cuda

@@ -131,7 +131,7 @@ void CudaBackend::round_rows(Buffer& buffer, std::span<const RowRange> ranges, c
   CONCERTO_CHECK(host.size() == 2 * rows * rounded.halves && host_moves.size() == 2 * rows, "room for other rows");
   std::uint16_t* const halves = rounded_.at_least(pool_, rows * rounded.halves, kRounded);
   float* const moves = moves_.at_least(pool_, 2 * rows, kRounded);
-  launch_over(stream_, "round_runs", round_runs, table, runs, rounded, before, halves, moves);
+  launch_over(stream_, "round_runs", round_runs, table.shape, runs, rounded, before, halves, moves);
   downloads_.begin(stream_, host.data(), halves, host.size());
   begin_download(moves, host_moves);
 }
@@ -149,7 +149,7 @@ void CudaBackend::upload_rounded(std::span<const std::span<const std::byte>> hos
     uploads_.copy(stream_, halves + std::exchange(done, done + part.size() / 2), part.data(), part.size());
   }
   CONCERTO_CHECK(done == size, "fewer bytes than rows");
-  launch_over(stream_, "expand_runs", expand_runs, table, runs, rounded, halves);
+  launch_over(stream_, "expand_runs", expand_runs, table.shape, runs, rounded, halves);
 }
 
 }  // namespace concerto::cuda

@@ -30,14 +30,14 @@ __device__ __forceinline__ void for_each_row(RowRange rows, const Visit& visit) 
 }
 
 template <class Kernel, class... Arguments>
-void launch_over(const Stream& stream, const char* name, Kernel kernel, const TableBuffer& table,
+void launch_over(const Stream& stream, const char* name, Kernel kernel, const TableShape& table,
                  std::span<const RowRun> runs, const Arguments&... arguments) {
   for (std::size_t first = 0; first < runs.size(); first += kRunsOfLaunch) {
     const std::span<const RowRun> some = runs.subspan(first, std::min(kRunsOfLaunch, runs.size() - first));
     RunList list{};
     RowIndex longest = 0;
     for (std::size_t k = 0; k < some.size(); ++k) {
-      CONCERTO_CHECK(some[k].rows.begin <= some[k].rows.end && some[k].rows.end <= table.shape.rows,
+      CONCERTO_CHECK(some[k].rows.begin <= some[k].rows.end && some[k].rows.end <= table.rows,
                      "rows outside the table");
       list.runs[k] = some[k];
       longest = std::max(longest, some[k].rows.size());

@@ -19,11 +19,19 @@ std::string mebibytes(std::uint64_t bytes) {
 
 }  // namespace
 
-PinnedBytes::PinnedBytes(std::size_t bytes) : data_(raw_allocate_pinned(bytes)), size_(bytes) {
+PinnedBytes::PinnedBytes(std::size_t bytes, int device) : size_(bytes), device_(device) {
+  const DeviceScope scope(device_);
+  data_ = raw_allocate_pinned(bytes);
   if (data_ == nullptr) {
     throw Error(ErrorCode::kOutOfMemory, fmt::format("cannot allocate {} of pinned host memory", mebibytes(bytes)),
                 "cuda");
   }
+}
+
+PinnedBytes::~PinnedBytes() {
+  if (data_ == nullptr) return;
+  const DeviceScope scope(device_);
+  raw_free_pinned(data_);
 }
 
 MemoryPool::~MemoryPool() {
@@ -38,12 +46,14 @@ std::size_t MemoryPool::rounded(std::size_t bytes) noexcept {
 }
 
 void MemoryPool::give_back_kept() noexcept {
+  const DeviceScope scope(device_);
   for (const auto& [size, pointer] : kept_) raw_free(pointer);
   kept_.clear();
   kept_bytes_ = 0;
 }
 
 std::uint64_t MemoryPool::available_bytes() const {
+  const DeviceScope scope(device_);
   const std::uint64_t device = free_memory() + kept_bytes_;
   if (limit_ == 0) return device;
   return std::min(device, limit_ > used_ ? limit_ - used_ : 0);
@@ -65,6 +75,7 @@ void* MemoryPool::allocate(std::size_t bytes, const char* what) {
       kept_bytes_ -= size;
       kept_.erase(kept);
     } else {
+      const DeviceScope scope(device_);
       pointer = raw_allocate(size);
       if (pointer == nullptr && !kept_.empty()) {
         give_back_kept();
@@ -92,6 +103,7 @@ void MemoryPool::release(void* pointer, std::size_t bytes) noexcept {
     kept_.emplace(size, pointer);
     kept_bytes_ += size;
   } else {
+    const DeviceScope scope(device_);
     raw_free(pointer);
   }
 }

@@ -10,6 +10,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <utility>
@@ -34,8 +35,26 @@ struct Availability {
   bool usable = false;
   std::string reason;
   DeviceFacts facts;
+  bool is_present = false;  ///< The machine has a GPU for this process, whether it is usable or not.
 };
-[[nodiscard]] Availability find_device();
+[[nodiscard]] Availability find_device(int device = 0);
+
+/// Selects a GPU for the calling thread, and restores the thread's previous choice afterwards.
+///
+/// Streams, events, pools and pinned memory belong to the GPU that is selected when they are made. They select it
+/// themselves whenever they are used, so any thread can call the backend.
+class DeviceScope {
+ public:
+  explicit DeviceScope(int device) noexcept;
+  ~DeviceScope();
+  DeviceScope(const DeviceScope&) = delete;
+  DeviceScope& operator=(const DeviceScope&) = delete;
+
+  [[nodiscard]] static int selected() noexcept;
+
+ private:
+  std::optional<int> previous_;  ///< It is empty if nothing has to be restored, and -1 if the thread had no GPU.
+};
 
 struct LaunchShape {
   unsigned grid_x = 1;
@@ -51,10 +70,11 @@ class Stream {
  public:
   Stream();
   ~Stream();
-  Stream(Stream&& other) noexcept : native_(std::exchange(other.native_, nullptr)) {}
+  Stream(Stream&& other) noexcept : native_(std::exchange(other.native_, nullptr)), device_(other.device_) {}
   Stream& operator=(Stream&&) = delete;
   Stream(const Stream&) = delete;
   [[nodiscard]] void* native() const noexcept { return native_; }
+  [[nodiscard]] int device() const noexcept { return device_; }
   /// Returns when all work put in so far is done; throws the first error that it met.
   void wait() const;
   /// What is put in from here on begins when the event, recorded in another stream, has been reached. The host goes on.
@@ -62,6 +82,7 @@ class Stream {
 
  private:
   void* native_ = nullptr;
+  int device_ = DeviceScope::selected();
 };
 
 /// A point in a stream, to be waited for or measured from. Until it is recorded it counts as reached. Move-only owner.
@@ -69,7 +90,7 @@ class Event {
  public:
   Event();
   ~Event();
-  Event(Event&& other) noexcept : native_(std::exchange(other.native_, nullptr)) {}
+  Event(Event&& other) noexcept : native_(std::exchange(other.native_, nullptr)), device_(other.device_) {}
   Event& operator=(Event&&) = delete;
   Event(const Event&) = delete;
   [[nodiscard]] void* native() const noexcept { return native_; }
@@ -84,6 +105,7 @@ class Event {
 
  private:
   void* native_ = nullptr;
+  int device_ = DeviceScope::selected();
 };
 
 /// Copies and fills in the order of the stream. These two take any host memory and return when the copy is done, so
@@ -113,13 +135,12 @@ void raw_free_pinned(void* pointer) noexcept;
 class PinnedBytes {
  public:
   PinnedBytes() = default;
-  explicit PinnedBytes(std::size_t bytes);
-  ~PinnedBytes() {
-    if (data_ != nullptr) raw_free_pinned(data_);
-  }
+  explicit PinnedBytes(std::size_t bytes, int device = DeviceScope::selected());
+  ~PinnedBytes();
   PinnedBytes(PinnedBytes&& other) noexcept
-      : data_(std::exchange(other.data_, nullptr)), size_(std::exchange(other.size_, 0)) {}
+      : data_(std::exchange(other.data_, nullptr)), size_(std::exchange(other.size_, 0)), device_(other.device_) {}
   PinnedBytes& operator=(PinnedBytes&& other) noexcept {
+    std::swap(device_, other.device_);
     std::swap(data_, other.data_);
     std::swap(size_, other.size_);
     return *this;
@@ -130,6 +151,7 @@ class PinnedBytes {
  private:
   void* data_ = nullptr;
   std::size_t size_ = 0;
+  int device_ = 0;
 };
 
 /// The one place that device memory comes from. Freed blocks are kept and handed out again for requests of the same
@@ -165,6 +187,7 @@ class MemoryPool {
   std::uint64_t used_ = 0;
   std::uint64_t peak_ = 0;
   std::uint64_t limit_ = 0;
+  int device_ = DeviceScope::selected();
 };
 
 /// An array on the device, not initialized. Move-only owner.

@@ -40,7 +40,7 @@ void Downloads::begin(const Event& ready, void* host, const void* device, std::s
     if (used_ + piece > pinned_.size()) {
       const std::size_t wanted = std::min(kMostBytes, std::bit_ceil(used_ + piece));
       finish();
-      if (wanted > pinned_.size()) pinned_ = PinnedBytes(wanted);
+      if (wanted > pinned_.size()) pinned_ = PinnedBytes(wanted, copies_.device());
     }
     copy_to_pinned(copies_, static_cast<std::byte*>(pinned_.data()) + used_,
                    static_cast<const std::byte*>(device) + done, piece);
@@ -74,7 +74,7 @@ void Uploads::copy(const Stream& stream, void* device, const void* host, std::si
     Slot& slot = slots_[next_++ % kSlots];
     const std::size_t piece = std::min(kSlotBytes, bytes - done);
     if (slot.pinned.size() == 0) {
-      slot.pinned = PinnedBytes(kSlotBytes);
+      slot.pinned = PinnedBytes(kSlotBytes, stream.device());
     } else if (!slot.copied.is_reached()) {
       slot.copied.wait();
     }

@@ -367,12 +367,6 @@ const DecayWeights& decay_weights(MemoryPool& pool, const Stream& stream, const 
       DecayWeights{exponent, upload(grid.user_counts, grid.has_user), upload(grid.item_counts, grid.has_item)});
 }
 
-std::vector<bool> nonzero(const std::vector<EntryIndex>& counts) {
-  std::vector<bool> result(counts.size());
-  for (std::size_t r = 0; r < counts.size(); ++r) result[r] = counts[r] > 0;
-  return result;
-}
-
 LaunchShape thread_per_row(const SgdSide& side) {
   return {.grid_x = blocks_for(side.rows, kRowBlock), .block = kRowBlock};
 }
@@ -411,27 +405,6 @@ SgdKernel kernel_for(std::size_t stride) {
 }
 
 }  // namespace
-
-std::unique_ptr<Buffer> CudaBackend::load_grid(const CompressedRows& by_user, const CompressedRows& by_item,
-                                               const RowCounts& counts) {
-  CONCERTO_CHECK((counts.users.empty() || counts.users.size() == by_user.rows) &&
-                     (counts.items.empty() || counts.items.size() == by_item.rows),
-                 "counts of other rows than the grid's");
-  SgdGrid grid = cut_sgd_grid(by_user, by_item, cuda_sgd_limits());
-  auto buffer = std::make_unique<GridBuffer>();
-  buffer->side = grid.side;
-  buffer->parts_per_block = grid.parts_per_block;
-  buffer->entries = DeviceArray<SgdEntry>(pool_, stream_, grid.entries, "the SGD block grid");
-  buffer->runs = DeviceArray<SgdRun>(pool_, stream_, grid.runs, "the SGD block grid");
-  buffer->parts = DeviceArray<SgdPart>(pool_, stream_, grid.parts, "the SGD block grid");
-  buffer->has_user = nonzero(grid.user_counts);
-  buffer->has_item = nonzero(grid.item_counts);
-  buffer->user_counts = std::move(grid.user_counts);
-  buffer->item_counts = std::move(grid.item_counts);
-  if (!counts.users.empty()) buffer->user_counts.assign(counts.users.begin(), counts.users.end());
-  if (!counts.items.empty()) buffer->item_counts.assign(counts.items.begin(), counts.items.end());
-  return buffer;
-}
 
 void CudaBackend::sgd_epoch(const SgdStep& step) {
   const auto& grid = buffer_as<GridBuffer>(step.grid);

@@ -23,7 +23,7 @@ struct GridTerms {
   RowTerms items;
 };
 
-/// SgdGrid on the device: 8 bytes an entry, 8 a run, 16 a part, and 4 a row for weights. With the first
+/// The grid on the device: 8 bytes an entry, 8 a run, 16 a part, and 4 a row for weights. With the first
 /// loss, penalties: 4 bytes a row, 12 with biases.
 struct GridBuffer final : Buffer {
   [[nodiscard]] std::uint64_t bytes() const noexcept override {
@@ -46,6 +46,11 @@ struct GridBuffer final : Buffer {
   mutable std::list<DecayWeights> weights;
   mutable std::list<GridTerms> terms;
 };
+
+/// Builds the entries, runs and parts of a grid. They do not depend on `batch_entries`.
+[[nodiscard]] std::unique_ptr<GridBuffer> cut_sgd_grid(MemoryPool& pool, const Stream& stream,
+                                                       const CompressedRows& by_user, const CompressedRows& by_item,
+                                                       EntryIndex batch_entries);
 
 inline void check_grid(const GridBuffer& grid, const TableBuffer& users, const TableBuffer& items) {
   CONCERTO_CHECK(users.shape.rows == grid.user_counts.size() && items.shape.rows == grid.item_counts.size(),

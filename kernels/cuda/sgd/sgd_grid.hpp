@@ -35,16 +35,8 @@ struct SgdPart {
 /// The most parts in a block. Each part is processed by a warp or by half of one.
 inline constexpr unsigned kSgdMostParts = 16;
 
-/// 8 bytes an entry, 8 a run, 16 a part, 8 a row.
-struct SgdGrid {
-  std::uint32_t side = 1;
-  unsigned parts_per_block = 1;
-  std::vector<SgdEntry> entries;
-  std::vector<SgdRun> runs;
-  std::vector<SgdPart> parts;  ///< parts_per_block of each block, some of them empty, and the end
-  std::vector<EntryIndex> user_counts;
-  std::vector<EntryIndex> item_counts;
-};
+/// While a grid is cut, blocks of users are uploaded in batches of about so many entries.
+inline constexpr EntryIndex kSgdBatchEntries = EntryIndex{8} << 20U;
 
 /// Parts of a block: 16 where the chip has a multiprocessor for each block of a stratum, 8 where two blocks share one.
 [[nodiscard]] unsigned sgd_parts_per_block(std::uint32_t side) noexcept;
@@ -55,16 +47,15 @@ struct SgdGrid {
 [[nodiscard]] std::vector<unsigned> sgd_parts_used(const CompressedRows& by_item,
                                                    const std::vector<RowRange>& item_blocks, unsigned parts_per_block);
 
-/// O(entries), serial. Both views are of one matrix.
-[[nodiscard]] SgdGrid cut_sgd_grid(const CompressedRows& by_user, const CompressedRows& by_item,
-                                   const SgdLimits& limits);
-
 /// n^(exponent - 1) of each row, which times lambda is the decay that an entry's update applies to it; 0 where n is 0.
 [[nodiscard]] std::vector<float> sgd_decay_weights(const std::vector<EntryIndex>& counts, double exponent);
 
-/// What a grid takes at most, on the host while it is made and on the device while it is used: entries, runs, parts.
+/// What a grid takes at most, on the device: entries, runs, parts.
 /// The rows' part of it is not counted: 8 bytes a row on the host; on the device 20 a row of either side for weights
 /// and states.
 [[nodiscard]] std::uint64_t sgd_grid_bytes(EntryIndex entries, RowIndex users, RowIndex items) noexcept;
+
+/// What cutting a grid takes on the device besides.
+[[nodiscard]] std::uint64_t sgd_cutting_bytes(EntryIndex entries, RowIndex users, RowIndex items) noexcept;
 
 }  // namespace concerto::cuda

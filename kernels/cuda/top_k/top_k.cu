@@ -92,11 +92,13 @@ class Ranker {
   };
 
   /// `screened` is from screened_length(); with 0, the product reads the fp32 factors.
-  Ranker(const Machine& machine, const TopKQuery& query, std::uint32_t k, std::uint32_t screened)
+  Ranker(const Machine& machine, const TopKQuery& query, std::uint32_t k, std::uint32_t screened,
+         const ResidentQuery* resident = nullptr)
       : stream_(machine.stream),
         pool_(machine.pool),
         dense_(machine.dense),
         query_(query),
+        resident_(resident),
         query_table_(buffer_as<TableBuffer>(query.queries)),
         candidate_table_(buffer_as<TableBuffer>(query.candidates)),
         queries_(product_rows(query_table_, screened > 0)),
@@ -143,6 +145,8 @@ class Ranker {
              .scores = screened_scores_data_});
   }
 
+  [[nodiscard]] const RowIndex* lists() const noexcept { return lists_data_; }
+
   /// Copies the piece's lists of k to the host.
   void read(RowIndex* candidates, float* scores, std::size_t size) {
     copy_to_host(stream_, candidates, lists_data_, size * k_ * sizeof(RowIndex));
@@ -170,8 +174,13 @@ class Ranker {
 
   void load_piece(std::size_t begin, std::size_t end) {
     const std::span<const RowIndex> rows = query_.rows.subspan(begin, end - begin);
-    ids_data_ = ids_.at_least(pool_, rows.size(), "queries");
-    copy_to_device(stream_, ids_data_, rows.data(), rows.size_bytes());
+    if (resident_ != nullptr) {
+      ids_data_ = resident_->rows + begin;
+    } else {
+      RowIndex* const ids = ids_.at_least(pool_, rows.size(), "queries");
+      copy_to_device(stream_, ids, rows.data(), rows.size_bytes());
+      ids_data_ = ids;
+    }
     const std::size_t words = row_bytes_ / sizeof(uint4);
     uint4* gathered = gathered_.at_least(pool_, rows.size() * words, "query factors");
     launch(stream_, "gather_rows", gather_rows, {.grid_x = blocks_for(rows.size() * words, kBlock), .block = kBlock},
@@ -228,6 +237,13 @@ class Ranker {
     }
     batch.places = places_.data();
     batch.rows_by_place = rows_by_place_.data();
+    if (resident_ != nullptr) {
+      batch.exclude_offsets = resident_->exclude_offsets;
+      batch.excluded = resident_->excluded;
+      batch.exclude_rows = ids_data_ + first;
+      batch.places = resident_->places;
+      batch.rows_by_place = resident_->rows_by_place;
+    }
     batch.out_candidates = lists_data_ + first * k_;
     batch.out_scores = list_scores_data_ + first * k_;
     return batch;
@@ -257,6 +273,7 @@ class Ranker {
   MemoryPool& pool_;
   Dense& dense_;
   const TopKQuery& query_;
+  const ResidentQuery* resident_;
   const TableBuffer& query_table_;
   const TableBuffer& candidate_table_;
   MatrixView queries_;
@@ -282,7 +299,7 @@ class Ranker {
   Scratch<RowIndex> excluded_;
   Scratch<RowIndex> lists_;
   Scratch<float> list_scores_;
-  RowIndex* ids_data_ = nullptr;
+  const RowIndex* ids_data_ = nullptr;
   float* query_scales_data_ = nullptr;
   EntryIndex* exclude_offsets_data_ = nullptr;
   RowIndex* excluded_data_ = nullptr;
@@ -356,6 +373,17 @@ TopKResult CudaBackend::top_k(const TopKQuery& query) {
   TopKResult result = rank_queries(machine, query, screened);
   if (screened > 0) rank_unproven_again(machine, query, result);
   return result;
+}
+
+void CudaBackend::rank_resident(const TopKQuery& query, const ResidentQuery& resident,
+                                const std::function<void(RowRange piece, const RowIndex* lists)>& take) {
+  check_query(query, buffer_as<TableBuffer>(query.queries), buffer_as<TableBuffer>(query.candidates));
+  Ranker ranker({stream_, pool_, dense_, facts_}, query, query.k, 0, &resident);
+  for (RowRange piece; piece.end < query.rows.size();) {
+    piece = {piece.end, static_cast<RowIndex>(ranker.piece_end(piece.end))};
+    ranker.rank(piece.begin, piece.end);
+    take(piece, ranker.lists());
+  }
 }
 
 }  // namespace concerto::cuda

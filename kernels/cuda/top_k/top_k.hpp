@@ -53,6 +53,15 @@ struct PlaceOrder {
 /// From TopKQuery::tie_order. One that is not a permutation is taken as an order, equal places by row.
 [[nodiscard]] PlaceOrder place_order(std::span<const RowIndex> tie_order);
 
+/// The parts of a query that are in device memory already. The exclusions are by row of the table, and may be null.
+struct ResidentQuery {
+  const RowIndex* rows = nullptr;
+  const RowIndex* places = nullptr;
+  const RowIndex* rows_by_place = nullptr;
+  const EntryIndex* exclude_offsets = nullptr;
+  const RowIndex* excluded = nullptr;
+};
+
 /// A batch of scores to rank; pointers to the device.
 struct RankBatch {
   const float* scores = nullptr;  ///< products, a row of score_stride(candidates) a query
@@ -67,10 +76,16 @@ struct RankBatch {
   // Ascending lists of candidates to leave out: query q's is [offsets[q], offsets[q + 1]) of excluded; null: none.
   const EntryIndex* exclude_offsets = nullptr;
   const RowIndex* excluded = nullptr;
-  const RowIndex* places = nullptr;  ///< see PlaceOrder; null: a candidate's place is its row
+  const RowIndex* exclude_rows = nullptr;  ///< If it is set, query q has the list of row exclude_rows[q].
+  const RowIndex* places = nullptr;        ///< see PlaceOrder; null: a candidate's place is its row
   const RowIndex* rows_by_place = nullptr;
   RowIndex* out_candidates = nullptr;  ///< queries x k
   float* out_scores = nullptr;
+
+  /// Returns the two offsets of a query's exclusions.
+  [[nodiscard]] constexpr const EntryIndex* exclusions_of(std::uint32_t query) const {
+    return exclude_offsets + (exclude_rows != nullptr ? exclude_rows[query] : query);
+  }
 };
 
 /// Each query's best k <= kMostSelected by one thread block (top_k_select.cu).

@@ -275,8 +275,8 @@ template <Terms kTerms>
 __global__ void __launch_bounds__(kBlock, 2) select_best(RankBatch a, ListSizes sizes) {
   const QueryRow row{a.scores + blockIdx.x * score_stride(a.candidates),
                      kTerms == Terms::kScales ? a.query_scales[blockIdx.x] : 1.0F};
-  EntryIndex next = a.exclude_offsets == nullptr ? 0 : a.exclude_offsets[blockIdx.x];
-  const EntryIndex end = a.exclude_offsets == nullptr ? 0 : a.exclude_offsets[blockIdx.x + 1];
+  EntryIndex next = a.exclude_offsets == nullptr ? 0 : a.exclusions_of(blockIdx.x)[0];
+  const EntryIndex end = a.exclude_offsets == nullptr ? 0 : a.exclusions_of(blockIdx.x)[1];
   std::uint32_t count = 0;
   std::uint64_t bound = kLeastEntry;
   for (std::uint64_t tile = 0; tile < a.candidates; tile += kTileColumns) {

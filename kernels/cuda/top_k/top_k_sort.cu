@@ -41,10 +41,10 @@ __global__ void make_keys(RankBatch a, unsigned place_bits, std::uint64_t* keys)
 /// grid_y the queries; the blocks of a query stride over its exclusions. Duplicates set the same bits again.
 __global__ void exclude_keys(RankBatch a, unsigned place_bits, std::uint64_t* keys) {
   const std::uint64_t query = blockIdx.y;
-  const EntryIndex end = a.exclude_offsets[query + 1];
+  const EntryIndex end = a.exclusions_of(blockIdx.y)[1];
   const EntryIndex step = std::uint64_t{gridDim.x} * blockDim.x;
-  for (EntryIndex entry = a.exclude_offsets[query] + std::uint64_t{blockIdx.x} * blockDim.x + threadIdx.x; entry < end;
-       entry += step) {
+  for (EntryIndex entry = a.exclusions_of(blockIdx.y)[0] + std::uint64_t{blockIdx.x} * blockDim.x + threadIdx.x;
+       entry < end; entry += step) {
     const RowIndex candidate = a.excluded[entry];
     if (candidate >= a.candidates) continue;
     const std::uint64_t place = a.places == nullptr ? candidate : a.places[candidate];

@@ -42,12 +42,12 @@ class RotatingWay final : public ShardedWay {
         row_floats_(packed_floats(run.shape(Side::kItems), true)),
         travelling_(run, parts_.size()) {
     run.are_users_apart = true;
-    ThreadPool one(1);
+    ThreadPool pool(run.device != nullptr ? threads_of(run.options) : 1);
     grids_.reserve(parts_.size());
     for (const RowRange items : parts_) {
       Grid& grid = grids_.emplace_back();
       grid.by_user = keep_columns(run.users.entries, items);
-      grid.by_item = transpose(grid.by_user.view(), one);
+      grid.by_item = transpose(grid.by_user.view(), pool);
       grid.blocks = run.backend.load_grid_of_rank(grid.by_user.view(), grid.by_item.view(),
                                                   {user_counts_, item_counts_}, run.options.rank);
       grid.entries = grid.by_user.columns.size();

@@ -127,6 +127,8 @@ void ShardedTrainer::Impl::release_entries() {
   }
   run_.test.taken = {};
   run_.validation.taken = {};
+  run_.test.resident = {};
+  run_.validation.resident = {};
   release_freed_memory();
 }
 
@@ -150,6 +152,7 @@ void ShardedTrainer::Impl::take_entries(const ShardPlan& plan, Rank place) {
   run_.items.taken = run_.data.rows(run_.model_side(Side::kItems), items);
   for (const auto& [whole, part] : {std::pair(&test_, &run_.test), std::pair(&validation_, &run_.validation)}) {
     if (!whole->is_there()) continue;
+    part->resident = {};
     if (run_.sharding.is_transposed) {
       take_share_of_items(run_, *whole, plan, place, numbers, *part);
     } else {

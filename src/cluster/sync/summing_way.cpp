@@ -47,11 +47,10 @@ class SummingWay final : public ShardedWay {
         passes_(passes_of(run.options, run.sharding)),
         inputs_{&run.backend, run.sharding.ranks, run.sharding.rank, run.plan.users.rows,
                 [&run]() -> const FactorTable& { return run.items.store.factors(); }},
-        gram_(run),
-        terms_(run) {
-    ThreadPool one(1);
+        gram_(run) {
+    ThreadPool own_threads(run.backend.host_threads() != nullptr ? 1 : threads_of(run.options));
     own_users_by_item_ =
-        transpose(run.users.entries, run.backend.host_threads() != nullptr ? *run.backend.host_threads() : one);
+        transpose(run.users.entries, run.backend.host_threads() != nullptr ? *run.backend.host_threads() : own_threads);
     ratings_ = run.backend.load_ratings(own_users_by_item_.view());
     cut_tiles();
     run.are_users_apart = true;
@@ -77,8 +76,9 @@ class SummingWay final : public ShardedWay {
       sweep_ = run_.begin_sweep(side);
     } else {
       run_.fit_priors(side);
-      run_.solver()->begin_tiles({&run_.users.store.buffer(), Side::kUsers, run_.users.entries, run_.plan.items.rows},
-                                 run_.epoch, inputs_);
+      run_.solver()->begin_tiles(
+          {&run_.users.store.buffer(), Side::kUsers, run_.users.entries, run_.plan.items.rows, 0, &ahead_}, run_.epoch,
+          inputs_);
     }
     run_.advance(1);
   }
@@ -118,7 +118,7 @@ class SummingWay final : public ShardedWay {
       inputs_.problem.gram = totals.first(gram_floats());
     }
     add_in_worker_order(parts, totals);
-    if (step.round == 0) take_user_sums(totals.subspan(gram_floats()));
+    if (step.round == 0) run_.priors(Side::kUsers).take_sums(totals.subspan(gram_floats()));
     const RowRange slice = slice_of(slot.tile, run_.sharding.rank);
     if (slice.size() > 0 && slot.pass == 0) add_item_priors(slice, totals);
     const BufferPart own = results_of(slot, run_.sharding.rank);
@@ -304,9 +304,9 @@ class SummingWay final : public ShardedWay {
     }
     run_.forget_start(Side::kItems, unsolved_);
     slot.tile = {};
-    const std::vector<float> for_map = run_.priors(Side::kUsers).sums_over(run_.users.own);
-    lay_out(step, slot, gram_floats() + for_map.size());
-    if (!for_map.empty()) copy_to_backend(for_map, slot.buffer.floats({gram_floats(), for_map.size()}));
+    RowPriors& priors = run_.priors(Side::kUsers);
+    lay_out(step, slot, gram_floats() + priors.sum_floats());
+    priors.sum_over(run_.users.own, slot.buffer.floats({gram_floats(), priors.sum_floats()}));
     if (!run_.own_users_gram) return;
     const Buffer& users = run_.users.store.buffer();
     if (run_.device != nullptr)
@@ -320,33 +320,13 @@ class SummingWay final : public ShardedWay {
     return run_.own_users_gram ? SystemLayout{run_.options.rank, false}.gram_floats() : 0;
   }
 
-  void copy_to_backend(std::span<const float> host, std::span<float> to) const {
-    if (run_.device != nullptr) return run_.device->upload(host, to.data());
-    std::ranges::copy(host, to.begin());
-  }
-
-  void take_user_sums(std::span<const float> totals) {
-    RowPriors& priors = run_.priors(Side::kUsers);
-    if (totals.empty()) return;
-    if (run_.device == nullptr) return priors.take_sums({totals.begin(), totals.end()});
-    std::vector<float> sums(totals.size());
-    run_.device->begin_download(totals.data(), sums);
-    run_.backend.finish_reads();
-    priors.take_sums(std::move(sums));
-  }
-
   /// A prior is one more term of an item's right side, and so of its first residual.
   void add_item_priors(RowRange slice, std::span<float> totals) {
     RowPriors& priors = run_.priors(Side::kItems);
     if (!priors.is_used()) return;
     const std::size_t floats = totals.size() / slice.size();
     const std::size_t right = passes_ > 1 ? 0 : SystemLayout{run_.options.rank}.right();
-    if (run_.device == nullptr) return priors.add_to_sums(slice, totals, floats, right);
-    std::vector<float> terms(totals.size());
-    priors.add_to_sums(slice, terms, floats, right);
-    terms_.reserve(terms.size());
-    copy_to_backend(terms, terms_.floats({0, terms.size()}));
-    run_.device->add_in_order(terms_.floats({0, terms.size()}).data(), terms.size(), 1, totals, true);
+    priors.add_to_sums(slice, totals, floats, right);
   }
 
   void sum_tile(const StepId& step, Slot& slot) {
@@ -401,10 +381,10 @@ class SummingWay final : public ShardedWay {
   TileInputs inputs_;
   std::vector<Slot> slots_;
   ExchangeBuffer gram_;              ///< of all users; it is never sent
-  ExchangeBuffer terms_;             ///< the priors of a slice, on a GPU
   std::vector<RowRange> unsolved_;   ///< the items of this sweep
   std::unique_ptr<RowSweep> sweep_;  ///< of the users
   std::unique_ptr<Buffer> counts_on_device_;
+  std::any ahead_;
 };
 
 }  // namespace

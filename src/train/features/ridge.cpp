@@ -13,8 +13,7 @@ namespace {
 
 using Slice = Ridge::Slice;
 constexpr std::size_t kSliceWidth = Ridge::kWidth;
-/// A column has converged when its residual has fallen to this share of the first one.
-constexpr double kRidgeTolerance = 1e-2;
+constexpr double kRidgeTolerance = RidgeProblem::kTolerance;
 constexpr std::size_t kRidgeGrain = 4096;
 
 Slice read_slice(const FactorTable& table, RowIndex row, std::size_t slice) {
@@ -208,6 +207,20 @@ void Ridge::predict(RowRange rows, FactorTable& table, RowIndex place, float sca
       write_slice(product, table, place + (row - rows.begin), slice);
     });
   }
+}
+
+std::unique_ptr<DeviceRidge> Ridge::copy_to(Device& device, float strength, const Objective& objective) const {
+  return device.make_ridge({features_->by_row.view(), features_->by_feature.view(), weights_, inverse_diagonal_, shape_,
+                            ridge_, strength, objective});
+}
+
+void Ridge::download_map(Backend& backend, DeviceRidge& from) {
+  const std::size_t floats = features_->by_feature.rows * kWidth;
+  for (std::size_t slice = 0; slice < map_.size(); ++slice) {
+    device_of(backend)->begin_download(from.map().data() + slice * floats,
+                                       {reinterpret_cast<float*>(map_[slice].data()), floats});
+  }
+  backend.finish_reads();
 }
 
 FactorTable Ridge::take_map() && {

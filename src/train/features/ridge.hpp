@@ -16,6 +16,8 @@
 #include "concerto/data/ratings.hpp"
 #include "concerto/model/factors.hpp"
 
+#include "compute/device_ridge.hpp"
+
 namespace concerto {
 
 /// The encoded features of all rows of a side, in both orientations. Rows without interactions have none.
@@ -26,7 +28,7 @@ struct RowFeatures {
 
 class Ridge {
  public:
-  static constexpr std::size_t kWidth = 16;
+  static constexpr std::size_t kWidth = RidgeProblem::kSliceWidth;
   struct alignas(64) Slice {
     std::array<float, kWidth> at{};
   };
@@ -46,6 +48,10 @@ class Ridge {
 
   /// Writes scale * B g of `rows` into `table`, from row `place` on.
   void predict(RowRange rows, FactorTable& table, RowIndex place, float scale);
+  /// Returns the same regression on a GPU, with a map of zeros.
+  [[nodiscard]] std::unique_ptr<DeviceRidge> copy_to(Device& device, float strength, const Objective& objective) const;
+  /// Replaces B by the map of such a copy.
+  void download_map(Backend& backend, DeviceRidge& from);
   /// Returns B with a row for each feature, and leaves this object empty.
   [[nodiscard]] FactorTable take_map() &&;
 

@@ -36,6 +36,21 @@ std::vector<float> regression_weights(const Dataset& data, Side side, const Trai
   return weights;
 }
 
+std::uint64_t priors_device_bytes(const TrainOptions& options, RowIndex users, RowIndex items) {
+  constexpr std::uint64_t kMaps = 5;  // The map has a copy and a right side, and a job exchanges that.
+  const std::uint64_t row_bytes = FactorTable::bytes({1, options.rank + (options.objective.biases ? 1 : 0), false});
+  std::uint64_t bytes = 0;
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    const auto& features = options.features[static_cast<std::size_t>(side)];
+    if (!features || !takes_priors(options.solver)) continue;
+    const CompressedMatrix& matrix = features->by_row;
+    bytes += (side == Side::kUsers ? users : items) * row_bytes + 17 * matrix.columns.size() +
+             matrix.rows * (sizeof(Ridge::Slice) + 12) +
+             matrix.column_count * kMaps * (row_bytes + sizeof(Ridge::Slice));
+  }
+  return bytes;
+}
+
 RowPriors::RowPriors(const Dataset& data, Side side, const TrainOptions& options, HostRows rows,
                      std::span<const RowRange> lost, std::function<void()> on_pass)
     : objective_(options.objective),
@@ -52,32 +67,94 @@ RowPriors::RowPriors(const Dataset& data, Side side, const TrainOptions& options
 
 std::uint32_t RowPriors::begin_fit(std::uint32_t epoch) {
   predicted_.clear();
+  device_priors_ = nullptr;
+  is_host_map_stale_ = gpu_ != nullptr;
   if (FactorTable::bytes(priors_.shape()) > kLargePriorBytes) priors_ = {};  // The fit needs about as much.
   return std::exchange(is_fitted_, true) || epoch == 2 ? kRidgeStepsOfSweep : kRidgeStepsToCatchUp;
 }
 
+void RowPriors::use_backend(Backend& backend, std::function<BackendRows()> rows) {
+  if (!ridge_ || device_of(backend) == nullptr) return;
+  gpu_ = &backend;
+  backend_rows_ = std::move(rows);
+}
+
+DeviceRidge& RowPriors::on_device() {
+  if (!on_device_) on_device_ = ridge_->copy_to(*device_of(*gpu_), strength_, objective_);
+  return *on_device_;
+}
+
+std::vector<RowRun> RowPriors::runs_of(std::span<const RowRange> ranges) const {
+  std::vector<RowRun> runs;
+  for (const RowRange rows : ranges) runs.push_back({rows, backend_rows_().numbers.local(rows).begin});
+  return runs;
+}
+
+std::function<void()> RowPriors::save_map() {
+  if (gpu_ == nullptr) return [] {};
+  const std::shared_ptr<DeviceMemory> copy = device_of(*gpu_)->allocate(sum_floats(), "the map of the features");
+  device_of(*gpu_)->add_in_order(on_device().map().data(), 0, 1, copy->floats(), false);
+  return [this, copy, was_fitted = is_fitted_] {
+    device_of(*gpu_)->add_in_order(copy->floats().data(), 0, 1, on_device().map(), false);
+    begin_fit(0);
+    is_fitted_ = was_fitted;
+    sums_ = {};
+  };
+}
+
+std::span<float> RowPriors::new_sums() {
+  if (gpu_ == nullptr) return sums_ = host_sums_ = std::vector<float>(sum_floats());
+  if (!device_sums_) device_sums_ = device_of(*gpu_)->allocate(sum_floats(), "the sums of the features");
+  return sums_ = device_sums_->floats();
+}
+
+void RowPriors::fit_to_sums(std::uint32_t epoch) {
+  const std::span<const float> sums = std::exchange(sums_, {});
+  gpu_ != nullptr ? on_device().fit(sums, begin_fit(epoch)) : ridge_->fit(sums, begin_fit(epoch));
+  host_sums_ = std::vector<float>();
+}
+
 void RowPriors::fit(std::uint32_t epoch) {
-  if (ridge_) ridge_->fit(rows_(), begin_fit(epoch));
+  if (!ridge_) return;
+  if (gpu_ == nullptr) return ridge_->fit(rows_(), begin_fit(epoch));
+  sum_over(rows_within(backend_rows_().numbers.ranges(), {0, shape_.rows}), new_sums());
+  fit_to_sums(epoch);
 }
 
 void RowPriors::fit_shared(std::span<const RowRange> own, Rank workers, std::uint32_t epoch) {
-  if (sums_.empty() &&
-      !is_fitted_) {  // No exchange has come first. Rows are in random order, so own rows are a sample.
-    sums_ = sums_over(own);
-    for (float& sum : sums_) sum *= static_cast<float>(workers);
-  }
-  if (!sums_.empty()) ridge_->fit(std::exchange(sums_, {}), begin_fit(epoch));
+  // Without an exchange so far, own rows serve as a sample, because rows are in random order.
+  if (sums_.empty() && !is_fitted_) sum_over(own, new_sums(), static_cast<float>(workers));
+  if (!sums_.empty()) fit_to_sums(epoch);
 }
 
-std::vector<float> RowPriors::sums_over(std::span<const RowRange> own) {
-  if (!ridge_) return {};
-  std::vector<float> sums(ridge_->right_side_floats());
+void RowPriors::sum_over(std::span<const RowRange> own, std::span<float> sums, float scale) {
+  if (sums.empty()) return;
+  if (gpu_ != nullptr) return on_device().sum_right_side(backend_rows_().table, runs_of(own), scale, sums);
+  std::ranges::fill(sums, 0.0F);
   for (const RowRange range : own) ridge_->add_right_side(rows_(), range.begin, range, sums);
-  return sums;
+  for (float& sum : sums) sum *= scale;
+}
+
+void RowPriors::take_sums(std::span<const float> sums) {
+  if (gpu_ != nullptr) return device_of(*gpu_)->add_in_order(sums.data(), 0, 1, new_sums(), false);
+  std::ranges::copy(sums, new_sums().begin());
+}
+
+void RowPriors::give_to(MovedSide& moved, const std::vector<RowRange>& own, const LocalRows& numbers) {
+  if (gpu_ == nullptr) {
+    moved.prior = of(own, numbers);
+    return;
+  }
+  if (device_priors_ == nullptr || predicted_on_device_ != runs_of(own)) {
+    predicted_on_device_ = runs_of(own);
+    device_priors_ = &on_device().predict(*moved.table, predicted_on_device_);
+  }
+  moved.device_prior = device_priors_;
 }
 
 const FactorTable* RowPriors::of(const std::vector<RowRange>& own, const LocalRows& numbers) {
   if (!ridge_) return nullptr;
+  if (std::exchange(is_host_map_stale_, false)) ridge_->download_map(*gpu_, on_device());
   const TableShape shape{numbers.count(shape_.rows), shape_.rank, shape_.biases};
   if (predicted_ == own && priors_.shape() == shape) return &priors_;
   std::vector<RowRange> local;
@@ -93,6 +170,7 @@ const FactorTable* RowPriors::of(const std::vector<RowRange>& own, const LocalRo
 
 void RowPriors::add_to_sums(RowRange items, std::span<float> sums, std::size_t floats, std::size_t right) {
   if (!ridge_) return;
+  if (gpu_ != nullptr) return on_device().add_to_sums(items, sums, floats, right);
   FactorTable priors({items.size(), shape_.rank, shape_.biases});
   ridge_->predict(items, priors, 0, strength_);
   for (RowIndex k = 0; k < items.size(); ++k) {
@@ -105,6 +183,13 @@ void RowPriors::add_to_sums(RowRange items, std::span<float> sums, std::size_t f
 
 double RowPriors::penalty_change(RowRange rows, const std::vector<RowRange>& own, const LocalRows& numbers) {
   if (!ridge_) return 0.0;
+  if (gpu_ != nullptr) {
+    double total = 0.0;
+    if (rows.begin != own.front().begin) return total;
+    on_device().measure_penalty_change(backend_rows_().table, runs_of(own), total);
+    device_of(*gpu_)->finish();
+    return total;
+  }
   const FactorTable& factors = rows_();
   const FactorTable& priors = *of(own, numbers);
   const RowIndex first = numbers.local(rows).begin;

@@ -13,6 +13,7 @@
 #include "concerto/base/error.hpp"
 
 #include "train/metrics/ranking.hpp"
+#include "train/metrics/resident_test_set.hpp"
 #include "train/metrics/statistics.hpp"
 
 namespace concerto {
@@ -45,8 +46,9 @@ std::size_t batch_size(std::uint32_t k) {
 
 void rank_users(const Scorer& scorer, const HeldOut& held_out, const CompressedRows& train_by_user, RowIndex one_in,
                 RankingSums& sums) {
-  const std::vector<std::uint32_t> unknown = unknown_items_by_user(held_out);
   sums.number_users(scorer.user_numbers);
+  if (scorer.resident != nullptr && scorer.resident->rank(scorer, held_out, train_by_user, one_in, sums)) return;
+  const std::vector<std::uint32_t> unknown = unknown_items_by_user(held_out);
   const std::vector<RowIndex> users = sums.users_to_rank(held_out, unknown, one_in);
   LongStep step = ranking_step();
   const CompressedRows known = held_out.known.view();
@@ -69,6 +71,7 @@ void rank_users(const Scorer& scorer, const HeldOut& held_out, const CompressedR
 }
 
 ErrorSums rating_errors(const Scorer& scorer, const HeldOut& held_out) {
+  if (scorer.resident != nullptr) return scorer.resident->errors(scorer);
   ErrorSums sums = scorer.backend->prediction_errors(held_out.known.view(), *scorer.users, *scorer.items, scorer.mean,
                                                      scorer.low, scorer.high);
   for (const UnknownEntry& entry : held_out.unknown) {

@@ -59,12 +59,13 @@ void rank_by_popularity(const ItemPopularity& popularity, const HeldOut& part, c
   const std::vector<std::uint32_t> unknown = unknown_items_by_user(part);
   const CompressedRows known = part.known.view();
   std::vector<RowIndex> list;
+  std::vector<RowIndex> seen_by(std::max<std::size_t>(popularity.ranking().size(), train_by_user.column_count), kNoRow);
   for (const RowIndex user : sums.users_to_rank(part, unknown)) {
-    const auto seen = sums.masked(train_by_user, user);
+    for (const RowIndex item : sums.masked(train_by_user, user)) seen_by[item] = user;
     list.clear();
     for (const RowIndex item : popularity.ranking()) {
       if (list.size() == sums.longest()) break;
-      if (!std::binary_search(seen.begin(), seen.end(), item)) list.push_back(item);
+      if (seen_by[item] != user) list.push_back(item);
     }
     sums.add(user, list, known, train_by_user, unknown);
   }

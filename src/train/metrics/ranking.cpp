@@ -12,9 +12,28 @@
 namespace concerto {
 namespace {
 
-/// 1 / log2(position + 1), places counted from 0 and positions from 1.
-double discount(std::size_t place) {
-  return 1.0 / std::log2(static_cast<double>(place) + 2.0);
+/// Places count from 0.
+double place_divisor(MetricKind kind, std::size_t place) {
+  if (kind == MetricKind::kNdcg) return std::log2(static_cast<double>(place) + 2.0);
+  return kind == MetricKind::kAveragePrecision || kind == MetricKind::kReciprocalRank ? static_cast<double>(place) + 1.0
+                                                                                      : 1.0;
+}
+
+ListMetric::Count hit_count(MetricKind kind) {
+  if (kind == MetricKind::kAveragePrecision) return ListMetric::Count::kHitsSoFar;
+  return kind == MetricKind::kHitRate || kind == MetricKind::kReciprocalRank ? ListMetric::Count::kFirstOnly
+                                                                             : ListMetric::Count::kOne;
+}
+
+/// The sum that ListMetric describes, over the ascending places of the hits.
+double sum_of_hits(const Metric& metric, std::span<const std::uint32_t> places) {
+  const ListMetric::Count count = hit_count(metric.kind);
+  double sum = 0.0;
+  for (std::uint32_t hit = 0; hit < places.size() && places[hit] < metric.k; ++hit) {
+    sum += (count == ListMetric::Count::kHitsSoFar ? hit + 1 : 1) / place_divisor(metric.kind, places[hit]);
+    if (count == ListMetric::Count::kFirstOnly) break;
+  }
+  return sum;
 }
 
 }  // namespace
@@ -59,74 +78,100 @@ RankingSums::RankingSums(const std::vector<Metric>& metrics, RowIndex items, Row
     includes_seen_ = includes_seen_ || metric.includes_seen;
     if (metric.sampled_users > 0 && !has_coverage)
       one_in_ = sampling_ratio(test_users, std::max(metric.sampled_users, kLeastSample));
-    One one{metric};
+    One one{{}, metric};
     if (metric.kind == MetricKind::kCoverage) one.seen.resize(items);
     metrics_.push_back(std::move(one));
   }
   // A list is never longer than the catalogue, so a huge K costs no more than that.
   longest_ = std::min(longest_, items);
-  hits_.resize(longest_ + 1);
-  gains_.resize(longest_ + 1);
 }
 
 double RankingSums::ideal_gain(std::uint64_t places) {
-  while (ideal_.size() <= places) ideal_.push_back(ideal_.back() + discount(ideal_.size() - 1));
+  while (ideal_.size() <= places)
+    ideal_.push_back(ideal_.back() + 1.0 / place_divisor(MetricKind::kNdcg, ideal_.size() - 1));
   return ideal_[places];
 }
 
-double RankingSums::value_for(const Metric& metric, std::uint64_t held_out) {
-  const std::uint32_t depth = std::min(metric.k, longest_);
-  const double hits = hits_[depth];
-  const auto relevant = static_cast<double>(held_out);
-  const double best = std::min<double>(relevant, metric.k);
+double RankingSums::user_divisor(const Metric& metric, std::uint64_t wanted) {
+  const std::uint64_t best = std::min<std::uint64_t>(wanted, metric.k);
   switch (metric.kind) {
     case MetricKind::kRecall:
-      return hits / relevant;
+      return static_cast<double>(wanted);
     case MetricKind::kRecallCapped:
-      return hits / best;
+    case MetricKind::kAveragePrecision:
+      return static_cast<double>(best);
     case MetricKind::kPrecision:
-      return hits / metric.k;
+      return metric.k;
     case MetricKind::kNdcg:
-      return gains_[depth] / ideal_gain(std::min<std::uint64_t>(held_out, metric.k));
-    case MetricKind::kHitRate:
-      return hits > 0 ? 1.0 : 0.0;
-    case MetricKind::kAveragePrecision: {
-      double precisions = 0.0;
-      for (std::uint32_t position = 1; position <= depth; ++position) {
-        if (hits_[position] > hits_[position - 1]) precisions += static_cast<double>(hits_[position]) / position;
-      }
-      return precisions / best;
-    }
-    case MetricKind::kReciprocalRank:
-      return hits > 0 ? 1.0 / static_cast<double>(std::ranges::upper_bound(hits_, 0U) - hits_.begin()) : 0.0;
-    case MetricKind::kCoverage:
-    case MetricKind::kRmse:
-    case MetricKind::kMae:
-      break;
+      return ideal_gain(best);
+    default:
+      return 1.0;
   }
-  return 0.0;
+}
+
+std::uint64_t RankingSums::count_wanted(RowIndex user, const CompressedRows& held_out, const CompressedRows& seen,
+                                        std::span<const std::uint32_t> unknown) const {
+  const std::span<const RowIndex> relevant = held_out.row_columns(user);
+  const std::span<const RowIndex> hidden = masked(seen, user);
+  auto next = hidden.begin();
+  std::uint64_t wanted = unknown.empty() ? 0 : unknown[user];
+  for (std::size_t i = 0; i < relevant.size(); ++i) {
+    while (next != hidden.end() && *next < relevant[i]) ++next;
+    const bool is_duplicate = i > 0 && relevant[i] == relevant[i - 1];
+    wanted += is_duplicate || (next != hidden.end() && *next == relevant[i]) ? 0 : 1;
+  }
+  return wanted;
+}
+
+RankingTask RankingSums::task_for(const HeldOut& held_out, const CompressedRows& seen, RowIndex one_in) {
+  RankingTask task{{}, longest_, {}};
+  for (const One& one : metrics_) {
+    ListMetric& metric = task.metrics.emplace_back();
+    metric.count = hit_count(one.metric.kind);
+    for (std::uint32_t place = 0; place < std::min(one.metric.k, longest_); ++place)
+      metric.place_divisors.push_back(place_divisor(one.metric.kind, place));
+  }
+  const std::vector<std::uint32_t> unknown = unknown_items_by_user(held_out);
+  for (const RowIndex user : users_to_rank(held_out, unknown, one_in)) {
+    const std::uint64_t wanted = count_wanted(user, held_out.known.view(), seen, unknown);
+    if (wanted == 0) continue;
+    task.users.push_back(user);
+    for (std::size_t m = 0; m < metrics_.size(); ++m)
+      task.metrics[m].user_divisors.push_back(user_divisor(metrics_[m].metric, wanted));
+  }
+  return task;
+}
+
+std::vector<ListTotals*> RankingSums::add_users(RowIndex count) {
+  users_ += count;
+  std::vector<ListTotals*> totals;
+  totals.reserve(metrics_.size());
+  for (One& one : metrics_) totals.push_back(&one);
+  return totals;
+}
+
+std::string RankingSums::names() const {
+  std::string all;
+  for (const One& one : metrics_) all += one.metric.name + " ";
+  return all;
 }
 
 void RankingSums::add(RowIndex user, std::span<const RowIndex> ranked, const CompressedRows& held_out,
                       const CompressedRows& seen, std::span<const std::uint32_t> unknown) {
-  const std::span<const RowIndex> relevant = held_out.row_columns(user);
-  std::uint64_t wanted = unknown.empty() ? 0 : unknown[user];
-  for (std::size_t i = 0; i < relevant.size(); ++i) {
-    const bool is_duplicate = i > 0 && relevant[i] == relevant[i - 1];
-    wanted += is_duplicate || std::ranges::binary_search(masked(seen, user), relevant[i]) ? 0 : 1;
-  }
+  const std::uint64_t wanted = count_wanted(user, held_out, seen, unknown);
   if (wanted == 0) return;
   ++users_;
-  if (metrics_.front().metric.keeps_users) kept_users_.push_back(first_user_ + user);
-  for (std::uint32_t place = 0; place < longest_; ++place) {
-    const RowIndex item = place < ranked.size() ? ranked[place] : kNoRow;
-    const bool hit = item != kNoRow && std::binary_search(relevant.begin(), relevant.end(), item);
-    hits_[place + 1] = hits_[place] + (hit ? 1 : 0);
-    gains_[place + 1] = gains_[place] + (hit ? discount(place) : 0.0);
+  if (keeps_users()) kept_users_.push_back(first_user_ + user);
+  if (is_relevant_.size() != held_out.column_count) is_relevant_.resize(held_out.column_count);
+  for (const RowIndex item : held_out.row_columns(user)) is_relevant_[item] = true;
+  hits_.clear();
+  for (std::uint32_t place = 0; place < std::min<std::size_t>(longest_, ranked.size()); ++place) {
+    if (ranked[place] < held_out.column_count && is_relevant_[ranked[place]]) hits_.push_back(place);
   }
+  for (const RowIndex item : held_out.row_columns(user)) is_relevant_[item] = false;
   for (One& one : metrics_) {
     if (one.metric.kind != MetricKind::kCoverage) {
-      const double value = value_for(one.metric, wanted);
+      const double value = hits_.empty() ? 0.0 : sum_of_hits(one.metric, hits_) / user_divisor(one.metric, wanted);
       one.sums[0] += value;
       one.sums[1] += value * value;
       if (one.metric.keeps_users) one.by_user.push_back(value);

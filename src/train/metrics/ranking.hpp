@@ -15,6 +15,7 @@
 #include "concerto/train/metrics.hpp"
 
 #include "base/progress/long_step.hpp"
+#include "compute/device_ranking.hpp"
 
 namespace concerto {
 
@@ -54,6 +55,13 @@ class RankingSums {
   void add(RowIndex user, std::span<const RowIndex> ranked, const CompressedRows& held_out, const CompressedRows& seen,
            std::span<const std::uint32_t> unknown);
 
+  /// Describes these metrics for a GPU, with the users that add() would count.
+  [[nodiscard]] RankingTask task_for(const HeldOut& held_out, const CompressedRows& seen, RowIndex one_in);
+  /// Counts more users, and returns the totals of each metric, to which the caller adds their values.
+  [[nodiscard]] std::vector<ListTotals*> add_users(RowIndex count);
+  [[nodiscard]] std::string names() const;
+  [[nodiscard]] bool keeps_users() const noexcept { return metrics_.front().metric.keeps_users; }
+
   /// The sums as bytes, and added from there: users, then of each metric its sum or its seen items.
   [[nodiscard]] std::size_t bytes() const noexcept;
   void write(std::span<std::byte> out) const;
@@ -64,13 +72,14 @@ class RankingSums {
   [[nodiscard]] std::uint64_t users() const noexcept { return users_; }
 
  private:
-  struct One {
+  struct One : ListTotals {
     Metric metric;
-    std::array<double, 2> sums{};  // of the values and of their squares
-    std::vector<bool> seen{};      // coverage: items in any list
     std::vector<double> by_user{};
   };
-  [[nodiscard]] double value_for(const Metric& metric, std::uint64_t held_out);
+  /// Returns the number of the user's held-out items that are not masked.
+  [[nodiscard]] std::uint64_t count_wanted(RowIndex user, const CompressedRows& held_out, const CompressedRows& seen,
+                                           std::span<const std::uint32_t> unknown) const;
+  [[nodiscard]] double user_divisor(const Metric& metric, std::uint64_t wanted);
   [[nodiscard]] double ideal_gain(std::uint64_t places);
 
   std::vector<One> metrics_;
@@ -83,8 +92,8 @@ class RankingSums {
   RowIndex one_in_ = 1;
   std::vector<RowIndex> kept_users_;
   std::vector<double> ideal_{0.0};   // gain of k hits in the first k places; grows as asked for
-  std::vector<std::uint32_t> hits_;  // hits among the first k places, k from 0
-  std::vector<double> gains_;        // discounted hits among the first k places
+  std::vector<std::uint32_t> hits_;  // the places of the present list that are hits
+  std::vector<bool> is_relevant_;    // by item, for the present user
 };
 
 /// Ranks by popularity for the users of a part, and its errors of prediction.

@@ -22,8 +22,9 @@ std::unique_ptr<RowSolver> make_row_solver(const TrainOptions& options) {
   return options.objective.is_softmax() ? make_softmax_solver(options) : make_squared_solver(options);
 }
 
-FixedSide whole_side(const Dataset& data, Side side, const Buffer& table) {
-  return {&table, side, data.lengths(side), data.lengths(side == Side::kUsers ? Side::kItems : Side::kUsers).rows};
+FixedSide whole_side(const Dataset& data, Side side, const Buffer& table, std::any* ahead) {
+  return {&table, side, data.lengths(side), data.lengths(side == Side::kUsers ? Side::kItems : Side::kUsers).rows,
+          0,      ahead};
 }
 
 FactorTable FixedItems::rows(std::span<const RowIndex> items) const {

@@ -4,6 +4,7 @@
 // SGD has epochs of its own (sgd_step.hpp), and uses the solver of the squared loss for everything else.
 #pragma once
 
+#include <any>
 #include <functional>
 #include <memory>
 #include <span>
@@ -32,10 +33,12 @@ struct FixedSide {
   RowLengths lengths;       ///< Uses the backend's row numbers.
   RowIndex moved_rows = 0;  ///< The number of rows in the other matrix.
   RowIndex cold_rows = 0;   ///< So many rows are zero, and do not count in the penalties.
+  /// If it is set, the solver may keep work for later epochs there. It must always come with the same `lengths`.
+  std::any* ahead = nullptr;
 };
 
 /// Describes a whole matrix of the data, under its global row numbers.
-[[nodiscard]] FixedSide whole_side(const Dataset& data, Side side, const Buffer& table);
+[[nodiscard]] FixedSide whole_side(const Dataset& data, Side side, const Buffer& table, std::any* ahead = nullptr);
 
 /// The matrix that a sweep writes. All members use the same row numbers.
 struct MovedSide {
@@ -46,7 +49,8 @@ struct MovedSide {
   double momentum = 0.0;
   bool is_whole_sweep = false;  ///< See SolveStep::is_of_half_sweep.
   Effort effort = Effort::kEpoch;
-  std::span<float> losses = {};  ///< See SolveStep::losses. It needs a single range of rows.
+  std::span<float> losses = {};          ///< See SolveStep::losses. It needs a single range of rows.
+  const Buffer* device_prior = nullptr;  ///< It replaces `prior` in the epochs of a GPU.
 };
 
 /// Holds what all steps against one fixed matrix share, such as its Gram matrix or the sampled negatives.

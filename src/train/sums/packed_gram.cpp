@@ -29,6 +29,14 @@ PackedGram::PackedGram(Backend& backend, const TableShape& shape, std::span<cons
 
 std::vector<float> PackedGram::of(const Buffer& table) const {
   const SystemLayout layout{rank_, false};
+  if (Device* const device = device_of(backend_)) {
+    std::vector<float> gram(layout.gram_floats());
+    const auto summed = device->allocate(gram.size(), "Gram matrices");
+    sum_on_device(table, summed->floats());
+    device->begin_download(summed->floats().data(), gram);
+    backend_.finish_reads();
+    return gram;
+  }
   std::vector<double> sum(layout.gram_floats(), 0.0);
   std::vector<float> systems;
   for (RowIndex begin = 0; begin < groups_.rows; begin += kGroupsAtATime) {

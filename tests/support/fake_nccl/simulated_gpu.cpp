@@ -58,6 +58,9 @@ struct State {
   Allocations pinned;
   std::uint64_t used = 0;
   std::map<std::string_view, std::uint64_t> counts;
+  std::set<const void*> checked_kernels;
+  std::map<const FakeStream*, std::map<const void*, const char*>> new_kernels;
+  std::set<std::string> unchecked;
   std::map<const void*, std::uintptr_t> wait_sites;  ///< with their offsets in the program
 
   std::mutex arena_mutex;
@@ -133,6 +136,12 @@ bool is_dropped(const void* site) {
   const std::lock_guard lock(gpu.mutex);
   out << "{";
   for (const auto& [name, amount] : gpu.counts) out << '"' << name << "\": " << amount << ", ";
+  for (const auto& [stream, kernels] : gpu.new_kernels) {
+    for (const auto& [kernel, name] : kernels) gpu.unchecked.insert(name);
+  }
+  out << R"("unchecked": ")";
+  for (const std::string& name : gpu.unchecked) out << name << ' ';
+  out << "\", ";
   out << "\"waits\": [";
   const char* separator = "";
   for (const auto& [site, offset] : gpu.wait_sites) out << std::exchange(separator, ", ") << offset;
@@ -168,6 +177,11 @@ void close_stream(FakeStream* stream) {
   {
     const std::lock_guard lock(state().mutex);
     state().streams.erase(stream);
+    for (const auto& [kernel, name] : state().new_kernels[stream]) {
+      state().checked_kernels.insert(kernel);
+      state().unchecked.insert(name);
+    }
+    state().new_kernels.erase(stream);
   }
   delete stream;
 }
@@ -175,6 +189,12 @@ void close_stream(FakeStream* stream) {
 void put_kernel(FakeStream& stream, std::function<void()> kernel) {
   if (state().has_eager_copies) stream.become_late();
   if (!skips_kernels()) stream.put(std::move(kernel));
+}
+
+void note_launch(const FakeStream& stream, const void* kernel, const char* name) {
+  const std::lock_guard lock(state().mutex);
+  state().unchecked.clear();
+  if (!state().checked_kernels.contains(kernel)) state().new_kernels[&stream][kernel] = name;
 }
 
 void copy(FakeStream& stream, void* to, const void* from, std::size_t bytes) {

@@ -31,6 +31,9 @@ void set_late(bool is_late) noexcept;
 [[nodiscard]] FakeStream* open_stream(FakeStream::Pace pace);
 void close_stream(FakeStream* stream);
 void put_kernel(FakeStream& stream, std::function<void()> kernel);
+/// The counts list as "unchecked" the kernels that the last backends of the process launched although no backend that
+/// was closed before, as those of the self-check are, had launched them. Each instance of a template counts by itself.
+void note_launch(const FakeStream& stream, const void* kernel, const char* name);
 void copy(FakeStream& stream, void* to, const void* from, std::size_t bytes);
 
 /// Fresh memory holds NaN. Null if the device is full.

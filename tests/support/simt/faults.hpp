@@ -16,6 +16,9 @@ enum class Fault : std::uint8_t {
 /// "wrong-fragment-layout" or "no-kernel-image".
 void plant_fault(Fault fault) noexcept;
 
+/// Makes the kernels with this name do nothing, in the whole process. An empty name ends that.
+void skip_kernel(const std::string& name);
+
 /// Returns how many thread blocks this process has run of the kernel that was launched under this name.
 [[nodiscard]] std::uint64_t blocks_run(const std::string& kernel);
 

@@ -97,6 +97,7 @@ Fault fault_from_environment() noexcept {
 // NOLINTBEGIN(cppcoreguidelines-avoid-non-const-global-variables): the state of the one emulated GPU
 std::atomic<Fault> planted_fault = fault_from_environment();
 std::mutex block_counts_mutex;
+std::string skipped_kernel;
 std::map<std::string, std::uint64_t> block_counts;
 // NOLINTEND(cppcoreguidelines-avoid-non-const-global-variables)
 
@@ -223,6 +224,11 @@ std::uint64_t blocks_run(const std::string& kernel) {
   return block_counts[kernel];
 }
 
+void skip_kernel(const std::string& name) {
+  const std::scoped_lock lock(block_counts_mutex);
+  skipped_kernel = name;
+}
+
 void run_grid(const char* name, Dim3 grid, unsigned block, std::size_t shared_bytes,
               const std::function<void()>& body) {
   if (planted_fault == Fault::kNoKernelImage) {
@@ -233,6 +239,7 @@ void run_grid(const char* name, Dim3 grid, unsigned block, std::size_t shared_by
   }
   {
     const std::scoped_lock lock(block_counts_mutex);
+    if (skipped_kernel == name) return;
     block_counts[name] += std::uint64_t{grid.x} * grid.y;
   }
   if (machine == nullptr) {

@@ -5,6 +5,8 @@
 #include <cstring>
 #include <utility>
 
+#include "concerto/base/check.hpp"
+
 #include "base/device_counters.hpp"
 #include "streams.hpp"
 #include "support/fake_nccl/simulated_gpu.hpp"
@@ -27,9 +29,10 @@ void set_late_streams(bool are_late) noexcept {
   simulated_gpu::set_late(are_late);
 }
 
-void put_kernel(const cuda::Stream& stream, std::function<void()> kernel) {
+void put_kernel(const cuda::Stream& stream, const void* entry, const char* name, std::function<void()> kernel) {
   count_on_device(DeviceCount::kKernelLaunches);
   simulated_gpu::count("kernel_launches");
+  simulated_gpu::note_launch(stream_of(stream), entry, name);
   put_work(stream, std::move(kernel));
 }
 
@@ -49,8 +52,27 @@ namespace concerto::cuda {
 using simt::event_of;
 using simt::stream_of;
 
-Availability find_device() {
+namespace {
+thread_local int selected_device = 0;
+}  // namespace
+
+int DeviceScope::selected() noexcept {
+  return selected_device;
+}
+DeviceScope::DeviceScope(int device) noexcept : previous_(std::exchange(selected_device, device)) {}
+DeviceScope::~DeviceScope() {
+  selected_device = previous_.value_or(0);
+}
+
+/// There are two GPUs, which share their memory and their counts.
+Availability find_device(int device) {
   Availability found;
+  found.is_present = true;
+  if (device > 1) {
+    found.reason = "there is no GPU " + std::to_string(device);
+    return found;
+  }
+
   found.usable = true;
   found.facts = {"host machine",
                  9,
@@ -83,6 +105,7 @@ Event::~Event() {
   delete static_cast<FakeEvent*>(native_);
 }
 void Event::record(const Stream& stream) {
+  CONCERTO_CHECK(stream.device() == device_, "an event is recorded in a stream of another GPU");
   event_of(*this).record(&stream_of(stream));
 }
 bool Event::is_reached() const {
@@ -116,12 +139,14 @@ void fill_zero(const Stream& stream, void* device, std::size_t bytes) {
 }
 
 void* raw_allocate(std::size_t bytes) noexcept {
+  simulated_gpu::count(selected_device == 0 ? "allocations_on_gpu_0" : "allocations_on_gpu_1");
   return simulated_gpu::allocate(bytes);
 }
 void raw_free(void* pointer) noexcept {
   simulated_gpu::release(pointer);
 }
 void* raw_allocate_pinned(std::size_t bytes) noexcept {
+  simulated_gpu::count(selected_device == 0 ? "allocations_on_gpu_0" : "allocations_on_gpu_1");
   return simulated_gpu::allocate_pinned(bytes);
 }
 void raw_free_pinned(void* pointer) noexcept {

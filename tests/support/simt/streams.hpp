@@ -15,7 +15,7 @@ namespace concerto::simt {
 /// Process-wide, for tests of one thread. Streams that exist keep what they have.
 void set_late_streams(bool are_late) noexcept;
 
-void put_kernel(const cuda::Stream& stream, std::function<void()> kernel);
+void put_kernel(const cuda::Stream& stream, const void* entry, const char* name, std::function<void()> kernel);
 /// The same for the work of a library, which does not count as a launch.
 void put_work(const cuda::Stream& stream, std::function<void()> work);
 /// Returns when it is done.

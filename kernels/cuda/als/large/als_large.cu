@@ -238,11 +238,12 @@ LargeRows large_entries(const RatingsBuffer& ratings, const TableBuffer& fixed, 
 }
 
 void solve_rows_large(MemoryPool& pool, const Stream& stream, Dense& dense, const SolveStep& step,
-                      const LargeScratch& scratch) {
+                      const LargeScratch& scratch, const Prior& prior) {
   check_step(step);
   const auto& ratings = buffer_as<RatingsBuffer>(step.ratings);
   const RowTerms& terms = row_terms(pool, stream, ratings, step.objective);
   LargeRows rows = describe(step, terms);
+  rows.prior = prior;
   const LargeLimits limits = limits_of(step, rows.stride, rows.rank, scratch);
   const LargePlan plan =
       plan_large_rows(ratings.host_offsets, counted_entries(ratings, step.objective), step.rows, limits);

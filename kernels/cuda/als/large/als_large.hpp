@@ -6,6 +6,7 @@
 #include <cstddef>
 
 #include "core/cuda_backend.hpp"
+#include "core/prior.hpp"
 
 namespace concerto::cuda {
 
@@ -21,6 +22,6 @@ struct LargeScratch {
 /// above kMaxCholeskyRank. Per row of n entries and each CG step about 4 n rank multiply-adds, and rank^2 where there
 /// is a dense part; by Cholesky n rank^2 / 2 + rank^3 / 6.
 void solve_rows_large(MemoryPool& pool, const Stream& stream, Dense& dense, const SolveStep& step,
-                      const LargeScratch& scratch = {});
+                      const LargeScratch& scratch = {}, const Prior& prior = {});
 
 }  // namespace concerto::cuda

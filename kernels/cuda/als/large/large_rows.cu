@@ -293,6 +293,16 @@ __global__ void write_zeros(LargeRows a, const RowIndex* rows) {
   if (threadIdx.x == 0 && a.target_biases != nullptr) a.target_biases[row] = 0.0F;
 }
 
+/// Adds the prior of each row to the right side of its first piece.
+__global__ void add_large_priors(LargeRows a, unsigned parts) {
+  const LargeRow row = a.rows[blockIdx.x];
+  float* const right =
+      a.partials + (std::uint64_t{row.first_piece} * part_count(parts) + part_count(parts & kImage)) * a.stride;
+  for (std::uint64_t c = threadIdx.x; c < a.rank; c += blockDim.x)
+    right[c] += a.penalties[row.row] * a.prior.factors[row.row * a.stride + c];
+  if (threadIdx.x == 0) a.piece_residuals[row.first_piece] += a.prior.bias_term(row.row);
+}
+
 }  // namespace
 
 void sum_large_rows(const Stream& stream, const LargeRows& batch, unsigned parts, const float* vectors,
@@ -301,6 +311,9 @@ void sum_large_rows(const Stream& stream, const LargeRows& batch, unsigned parts
     launch_for<std::uint16_t>(stream, batch, parts, vectors, only_active);
   } else {
     launch_for<float>(stream, batch, parts, vectors, only_active);
+  }
+  if (batch.prior.factors != nullptr && (parts & kRight) != 0) {
+    launch(stream, "add_large_priors", add_large_priors, {.grid_x = batch.row_count, .block = kBlock}, batch, parts);
   }
   if (batch.long_count == 0) return;
   const std::uint64_t size = part_count(parts) * batch.stride;

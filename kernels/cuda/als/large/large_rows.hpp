@@ -11,6 +11,7 @@
 
 #include "als/large/large_plan.hpp"
 #include "core/cuda_backend.hpp"
+#include "core/prior.hpp"
 
 namespace concerto::cuda {
 
@@ -37,6 +38,7 @@ struct LargeRows {
   float base = 0.0F;
   const float* penalties = nullptr;
   const float* bias_divisors = nullptr;
+  Prior prior;
   float* target = nullptr;
   std::uint16_t* target_shadow = nullptr;
   float* target_biases = nullptr;

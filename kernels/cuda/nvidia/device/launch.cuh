@@ -19,6 +19,7 @@ template <class... Parameters, class... Arguments>
 void launch(const Stream& stream, const char* name, void (*kernel)(Parameters...), const LaunchShape& shape,
             Arguments&&... arguments) {
   constexpr std::size_t kSharedByDefault = std::size_t{48} << 10;
+  const DeviceScope scope(stream.device());
   const auto* entry = reinterpret_cast<const void*>(kernel);
   if (shape.shared_bytes > kSharedByDefault) {
     check_launch(

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <chrono>
 #include <cmath>
+#include <numeric>
 #include <utility>
 
 #include "concerto/base/little_endian.hpp"
@@ -40,6 +41,8 @@ struct SweepMeasures::Entries {
   std::vector<EntryIndex> item_counts;
   HeldOut test;
   HeldOut validation;
+  ResidentTestSet resident_test;
+  ResidentTestSet resident_validation;
   std::unique_ptr<PackedGram> users_gram;  ///< implicit objectives
   std::unique_ptr<PackedGram> items_gram;
 };
@@ -141,9 +144,19 @@ double SweepMeasures::loss_of_users(const InspectedTables& tables, std::uint32_t
   const Buffer& items = *tables.tables[kOfItems];
   const Objective objective = make_row_solver(setup_.options)->objective_of_epoch(epoch);
   double sum = 0.0;
-  for (const RowRange rows : entries_->users) {
-    sum += tables.backend.entry_loss(*tables.ratings[kOfUsers], rows, users, items, objective);
-    sum += tables.backend.penalty(*tables.ratings[kOfUsers], rows, users, objective);
+  if (Device* const device = device_of(tables.backend)) {
+    const std::size_t count = entries_->users.size();
+    std::vector<double> terms(2 * count);
+    device->measure_entry_loss(*tables.ratings[kOfUsers], entries_->users, users, items, objective,
+                               std::span(terms).first(count));
+    device->measure_penalty(*tables.ratings[kOfUsers], entries_->users, users, objective, std::span(terms).last(count));
+    device->finish();
+    sum = std::accumulate(terms.begin(), terms.end(), 0.0);
+  } else {
+    for (const RowRange rows : entries_->users) {
+      sum += tables.backend.entry_loss(*tables.ratings[kOfUsers], rows, users, items, objective);
+      sum += tables.backend.penalty(*tables.ratings[kOfUsers], rows, users, objective);
+    }
   }
   sum +=
       tables.penalty_of_priors(Side::kUsers, entries_->users) + tables.penalty_of_priors(Side::kItems, entries_->items);
@@ -173,8 +186,11 @@ std::vector<std::byte> SweepMeasures::measure(std::span<const BlockId> users, bo
   read.insert(read.end(), users.begin(), users.end());
   // Users that were solved go with the items that they were solved against.
   const Freshness freshness = setup_.options.traits().solves_rows ? Freshness::kAsLastRead : Freshness::kNewest;
-  setup_.trainer.inspect(read, freshness, [&](const InspectedTables& tables) {
-    if (!entries_ || !std::ranges::equal(entries_->blocks, users)) load(users, tables.backend);
+  const bool is_loaded = entries_ && std::ranges::equal(entries_->blocks, users);
+  const bool is_resident =
+      is_loaded && entries_->resident_test.is_loaded() && entries_->resident_validation.is_loaded();
+  setup_.trainer.inspect(read, freshness, copy != nullptr || !is_resident, [&](const InspectedTables& tables) {
+    if (!is_loaded) load(users, tables.backend);
     if (copy != nullptr) copy_factors(tables, *copy);
     loss = penalty_of_items(*tables.host[kOfItems]) + (evaluates ? loss_of_users(tables, epoch) : 0.0);
     if (!std::isfinite(loss)) return;  // the run ends here
@@ -184,7 +200,10 @@ std::vector<std::byte> SweepMeasures::measure(std::span<const BlockId> users, bo
     scorer.items = tables.tables[kOfItems];
     scorer.host_users = tables.host[kOfUsers];
     scorer.host_items = tables.host[kOfItems];
+    scorer.resident = entries_->resident_test.load(tables.backend, entries_->test, tables.ratings[kOfUsers]);
     if (evaluates) test.measure(scorer, entries_->test, tables.entries[kOfUsers], rules_->plan.test_one_in);
+    scorer.resident =
+        entries_->resident_validation.load(tables.backend, entries_->validation, tables.ratings[kOfUsers]);
     validation.measure(scorer, entries_->validation, tables.entries[kOfUsers]);
   });
 

@@ -73,6 +73,9 @@ AsynchronousTrainer::Impl::Impl(Backend& backend, const Dataset& data, const Tra
     mine.entries = data.rows(side, {});
     mine.priors = std::make_shared<RowPriors>(
         data, side, options, [this, side]() -> const FactorTable& { return states(side).store().factors(); });
+    mine.priors->use_backend(backend, [&store = mine.states->store()] {
+      return RowPriors::BackendRows{store.buffer(), store.numbers()};
+    });
     if (descends()) mine.counts = counts_of(lengths);
     begin_with(
         side,
@@ -293,6 +296,7 @@ const FactorTable& AsynchronousTrainer::Impl::table(Side side) {
 TableState AsynchronousTrainer::Impl::release(Side side) {
   own({});
   begun_ = {};
+  sides_[index(side)].priors.reset();  // The trainer that concludes the run needs its memory on a GPU.
   BlockStates& table = states(side);
   for (const BlockId b : table.lent()) table.take_back(b);
   table.settle();
@@ -318,7 +322,11 @@ void AsynchronousTrainer::prepare(const BlockStep& step, const Replicator& repli
 }
 void AsynchronousTrainer::inspect(std::span<const BlockId> blocks, Freshness freshness,
                                   const std::function<void(const InspectedTables&)>& look) {
-  impl_->inspect(blocks, freshness, look);
+  impl_->inspect(blocks, freshness, true, look);
+}
+void AsynchronousTrainer::inspect(std::span<const BlockId> blocks, Freshness freshness, bool reads_host_users,
+                                  const std::function<void(const InspectedTables&)>& look) {
+  impl_->inspect(blocks, freshness, reads_host_users, look);
 }
 void AsynchronousTrainer::resume_after(std::uint32_t epochs) noexcept {
   impl_->resume_after(epochs);

@@ -36,7 +36,7 @@ class AsynchronousTrainer::Impl {
   void load(const BlockStep& step);
   void run(const BlockStep& step);
   [[nodiscard]] Recovery recover(const BlockStep& step, const TrainingState* snapshot);
-  void inspect(std::span<const BlockId> blocks, Freshness freshness,
+  void inspect(std::span<const BlockId> blocks, Freshness freshness, bool reads_host_users,
                const std::function<void(const InspectedTables&)>& look);
   void resume_after(std::uint32_t epochs) noexcept { epochs_before_ = epochs; }
   bool perform(const ReplicaEffect& effect, std::span<const std::byte> payload);
@@ -63,6 +63,7 @@ class AsynchronousTrainer::Impl {
     FactorTable shown;                ///< by table()
     std::shared_ptr<RowPriors> priors;
     std::uint32_t epoch_of_priors = 0;
+    std::any ahead;  ///< See FixedSide::ahead.
   };
   /// What a block has beside its state.
   struct Block {
@@ -128,6 +129,8 @@ class AsynchronousTrainer::Impl {
   void solve(const BlockStep& step);
   void solve_and_round(const BlockStep& step, RowSweep& sweep, const MovedSide& moved);
   void descend(const BlockStep& step);
+  void descend_on_device(const BlockStep& step, const SgdStep& pass);
+  [[nodiscard]] std::vector<RowRange> pieces_of(const BlockStep& step) const;
   void download(Side side, std::span<const BlockId> blocks);
 
   // asynchronous_owning.cpp

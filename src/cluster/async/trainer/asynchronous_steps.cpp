@@ -39,7 +39,7 @@ void AsynchronousTrainer::Impl::prepare_solving(const BlockStep& step) {
   BlockStates& fixed = states(across(step.table));
   fixed.set_frozen(true);  // until the next step, for Freshness::kAsLastRead
   fixed.upload(fixed.blocks());
-  if (are_priors_stale(step)) states(step.table).decode(states(step.table).blocks());
+  if (are_priors_stale(step)) states(step.table).upload(states(step.table).blocks());
   for (const BlockId b : step.blocks) {
     blocks_[b].rounded = {};
     states(step.table).lend(b);
@@ -51,10 +51,9 @@ void AsynchronousTrainer::Impl::prepare_solving(const BlockStep& step) {
 void AsynchronousTrainer::Impl::prepare_descent(const BlockStep& step, const Replicator& replicator) {
   for (const BlockId b : wanted_) states(Side::kUsers).lend(b);
   states(Side::kUsers).upload(wanted_);
-  for (const BlockId b : step.blocks) {
-    blocks_[b].written = view(b, replicator);
-    states(Side::kItems).lend(b, blocks_[b].written);
-  }
+  for (const BlockId b : step.blocks) blocks_[b].written = view(b, replicator);
+  if (device_of(backend_) != nullptr) return;
+  for (const BlockId b : step.blocks) states(Side::kItems).lend(b, blocks_[b].written);
   states(Side::kItems).upload(step.blocks);
 }
 
@@ -71,7 +70,7 @@ RowSweep& AsynchronousTrainer::Impl::sweep_of(const BlockStep& step) {
   const std::uint64_t changes = states(fixed).changes();
   if (!begun_.sweep || begun_.fixed != fixed || !begun_.sweep->is_current(epoch_of(step), begun_.changes != changes)) {
     begun_.sweep.reset();  // The next one may reuse its memory.
-    const FixedSide whole = whole_side(data_, fixed, states(fixed).store().buffer());
+    const FixedSide whole = whole_side(data_, fixed, states(fixed).store().buffer(), &sides_[index(fixed)].ahead);
     begun_ = {fixed, changes, make_row_solver(options_)->begin(backend_, whole, epoch_of(step))};
   }
   return *begun_.sweep;
@@ -95,15 +94,14 @@ void AsynchronousTrainer::Impl::solve(const BlockStep& step) {
   BlockStates& target = states(step.table);
   const TableSide& mine = sides_[index(step.table)];
   if (are_priors_stale(step)) fit_priors(step);
-  const FactorTable* const prior = mine.priors->of(plan_.rows_of(step.blocks, step.table));
   const std::unique_ptr<RowSolver> solver = make_row_solver(options_);
   if (step.table == Side::kUsers && epoch_of(step) == 1 && !starts_warm_ && solver->starts_positive()) {
     for (const RowRange rows : plan_.rows_of(step.blocks, step.table)) target.store().forget(rows);
   }
   const double momentum =
       is_strong_ && options_.preconditions ? solver->scheduled_momentum(epoch_of(step), step.table) : 0.0;
-  const MovedSide moved{
-      &target.store().buffer(), ratings_of(step.table), mine.entries.view(), prior, momentum, is_strong_};
+  MovedSide moved{&target.store().buffer(), ratings_of(step.table), mine.entries.view(), nullptr, momentum, is_strong_};
+  mine.priors->give_to(moved, plan_.rows_of(step.blocks, step.table));
   RowSweep& sweep = sweep_of(step);
   const auto is_rounded = [this](BlockId b) { return is_to_be_rounded(b, is_strong_); };
   if (device_of(backend_) != nullptr && std::ranges::all_of(step.blocks, is_rounded))
@@ -119,14 +117,19 @@ void AsynchronousTrainer::Impl::solve(const BlockStep& step) {
   backend_.finish_reads();
 }
 
-/// The GPU rounds the rows and measures how far they have moved, so the host gets only what it will send.
-void AsynchronousTrainer::Impl::solve_and_round(const BlockStep& step, RowSweep& sweep, const MovedSide& moved) {
-  Device& device = *device_of(backend_);
-  const RowStore& store = states(step.table).store();
+std::vector<RowRange> AsynchronousTrainer::Impl::pieces_of(const BlockStep& step) const {
   std::vector<RowRange> ranges;
   for (const BlockId b : step.blocks) {
     for (const RowRange rows : plan_.pieces(b)) ranges.push_back(rows);
   }
+  return ranges;
+}
+
+/// The GPU rounds the rows and measures how far they have moved, so the host gets only what it will send.
+void AsynchronousTrainer::Impl::solve_and_round(const BlockStep& step, RowSweep& sweep, const MovedSide& moved) {
+  Device& device = *device_of(backend_);
+  const RowStore& store = states(step.table).store();
+  const std::vector<RowRange> ranges = pieces_of(step);
   std::vector<RowRun> runs;
   const std::size_t floats = store.add_runs(ranges, 0, runs);
   const std::size_t rows = floats / store.row_floats();
@@ -155,9 +158,11 @@ void AsynchronousTrainer::Impl::solve_and_round(const BlockStep& step, RowSweep&
 void AsynchronousTrainer::Impl::descend(const BlockStep& step) {
   BlockStates& items = states(Side::kItems);
   const auto count = static_cast<std::uint32_t>(plan_.rows.size());
-  backend_.sgd_epoch(
+  const SgdStep pass =
       sgd_step(options_, options_.objective, epoch_of(step), step.blocks.front(), count,
-               {grid_of(step).buffer.get(), &states(Side::kUsers).store().buffer(), &items.store().buffer()}));
+               {grid_of(step).buffer.get(), &states(Side::kUsers).store().buffer(), &items.store().buffer()});
+  if (device_of(backend_) != nullptr) return descend_on_device(step, pass);
+  backend_.sgd_epoch(pass);
   download(Side::kItems, step.blocks);
   for (const BlockId b : step.blocks) {
     Floats& written = blocks_[b].written;
@@ -167,12 +172,32 @@ void AsynchronousTrainer::Impl::descend(const BlockStep& step) {
   }
 }
 
+/// The buffer of each block goes to the GPU with the rows that the step reads, and comes back as the delta to send.
+void AsynchronousTrainer::Impl::descend_on_device(const BlockStep& step, const SgdStep& pass) {
+  Device& device = *device_of(backend_);
+  std::vector<RowRun> runs;
+  const std::size_t floats = states(Side::kItems).store().add_runs(pieces_of(step), 0, runs);
+  const auto memory = device.allocate(2 * floats, "the deltas of a step");
+  float* const before = memory->floats().data();
+  float* next = before;
+  for (const BlockId b : step.blocks)
+    device.upload(blocks_[b].written, std::exchange(next, next + blocks_[b].written.size()));
+  states(Side::kItems).note_overwritten(step.blocks);
+  device.unpack_rows(before, runs, true, *pass.items);
+  backend_.sgd_epoch(pass);
+  device.pack_rows(*pass.items, runs, true, next);
+  device.subtract({next, floats}, before);
+  for (const BlockId b : step.blocks)
+    device.begin_download(std::exchange(next, next + blocks_[b].written.size()), blocks_[b].written);
+  backend_.finish_reads();
+}
+
 void AsynchronousTrainer::Impl::download(Side side, std::span<const BlockId> blocks) {
   for (const RowRange rows : plan_.rows_of(blocks, side)) states(side).store().begin_download(rows);
   backend_.finish_reads();
 }
 
-void AsynchronousTrainer::Impl::inspect(std::span<const BlockId> blocks, Freshness freshness,
+void AsynchronousTrainer::Impl::inspect(std::span<const BlockId> blocks, Freshness freshness, bool reads_host_users,
                                         const std::function<void(const InspectedTables&)>& look) {
   const std::scoped_lock lock(inspecting_);
   own_also(blocks);
@@ -184,8 +209,10 @@ void AsynchronousTrainer::Impl::inspect(std::span<const BlockId> blocks, Freshne
     was_read[i] = table.set_frozen(true);
     if (!was_read[i] || freshness == Freshness::kNewest) table.settle();
     table.upload(table.blocks());
-    table.decode(blocks);
-    if (descends()) download(side, table.lent());
+    if (reads_host_users || device_of(backend_) == nullptr) {
+      table.decode(blocks);
+      if (descends()) download(side, table.lent());
+    }
     seen.tables[i] = &table.store().buffer();
     seen.host[i] = &table.store().factors();
     seen.rates[i] = table.store().rates();

@@ -214,6 +214,11 @@ void BlockStates::upload(std::span<const BlockId> blocks) {
   for (const RowRange rows : plan_.rows_of(lacking, side_)) store_.upload(rows);
 }
 
+void BlockStates::note_overwritten(std::span<const BlockId> blocks) {
+  const std::scoped_lock lock(mutex_);
+  for (const BlockId b : blocks) blocks_[b].needs_upload = true;
+}
+
 void BlockStates::upload_packed(std::span<const BlockId> blocks) {
   constexpr std::size_t kBytesAtATime = std::size_t{8} << 20U;
   while (!blocks.empty()) {

@@ -72,6 +72,8 @@ class BlockStates {
   void settle();
   /// The backend gets what it lacks of these blocks' rows.
   void upload(std::span<const BlockId> blocks);
+  /// A step has changed the rows of these blocks in a GPU, without lending them.
+  void note_overwritten(std::span<const BlockId> blocks);
 
   [[nodiscard]] std::span<const BlockId> blocks() const noexcept { return ids_; }
   [[nodiscard]] RowStore& store() noexcept { return store_; }

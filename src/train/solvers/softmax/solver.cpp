@@ -3,6 +3,8 @@
 
 #include <algorithm>
 #include <cmath>
+#include <future>
+#include <map>
 #include <numeric>
 
 #include <fmt/format.h>
@@ -46,6 +48,21 @@ class SoftmaxSweep final : public RowSweep {
   std::unique_ptr<Buffer> negatives_;
 };
 
+/// The plan of a draw does not depend on the factors, so other threads make it while a GPU trains the epochs before.
+struct PlansAhead {
+  static constexpr std::uint32_t kEpochs = 2;
+
+  static PlansAhead& of(const FixedSide& fixed) {
+    const std::span<const EntryIndex> offsets = fixed.lengths.offsets;
+    if (!fixed.ahead->has_value())
+      *fixed.ahead = std::make_shared<PlansAhead>(PlansAhead{{offsets.begin(), offsets.end()}, {}});
+    return *std::any_cast<std::shared_ptr<PlansAhead>&>(*fixed.ahead);
+  }
+
+  std::vector<EntryIndex> offsets;  ///< The threads read this copy, because a worker's share can change meanwhile.
+  std::map<std::uint32_t, std::future<DrawPlan>> plans;
+};
+
 /// The length of the mean direction of the rows that are not zero, or 0 for so few rows that it would mean nothing.
 double concentration_of(const FactorTable& table) {
   constexpr RowIndex kFewestRows = 200;
@@ -65,11 +82,29 @@ double concentration_of(const FactorTable& table) {
 
 std::unique_ptr<Buffer> draw_negatives(Backend& backend, const TrainOptions& options, const FixedSide& fixed,
                                        std::uint32_t epoch, std::uint32_t part, std::uint32_t parts) {
-  constexpr std::uint32_t kFewestOfPart = 64;
-  const std::uint32_t all = negatives_of_epoch(options, epoch);
-  const std::uint32_t negatives = std::max(all / parts, std::min(all, kFewestOfPart));
-  const std::uint64_t stream = (std::uint64_t{epoch} << 16U | part) << 1U | static_cast<std::uint64_t>(fixed.side);
-  const DrawPlan plan = plan_draw(fixed.lengths, fixed.side, fixed.moved_rows, negatives, options.seed, stream);
+  const auto negatives_of = [&](std::uint32_t of_epoch) {
+    constexpr std::uint32_t kFewestOfPart = 64;
+    const std::uint32_t all = negatives_of_epoch(options, of_epoch);
+    return std::max(all / parts, std::min(all, kFewestOfPart));
+  };
+  const auto start_plan = [&](std::launch policy, const RowLengths& lengths, std::uint32_t of_epoch) {
+    const std::uint64_t stream = (std::uint64_t{of_epoch} << 16U | part) << 1U | static_cast<std::uint64_t>(fixed.side);
+    return std::async(policy, plan_draw, lengths, fixed.side, fixed.moved_rows, negatives_of(of_epoch), options.seed,
+                      stream);
+  };
+  std::future<DrawPlan> planned = start_plan(std::launch::deferred, fixed.lengths, epoch);
+  if (fixed.ahead != nullptr && device_of(backend) != nullptr) {
+    PlansAhead& ahead = PlansAhead::of(fixed);
+    if (auto ready = ahead.plans.extract(epoch)) planned = std::move(ready.mapped());
+    ahead.plans.erase(ahead.plans.begin(), ahead.plans.lower_bound(epoch));
+    for (std::uint32_t later = epoch + 1; later <= std::min(epoch + PlansAhead::kEpochs, options.epochs); ++later) {
+      if (!ahead.plans.contains(later))
+        ahead.plans[later] =
+            start_plan(std::launch::async | std::launch::deferred, {fixed.lengths.rows, ahead.offsets}, later);
+    }
+  }
+  const DrawPlan plan = planned.get();
+  const std::uint32_t negatives = negatives_of(epoch);
   return backend.draw_negatives(
       plan.draw(*fixed.table, fixed.side, negatives, static_cast<float>(temperature_of(options, epoch))));
 }

@@ -48,7 +48,8 @@ class SquaredSweep final : public RowSweep {
     if (!is_training) choose_inner_solver(moved.effort == Effort::kFromScratch, step);
     const bool needs_sums =
         (step.prior != nullptr && !backend_.takes_prior(step)) || (fixed_.cold_rows > 0 && step.objective.needs_gram());
-    if (is_training && device_ != nullptr && !needs_sums) return device_->solve_ranges(step, ranges);
+    if (is_training && device_ != nullptr && !needs_sums)
+      return device_->solve_ranges(step, ranges, moved.device_prior);
     for (const RowRange rows : ranges) {
       step.rows = rows;
       needs_sums ? solve_summed(step, moved.entries) : backend_.solve_rows(step);

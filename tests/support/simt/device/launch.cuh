@@ -16,7 +16,7 @@ template <class... Parameters, class... Arguments>
 void launch(const Stream& stream, const char* name, void (*kernel)(Parameters...), const LaunchShape& shape,
             Arguments&&... arguments) {
   const std::tuple<std::remove_cv_t<Parameters>...> values(static_cast<Parameters>(arguments)...);
-  simt::put_kernel(stream, [=] {
+  simt::put_kernel(stream, reinterpret_cast<const void*>(kernel), name, [=] {
     simt::run_grid(name, {shape.grid_x, shape.grid_y, 1}, shape.block, shape.shared_bytes,
                    [&] { std::apply(kernel, values); });
   });

@@ -1,0 +1,24 @@
+// Binary search among the ascending columns of a row.
+#pragma once
+
+#include "concerto/base/ids.hpp"
+
+#include "device/simt.cuh"
+
+namespace concerto::cuda {
+
+/// Returns the first of the entries from `begin` to `end` whose column is at least `column`, or `end`.
+__device__ inline EntryIndex first_entry_from(const RowIndex* columns, EntryIndex begin, EntryIndex end,
+                                              RowIndex column) {
+  while (begin < end) {
+    const EntryIndex middle = begin + (end - begin) / 2;
+    if (columns[middle] < column) {
+      begin = middle + 1;
+    } else {
+      end = middle;
+    }
+  }
+  return begin;
+}
+
+}  // namespace concerto::cuda

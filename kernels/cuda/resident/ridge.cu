@@ -1,0 +1,315 @@
+// The regression on side features (compute/device_ridge.hpp), one slice of 16 columns at a time.
+//
+// With the features G and the weights W, a product G^T W G v is a pass over the rows and then one over the features.
+// Four lanes share an entry. The columns are independent problems, so one thread block takes the step of each, and the
+// host never reads a norm. All sums have a fixed order.
+#include "als/rows/row_system.cuh"
+#include "als/systems.hpp"
+#include "compute/device_ridge.hpp"
+#include "core/row_terms.hpp"
+#include "resident/row_runs.cuh"
+
+namespace concerto::cuda {
+namespace {
+
+constexpr unsigned kSlice = RidgeProblem::kSliceWidth;
+constexpr std::uint32_t kFeatureSegment = 512;
+constexpr const char* kRegression = "the regression on features";
+static_assert(kSlice == 16 && kRowsOfWarp == 8, "four lanes take a row of a slice");
+
+struct FeatureMatrix {
+  explicit FeatureMatrix(const RatingsBuffer& matrix)
+      : offsets(matrix.offsets.data()), columns(matrix.columns.data()), values(matrix.values.data()) {}
+
+  /// Adds every `step`-th of these entries, times its vector, to the four columns of this lane.
+  __device__ void multiply(EntryIndex begin, EntryIndex end, unsigned step, const float* vectors,
+                           float (&sums)[4]) const {
+    for (EntryIndex e = begin; e < end; e += step) {
+      const float4 four =
+          reinterpret_cast<const float4*>(vectors + std::uint64_t{columns[e]} * kSlice)[threadIdx.x % 4];
+      sums[0] += values[e] * four.x;
+      sums[1] += values[e] * four.y;
+      sums[2] += values[e] * four.z;
+      sums[3] += values[e] * four.w;
+    }
+  }
+
+  const EntryIndex* offsets;
+  const RowIndex* columns;
+  const float* values;
+};
+
+/// A slice of a table, in which the bias is the column after the factors. Without pointers, it has no columns.
+template <class Float>
+struct SliceOfRows {
+  /// Calls visit(k, value, scale) for those of this lane's four columns that exist.
+  template <class Visit>
+  __device__ __forceinline__ void for_each(std::uint64_t place, const Visit& visit) const {
+#pragma unroll
+    for (unsigned k = 0; k < 4; ++k) {
+      const unsigned column = first_column + threadIdx.x % 4 * 4 + k;
+      if (column < rank) visit(k, factors[place * pitch + column], scale);
+      if (column == rank && biases != nullptr) visit(k, biases[place * bias_pitch], bias_scale);
+    }
+  }
+
+  Float* factors = nullptr;
+  Float* biases = nullptr;
+  std::uint64_t pitch = 0;
+  std::uint64_t bias_pitch = 1;
+  std::uint32_t rank = 0;
+  std::uint32_t first_column = 0;
+  float scale = 1.0F;
+  float bias_scale = 1.0F;
+};
+
+/// Calls visit(row, place, sums) for this lane's row, with its features times `vectors`, or zeros if that is null.
+template <class Visit>
+__device__ __forceinline__ void multiply_row(const RowRun& run, const FeatureMatrix& features, const float* vectors,
+                                             const Visit& visit) {
+  const std::uint64_t k = (std::uint64_t{blockIdx.x} * blockDim.x + threadIdx.x) / 4;
+  if (k >= run.rows.size()) return;
+  const std::uint64_t row = run.rows.begin + k;
+  float sums[4] = {};
+  if (vectors != nullptr) features.multiply(features.offsets[row], features.offsets[row + 1], 1, vectors, sums);
+  visit(row, run.offset + k, sums);
+}
+
+/// Writes W (G vectors + table).
+__global__ void weigh_feature_rows(RunList list, FeatureMatrix features, const float* weights, const float* vectors,
+                                   SliceOfRows<const float> table, float* out) {
+  multiply_row(list.runs[blockIdx.y], features, vectors, [&](std::uint64_t row, std::uint64_t place, float(&sums)[4]) {
+    if (table.rank > 0) table.for_each(place, [&](unsigned k, float value, float scale) { sums[k] += scale * value; });
+    const float w = weights[row];
+    reinterpret_cast<float4*>(out + row * kSlice)[threadIdx.x % 4] = {w * sums[0], w * sums[1], w * sums[2],
+                                                                      w * sums[3]};
+  });
+}
+
+/// Writes G map to the table, or adds W G map to it if there are weights.
+__global__ void predict_feature_rows(RunList list, FeatureMatrix features, const float* weights, const float* map,
+                                     SliceOfRows<float> table) {
+  multiply_row(list.runs[blockIdx.y], features, map, [&](std::uint64_t row, std::uint64_t place, float(&sums)[4]) {
+    table.for_each(place, [&](unsigned k, float& value, float scale) {
+      value = weights != nullptr ? value + weights[row] * scale * sums[k] : scale * sums[k];
+    });
+  });
+}
+
+/// One warp sums a segment of a feature's rows.
+__global__ void sum_feature_segments(const WorkItem* segments, FeatureMatrix features, const float* of_rows,
+                                     float* partials) {
+  const WorkItem segment = segments[blockIdx.x];
+  float sums[4] = {};
+  features.multiply(segment.begin + threadIdx.x / 4, segment.begin + segment.length, 8, of_rows, sums);
+#pragma unroll
+  for (unsigned k = 0; k < 4; ++k) {
+    for (unsigned step = 16; step >= 4; step /= 2) sums[k] += __shfl_xor_sync(0xffffffffU, sums[k], step);
+    if (threadIdx.x < 4) partials[std::uint64_t{blockIdx.x} * kSlice + threadIdx.x * 4 + k] = sums[k];
+  }
+}
+
+/// The vectors of conjugate gradient for one slice.
+struct SliceVectors {
+  /// Returns the sum of term(at, feature) over the column of this thread block.
+  template <class Term>
+  __device__ __forceinline__ float sum(const Term& term) const {
+    float total = 0.0F;
+    for (std::uint64_t feature = threadIdx.x; feature < features; feature += blockDim.x)
+      total += term(feature * kSlice + blockIdx.x, feature);
+    return block_sum(total, reinterpret_cast<float*>(dynamic_shared()));
+  }
+
+  RowIndex features;
+  float ridge;
+  const float* inverse_diagonal;
+  const float* image;  ///< G^T W G times the map at first, and then times the direction
+  float* map;
+  float* residual;
+  float* direction;
+};
+
+/// Step 0 computes the first residual and direction. `norms` has the squared residual of each step and column.
+__global__ void __launch_bounds__(1024)
+    advance_map(SliceVectors v, const float* right_side, std::uint32_t step, float* norms) {
+  constexpr auto kEnough = static_cast<float>(RidgeProblem::kTolerance * RidgeProblem::kTolerance);
+  const auto ratio = [](float above, float below) { return below > 1e-30F ? above / below : 0.0F; };
+  float* const now = norms + step * kSlice;
+  float norm = 0.0F;
+  float length = 0.0F;
+  if (step > 0) {
+    const float* const before = now - kSlice;
+    bool has_converged = true;
+    for (unsigned c = 0; c < kSlice; ++c) has_converged = has_converged && before[c] <= kEnough * norms[c];
+    norm = before[blockIdx.x];
+    if (has_converged) return;  // The norms of this step stay zero.
+    length = ratio(norm, v.sum([&](std::uint64_t at, std::uint64_t) {
+      return v.direction[at] * (v.image[at] + v.ridge * v.direction[at]);
+    }));
+  }
+  const float next = v.sum([&](std::uint64_t at, std::uint64_t feature) {
+    if (step == 0) {
+      v.residual[at] = right_side[at] - v.image[at] - v.ridge * v.map[at];
+      v.direction[at] = 0.0F;
+    } else {
+      v.map[at] += length * v.direction[at];
+      v.residual[at] -= length * (v.image[at] + v.ridge * v.direction[at]);
+    }
+    return v.inverse_diagonal[feature] * v.residual[at] * v.residual[at];
+  });
+  const float kept = ratio(next, norm);
+  v.sum([&](std::uint64_t at, std::uint64_t feature) {
+    return v.direction[at] = v.inverse_diagonal[feature] * v.residual[at] + kept * v.direction[at];
+  });
+  if (threadIdx.x == 0) now[blockIdx.x] = next;
+}
+
+__global__ void __launch_bounds__(1024) measure_map(SliceVectors v, float* sums) {
+  const float sum =
+      v.sum([&](std::uint64_t at, std::uint64_t) { return v.map[at] * (v.image[at] + v.ridge * v.map[at]); });
+  if (threadIdx.x == 0) sums[blockIdx.x] = sum;
+}
+
+class CudaRidge final : public DeviceRidge {
+ public:
+  CudaRidge(CudaBackend& backend, const RidgeProblem& problem)
+      : backend_(backend),
+        shape_(problem.shape),
+        features_(problem.by_feature.rows),
+        ridge_(problem.ridge),
+        strength_(problem.strength),
+        penalty_(static_cast<float>(strength_ * problem.objective.regularization)),
+        bias_penalty_(static_cast<float>(strength_ * problem.objective.bias_regularization)),
+        by_row_(backend.load_ratings(problem.by_row)),
+        by_feature_(backend.load_ratings(problem.by_feature)),
+        weights_(pool_, stream_, problem.weights, kRegression),
+        inverse_diagonal_(pool_, stream_, problem.inverse_diagonal, kRegression) {
+    fill_zero(stream_, map_.data(), map_.bytes());
+  }
+
+  [[nodiscard]] std::span<float> map() noexcept override { return {map_.data(), map_.size()}; }
+
+  void sum_right_side(const Buffer& table, std::span<const RowRun> runs, float scale,
+                      std::span<float> right_side) override {
+    for (unsigned slice = 0; slice < slices_; ++slice) {
+      multiply(runs, nullptr, slice_of<const float>(buffer_as<TableBuffer>(&table), slice, scale),
+               right_side.data() + slice * floats_);
+    }
+  }
+
+  void fit(std::span<const float> right_side, std::uint32_t steps) override {
+    const RowRun all{{0, shape_.rows}, 0};
+    DeviceArray<float> norms(pool_, (steps + std::size_t{1}) * kSlice, kRegression);
+    for (unsigned slice = 0; slice < slices_; ++slice) {
+      const SliceVectors v = vectors_of(slice, ridge_);
+      fill_zero(stream_, norms.data(), norms.bytes());
+      for (std::uint32_t step = 0; step <= steps; ++step) {
+        multiply({&all, 1}, step == 0 ? v.map : v.direction, {}, vectors_.data());
+        launch(stream_, "advance_map", advance_map, block_per_column(), v, right_side.data() + slice * floats_, step,
+               norms.data());
+      }
+    }
+  }
+
+  [[nodiscard]] const Buffer& predict(const Buffer& table, std::span<const RowRun> runs) override {
+    const TableShape& shape = buffer_as<TableBuffer>(&table).shape;
+    if (priors_ == nullptr || priors_->shape != shape) {
+      priors_.reset();
+      priors_ = backend_.plain_table(shape, "priors");
+    }
+    write_predictions(runs, nullptr, slice_of<float>(*priors_, 0, strength_));
+    return *priors_;
+  }
+
+  void add_to_sums(RowRange rows, std::span<float> sums, std::size_t floats, std::size_t right) override {
+    const RowRun run{rows, 0};
+    write_predictions({&run, 1}, weights_.data(),
+                      {sums.data() + right, shape_.biases ? sums.data() + floats - 1 : nullptr, floats, floats,
+                       shape_.rank, 0, penalty_, bias_penalty_});
+  }
+
+  /// With the priors p = s G B, the sum of w p (p / s - 2 x) over the rows is s B . G^T W (G B - 2 X).
+  void measure_penalty_change(const Buffer& table, std::span<const RowRun> runs, double& change) override {
+    auto* const sums = backend_.results().reserve<float>(slices_ * kSlice, [this, &change](std::span<const float> all) {
+      for (std::size_t c = 0; c < all.size(); ++c)
+        change += static_cast<double>(all[c]) * (c < shape_.rank ? penalty_ : bias_penalty_);
+    });
+    for (unsigned slice = 0; slice < slices_; ++slice) {
+      const SliceVectors v = vectors_of(slice, !runs.empty() && runs.front().rows.begin == 0 ? ridge_ : 0.0F);
+      multiply(runs, v.map, slice_of<const float>(buffer_as<TableBuffer>(&table), slice, -2.0F), vectors_.data());
+      launch(stream_, "measure_map", measure_map, block_per_column(), v, sums + slice * kSlice);
+    }
+  }
+
+ private:
+  template <class Float, class Table>
+  [[nodiscard]] SliceOfRows<Float> slice_of(Table& table, unsigned slice, float scale) const {
+    return {table.master.data(), table.biases.data(), table.stride, 1, shape_.rank, slice * kSlice, scale, scale};
+  }
+  [[nodiscard]] SliceVectors vectors_of(unsigned slice, float ridge) {
+    return {features_,
+            ridge,
+            inverse_diagonal_.data(),
+            vectors_.data(),
+            map_.data() + slice * floats_,
+            vectors_.data() + floats_,
+            vectors_.data() + 2 * floats_};
+  }
+  [[nodiscard]] LaunchShape block_per_column() const {
+    return {.grid_x = kSlice,
+            .block = 32 * std::clamp(blocks_for(features_, 128), 1U, 32U),
+            .shared_bytes = 32 * sizeof(float)};
+  }
+
+  /// Writes G^T W (G vectors + table), summed over these rows.
+  void multiply(std::span<const RowRun> runs, const float* vectors, const SliceOfRows<const float>& table, float* out) {
+    if (features_ == 0) return;
+    const auto& by_feature = buffer_as<RatingsBuffer>(by_feature_.get());
+    const RowRange all{0, features_};
+    const DeviceRowPlan& plan = sum_plan(pool_, stream_, by_feature, {&all, 1}, kFeatureSegment);
+    DeviceArray<float> of_rows(pool_, std::size_t{shape_.rows} * kSlice, kRegression);
+    DeviceArray<float> partials(pool_, plan.segments.size() * kSlice, kRegression);
+    if (runs.empty() || runs.front().rows.size() < shape_.rows) fill_zero(stream_, of_rows.data(), of_rows.bytes());
+    launch_over(stream_, "weigh_feature_rows", weigh_feature_rows, shape_, runs, rows_, weights_.data(), vectors, table,
+                of_rows.data());
+    launch(stream_, "sum_feature_segments", sum_feature_segments,
+           {.grid_x = static_cast<unsigned>(plan.segments.size())}, plan.segments.data(), FeatureMatrix(by_feature),
+           of_rows.data(), partials.data());
+    add_segments(stream_, plan, partials.data(), {out, floats_});
+  }
+
+  void write_predictions(std::span<const RowRun> runs, const float* weights, SliceOfRows<float> table) {
+    for (unsigned slice = 0; slice < slices_; ++slice, table.first_column += kSlice) {
+      launch_over(stream_, "predict_feature_rows", predict_feature_rows, shape_, runs, rows_, weights,
+                  map_.data() + slice * floats_, table);
+    }
+  }
+
+  CudaBackend& backend_;
+  MemoryPool& pool_ = backend_.pool();
+  const Stream& stream_ = backend_.stream();
+  TableShape shape_;
+  RowIndex features_;
+  unsigned slices_ = blocks_for(shape_.rank + (shape_.biases ? 1 : 0), kSlice);
+  std::size_t floats_ = std::size_t{features_} * kSlice;  ///< of a slice of the map
+  float ridge_;
+  float strength_;
+  float penalty_;  ///< This and the next include the strength.
+  float bias_penalty_;
+  std::unique_ptr<Buffer> by_row_;
+  std::unique_ptr<Buffer> by_feature_;
+  FeatureMatrix rows_{buffer_as<RatingsBuffer>(by_row_.get())};
+  DeviceArray<float> weights_;
+  DeviceArray<float> inverse_diagonal_;
+  DeviceArray<float> map_ = DeviceArray<float>(pool_, (slices_ * floats_), kRegression);
+  DeviceArray<float> vectors_{pool_, 3 * floats_, kRegression};  ///< the image, the residual and the direction
+  std::unique_ptr<TableBuffer> priors_;
+};
+
+}  // namespace
+
+std::unique_ptr<DeviceRidge> CudaBackend::make_ridge(const RidgeProblem& problem) {
+  return std::make_unique<CudaRidge>(*this, problem);
+}
+
+}  // namespace concerto::cuda

@@ -1,0 +1,58 @@
+// See resident_test_set.hpp.
+#include "train/metrics/resident_test_set.hpp"
+
+#include "compute/device.hpp"
+
+namespace concerto {
+namespace {
+
+/// This includes the divisors of a few metrics for each user.
+std::uint64_t resident_bytes_of(const CompressedRows& matrix) {
+  return matrix.columns.size_bytes() + matrix.values.size_bytes() + 8 * matrix.offsets.size_bytes();
+}
+
+}  // namespace
+
+ResidentTestSet* ResidentTestSet::load(Backend& backend, const HeldOut& part, const Buffer* loaded_seen) {
+  Device* const device = device_of(backend);
+  if (!is_loaded() && device != nullptr &&
+      device->can_keep(resident_bytes_of(part.known.view()) + std::span(part.unknown).size_bytes()))
+    entries_ = device->load_test_set(part);
+  seen_ = loaded_seen != nullptr ? loaded_seen : own_seen_.get();
+  return is_loaded() ? this : nullptr;
+}
+
+ErrorSums ResidentTestSet::errors(const Scorer& scorer) const {
+  return device_of(*scorer.backend)
+      ->test_errors(*entries_, *scorer.users, *scorer.items, scorer.mean, scorer.low, scorer.high);
+}
+
+bool ResidentTestSet::rank(const Scorer& scorer, const HeldOut& part, const CompressedRows& seen, RowIndex one_in,
+                           RankingSums& sums) {
+  Device& device = *device_of(*scorer.backend);
+  if (scorer.top_k || sums.keeps_users()) return false;
+  if (seen_ == nullptr && !sums.includes_seen()) {
+    const CompressedRows pairs{seen.rows, seen.column_count, seen.offsets, seen.columns, {}};
+    if (!device.can_keep(resident_bytes_of(pairs))) return false;
+    own_seen_ = scorer.backend->load_ratings(pairs);
+    seen_ = own_seen_.get();
+  }
+  Ranking& ranking = rankings_[{sums.names(), one_in}];
+  if (!ranking.on_device) {
+    const RankingTask task = sums.task_for(part, seen, one_in);
+    ranking = {static_cast<RowIndex>(task.users.size()), device.make_ranking(*entries_, task, scorer.item_order)};
+  }
+  // The host waits about once a second, so that a long evaluation shows its progress.
+  const double work_of_user = static_cast<double>(scorer.items->bytes()) / sizeof(float);
+  const auto batch = static_cast<RowIndex>(std::clamp(scorer.backend->work_per_second() / work_of_user, 64.0, 1e9));
+  const std::vector<ListTotals*> totals = sums.add_users(ranking.users);
+  LongStep step = ranking_step();
+  for (RowRange some; some.end < ranking.users; step.reach(some.end, ranking.users)) {
+    some = {some.end, some.end + std::min(batch, ranking.users - some.end)};
+    ranking.on_device->measure(*scorer.users, *scorer.items, sums.includes_seen() ? nullptr : seen_, some, totals);
+    device.finish();
+  }
+  return true;
+}
+
+}  // namespace concerto
