@@ -214,7 +214,7 @@ class FittedModel:
             The model directory, or "directory@name" for one of its versions.
         threads : int, default=0
             The number of threads. 0 uses all available CPU cores.
-        device : {"cpu", "cuda", "auto"} or None, default=None
+        device : {"cpu", "cuda", "cuda:N", "auto"} or None, default=None
             Where to compute recommendations, as in the constructor.
 
         Returns
@@ -254,7 +254,7 @@ class FittedModel:
         files, lineage = state.pop("_files", None), state.pop("_lineage", ({}, False))
         self.__dict__.update(_LATER_PARAMETERS | state, _known_ids={})
         if files is not None:  # The machine that loads a pickle may have no GPU.
-            backend = "auto" if self.device in ("cuda", "auto") else "cpu"
+            backend = "auto" if str(self.device).startswith(("cuda", "auto")) else "cpu"
             self._model = _trained.open_files(
                 files, opening_settings({"compute.threads": self.threads, "compute.backend": backend}))
             self._model.set_lineage(*lineage)

@@ -99,7 +99,7 @@ def train(space: Workspace, data: str, settings: Mapping[str, _engine.SettingVal
     for key, value in {**settings, **own}.items():
         command += ["--set", f"{key}={json.dumps(value, ensure_ascii=False)}"]
     if workers > 1:
-        devices = "auto" if settings["compute.backend"] in ("cuda", "auto") else "none"
+        devices = "auto" if settings["compute.backend"] in ("cuda", "cuda:0", "auto") else "none"
         command = [path_of("concerto-launch"), "--nproc-per-node", str(workers), "--devices", devices,
                    "--control-file", space.path("control"), "--", *command]
     errors, last = [], ""

@@ -88,7 +88,7 @@ class Factorization(Answers, FittedModel):
     balance : float or None, default=None
         For the softmax loss: the weight of the negatives, relative to the interactions. If None, it is chosen from the
         data.
-    device : {"cpu", "cuda", "auto"} or None, default=None
+    device : {"cpu", "cuda", "cuda:N", "auto"} or None, default=None
         Where to train and recommend. "cuda" needs an NVIDIA GPU and `concerto-mf[gpu]`, and "auto" uses a GPU if one
         passes the self-check. None is "cpu".
     workers : int, default=1

@@ -127,7 +127,7 @@ void add_threads(CLI::App& command, ComputeConfig& compute) {
 
 void add_backend(CLI::App& command, ComputeConfig& compute) {
   add_threads(command, compute);
-  command.add_option("--backend", compute.backend, "Where to compute: auto, cpu, cuda or reference");
+  command.add_option("--backend", compute.backend, "Where to compute: auto, cpu, cuda, cuda:N or reference");
   command.add_option("--gather", compute.gather, "Precision in which a GPU reads factors: auto, bf16 or fp32")
       ->capture_default_str();
 }

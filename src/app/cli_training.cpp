@@ -60,7 +60,7 @@ void add_run_settings(CLI::App& command, config::RunSettings& settings) {
   add("--min-value", "FLOAT", "data.min_value", kMinValueHelp);
   add("--max-value", "FLOAT", "data.max_value", kMaxValueHelp);
   add("--threads", "UINT", "compute.threads", "Number of threads; the default is all available cores");
-  add("--backend", "TEXT", "compute.backend", "Where to compute: auto, cpu, cuda or reference");
+  add("--backend", "TEXT", "compute.backend", "Where to compute: auto, cpu, cuda, cuda:N or reference");
   add_overrides(command, settings.overrides);
   add_layout(command, settings.flags);
   command.add_option("INPUT", settings.input,

@@ -10,6 +10,7 @@
 
 #include "base/addresses.hpp"
 #include "base/storage/storage.hpp"
+#include "config/gpu_name.hpp"
 #include "config/losses.hpp"
 
 namespace concerto::config {
@@ -288,7 +289,7 @@ class Checker {
       fail("emulation.pace",
            "emulation.pace needs compute.threads = 1, because a step is paced by the CPU time of its thread");
     }
-    if (emulation.pace > 0.0 && config_.compute.backend == "cuda") {
+    if (emulation.pace > 0.0 && named_gpu(config_.compute.backend)) {
       fail("emulation.pace",
            "emulation.pace needs compute.backend = \"cpu\", because a step on a GPU takes no CPU time");
     }

@@ -329,7 +329,8 @@ const std::vector<KeyRule>& rules() {
        "on the validation set."},
       {"compute.backend", WordKey{at<&Config::compute, &ComputeConfig::backend>, kBackends},
        "Where to compute. \"auto\" uses a GPU if one is usable and the CPU otherwise. The log gives the reason for the "
-       "choice. \"reference\" is a slow, simple implementation that the other backends are tested against."},
+       "choice. \"cuda:1\" selects the second GPU. \"reference\" is a slow, simple implementation that the other "
+       "backends are tested against."},
       {"compute.threads", CountKey{at<&Config::compute, &ComputeConfig::threads>, 0, kMostThreads},
        "The number of threads. 0 uses all cores that the process may run on, within its CPU quota."},
       {"compute.deterministic", FlagKey{at<&Config::compute, &ComputeConfig::deterministic>},

@@ -12,6 +12,7 @@
 #include "concerto/config/snapshot_interval.hpp"
 #include "concerto/train/metrics.hpp"
 
+#include "config/gpu_name.hpp"
 #include "config/period.hpp"
 #include "config/suggestions.hpp"
 #include "config/text.hpp"
@@ -53,7 +54,7 @@ class Reader {
   void operator()(const WordKey& key) const {
     const std::string& word = text("a string");
     for (const std::string_view known : key.words) {
-      if (word == known) {
+      if (word == known || (known == "cuda" && named_gpu(word))) {
         key.at(config_) = word;
         return;
       }

@@ -24,7 +24,8 @@ NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Facts, rank, local_size, place, interfaces, n
                                    store_ms, certificates, data_problem, output_problem, is_output_shared, has_clock,
                                    clock_offset_ms, clock_uncertainty_ms, links, links_problem, meeting_problem, ports,
                                    ports_lacking, threads, threads_reason, memory_limit, data_parts, model_size, disk,
-                                   sizing, can_be_sized, enough_workers, is_gpu_checked, gpu_failure)
+                                   sizing, can_be_sized, enough_workers, is_gpu_checked, gpu_failure, gpu_memory,
+                                   gpu_remedy)
 
 std::string to_json(const Facts& facts) {
   return nlohmann::json(facts).dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);

@@ -56,6 +56,8 @@ struct Facts {
   std::string cuda_obstacle;           ///< why the cuda backend cannot run; empty: it can
   bool is_gpu_checked = false;         ///< The GPU self-check has run.
   std::string gpu_failure;             ///< its report; empty if the GPU passed
+  std::string gpu_memory;              ///< The prediction for this run; empty without a GPU or data.
+  std::string gpu_remedy;              ///< It is empty if the run fits.
   std::string nccl_obstacle;
   std::string store;  ///< what it is; empty: there is none to ask
   std::string store_problem;

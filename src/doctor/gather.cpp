@@ -27,6 +27,7 @@
 
 #include "cluster/membership/connections.hpp"
 #include "cluster/run/rank_memory.hpp"
+#include "config/gpu_name.hpp"
 #include "setup/data/reading_rules.hpp"
 #include "setup/data/training_data.hpp"
 #include "setup/disk_space.hpp"
@@ -98,7 +99,11 @@ std::optional<int> version_of(const char* library, const char* function) {
   return is_told ? std::optional(version) : std::nullopt;
 }
 
-void look_for_gpu(Facts& facts) {
+bool would_use_gpu(const Config& config, const Facts& facts) {
+  return facts.cuda_obstacle.empty() && (config.compute.backend == "auto" || named_gpu(config.compute.backend));
+}
+
+void look_for_gpu(const Config& config, Facts& facts) {
   if (std::ifstream version("/proc/driver/nvidia/version"); version) std::getline(version, facts.driver);
   const auto cuda_text = [](int version) { return fmt::format("{}.{}", version / 1000, version % 1000 / 10); };
   if (const auto cuda = version_of("libcuda.so.1", "cuDriverGetVersion")) facts.cuda_driver = cuda_text(*cuda);
@@ -110,7 +115,7 @@ void look_for_gpu(Facts& facts) {
     facts.nccl = fmt::format("{}.{}.{}", *nccl / 10'000, *nccl % 10'000 / 100, *nccl % 100);
   }
   try {
-    facts.cuda_obstacle = cuda_obstacle();
+    facts.cuda_obstacle = cuda_obstacle(named_gpu(config.compute.backend).value_or(0));
   } catch (const Error& error) {
     facts.cuda_obstacle = error.what();
   }
@@ -136,6 +141,24 @@ void describe_sizing(const WorkerMemory& job, std::uint64_t total, std::uint64_t
                              : fewest   ? fmt::format("{} workers are enough", *fewest)
                                         : "no number of workers is enough";
   facts.sizing = fmt::format("with {} for each worker, {}; {}", bytes_text(total), enough, fmt::join(sizes, ", "));
+}
+
+void describe_gpu_memory(WorkerMemory job, Rank ranks, Facts& facts) {
+  if (job.options.feature_strength > 0.0) job.data->features.give_to(job.options);
+  const std::uint64_t free = gpu_free_bytes(job.config.compute);
+  Rank enough = 1;
+  while (enough <= kBlocksPerTable && job.least_gpu_bytes(enough > 1 ? enough : 0) > free) ++enough;
+  const std::string count = enough == 1                ? "one such GPU is enough"
+                            : enough > kBlocksPerTable ? "no number of such GPUs is enough"
+                                                       : fmt::format("the data needs {} such GPUs, with {} on each",
+                                                                     enough, bytes_text(job.least_gpu_bytes(enough)));
+  const std::uint64_t need = job.least_gpu_bytes(ranks);
+  facts.gpu_memory =
+      fmt::format("training needs about {}, and {} is free; {}", bytes_text(need), bytes_text(free), count);
+  if (need <= free) return;
+  facts.gpu_remedy = enough > kBlocksPerTable || enough <= ranks
+                         ? "lower model.rank, or use GPUs with more memory"
+                         : fmt::format("start {} workers with concerto-launch, or lower model.rank", enough);
 }
 
 /// What memory and disk training takes, by the code that `train` refuses it with: once the data is there, so text is
@@ -164,6 +187,7 @@ void predict_needs(const Config& config, Rank ranks, Facts& facts, std::optional
   const Config fitted = fit_settings(config, data.train);
   const WorkerMemory job(fitted, train_options(fitted), data, pool.size());
   shape = job.shape;
+  if (would_use_gpu(config, facts)) describe_gpu_memory(job, ranks, facts);
   const std::uint64_t room = memory_left({.configured_bytes = limit, .ranks = facts.local_size});
   facts.memory_needed =
       ranks > 0 ? held + job.bytes(job.layout_for(ranks, room), ranks)
@@ -191,16 +215,15 @@ std::string problem_of(const Check& check) {
 
 /// Without data, checks the configured solver with the kernels for long rows too.
 void run_gpu_check(const Config& config, Rank ranks, std::optional<MemoryShape> shape, Facts& facts) {
-  const std::string& backend = config.compute.backend;
-  if (!facts.cuda_obstacle.empty() || (backend != "auto" && backend != "cuda")) return;
+  if (!would_use_gpu(config, facts)) return;
   facts.is_gpu_checked = true;
   try {
     if (!shape) {
       shape = memory_shape(train_options(config));
       shape->users = kNoRow;
     }
-    shape->sums_systems = shape->sums_systems || ranks > 1;
-    facts.gpu_failure = check_gpu(config.compute, *shape);
+    const bool has_features = !config.data.user_features.empty() || !config.data.item_features.empty();
+    facts.gpu_failure = check_gpu(config.compute, *shape, {has_features, ranks > 0});
   } catch (const Error& error) {
     facts.is_gpu_checked = false;
     facts.cuda_obstacle = "the GPU self-check could not run: " + error.message();
@@ -261,7 +284,7 @@ Facts gather(const Config& config, bool has_config, const std::optional<JobEnvir
     facts.memory_limit = capacity;
   facts.memory_available = available_memory_bytes();
   facts.memory_held = resident_bytes();
-  look_for_gpu(facts);
+  look_for_gpu(config, facts);
   const Rank ranks = job ? job->world_size : 0;
   std::optional<MemoryShape> shape;
   if (has_config) look_at_files(config, ranks, facts, shape);

@@ -13,6 +13,7 @@
 #include "concerto/base/processors.hpp"
 
 #include "cluster/membership/connections.hpp"
+#include "config/gpu_name.hpp"
 #include "setup/disk_space.hpp"
 #include "setup/memory.hpp"
 
@@ -38,9 +39,10 @@ class Findings {
   }
 
   std::vector<Finding> take() {
-    constexpr std::array<std::string_view, 18> kOrder{
-        "ranks", "interfaces", "name",    "store",  "certificates", "ports",      "links", "clock",  "encryption",
-        "gpu",   "nccl",       "threads", "memory", "sizing",       "open files", "data",  "output", "disk"};
+    constexpr std::array<std::string_view, 19> kOrder{
+        "ranks",  "interfaces", "name", "store",      "certificates", "ports",   "links",
+        "clock",  "encryption", "gpu",  "gpu memory", "nccl",         "threads", "memory",
+        "sizing", "open files", "data", "output",     "disk"};
     const auto place_of = [&](const Finding& finding) { return std::ranges::find(kOrder, finding.check); };
     std::ranges::stable_sort(all_, [&](const Finding& a, const Finding& b) {
       return place_of(a) != place_of(b) ? place_of(a) < place_of(b) : a.level > b.level;
@@ -84,6 +86,7 @@ class Judge {
       links(facts);
       clock(facts);
       gpu(facts);
+      if (!facts.gpu_memory.empty()) gpu_memory(facts);
       nccl(facts);
       threads(facts);
       memory(facts);
@@ -308,19 +311,26 @@ class Judge {
                                           facts.cuda_driver.empty() ? "" : ", for CUDA up to " + facts.cuda_driver,
                                           facts.cuda_runtime.empty() ? "" : ", CUDA runtime " + facts.cuda_runtime);
     const std::string failure = fmt::format("{}; {}", found, facts.gpu_failure);
-    if (!facts.gpu_failure.empty() && backend == "cuda") {
+    if (!facts.gpu_failure.empty() && named_gpu(backend)) {
       found_.problem("gpu", facts.rank, failure, "report this as a bug, and set compute.backend = \"cpu\" for now");
     } else if (!facts.gpu_failure.empty()) {
       found_.warn("gpu", facts.rank, failure, "report this as a bug; backend auto uses the CPU instead");
     } else if (facts.cuda_obstacle.empty()) {
       found_.ok("gpu", facts.rank, found + (facts.is_gpu_checked ? "; the self-check passed" : ""));
-    } else if (backend == "cuda") {
+    } else if (named_gpu(backend)) {
       found_.problem("gpu", facts.rank, fmt::format("{}; {}", found, facts.cuda_obstacle),
                      "set compute.backend = \"cpu\", or use a machine with a GPU");
     } else {
       const std::string need = backend == "auto" ? "backend auto uses the CPU" : "no GPU is required";
       found_.ok("gpu", facts.rank, fmt::format("{}; {}: {}", found, need, facts.cuda_obstacle));
     }
+  }
+
+  void gpu_memory(const Facts& facts) {
+    if (facts.gpu_remedy.empty()) return found_.ok("gpu memory", facts.rank, facts.gpu_memory);
+    if (named_gpu(expected_.config.compute.backend))
+      return found_.problem("gpu memory", facts.rank, facts.gpu_memory, facts.gpu_remedy);
+    found_.warn("gpu memory", facts.rank, facts.gpu_memory, facts.gpu_remedy + "; otherwise backend auto uses the CPU");
   }
 
   void nccl(const Facts& facts) {

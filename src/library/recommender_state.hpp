@@ -25,6 +25,7 @@ struct Recommender::State {
 
   void take(Model model) {
     if (!model.lineage) model.lineage = std::make_shared<Lineage>();
+    engine.settle_for_model(model.items.shape(), model.users.rows());
     const std::uint32_t rank = model.items.rank();
     factors.emplace(catalog.emplace(std::move(model), rank), engine.backend());
   }

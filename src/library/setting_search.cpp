@@ -88,7 +88,7 @@ class SettingSearch::TrialTrainer {
     const Clock::time_point begin = Clock::now();
     try {
       require_training_memory(config, memory_shape(options, data_, engine_.pool().size()), engine_, false,
-                              features_.fitting_bytes(options));
+                              features_.fitting_bytes(options), options);
       TrainResult result =
           train(engine_.backend(), data_, nullptr, rewrites_rows(config, features_) ? nullptr : &validation_, options,
                 warm, TrainObserver{}, stop_);

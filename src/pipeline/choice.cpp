@@ -142,7 +142,7 @@ class CandidateScorer {
       options.is_warm = true;
     }
     require_training_memory(config, memory_shape(options, data_.train, engine_.pool().size()), engine_, false,
-                            features_.fitting_bytes(options));
+                            features_.fitting_bytes(options), options);
     TrainResult result = train(engine_.backend(), data_.train, nullptr, nullptr, options, start, {}, stop_);
     const auto model = std::make_shared<Model>(trained_model(result, options, data_.train, config));
     add_training_facts({}, data_.train, options.epochs, *model);

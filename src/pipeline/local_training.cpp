@@ -36,7 +36,7 @@ Trained train_once(TrainingSetup& setup, LoadedData loaded, const TrainingHooks&
   const HeldOut* const test = data.test.is_there() ? &loaded.test.value() : nullptr;
   const HeldOut* const validation = data.validation.is_there() ? &loaded.validation.value() : nullptr;
   require_training_memory(config, memory_shape(options, train, engine.pool().size()), engine, train.is_streamed(),
-                          data.features.fitting_bytes(options));
+                          data.features.fitting_bytes(options), options);
   const std::optional<WarmTables> warm = setup.load_start(data, engine.pool(), &log);
   EpochControl control = hooks.begin(data, loaded.validation ? &*loaded.validation : nullptr, options, is_refit);
   Trained trained;

@@ -8,6 +8,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/compute/backends.hpp"
 
+#include "config/gpu_name.hpp"
 #include "model/losses.hpp"
 #include "setup/memory.hpp"
 #include "setup/self_check.hpp"
@@ -31,25 +32,19 @@ CudaOptions cuda_options(const ComputeConfig& compute) {
   CudaOptions options;
   options.gather = parse_gather(compute.gather);
   options.deterministic = compute.deterministic;
+  options.device = named_gpu(compute.backend).value_or(0);
   return options;
 }
 
-/// The GPU, or null and in `obstacle` why not. A GPU that is there and refuses, such as one that another process keeps
-/// to itself, is an obstacle too.
-std::unique_ptr<Backend> try_cuda(const CudaOptions& options, std::string& obstacle) {
-  try {
-    obstacle = cuda_obstacle();
-    if (obstacle.empty()) return make_cuda_backend(options);
-  } catch (const Error& error) {
-    obstacle = error.message();
-  }
-  return nullptr;
-}
-
+/// A GPU that refuses, such as one that another process keeps to itself, is an obstacle too.
 ChosenBackend choose_automatically(const ComputeConfig& compute, const CudaOptions& options, ThreadPool& pool) {
-  std::string obstacle;
-  if (auto cuda = try_cuda(options, obstacle)) return {std::move(cuda), "auto: found a GPU"};
-  return {make_cpu(compute, pool), "no GPU: " + obstacle};
+  try {
+    const std::string obstacle = cuda_obstacle();
+    if (obstacle.empty()) return {make_cuda_backend(options), "auto: found a GPU"};
+    return {make_cpu(compute, pool), "no GPU: " + obstacle, cuda_is_present() ? obstacle : ""};
+  } catch (const Error& error) {
+    return {make_cpu(compute, pool), "no GPU: " + error.message(), error.message()};
+  }
 }
 
 }  // namespace
@@ -59,14 +54,23 @@ ChosenBackend choose_backend(const ComputeConfig& compute, ThreadPool& pool) {
   if (compute.backend == "auto") return choose_automatically(compute, options, pool);
   if (compute.backend == "cpu") return {make_cpu(compute, pool), ""};
   if (compute.backend == "reference") return {make_reference_backend(), ""};
-  if (compute.backend == "cuda") return {make_cuda_backend(options), ""};
+  if (named_gpu(compute.backend)) return {make_cuda_backend(options), ""};
   throw Error(ErrorCode::kBadInput, "must be one of auto, reference, cpu, cuda",
               fmt::format(R"(compute.backend = "{}")", compute.backend));
 }
 
-std::string check_gpu(const ComputeConfig& compute, const MemoryShape& shape) {
+std::string check_gpu(const ComputeConfig& compute, const MemoryShape& shape, const GpuUses& uses) {
   const std::string failure = check_gpu_ranking(cuda_options(compute));
-  return failure.empty() ? check_gpu_solver(cuda_options(compute), shape) : failure;
+  return failure.empty() ? check_gpu_training(cuda_options(compute), shape, uses) : failure;
+}
+
+std::uint64_t gpu_training_bytes(const ComputeConfig& compute, const MemoryShape& shape) {
+  const CudaOptions options = cuda_options(compute);
+  return cuda_device_bytes(shape, options.gather, options.device);
+}
+
+std::uint64_t gpu_free_bytes(const ComputeConfig& compute) {
+  return cuda_available_bytes(cuda_options(compute).device);
 }
 
 Engine::Engine(ComputeConfig compute, const Log& log, unsigned local_ranks)
@@ -77,6 +81,7 @@ Engine::Engine(ComputeConfig compute, const Log& log, unsigned local_ranks)
   backend_ = std::move(chosen.backend);
   const bool is_gpu = backend_->name() == "cuda";
   if (!is_gpu) why_not_gpu_ = chosen.reason;
+  if (!chosen.idle_gpu.empty()) log_.warn("this machine has a GPU, but the CPU is used instead: " + chosen.idle_gpu);
   std::string objection = is_gpu ? objection_to_gpu([&] { return check_gpu_ranking(cuda_options(compute_)); }) : "";
   if (objection.empty()) {
     const std::string why = chosen.reason.empty() ? "" : fmt::format(" ({})", chosen.reason);
@@ -91,25 +96,46 @@ Engine::Engine(ComputeConfig compute, const Log& log, unsigned local_ranks)
 
 bool Engine::has_room_for(const MemoryShape& shape, std::uint64_t more_bytes) const {
   return backend_->name() != "cuda" ||
-         device_shortage(cuda_device_bytes(shape, parse_gather(compute_.gather)) + more_bytes, cuda_available_bytes(),
-                         "")
-             .empty();
+         device_shortage(gpu_training_bytes(compute_, shape) + more_bytes, gpu_free_bytes(compute_), "").empty();
 }
 
-void Engine::settle_for(const MemoryShape& shape, const std::string& what, std::uint64_t more_bytes) {
+void Engine::settle_for(const MemoryShape& shape, const std::string& what, std::uint64_t more_bytes,
+                        const GpuUses& uses) {
   if (backend_->name() != "cuda") return;
-  const std::string shortage = device_shortage(cuda_device_bytes(shape, parse_gather(compute_.gather)) + more_bytes,
-                                               cuda_available_bytes(), what);
+  const std::string shortage =
+      device_shortage(gpu_training_bytes(compute_, shape) + more_bytes, gpu_free_bytes(compute_), what);
   if (shortage.empty()) {
-    std::string objection = objection_to_gpu([&] { return check_gpu_solver(cuda_options(compute_), shape); });
+    std::string objection = objection_to_gpu([&] { return check_gpu_training(cuda_options(compute_), shape, uses); });
     if (!objection.empty()) leave_gpu(std::move(objection));
     return;
   }
+  const char* const remedy = "lower model.rank, use more GPUs (`concerto doctor` says how many)";
   if (compute_.backend != "auto") {
-    throw Error(ErrorCode::kOutOfMemory, shortage + R"(; lower model.rank, or set compute.backend = "cpu")",
+    throw Error(ErrorCode::kOutOfMemory, fmt::format(R"({}; {}, or set compute.backend = "cpu")", shortage, remedy),
                 "GPU memory");
   }
+  log_.warn(fmt::format(R"(using the CPU, because the GPU has too little memory; {}, or set compute.backend = "cpu")",
+                        remedy));
   leave_gpu(shortage);
+}
+
+bool Engine::lacks_room(std::uint64_t bytes, const std::string& what) const {
+  if (compute_.backend != "auto")
+    return false;  // A GPU that was named is tried, because the prediction is an upper bound.
+  const std::string shortage = device_shortage(bytes, gpu_free_bytes(compute_), what);
+  if (!shortage.empty()) log_.warn(shortage + "; using the CPU instead");
+  return !shortage.empty();
+}
+
+void Engine::settle_for_model(const TableShape& items, RowIndex users) {
+  if (backend_->name() != "cuda" || backend_->peak_device_bytes() > 0) return;  // Training has made room already.
+  const MemoryShape shape{users,      items.rows, EntryIndex{users} * std::min<RowIndex>(items.rows, 1000),
+                          items.rank, true,       items.biases};
+  const CudaOptions options = cuda_options(compute_);
+  std::string objection = lacks_room(cuda_ranking_bytes(shape, options.gather), "this model")
+                              ? "it has too little memory"
+                              : objection_to_gpu([&] { return check_gpu_evaluation(options, shape); });
+  if (!objection.empty()) leave_gpu(std::move(objection));
 }
 
 Backend& Engine::fold_in_backend(const TableShape& items, const Objective& objective) {
@@ -127,6 +153,11 @@ Backend& Engine::fold_in_backend(const TableShape& items, const Objective& objec
   if (loss_of(objective).is_sampled) {  // A GPU would draw slightly different negatives, and so give other lists.
     return *(fold_in_backend_ = make_cpu_backend(pool_));
   }
+  // The lists that follow need the items once more, in the other backend.
+  if (!fold_in_backend_ &&
+      lacks_room(gpu_training_bytes(compute_, shape) + cuda_ranking_bytes(shape, Gather::kBf16), "fold-in"))
+    return *(fold_in_backend_ = make_cpu_backend(pool_));
+  shape.sums_systems = true;  // Priors, cold items and non-negative factors need them.
   const std::string objection = objection_to_gpu([&] {
     const std::string failure = check_gpu_solver(options, shape);
     shape.values = false;  // Implicit feedback without values has kernels of its own.

@@ -15,6 +15,7 @@
 #include "concerto/config/config.hpp"
 
 #include "setup/ranker.hpp"
+#include "setup/self_check.hpp"
 
 namespace concerto {
 
@@ -46,14 +47,22 @@ class Engine {
   /// False if a GPU runs and this training does not fit in its free memory with `more_bytes` beside it.
   [[nodiscard]] bool has_room_for(const MemoryShape& shape, std::uint64_t more_bytes) const;
   /// Where a GPU runs and this training does not fit in what it has free: Error{kOutOfMemory} saying by how much, or,
-  /// with "auto", the cpu from here on, said in one log line. `what` opens the sentence: "training 3 users ...". To be
+  /// with "auto", the cpu from here on, with a warning. `what` opens the sentence: "training 3 users ...". To be
   /// called before anything is kept in the backend. A training that fits is then self-checked, as in the constructor.
-  void settle_for(const MemoryShape& shape, const std::string& what, std::uint64_t more_bytes = 0);
+  void settle_for(const MemoryShape& shape, const std::string& what, std::uint64_t more_bytes = 0,
+                  const GpuUses& uses = {});
+
+  /// Does the same before a model is evaluated or used for lists. `users` are in the backend at the same time.
+  void settle_for_model(const TableShape& items, RowIndex users = kUsersOfLists);
 
  private:
   /// Runs a self-check, and returns why the GPU must not be used, or nothing. Warns or throws if the check fails.
   [[nodiscard]] std::string objection_to_gpu(const std::function<std::string()>& check) const;
   void leave_gpu(std::string why);
+  /// Under "auto", warns and returns true if the GPU does not have so many bytes free.
+  [[nodiscard]] bool lacks_room(std::uint64_t bytes, const std::string& what) const;
+
+  static constexpr RowIndex kUsersOfLists = 65'536;
 
   ComputeConfig compute_;
   const Log& log_;
@@ -69,11 +78,16 @@ class Engine {
 struct ChosenBackend {
   std::unique_ptr<Backend> backend;
   std::string reason;
+  std::string idle_gpu{};  ///< If the machine has a GPU that "auto" cannot use, this says why.
 };
 /// The backend that is asked for: "auto" is the GPU where there is one that can run, else the cpu.
 [[nodiscard]] ChosenBackend choose_backend(const ComputeConfig& compute, ThreadPool& pool);
 
 /// Runs all self-checks that a training run would, and returns the report of the first that fails, or nothing.
-[[nodiscard]] std::string check_gpu(const ComputeConfig& compute, const MemoryShape& shape);
+[[nodiscard]] std::string check_gpu(const ComputeConfig& compute, const MemoryShape& shape, const GpuUses& uses);
+
+/// What training takes of the configured GPU, and what that has free.
+[[nodiscard]] std::uint64_t gpu_training_bytes(const ComputeConfig& compute, const MemoryShape& shape);
+[[nodiscard]] std::uint64_t gpu_free_bytes(const ComputeConfig& compute);
 
 }  // namespace concerto

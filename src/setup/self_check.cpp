@@ -16,57 +16,22 @@
 #include "concerto/base/rng.hpp"
 #include "concerto/base/thread_pool.hpp"
 
+#include "setup/gpu_checks/resident.hpp"
+
 namespace concerto {
 namespace self_check {
 namespace {
 
 using Solver = MemoryShape::Solver;
 
-/// The conformance suite allows 1e-4. A broken kernel is wrong in the first digits.
-constexpr double kTolerance = 2e-3;
 /// All ranks above 512 use the same kernels.
 constexpr std::uint32_t kLargestRank = 528;
 /// The kernels cut rows with more than 8,192 interactions into segments. With more than 256 factors, they cut rows with
 /// more than 512 interactions.
 constexpr RowIndex kSegmentedRow = 8193;
 constexpr RowIndex kLongRow = 600;
+constexpr RowIndex kMediumRow = 261;  ///< Such a row always gets a Gram matrix.
 constexpr std::uint32_t kWidestSystem = 256;
-
-/// The result of one operation, as rows of `width` numbers.
-struct Output {
-  std::string operation;
-  std::size_t width = 1;
-  std::vector<double> numbers;
-  double tolerance = kTolerance;
-};
-
-/// Collects the results of one backend, and knows the operation in progress in case it throws.
-class Recorder {
- public:
-  void begin(std::string operation) { outputs_.push_back({std::move(operation), 1, {}}); }
-  [[nodiscard]] std::string operation() const { return outputs_.empty() ? "setup" : outputs_.back().operation; }
-  [[nodiscard]] const std::vector<Output>& outputs() const noexcept { return outputs_; }
-
-  template <class Number>
-  void record(const std::vector<Number>& numbers, std::size_t width, double tolerance = kTolerance) {
-    outputs_.back() = {operation(), width, {numbers.begin(), numbers.end()}, tolerance};
-  }
-  void record(double number) { record(std::vector{number}, 1); }
-  /// Records each row followed by its bias.
-  void record(const Backend& backend, const Buffer& buffer, const TableShape& shape, double tolerance = kTolerance) {
-    FactorTable table(shape);
-    backend.read_rows(buffer, {0, shape.rows}, table);
-    std::vector<float> numbers;
-    for (RowIndex row = 0; row < shape.rows; ++row) {
-      numbers.insert(numbers.end(), table.row(row).begin(), table.row(row).end());
-      numbers.push_back(table.bias(row));
-    }
-    record(numbers, shape.rank + 1, tolerance);
-  }
-
- private:
-  std::vector<Output> outputs_;
-};
 
 /// Describes the first number that differs. Errors are relative to the largest number of the row, but at least to a
 /// hundredth of the largest number of all.
@@ -87,26 +52,6 @@ std::string first_difference(const Output& expected, const Output& actual) {
     }
   }
   return "";
-}
-
-/// Returns factors and biases in (-scale, scale) that have at most `bits` significant bits if `scale` is a power of 2.
-FactorTable random_table(const TableShape& shape, int bits, float scale, std::uint64_t stream) {
-  Random random(1, stream);
-  const std::uint32_t steps = 1U << bits;
-  const auto next = [&] {
-    const auto step = static_cast<float>(random() % (2 * steps - 1) + 1);
-    return scale * (step / static_cast<float>(steps) - 1.0F);
-  };
-  FactorTable table(shape);
-  for (RowIndex row = 0; row < shape.rows; ++row) std::ranges::generate(table.row(row), next);
-  std::ranges::generate(table.biases(), next);
-  return table;
-}
-
-std::unique_ptr<Buffer> upload(Backend& backend, const FactorTable& table) {
-  auto buffer = backend.create_table(table.shape());
-  backend.write_rows(*buffer, {0, table.rows()}, table);
-  return buffer;
 }
 
 // -- ranking --
@@ -143,9 +88,15 @@ void rank_items(Backend& backend, Recorder& recorder) {
   recorder.begin("top_k (cosines)");
   query.cosine = true;
   recorder.record(backend.top_k(query).scores, query.k);
-  recorder.begin("top_k (all items)");
-  query = {queries.get(), std::span(rows).last(2), candidates.get(), nullptr, kCandidates, false, order};
-  recorder.record(backend.top_k(query).candidates, query.k, 0.0);
+  const auto unbiased = upload(backend, random_table({kCandidates, kRank, false}, 9, 1.0F, 2));
+  for (const std::uint32_t k : {10U, kCandidates * 99 / 100}) {  // The longer lists are found by sorting.
+    for (const auto& [items, is_cosine] : {std::pair(&*candidates, false), {&*unbiased, false}, {&*unbiased, true}}) {
+      recorder.begin(fmt::format("top_k ({} places)", k));
+      TopKResult list = backend.top_k({queries.get(), std::span(rows).last(1), items, &exclude, k, is_cosine, order});
+      list.scores.resize(std::min(k, kCandidates / 2));  // The last places are empty.
+      is_cosine ? recorder.record(list.scores, list.scores.size()) : recorder.record(list.candidates, k, 0.0);
+    }
+  }
 }
 
 // -- solving --
@@ -160,9 +111,10 @@ struct SolverCase {
   bool biases = false;
   bool is_implicit = false;
   bool sums_systems = false;
+  GpuUses uses{};
 };
 
-SolverCase case_of(const MemoryShape& shape) {
+SolverCase case_of(const MemoryShape& shape, const GpuUses& uses) {
   SolverCase kind{.solver = shape.solver,
                   .rank = shape.rank,
                   .longest_row = kLongRow,
@@ -177,20 +129,24 @@ SolverCase case_of(const MemoryShape& shape) {
   const bool has_segments =
       shape.solver == Solver::kSubspace || (shape.solver != Solver::kSgd && kind.rank <= kWidestSystem);
   if (has_segments && std::max(shape.users, shape.items) >= kSegmentedRow) kind.longest_row = kSegmentedRow;
-  kind.sums_systems = shape.sums_systems && (shape.solver == Solver::kCg || shape.solver == Solver::kCholesky);
+  const bool is_als = shape.solver == Solver::kCg || shape.solver == Solver::kCholesky;
+  kind.sums_systems = shape.sums_systems && is_als;
+  kind.uses = {uses.has_features && is_als, uses.is_job && (is_als || shape.solver == Solver::kSoftmax)};
   return kind;
 }
 
 std::string describe(const SolverCase& kind) {
+  const std::string uses =
+      fmt::format("{}{}", kind.uses.has_features ? ", features" : "", kind.uses.is_job ? ", several workers" : "");
   if (kind.solver == Solver::kSoftmax)
-    return fmt::format("softmax, {} factors{}", kind.rank, kind.values ? "" : ", no values");
+    return fmt::format("softmax, {} factors{}{}", kind.rank, kind.values ? "" : ", no values", uses);
   const std::string solver = kind.solver == Solver::kCg         ? "ALS with cg"
                              : kind.solver == Solver::kCholesky ? "ALS with cholesky"
                              : kind.solver == Solver::kSgd      ? "SGD"
                                                                 : fmt::format("iALS++ with slices of {}", kind.slice);
-  return fmt::format("{}, {} factors, {}{}{}{}, rows of up to {} interactions", solver, kind.rank,
+  return fmt::format("{}, {} factors, {}{}{}{}, rows of up to {} interactions{}", solver, kind.rank,
                      kind.is_implicit ? "implicit" : "explicit", kind.values ? "" : ", no values",
-                     kind.biases ? ", biases" : "", kind.sums_systems ? ", partial sums" : "", kind.longest_row);
+                     kind.biases ? ", biases" : "", kind.sums_systems ? ", partial sums" : "", kind.longest_row, uses);
 }
 
 /// A well-conditioned problem with an empty row and rows for each class of kernel. Its factors are exact in bf16, so
@@ -199,7 +155,7 @@ class SolverProblem {
  public:
   explicit SolverProblem(const SolverCase& kind) : kind_(kind) {
     const std::uint32_t width = kind.slice > 0 ? std::min(kind.slice, kind.rank) : kind.rank;
-    const std::vector<RowIndex> lengths{width / 3 + 1, 0, 1, width / 3, width + 37, kind.longest_row};
+    const std::vector<RowIndex> lengths{width / 3 + 1, 0, 1, width / 3, kMediumRow, kind.longest_row};
     // If no two ratings share an item, the result of SGD does not depend on the order of concurrent updates.
     const bool shares_items = kind.solver != Solver::kSgd;
     const RowIndex items = shares_items ? kind.longest_row : std::accumulate(lengths.begin(), lengths.end(), 0U);
@@ -235,12 +191,29 @@ class SolverProblem {
     } else {
       alternate(backend, *users, *items, recorder);
     }
+    check_uses(backend, recorder);
   }
 
  private:
   [[nodiscard]] RowRange rows() const noexcept { return {0, by_user_.rows}; }
   [[nodiscard]] InnerSolver inner() const noexcept {
     return kind_.solver == Solver::kCholesky ? InnerSolver::kCholesky : InnerSolver::kCg;
+  }
+
+  /// These problems leave out the longest row, which needs no other kernels in them.
+  void check_uses(Backend& backend, Recorder& recorder) const {
+    CompressedMatrix shorter = by_user_;
+    shorter.offsets.back() = shorter.offsets[shorter.rows - 1];
+    SmallSweep sweep{shorter.view(), users_, items_, {}};
+    sweep.options.objective = objective_;
+    sweep.options.rank = kind_.rank;
+    sweep.options.inner = inner();
+    sweep.options.cg_steps = 2;
+    if (kind_.uses.has_features) check_features(backend, sweep, recorder);
+    if (!kind_.uses.is_job) return;
+    TileProblem problem;
+    if (kind_.solver == Solver::kCg) problem.variant.gram_weight = objective_.base_weight();
+    check_tiles(backend, sweep, kind_.solver == Solver::kCg, problem, recorder);
   }
 
   void alternate(Backend& backend, Buffer& users, const Buffer& items, Recorder& recorder) const {
@@ -254,6 +227,9 @@ class SolverProblem {
       recorder.begin("gram");
       gram = backend.gram(items);
       recorder.record(backend.inner_product(*gram, *gram));
+      recorder.begin("gram (sums of 2, 4 and 8 chunks)");
+      const auto of_chunks = backend.gram(*upload(backend, random_table({1000, 4, false}, 7, 1.0F, 11)));
+      recorder.record(backend.inner_product(*of_chunks, *of_chunks));
     }
     if (kind_.solver == Solver::kSubspace) {
       recorder.begin("solve_slices");
@@ -298,15 +274,6 @@ class SolverProblem {
       backend.solve_systems({positive.get(), rows(), systems, counts, zero_gram, items_.rows(), constrained, inner()});
       recorder.record(backend, *positive, users_.shape());
     }
-
-    recorder.begin("sum_products");
-    std::vector<float> vectors;
-    for (RowIndex row = 0; row < by_user_.rows; ++row) {
-      vectors.insert(vectors.end(), users_.row(row).begin(), users_.row(row).end());
-    }
-    std::vector<float> products(vectors.size());
-    backend.sum_products({&ratings, &items, rows(), objective_, ProductForm::kProduct, vectors}, products);
-    recorder.record(products, kind_.rank);
   }
 
   void descend(Backend& backend, Buffer& users, Buffer& items, Recorder& recorder) const {
@@ -337,7 +304,7 @@ class SolverProblem {
 /// A draw and a step for each side. The directions are exact in bf16, and their lengths are near 1.
 class SoftmaxProblem {
  public:
-  explicit SoftmaxProblem(const SolverCase& kind) : rank_(kind.rank) {
+  explicit SoftmaxProblem(const SolverCase& kind) : rank_(kind.rank), is_job_(kind.uses.is_job) {
     Random random(1, 7);
     std::vector<RowIndex> lengths{40, 0, 1, 7, kLongRow};
     lengths.resize(std::size_t{kAnchors} * 66, 2);  // At least one anchor gets more than a tile of rows.
@@ -406,30 +373,35 @@ class SoftmaxProblem {
   }
 
   void step(Backend& backend, const Buffer& fixed, Side side, Recorder& recorder) const {
-    constexpr double kRoundedWeights = 1e-2;  // Tensor cores take the weights of the negatives in bf16.
     recorder.begin(side == Side::kUsers ? "softmax_step (users)" : "softmax_step (items)");
     const FactorTable start = table_of(side, ratings_.rows);
     const auto target = upload(backend, start);
     const auto ratings = backend.load_ratings(ratings_.view());
     const auto negatives = backend.load_negatives(given_samples());
     const RowRange rows{0, ratings_.rows};
-    backend.softmax_step(
-        {ratings.get(), &fixed, negatives.get(), target.get(), rows, {side, kTemperature, 1.0F, 0.1F, 2.0F}});
+    const Objective objective{.kind = ObjectiveKind::kImplicitSoftmax, .temperature = kTemperature};
+    const SoftmaxTerms terms{side, kTemperature, 1.0F, 0.1F, 2.0F};
+    backend.softmax_step({ratings.get(), &fixed, negatives.get(), target.get(), rows, terms});
     recorder.record(backend, *target, start.shape(), kRoundedWeights);
     if (side == Side::kItems) {
-      recorder.begin("softmax_step (sums)");
-      std::vector<float> sums(rows.size() * softmax_sum_floats(rank_));
-      backend.softmax_step({ratings.get(), &fixed, negatives.get(), upload(backend, start).get(), rows,
-                            SoftmaxTerms{side, kTemperature, 1.0F, 0.1F, 2.0F}, sums});
-      recorder.record(sums, softmax_sum_floats(rank_), kRoundedWeights);
+      const FactorTable users = table_of(Side::kUsers, kFixedRows);
+      SmallSweep sweep{ratings_.view(), start, users, {}};
+      sweep.options.objective = objective;
+      sweep.options.rank = rank_;
+      TileProblem problem;
+      problem.negatives = negatives.get();
+      problem.terms = terms;
+      if (is_job_) check_tiles(backend, sweep, false, problem, recorder);
       return;
     }
     recorder.begin("entry_loss");
-    const Objective objective{.kind = ObjectiveKind::kImplicitSoftmax, .temperature = kTemperature};
     recorder.record(backend.entry_loss(*ratings, rows, *upload(backend, start), fixed, objective));
+    recorder.begin("penalty");
+    recorder.record(backend.penalty(*ratings, rows, *upload(backend, start), Objective()));
   }
 
   std::uint32_t rank_;
+  bool is_job_;
   CompressedMatrix ratings_{0, kFixedRows, {0}, {}, {}};
   std::vector<RowIndex> pool_;
 };
@@ -463,7 +435,8 @@ std::string compare(const CudaOptions& options, const std::string& name, const P
 class Verdicts {
  public:
   std::string of(const CudaOptions& options, const std::string& name, const std::function<std::string()>& check) {
-    const std::string key = fmt::format("{} {} {}", name, options.gather == Gather::kBf16, options.deterministic);
+    const std::string key =
+        fmt::format("{} {} {} {}", name, options.device, options.gather == Gather::kBf16, options.deterministic);
     const std::scoped_lock lock(mutex_);
     if (const auto known = known_.find(key); known != known_.end()) return known->second;
     return known_.emplace(key, check()).first->second;
@@ -494,8 +467,32 @@ std::string check_gpu_ranking(const CudaOptions& options) {
   });
 }
 
-std::string check_gpu_solver(const CudaOptions& options, const MemoryShape& shape) {
-  const self_check::SolverCase kind = self_check::case_of(shape);
+std::string check_gpu_evaluation(const CudaOptions& options, const MemoryShape& shape) {
+  const TableShape table{5, std::min(shape.rank, self_check::kLargestRank), shape.biases};
+  const std::string name = fmt::format("evaluation, {} factors{}", table.rank, table.biases ? ", biases" : "");
+  const auto problem = [&table](Backend& backend, self_check::Recorder& recorder) {
+    self_check::check_row_copies(backend, self_check::random_table(table, 7, 1.0F, 12), recorder);
+    self_check::check_test_set(backend, table, recorder);
+  };
+  return self_check::verdicts().of(options, name, [&] {
+    ThreadPool pool(1);
+    return self_check::compare(options, name, problem, *make_cpu_backend(pool));
+  });
+}
+
+std::string check_gpu_training(const CudaOptions& options, MemoryShape shape, const GpuUses& uses) {
+  using Solver = MemoryShape::Solver;
+  std::string failure = check_gpu_solver(options, shape, uses);
+  if (failure.empty()) failure = check_gpu_evaluation(options, shape);
+  if (!failure.empty() || !uses.is_job || shape.solver == Solver::kSoftmax) return failure;
+  // A job solves lost rows exactly, whatever its solver is, and it may exchange summed systems.
+  shape.solver = shape.rank <= kMaxCholeskyRank ? Solver::kCholesky : Solver::kCg;
+  shape.users = shape.items = 0;  // The summed systems use the kernels of long rows.
+  return check_gpu_solver(options, shape, {.is_job = true});
+}
+
+std::string check_gpu_solver(const CudaOptions& options, const MemoryShape& shape, const GpuUses& uses) {
+  const self_check::SolverCase kind = self_check::case_of(shape, uses);
   const std::string name = self_check::describe(kind);
   return self_check::verdicts().of(options, name, [&] {
     ThreadPool pool(1);

@@ -13,11 +13,25 @@
 
 namespace concerto {
 
+/// What selects kernels, apart from the shape of a run.
+struct GpuUses {
+  bool has_features = false;
+  bool is_job = false;
+};
+
 /// Checks copies to and from the device, matrix products and top-k lists.
 [[nodiscard]] std::string check_gpu_ranking(const CudaOptions& options);
 
 /// Checks the solver and the loss for this kind of training. The problem's size does not grow with that of the data.
-[[nodiscard]] std::string check_gpu_solver(const CudaOptions& options, const MemoryShape& shape);
+[[nodiscard]] std::string check_gpu_solver(const CudaOptions& options, const MemoryShape& shape,
+                                           const GpuUses& uses = {});
+
+/// Checks metrics and copies of rows for a model of this shape.
+[[nodiscard]] std::string check_gpu_evaluation(const CudaOptions& options, const MemoryShape& shape);
+
+/// Checks all kernels that a training run can launch, except for those of check_gpu_ranking(). This also loads them,
+/// which must not happen later: loading a kernel can wait for an exchange whose peer has died.
+[[nodiscard]] std::string check_gpu_training(const CudaOptions& options, MemoryShape shape, const GpuUses& uses);
 
 /// Discards the remembered results. For tests.
 void forget_gpu_checks();

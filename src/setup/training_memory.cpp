@@ -11,6 +11,7 @@
 #include "setup/json_text.hpp"
 #include "setup/machine.hpp"
 #include "setup/memory.hpp"
+#include "train/features/row_priors.hpp"
 
 namespace concerto {
 namespace {
@@ -77,9 +78,12 @@ std::uint64_t predict_host_bytes(const Config& config, const MemoryShape& shape,
 }
 
 void require_training_memory(const Config& config, const MemoryShape& shape, Engine& engine, bool streams,
-                             std::uint64_t feature_bytes) {
-  engine.settle_for(shape, fmt::format("training {} users and {} items with {} interactions at rank {}", shape.users,
-                                       shape.items, shape.entries, shape.rank));
+                             std::uint64_t feature_bytes, const TrainOptions& options) {
+  const std::uint64_t of_priors = priors_device_bytes(options, shape.users, shape.items);
+  engine.settle_for(shape,
+                    fmt::format("training {} users and {} items with {} interactions at rank {}", shape.users,
+                                shape.items, shape.entries, shape.rank),
+                    of_priors, {.has_features = of_priors > 0});
   const MemoryBudget budget{.configured_bytes = config.compute.memory_limit_bytes};
   const std::uint64_t left = memory_left(budget);
   const std::uint64_t need = predict_host_bytes(config, shape, engine.backend().name(), feature_bytes);

@@ -8,6 +8,7 @@
 
 #include "concerto/compute/backend.hpp"
 #include "concerto/config/config.hpp"
+#include "concerto/train/trainer.hpp"
 
 #include "setup/engine.hpp"
 
@@ -36,6 +37,6 @@ struct ComparisonSizes {
 /// Refuses training that does not fit: by the GPU's memory first, since it may leave the work to the cpu; then by the
 /// host's. Error{kOutOfMemory}, which names the rank and the memory that would do.
 void require_training_memory(const Config& config, const MemoryShape& shape, Engine& engine, bool streams = false,
-                             std::uint64_t feature_bytes = 0);
+                             std::uint64_t feature_bytes = 0, const TrainOptions& options = {});
 
 }  // namespace concerto

@@ -95,6 +95,7 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
     reject_without_training_set(arguments);
   if (arguments.item_to_item) require_ranking(metrics, "--item-to-item");
   Engine engine(arguments.compute, console.log);
+  engine.settle_for_model(model.items.shape(), model.users.rows());
   ThreadPool& pool = engine.pool();
   const FitLog fit(console.log, arguments.is_strict);
 

@@ -231,6 +231,7 @@ void run_recommend(const RecommendArguments& arguments, Console& console) {
   }
   catalog.apply(rules, lists, log);
   Engine engine(arguments.compute, log);
+  engine.settle_for_model(model.items.shape());
   if (!arguments.history.empty()) {
     const FileRules reading = file_rules(model, arguments.files, lists.files_to_check(), arguments.min_value, log);
     Backend& backend = engine.fold_in_backend(model.items.shape(), model.objective);

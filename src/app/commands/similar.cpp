@@ -25,6 +25,7 @@ void run_similar(const SimilarArguments& arguments, Console& console) {
       are_all ? model.item_ids.used_rows()
               : rows_of(arguments.items, model.item_ids, "--items", "train on data that includes this item");
   Engine engine(arguments.compute, console.log);
+  engine.settle_for_model(model.items.shape());
   for_each_batch_of_lists(
       ModelFactors(catalog, engine.backend()), Side::kItems, queries.size(), arguments.top,
       [&](std::size_t k) { return ListRequest{.row = queries[k], .top = arguments.top}; },

@@ -16,6 +16,7 @@
 #include "concerto/comm/communicators.hpp"
 #include "concerto/comm/ports.hpp"
 
+#include "comm/nccl/nvlink.hpp"
 #include "setup/machine.hpp"
 
 namespace concerto {
@@ -175,6 +176,17 @@ std::string describe_transport(const RankLinks& links, std::string_view connecte
   return fmt::format("{}{}", connected, why.empty() ? "" : fmt::format(" (not NCCL: {})", why));
 }
 
+double gpu_link_speed(const RankLinks& links, std::string_view connected) {
+  constexpr double kThroughHosts = 1e9;
+  constexpr double kNetwork = 5e9;
+  constexpr double kPcie = 12e9;
+  constexpr double kNvlink = 150e9;
+  if (!links.are_all_on_gpus) return 0.0;
+  if (connected != "nccl") return kThroughHosts;
+  if (!links.hosts.empty()) return kNetwork;
+  return lacks_nvlink(links.devices) ? kPcie : kNvlink;
+}
+
 Config without_nccl(Config config) {
   if (config.cluster.collectives == "nccl") config.cluster.collectives = "gloo";
   return config;
@@ -199,6 +211,7 @@ RankLinks choose_links(const std::vector<RankPlace>& places, const std::vector<R
     if (!place.authority.empty()) links.authorities.push_back(place.authority);
   }
   links.are_all_on_gpus = std::ranges::all_of(members, [&](Rank rank) { return places[rank].uses_gpu; });
+  for (const Rank rank : members) links.devices.push_back(places[rank].device);
   const bool can_encrypt = !security.plain_channel;
   const bool must_encrypt = security.require_encryption && !security.trusted_fabric && !between.empty();
   if (links.collectives == "auto" && must_encrypt && can_encrypt) {

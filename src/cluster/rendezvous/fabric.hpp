@@ -68,6 +68,7 @@ struct RankLinks {
   std::vector<std::string> hosts{};        ///< by rank; empty: all are on one machine
   std::vector<std::string> authorities{};  ///< of ranks that are their own
   bool are_all_on_gpus = false;
+  std::vector<std::string> devices{};  ///< See RankPlace::device. They are in the order of the members.
 };
 /// Pure. Auto is channels where links must be encrypted and can be, else as choose_collectives has it. Errors as
 /// addresses_used, choose_collectives and require_allowed.
@@ -80,6 +81,9 @@ struct RankLinks {
 
 /// Says for the log what carries the factors. `connected` is the name of the communicator that the workers have made.
 [[nodiscard]] std::string describe_transport(const RankLinks& links, std::string_view connected, bool is_asynchronous);
+
+/// Returns the bytes per second that GPU workers typically exchange over such links, or 0 if some worker is a CPU.
+[[nodiscard]] double gpu_link_speed(const RankLinks& links, std::string_view connected);
 
 /// Whether all share a loopback.
 [[nodiscard]] bool is_one_network(const std::vector<RankPlace>& places);

@@ -27,6 +27,7 @@ struct RankedInputs {
   bool has_page = false;                  ///< The first worker keeps a history for `train --page`.
   const RankedInputs* refit = nullptr;    ///< The second training of solver.refit, except for its number of epochs.
   std::optional<std::uint64_t> replaced_digest{};  ///< See FounderOrigin.
+  double gpu_link = 0.0;                           ///< The gpu_link_speed() that the workers have agreed on.
 };
 
 }  // namespace concerto

@@ -27,7 +27,7 @@ void origin_fields(auto& fields, auto& origin) {
   fields(origin.mean, origin.epochs_before, origin.data_facts, snapshots.run, snapshots.data, snapshots.began,
          snapshots.last_number, snapshots.resumed_from, snapshots.resumed_epoch);
   auto& founder = origin.founder;
-  fields(founder.began, founder.load_seconds, founder.model, founder.warm_rank, founder.has_biases);
+  fields(founder.began, founder.load_seconds, founder.model, founder.warm_rank, founder.has_biases, founder.gpu_link);
   fields(origin.measures_epochs, origin.lacks_memory, origin.least_workers, origin.refit_epochs, origin.has_left_gpu);
   fields.each(founder.replaced_digest, [&](auto& digest) { fields(digest); });
   auto& dial = origin.dial;

@@ -28,6 +28,7 @@ struct FounderOrigin {
   std::uint32_t warm_rank = 0;  ///< of the model that it started from; 0: none
   bool has_biases = false;
   std::optional<std::uint64_t> replaced_digest{};  ///< Identifies output.model if the run started from it.
+  double gpu_link = 0.0;                           ///< The layout was chosen for this gpu_link_speed().
   bool operator==(const FounderOrigin&) const = default;
 };
 

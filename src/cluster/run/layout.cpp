@@ -12,6 +12,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/train/sharded.hpp"
 
+#include "cluster/sync/sharded_way.hpp"
 #include "setup/memory.hpp"
 #include "train/solvers/row_solver.hpp"
 #include "train/solvers/support.hpp"
@@ -25,6 +26,21 @@ std::uint32_t rounds_for_small_buffers(RowIndex rows, const TrainOptions& option
   constexpr std::uint64_t kMostRounds = 64;
   return static_cast<std::uint32_t>(
       std::min(std::uint64_t{rows} * options.rank * sizeof(float) / kRoundBytes, kMostRounds));
+}
+
+/// Compares the predicted times of an epoch of conjugate gradient with partitioned and with replicated users. A CPU
+/// makes the same passes in both layouts, so only the bytes count. With all entries of an item, a GPU reads each of
+/// them once. With a part of them, it reads them again for each step, and waits for more exchanges.
+bool are_products_faster(const CollectiveBytes& bytes, const TrainOptions& options, EntryIndex own_entries,
+                         double gpu_link) {
+  constexpr double kGatheredBytesPerSecond = 1.5e12;
+  constexpr double kSecondsOfExchange = 50e-6;
+  if (bytes.products_epoch >= bytes.factors_epoch) return false;
+  if (gpu_link == 0.0) return true;
+  const double gathered = static_cast<double>(own_entries) * options.cg_steps * options.rank * sizeof(std::uint16_t);
+  const double exchanges = 2.0 * kRoundsInFlight * (options.cg_steps + 1);
+  return gathered / kGatheredBytesPerSecond + exchanges * kSecondsOfExchange <
+         static_cast<double>(bytes.factors_epoch - bytes.products_epoch) / gpu_link;
 }
 
 CollectiveWish wish_of(const Config& config) {
@@ -61,7 +77,7 @@ namespace {
 
 /// Returns the layout if only the side that is given as `users` may be partitioned.
 ShardedOptions layout_by_users(const Config& config, const TrainOptions& options, const RowLengths& users,
-                               const RowLengths& items, Rank founders, bool lacks_memory) {
+                               const RowLengths& items, Rank founders, bool lacks_memory, double gpu_link) {
   const ReplicationConfig& replication = config.replication;
   const std::string obstacle = obstacle_to_partitioning(config, options, founders);
   if (replication.layout == "partitioned" && !obstacle.empty()) {
@@ -75,10 +91,11 @@ ShardedOptions layout_by_users(const Config& config, const TrainOptions& options
   layout.collective = choose_collective(users.rows, items.rows, options, founders, wish_of(config));
   const CollectiveBytes bytes = collective_bytes(users.rows, items.rows, options, founders);
   const bool has_products = make_row_solver(options)->kernel() == MemoryShape::Solver::kCg;
-  const bool sends_less = !options.traits().solves_rows || layout.collective == Collective::kGrams ||
-                          (has_products && bytes.products_epoch < bytes.factors_epoch);
+  const bool is_faster = !options.traits().solves_rows || layout.collective == Collective::kGrams ||
+                         (has_products && are_products_faster(bytes, options, users.entries() / founders,
+                                                              replication.leases_between_epochs ? 0.0 : gpu_link));
   layout.is_partitioned = replication.layout == "partitioned" ||
-                          (replication.layout == "auto" && obstacle.empty() && (sends_less || lacks_memory));
+                          (replication.layout == "auto" && obstacle.empty() && (is_faster || lacks_memory));
   const bool gathers_factors = options.traits().solves_rows && layout.collective == Collective::kFactors;
   if (layout.is_partitioned && gathers_factors)
     layout.collective = has_products ? Collective::kProducts : Collective::kGrams;
@@ -94,15 +111,15 @@ ShardedOptions layout_by_users(const Config& config, const TrainOptions& options
 }  // namespace
 
 ShardedOptions job_layout(const Config& config, const TrainOptions& options, const RowLengths& users,
-                          const RowLengths& items, Rank founders, bool lacks_memory) {
+                          const RowLengths& items, Rank founders, bool lacks_memory, double gpu_link) {
   const bool is_symmetric = make_row_solver(options)->is_symmetric() && !config.replication.is_asynchronous();
   if (items.rows > users.rows && is_symmetric && founders > 1 && !config.compute.deterministic) {
     const auto [longer, shorter] = std::pair(items, users);
-    ShardedOptions layout = layout_by_users(config, options, longer, shorter, founders, lacks_memory);
+    ShardedOptions layout = layout_by_users(config, options, longer, shorter, founders, lacks_memory, gpu_link);
     layout.is_transposed = layout.is_partitioned;
     if (layout.is_transposed) return layout;
   }
-  return layout_by_users(config, options, users, items, founders, lacks_memory);
+  return layout_by_users(config, options, users, items, founders, lacks_memory, gpu_link);
 }
 
 std::string describe_layout(const Config& config, const TrainOptions& options, const ShardedOptions& layout,

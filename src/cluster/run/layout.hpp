@@ -14,8 +14,10 @@ namespace concerto {
 
 /// The layout, collective, rounds and tiles of a job, without a worker's own place. `lacks_memory`: the replicated
 /// layout does not fit on some worker. Error{kUnsupported} if the settings ask for what cannot be done.
+/// `gpu_link` is from gpu_link_speed().
 [[nodiscard]] ShardedOptions job_layout(const Config& config, const TrainOptions& options, const RowLengths& users,
-                                        const RowLengths& items, Rank founders, bool lacks_memory);
+                                        const RowLengths& items, Rank founders, bool lacks_memory,
+                                        double gpu_link = 0.0);
 
 /// One line for the log on the layout and the reason for it; empty for the replicated layout.
 [[nodiscard]] std::string describe_layout(const Config& config, const TrainOptions& options,

@@ -19,6 +19,7 @@
 #include "setup/memory.hpp"
 #include "setup/train_options.hpp"
 #include "setup/training_memory.hpp"
+#include "train/features/row_priors.hpp"
 
 namespace concerto {
 namespace {
@@ -96,10 +97,9 @@ class WorkerSizes {
     if (layout_->is_partitioned) own.users = static_cast<RowIndex>(share(shape_.users));
     const std::uint64_t backend = job_->is_cuda ? cuda_host_bytes(own) : cpu_working_bytes(own);
     if (!descends_) return backend;
-    // Counts and rates of all users. A GPU needs the offsets of each grid, and the CPU a list of its rows.
-    const std::uint64_t grids = grids_of(*layout_, workers_);
-    return backend + offsets_ / 2 + own_offsets() +
-           (job_->is_cuda ? grids * own_offsets() + 16 * own.entries : 4 * own.entries);
+    // Counts and rates of all users. A GPU needs the counts of each grid, and the CPU a list of its rows.
+    return backend + offsets_ / 2 + own_offsets() + 4 * own.entries +
+           (job_->is_cuda ? grids_of(*layout_, workers_) * own_offsets() : 0);
   }
 
   [[nodiscard]] std::uint64_t synchronous() const {
@@ -151,7 +151,7 @@ class WorkerSizes {
 ShardedOptions layout_of(const WorkerMemory& job, Rank workers, bool lacks_memory) {
   const Dataset& train = job.data->train;
   return job_layout(job.config, job.options, train.lengths(Side::kUsers), train.lengths(Side::kItems), workers,
-                    lacks_memory);
+                    lacks_memory, job.gpu_link);
 }
 
 bool fits(const WorkerMemory& job, Rank workers, std::uint64_t room) {
@@ -184,6 +184,8 @@ std::uint64_t more_on_device(const WorkerMemory& job, const ShardedOptions& layo
   const std::uint64_t row = (std::uint64_t{own.rank} + 2) * sizeof(float);
   const std::uint64_t rows = std::uint64_t{own.users} + own.items;
   std::uint64_t sum = descends ? (grids_of(layout, workers) - 1) * sizeof(float) * rows : 0;
+  const MemoryShape of_model = trained_shape(own, layout);
+  sum += priors_device_bytes(job.options, of_model.users, of_model.items);
   if (layout.only_concludes) {  // Own rows before a step and in 16 bits, and a batch of those of other workers.
     constexpr std::uint64_t kBatchBytes = std::uint64_t{12} << 20U;
     return sum + (descends ? 0 : 2 * row * rows / workers + kBatchBytes);
@@ -271,6 +273,13 @@ ShardedOptions WorkerMemory::layout_for(Rank workers, std::uint64_t room) const 
   return required_bytes(layout, workers) <= room ? layout : layout_of(*this, workers, true);
 }
 
+std::uint64_t WorkerMemory::least_gpu_bytes(Rank workers) const {
+  if (workers == 0)
+    return gpu_training_bytes(config.compute, shape) + priors_device_bytes(options, shape.users, shape.items);
+  const ShardedOptions layout = layout_of(*this, workers, true);
+  return gpu_training_bytes(config.compute, backend_shape(layout, workers)) + more_on_device(*this, layout, workers);
+}
+
 std::optional<Rank> WorkerMemory::fewest_workers(std::uint64_t room) const {
   room -= room / 50;  // The next run may have a little less.
   for (Rank workers = 2; workers <= kBlocksPerTable; ++workers) {
@@ -280,9 +289,10 @@ std::optional<Rank> WorkerMemory::fewest_workers(std::uint64_t room) const {
 }
 
 MemoryVerdict require_rank_memory(const Config& config, const TrainOptions& options, const SharedData& data,
-                                  Engine& engine, const JobEnvironment& job, unsigned local_ranks) {
+                                  Engine& engine, const JobEnvironment& job, unsigned local_ranks, double gpu_link) {
   const Rank workers = job.world_size;
   WorkerMemory memory(config, options, data, engine.pool().size());
+  memory.gpu_link = gpu_link;
   const std::string what = fmt::format("training {} users and {} items at rank {}", memory.shape.users,
                                        memory.shape.items, memory.shape.rank);
   const auto fits_device = [&](const ShardedOptions& layout, Rank count) {
@@ -294,8 +304,10 @@ MemoryVerdict require_rank_memory(const Config& config, const TrainOptions& opti
   const bool is_device_short = !fits_device(layout_of(memory, workers, false), fewest);
   const ShardedOptions on_device = layout_of(memory, workers, is_device_short);
   const MemoryShape largest = memory.backend_shape(on_device, fewest);
-  engine.settle_for(largest, fewest < workers ? shrunk : what, more_on_device(memory, on_device, fewest));
+  engine.settle_for(largest, fewest < workers ? shrunk : what, more_on_device(memory, on_device, fewest),
+                    {.has_features = priors_device_bytes(options, 1, 1) > 0, .is_job = true});
   memory.is_cuda = engine.backend().name() == "cuda";
+  if (!memory.is_cuda) memory.gpu_link = 0.0;
   memory.is_elastic = job.min_ranks > 0;
   data.train.drop_pages();
   // If the whole job is on this machine, the memory of a lost worker is free for the others.

@@ -26,6 +26,8 @@ struct WorkerMemory {
   [[nodiscard]] MemoryShape backend_shape(const ShardedOptions& layout, Rank workers) const;
   /// The layout that a job of so many workers gets if each has `room` bytes.
   [[nodiscard]] ShardedOptions layout_for(Rank workers, std::uint64_t room) const;
+  /// The GPU memory of each of so many workers in the layout that takes the least, or with 0 that of a single process.
+  [[nodiscard]] std::uint64_t least_gpu_bytes(Rank workers) const;
   /// The fewest workers with which the job fits into `room` bytes each; nothing if no number is enough.
   [[nodiscard]] std::optional<Rank> fewest_workers(std::uint64_t room) const;
 
@@ -38,6 +40,7 @@ struct WorkerMemory {
   std::uint64_t freed_bytes = 0;   ///< that each of these workers gains from lost workers on its machine
   bool is_elastic = true;          ///< The job survives the loss of a worker.
   bool is_cuda = false;
+  double gpu_link = 0.0;  ///< See job_layout().
 };
 
 /// What a worker has found about its own memory.
@@ -52,7 +55,7 @@ struct MemoryVerdict {
 /// message names the settings or the number of workers with which it would. `local_ranks` share the machine.
 [[nodiscard]] MemoryVerdict require_rank_memory(const Config& config, const TrainOptions& options,
                                                 const SharedData& data, Engine& engine, const JobEnvironment& job,
-                                                unsigned local_ranks);
+                                                unsigned local_ranks, double gpu_link = 0.0);
 
 /// A rank's samples for the consistency index, as many as it may come to hold.
 [[nodiscard]] std::uint64_t predict_sampling_bytes(const MemoryShape& shape);

@@ -120,7 +120,7 @@ void RankedTraining::make_strong_training() {
   const ReplicationConfig& config = inputs().config.replication;
   const SharedData& data = inputs().data;
   layout_ = job_layout(inputs().config, inputs().options, data.train.lengths(Side::kUsers),
-                       data.train.lengths(Side::kItems), founders_, origin_.lacks_memory);
+                       data.train.lengths(Side::kItems), founders_, origin_.lacks_memory, first_inputs_.gpu_link);
   layout_.rank = job_.rank;
   if (inputs().snapshots != nullptr) inputs().snapshots->set_partitioned_side(layout_.partitioned_side());
   strong_.reset();
@@ -145,7 +145,8 @@ void RankedTraining::load_as_founder() {
                      model_address(inputs().config.output.model),
                      inputs().warm_start ? inputs().options.rank : 0,
                      inputs().options.objective.biases,
-                     inputs().replaced_digest};
+                     inputs().replaced_digest,
+                     inputs().gpu_link};
 }
 
 void RankedTraining::take_origin() {
@@ -190,6 +191,10 @@ void RankedTraining::run(const TrainObserver& shown, const Publish& publish) {
   if (!job_.joins) {
     log_.info(fmt::format("rank {} of {} completed the rendezvous; communicating over {}", job_.rank, founders_,
                           describe_transport(group_->links(roster()), facts_.collectives, is_asynchronous())));
+    const RankLinks links = group_->links(roster());
+    if (job_.rank == 0 && founders_ > 1 && links.are_all_on_gpus && !links.why_not_nccl.empty() && !is_asynchronous())
+      log_.warn("the GPUs exchange their factors through Gloo and host memory, which is much slower than NCCL: " +
+                links.why_not_nccl);
   }
   bool has_nccl = facts_.collectives == "nccl";
   for (bool is_done = false; !is_done;) {

@@ -29,6 +29,7 @@
 #include "base/storage/storage.hpp"
 #include "cluster/checkpoint/snapshot_fit.hpp"
 #include "cluster/rendezvous/job_store.hpp"
+#include "config/gpu_name.hpp"
 #include "pipeline/publication.hpp"
 #include "setup/engine.hpp"
 #include "setup/json_text.hpp"
@@ -116,6 +117,12 @@ int run_train(const TrainArguments& arguments, Console& console) {
   }
   if (arguments.resume && is_first) setup.continue_from(settings_of_checkpoint(config.output.snapshots));
   if (key && is_first) warn_of_what_stays_plain(config, console.log);
+  if (job && named_gpu(config.compute.backend) > 0) {
+    throw Error(
+        ErrorCode::kBadInput,
+        R"(each worker of a job has its own GPU; use "cuda", and select the GPUs with CUDA_VISIBLE_DEVICES or concerto-launch --devices)",
+        "compute.backend");
+  }
   Engine engine(config.compute, console.log, job ? job->local_size : 1);
   if (job) setup.config.compute.threads = engine.pool().size();
   check_abilities(setup.config, setup.options, job.has_value(), engine);

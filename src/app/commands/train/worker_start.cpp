@@ -129,6 +129,7 @@ void WorkerStart::found_under(const Roster& roster) {
       load(team, interruption.get_token());
       enter_phase(JobPhase::kStarting);
       agree_on_settings(team);
+      gpu_link_ = std::ranges::min(team.gather(gpu_link_speed(group_->links(roster), assembly_->of(roster).name())));
       if (!memory_) load_start();
       compare_workers(team);
       least_workers = team.most(memory_->least_workers);
@@ -159,6 +160,7 @@ void WorkerStart::join_training() {
     const OwedWork owed;  // It is a member already if training began just as it joined.
     load({}, run_.signals.token());
     settle_as_founders_did(*settled);
+    gpu_link_ = settled->founder.gpu_link;
     load_start();
   }
   require_like_founder(settled->facts, job_.rank, settled_facts());
@@ -249,8 +251,9 @@ void WorkerStart::load_start() {
   const Log& log = run_.console.log;
   refit_ = run_.for_refit(run_.options.epochs);
   if (refit_data_) refit_.take_data(refit_data_->data, run_.engine, Log());
-  memory_ = std::make_unique<MemoryVerdict>(require_rank_memory(
-      run_.config, run_.options, refit_data_ ? refit_data_->data : data, run_.engine, job_, sharing_workers()));
+  memory_ = std::make_unique<MemoryVerdict>(require_rank_memory(run_.config, run_.options,
+                                                                refit_data_ ? refit_data_->data : data, run_.engine,
+                                                                job_, sharing_workers(), gpu_link_));
   if (is_first_)
     require_disk(predict_model_size(data.train, run_.options, run_.config), disk_of_model(run_.config.output.model),
                  log);
@@ -273,6 +276,7 @@ void WorkerStart::compare_workers(const data::Team& team) {
   require_alike(all);
   has_left_gpu_ = team.any(own.place.uses_gpu != group_->setup().facts.place.uses_gpu);
   if (!has_left_gpu_) return;
+  gpu_link_ = 0.0;
   std::multimap<Rank, RankFacts> workers;
   for (const Rank rank : team.gather(job_.rank)) workers.emplace(rank, all[workers.size()]);
   if (const std::string warning = compare_backends(workers, run_.config.compute.deterministic); !warning.empty())
@@ -290,6 +294,7 @@ void WorkerStart::make_training() {
   }
   RankedInputs inputs{config,        data_->data,   run_.options,  warm_start_,       snapshots_.get(),
                       load_seconds_, memory_.get(), has_left_gpu_, !run_.page.empty()};
+  inputs.gpu_link = gpu_link_;
   if (run_.lineage) inputs.replaced_digest = run_.lineage->digest_at(config.output.model);
   if (refit_data_) {
     inputs.refit = &refit_inputs_.emplace(

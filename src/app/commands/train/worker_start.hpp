@@ -54,6 +54,7 @@ class WorkerStart {
   bool is_first_ = false;
   bool is_settled_ = false;
   bool has_left_gpu_ = false;
+  double gpu_link_ = 0.0;
   double load_seconds_ = 0.0;
   std::unique_ptr<JobData> data_;
   std::unique_ptr<JobData> refit_data_;
