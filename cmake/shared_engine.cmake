@@ -14,10 +14,12 @@ function(concerto_shared_engine target folder)
   target_link_libraries(${target} PRIVATE ${exported_layers})
   # Hiding the rest keeps this CUDA runtime apart from that of other Python packages.
   target_link_options(${target} PRIVATE LINKER:--exclude-libs,ALL LINKER:-Bsymbolic LINKER:--no-undefined)
-  # The last two paths are where pip puts NVIDIA's packages.
+  # pip puts NVIDIA's packages into these folders. The last two are those of CUDA 12.
+  set(nvidia_folders cu13 nccl cublas cuda_runtime)
+  list(TRANSFORM nvidia_folders REPLACE ".+" "$ORIGIN/../../nvidia/\\0/lib")
   set_target_properties(${target} PROPERTIES OUTPUT_NAME concerto_engine LIBRARY_OUTPUT_DIRECTORY ${folder}
     LINKER_LANGUAGE CXX BUILD_WITH_INSTALL_RPATH ON
-    INSTALL_RPATH "$ORIGIN/../../nvidia/cu13/lib;$ORIGIN/../../nvidia/nccl/lib")
+    INSTALL_RPATH "${nvidia_folders}")
 endfunction()
 
 concerto_shared_engine(concerto_engine ${package_folder}/lib)

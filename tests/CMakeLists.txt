@@ -30,7 +30,7 @@ set_source_files_properties(${sources_compiled_alone} conformance/store/store_te
 add_library(concerto_test_headers OBJECT ${empty_source})
 target_precompile_headers(concerto_test_headers PRIVATE ${precompiled_headers} <gtest/gtest.h> <gmock/gmock.h>)
 file(GLOB conformance_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/conformance/*_test.cpp)
-add_library(concerto_conformance OBJECT ${conformance_sources})
+add_library(concerto_conformance OBJECT ${conformance_sources} ${PROJECT_SOURCE_DIR}/src/setup/gpu_checks/resident.cpp)
 target_precompile_headers(concerto_conformance REUSE_FROM concerto_test_headers)
 foreach(target concerto_test_headers concerto_conformance)
   target_include_directories(${target} PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
@@ -195,7 +195,7 @@ set_target_properties(emulated_engine PROPERTIES EXCLUDE_FROM_ALL ON)
 
 # The suite of the backends, linked with each list of cases. Both cuda libraries define the cuda backend: a program has one
 # of them.
-set(conformance_libraries concerto_kernels_reference concerto_model concerto_data)
+set(conformance_libraries concerto_train concerto_kernels_reference concerto_model concerto_data)
 concerto_test_program(conformance "$<TARGET_OBJECTS:concerto_conformance>;conformance/cases_cpu_and_device.cpp"
   concerto_kernels_cuda concerto_kernels_cpu ${conformance_libraries})
 concerto_test_program(conformance_cuda_on_host

@@ -14,11 +14,12 @@ endfunction()
 # hold workers to limits of a second.
 set(emulation conformance_cuda_on_host conformance_cuda_on_host_more kernels_cuda_solvers)
 set_tests_properties(${emulation} conformance sim sim_more cluster_async cluster_sync configs_test container_test
-  joining_test outages_test simulated_gpu_test PROPERTIES PROCESSORS 2)
+  joining_test outages_test simulated_gpu_test gpu_defaults_test PROPERTIES PROCESSORS 2)
 # A new build knows no times. This order alternates between tests that compute and tests that wait, so that the
 # processors stay busy, and it leaves the short tests for the end.
 set(cost 1000)
-foreach(test configs_test stress_test simulated_gpu_test detection_test partitions_test conformance_store slurm_test
+foreach(test configs_test stress_test simulated_gpu_test detection_test gpu_defaults_test
+    partitions_test conformance_store slurm_test
     conformance etcd_test job_test kernels_cuda_solvers lost_launchers_test operations_test conformance_cuda_on_host
     surroundings_test kubernetes_test conformance_cuda_on_host_more doctor_test container_test compatibility_test
     serve_job_test package_test drain_test outages_test s3_test conformance_communicator cluster_test joining_test

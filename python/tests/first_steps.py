@@ -41,12 +41,14 @@ def first_steps():
 
 
 def gpu_libraries():
+    """A toolkit on this machine must not help, so each library has to come from pip's packages."""
     done = subprocess.run([SCRIPTS / "concerto", "doctor"], capture_output=True, text=True, check=False,
                           env={"LD_DEBUG": "libs"})
-    assert re.search(r"calling init: .*/concerto_mf/.*/nvidia/nccl/lib/libnccl.so.2", done.stderr)
+    for library in ("libnccl.so.2", "libcudart.so.1[23]"):
+        assert re.search(rf"calling init: .*/concerto_mf/.*/nvidia/\w+/lib/{library}", done.stderr), library
     # Without a driver, cuBLAS is never loaded. It must be in a folder that the loader has searched.
     searched = {folder for line in re.findall(r"search path=(\S+)", done.stderr) for folder in line.split(":")}
-    assert any("concerto_mf" in folder and pathlib.Path(folder, "libcublas.so.13").exists() for folder in searched)
+    assert any("concerto_mf" in folder and any(pathlib.Path(folder).glob("libcublas.so.1?")) for folder in searched)
 
 
 if __name__ == "__main__":

@@ -26,6 +26,14 @@ struct RowRun {
   friend bool operator==(const RowRun&, const RowRun&) = default;
 };
 
+/// Random factors: `scale` times normal_at(), or times the 16-bit numbers of rng::positive_block().
+struct FirstValues {
+  std::uint64_t seed = 0;
+  Side side = Side::kUsers;
+  bool is_positive = false;
+  double scale = 1.0;
+};
+
 class DeviceMemory {
  public:
   virtual ~DeviceMemory() = default;
@@ -93,6 +101,8 @@ class Device {
   /// Copies the factors and biases of a table. The copy can only be read to the host.
   [[nodiscard]] virtual std::unique_ptr<Buffer> copy_table(const Buffer& table) = 0;
   virtual void fill_factors(Buffer& table, RowRange rows, float value) = 0;
+  /// The rows of a run have global numbers, and its offset is the first of them in the table.
+  virtual void draw_factors(Buffer& table, std::span<const RowRun> runs, const FirstValues& values) = 0;
 
   // Rows in packed form: the factors, then the bias if the table has biases, then the rate if `has_rates`.
   virtual void pack_rows(const Buffer& table, std::span<const RowRun> runs, bool has_rates, float* to) = 0;

@@ -354,8 +354,8 @@ const std::vector<KeyRule>& rules() {
        "older factors."},
       {"replication.layout", WordKey{at<&Config::replication, &ReplicationConfig::layout>, kLayouts},
        "Where the factors of the longer side, users or items, are kept. With \"replicated\", every worker has all of "
-       "them. With \"partitioned\", each worker has only its own. \"auto\" partitions them if that causes less "
-       "traffic, or if the replicated layout does not fit in memory."},
+       "them. With \"partitioned\", each worker has only its own. \"auto\" partitions them if that is predicted to "
+       "be faster, or if the replicated layout does not fit in memory."},
       {"replication.collective", WordKey{at<&Config::replication, &ReplicationConfig::collective>, kMoves},
        "What synchronous ALS workers exchange: the updated factors (\"factors\"), or partial Gram matrices of the "
        "items (\"grams\"). The softmax loss sends gradients in their place. With \"grams\", user factors need not be "

@@ -144,7 +144,7 @@ void describe_sizing(const WorkerMemory& job, std::uint64_t total, std::uint64_t
 }
 
 void describe_gpu_memory(WorkerMemory job, Rank ranks, Facts& facts) {
-  if (job.options.feature_strength > 0.0) job.data->features.give_to(job.options);
+  job.data->features.give_to(job.options);
   const std::uint64_t free = gpu_free_bytes(job.config.compute);
   Rank enough = 1;
   while (enough <= kBlocksPerTable && job.least_gpu_bytes(enough > 1 ? enough : 0) > free) ++enough;
@@ -222,8 +222,8 @@ void run_gpu_check(const Config& config, Rank ranks, std::optional<MemoryShape> 
       shape = memory_shape(train_options(config));
       shape->users = kNoRow;
     }
-    const bool has_features = !config.data.user_features.empty() || !config.data.item_features.empty();
-    facts.gpu_failure = check_gpu(config.compute, *shape, {has_features, ranks > 0});
+
+    facts.gpu_failure = check_gpu(config.compute, *shape, {.has_features = true, .is_job = ranks > 0});
   } catch (const Error& error) {
     facts.is_gpu_checked = false;
     facts.cuda_obstacle = "the GPU self-check could not run: " + error.message();

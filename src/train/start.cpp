@@ -15,7 +15,8 @@
 #include "concerto/model/first_values.hpp"
 #include "concerto/train/salvage.hpp"
 
-#include "data/dataset/pair_hash.hpp"
+#include "base/random/philox.hpp"
+#include "train/row_store.hpp"
 #include "train/solvers/row_solver.hpp"
 #include "train/solvers/support.hpp"
 
@@ -93,14 +94,17 @@ ThreadPool threads_to_draw(const TrainOptions& options, const TableShape& shape)
       static_cast<unsigned>(std::min<std::uint64_t>(FactorTable::bytes(shape) / kBytesOfAThread + 1, most)));
 }
 
+float positive_unit(const TrainOptions& options) {
+  return static_cast<float>(options.init_stddev * std::sqrt(12.0 / options.rank) / 65'536.0);
+}
+
 /// Uniform values from 0, with the standard deviation of normal ones. A hash gives four of them.
 void draw_positive(const TrainOptions& options, RowIndex row, std::span<float> values) {
-  constexpr std::uint64_t kIncrement = 0x9e3779b97f4a7c15U;
-  const auto unit = static_cast<float>(options.init_stddev * std::sqrt(12.0 / options.rank) / 65'536.0);
-  const std::uint64_t key = data::mix_bits(data::mix_bits(options.seed) + kIncrement * row);
+  const float unit = positive_unit(options);
+  const std::uint64_t seed = options.seed;
   std::uint64_t bits = 0;
   for (std::size_t c = 0; c < values.size(); ++c, bits >>= 16U) {
-    if (c % 4 == 0) bits = data::mix_bits(key + kIncrement * (c + 1));
+    if (c % 4 == 0) bits = rng::positive_block(seed, row, c);
     values[c] = unit * static_cast<float>(static_cast<std::uint16_t>(bits));
   }
 }
@@ -150,6 +154,32 @@ FactorTable start_values(const TrainOptions& options, Side side, const RowLength
     });
   }
   return table;
+}
+
+bool can_start_on_device(const TrainOptions& options) {
+  return !options.nonnegative &&
+         loss_of(options.objective).reserved_factors == 0;  // RowSolver::constrain() does nothing.
+}
+
+void start_on_device(Backend& backend, const TrainOptions& options, Side side, const RowLengths& lengths,
+                     RowStore& store) {
+  const bool is_positive = make_row_solver(options)->starts_positive();
+  const FirstValues first{
+      options.seed, side, is_positive,
+      is_positive ? positive_unit(options) : options.init_stddev / std::sqrt(static_cast<double>(options.rank))};
+  const std::vector<RowRange> held = store.factors().held();
+  std::vector<RowRun> runs;
+  for (const RowRange rows : held) {
+    if (store.has_rates())
+      backend.write_state(store.buffer(), store.numbers().local(rows), store.rates().subspan(rows.begin, rows.size()));
+    for (RowIndex row = rows.begin; row < rows.end; ++row) {
+      if (lengths.count(row) == 0 && !options.keeps_empty_rows) continue;
+      if (runs.empty() || runs.back().rows.end != row) runs.push_back({{row, row}, store.numbers().local(row)});
+      ++runs.back().rows.end;
+    }
+  }
+  if (!is_positive || side == Side::kUsers) device_of(backend)->draw_factors(store.buffer(), runs, first);
+  for (const RowRange rows : held) store.note_changed(rows);
 }
 
 bool all_finite(const FactorTable& table, RowRange rows) {

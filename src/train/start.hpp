@@ -45,4 +45,11 @@ void require_meaning(const Objective& objective, const ValueRange& values);
 /// The number of threads that a run may use on the host.
 [[nodiscard]] unsigned threads_of(const TrainOptions& options);
 
+class RowStore;
+/// Has a GPU draw the values of start_values() without a warm start, for the rows that a store of zeros holds. A rare
+/// value may differ in its last bit.
+void start_on_device(Backend& backend, const TrainOptions& options, Side side, const RowLengths& lengths,
+                     RowStore& store);
+[[nodiscard]] bool can_start_on_device(const TrainOptions& options);
+
 }  // namespace concerto

@@ -20,6 +20,21 @@ namespace {
 
 using Clock = std::chrono::steady_clock;
 
+/// Keeps several minima and maxima, so that the loop vectorizes.
+ValueRange range_of_values(std::span<const float> values) {
+  constexpr std::size_t kLanes = 64;
+  std::vector lows(kLanes, std::numeric_limits<float>::infinity());
+  std::vector highs(kLanes, -lows.front());
+  for (std::size_t first = 0; first < values.size(); first += kLanes) {
+    for (std::size_t k = 0; k < std::min(kLanes, values.size() - first); ++k) {
+      const float value = values[first + k];
+      lows[k] = value < lows[k] ? value : lows[k];
+      highs[k] = value > highs[k] ? value : highs[k];
+    }
+  }
+  return {std::ranges::min(lows), std::ranges::max(highs)};
+}
+
 double seconds_between(Clock::time_point begin, Clock::time_point end) {
   return std::chrono::duration<double>(end - begin).count();
 }
@@ -52,12 +67,7 @@ Exchange Training::facts() {
   for (Rank r = 0; r < run_.sharding.ranks; ++r) {
     exchange.blocks.push_back({r, (chunks + 2 * std::size_t{r}) * sizeof(double), 2 * sizeof(double)});
   }
-  float low = std::numeric_limits<float>::infinity();
-  float high = -low;
-  for (const float value : entries.values) {  // without the branches of minmax_element, which values make unpredictable
-    low = std::min(low, value);
-    high = std::max(high, value);
-  }
+  const auto [low, high] = range_of_values(entries.values);
   const std::size_t mine = (chunks + 2 * std::size_t{run_.sharding.rank}) * sizeof(double);
   put_double(facts_, mine, low);
   put_double(facts_, mine + sizeof(double), high);

@@ -57,15 +57,23 @@ void TrainingRun::create_tables(const std::optional<WarmStart>& warm_start, std:
   starts_warm = warm_start.has_value();
   for (const Side side : {Side::kUsers, Side::kItems}) {
     TrainedTable& mine = table(side);
-    // Beside the backend, which waits for fresh memory meanwhile. Where no thread can be had, afterwards.
-    auto values = std::async(std::launch::async | std::launch::deferred, [&] {
-      const WorkingThread working;
-      return start_values(options, model_side(side), lengths(side), warm_start,
-                          is_partitioned(side) ? std::optional(mine.own) : std::nullopt);
-    });
-    create_store(side, host[static_cast<std::size_t>(side)]);
-    mine.store.assign(values.get());
-    mine.store.upload();
+    // Items are drawn on the host, because the CPUs and GPUs of a job must begin with the same bits of them.
+    if (device != nullptr && side == Side::kUsers && !starts_warm && can_start_on_device(options)) {
+      create_store(side, RowStore::HostRows::kSeparate);
+      mine.store.assign(is_partitioned(side) ? FactorTable::partial(shape(side)) : FactorTable(shape(side)));
+      for (const RowRange rows : mine.own) mine.store.factors().hold(rows);
+      start_on_device(backend, options, model_side(side), lengths(side), mine.store);
+    } else {
+      // Beside the backend, which waits for fresh memory meanwhile. Where no thread can be had, afterwards.
+      auto values = std::async(std::launch::async | std::launch::deferred, [&] {
+        const WorkingThread working;
+        return start_values(options, model_side(side), lengths(side), warm_start,
+                            is_partitioned(side) ? std::optional(mine.own) : std::nullopt);
+      });
+      create_store(side, host[static_cast<std::size_t>(side)]);
+      mine.store.assign(values.get());
+      mine.store.upload();
+    }
     mine.stamp(mine.all_rows(), 0);
     // This loads the kernels that cuBLAS chooses for the table. Loading one beside an exchange could block the abort.
     if (device != nullptr && sharding.ranks > 1 && objective.needs_gram()) (void)backend.gram(mine.store.buffer());

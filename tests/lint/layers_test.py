@@ -63,7 +63,8 @@ FOLDERS = {
     "src/base/storage": (["base"], ["fmt", "posix", "loader"], []),
     "src/base/progress": (["base"], ["fmt", "posix"], []),
     "src/arrow_module": (["base"], ["arrow"], []),
-    "src/data": (["base", "data"], ["fmt", "zlib", "xxhash", "posix"], ["src/data/bytes", "src/data/text"]),
+    "src/data": (["base", "data"], ["fmt", "zlib", "xxhash", "posix"],
+                 ["src/base/random", "src/data/bytes", "src/data/text"]),
     "src/data/bytes": (["base", "data"], ["fmt", "iconv", "simdjson", "posix"],
                        ["src/data/compression", "src/data/handoff", "src/data/text"]),
     "src/data/compression": (["base"], ["fmt", "zlib", "zstd", "bzip2", "lzma"], []),
@@ -75,10 +76,11 @@ FOLDERS = {
     "src/compute": (KERNELS, [], []),
     "kernels/reference": (KERNELS, ["fmt"], ["src/compute"]),
     "kernels/cpu": (KERNELS, ["fmt", "highway"], ["src/compute"]),
-    "kernels/cuda": (KERNELS, ["fmt"], ["kernels/cuda/nvidia/device", "src/compute"]),
+    "kernels/cuda": (KERNELS, ["fmt"], ["kernels/cuda/nvidia/device", "src/base/random", "src/compute"]),
     "kernels/cuda/nvidia": (KERNELS, ["fmt", "cuda", "loader"], ["kernels/cuda/runtime", "src/base"]),
     "kernels/cuda/nvidia/device": ([], ["cuda"], ["kernels/cuda/nvidia", "kernels/cuda/runtime", "src/base"]),
-    "src/train": ([*KERNELS, "train"], ["fmt"], ["src/compute", "src/data/dataset", "src/data/streaming"]),
+    "src/train": ([*KERNELS, "train"], ["fmt"],
+                  ["src/base/random", "src/compute", "src/data/dataset", "src/data/streaming"]),
     "src/config": (ONE_MACHINE, ["fmt"], ["src/base", "src/data/features", "src/data/text"]),
     "src/config/toml": (ONE_MACHINE, ["fmt", "toml++"], ["src/config"]),
     "src/setup": (ONE_MACHINE, ["fmt", "nlohmann", "posix"],
@@ -139,7 +141,7 @@ FOLDERS = {
 
 # The tables of losses and solvers are constants that every layer from the model up may read.
 SHARED_TABLES = ("src/model/losses.hpp", "src/train/solvers/support.hpp", "src/config/period.hpp",
-                 "src/config/value_kind.hpp", "src/train/metrics/statistics.hpp")
+                 "src/config/value_kind.hpp", "src/config/gpu_name.hpp", "src/train/metrics/statistics.hpp")
 
 # Training on one machine includes none of this, not even through another header.
 CLUSTER = ("src/cluster/", "src/comm/", "src/legacy/", *(f"include/concerto/{name}/" for name in CLUSTER_CONTRACTS))

@@ -138,15 +138,9 @@ struct Shape {
   return work;
 }
 
-/// Triples to both orientations on the device: read once, a key and a value of an entry written and read once for each
-/// orientation's sort at least, both orientations written.
-[[nodiscard]] inline Work build_work(RowIndex users, RowIndex items, EntryIndex entries) {
-  const double n = static_cast<double>(entries);
-  return {.stream_bytes = n * 12.0 + 2.0 * n * 24.0 + 2.0 * n * kEntryBytes + 8.0 * (double{1} * users + items)};
-}
-/// What crosses the bus: user, item, value.
-[[nodiscard]] inline double triple_bytes(EntryIndex entries) {
-  return 12.0 * static_cast<double>(entries);
+/// The grid of SGD: the columns are read to be counted, and then the entries are read and written.
+[[nodiscard]] inline Work build_work(EntryIndex entries) {
+  return {.stream_bytes = static_cast<double>(entries) * (4.0 + 2.0 * kEntryBytes)};
 }
 
 /// Both orientations as the backend holds them.

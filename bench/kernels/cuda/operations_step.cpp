@@ -21,6 +21,16 @@ Shape user_shape(const Bench& bench, std::uint32_t rank) {
 
 }  // namespace
 
+json run_build(Bench& bench) {
+  const CompressedMatrix by_user = copy_to_host(bench.stream(), *bench.ratings().by_user);
+  const CompressedMatrix by_item = copy_to_host(bench.stream(), *bench.ratings().by_item);
+  const auto build = [&] { (void)bench.backend.load_grid(by_user.view(), by_item.view()); };
+  json rows = json::array();
+  rows.push_back(row(bench, "the SGD grid from host memory", time_on(bench.stream(), bench.repeat, build),
+                     build_work(bench.shape.entries)));
+  return {{"rows", rows}};
+}
+
 json run_sgd(Bench& bench) {
   json rows = json::array();
   const CompressedMatrix by_user = copy_to_host(bench.stream(), *bench.ratings().by_user);

@@ -237,6 +237,7 @@ class CudaBackend final : public Backend, public Device {
   [[nodiscard]] std::unique_ptr<DeviceTile> make_system_tile() override;
   [[nodiscard]] std::unique_ptr<DeviceRidge> make_ridge(const RidgeProblem& problem) override;
   void fill_factors(Buffer& buffer, RowRange rows, float value) override;
+  void draw_factors(Buffer& buffer, std::span<const RowRun> runs, const FirstValues& values) override;
   void subtract(std::span<float> values, const float* others) override;
   [[nodiscard]] std::unique_ptr<Buffer> load_test_set(const HeldOut& part) override;
   [[nodiscard]] ErrorSums test_errors(const Buffer& test_set, const Buffer& users, const Buffer& items, double mean,

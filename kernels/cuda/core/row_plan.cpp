@@ -2,13 +2,21 @@
 #include "core/row_plan.hpp"
 
 #include <algorithm>
+#include <numeric>
 
 namespace concerto::cuda {
 namespace {
 
+/// A stable counting sort, since no row is longer than a segment.
 void longest_first(std::vector<WorkItem>& items) {
-  std::stable_sort(items.begin(), items.end(),
-                   [](const WorkItem& a, const WorkItem& b) { return a.length > b.length; });
+  if (items.empty()) return;
+  const std::size_t longest = std::ranges::max(items, {}, &WorkItem::length).length;
+  std::vector<std::size_t> places(longest + 2);
+  for (const WorkItem& item : items) ++places[longest - item.length + 1];
+  std::partial_sum(places.begin(), places.end(), places.begin());
+  std::vector<WorkItem> sorted(items.size());
+  for (const WorkItem& item : items) sorted[places[longest - item.length]++] = item;
+  items = std::move(sorted);
 }
 
 /// Segments of nearly equal length, so that none is a short rest.

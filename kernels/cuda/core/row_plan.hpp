@@ -51,7 +51,7 @@ struct RowPlan {
 };
 
 /// The plan of [rows.begin, rows.end). `counted` gives each row's number of entries that count; empty: all do. Rows
-/// that have entries but none that counts are empty. O(rows log rows).
+/// that have entries but none that counts are empty. O(rows).
 [[nodiscard]] RowPlan plan_rows(std::span<const EntryIndex> offsets, std::span<const EntryIndex> counted, RowRange rows,
                                 const PlanLimits& limits);
 [[nodiscard]] RowPlan plan_ranges(std::span<const EntryIndex> offsets, std::span<const EntryIndex> counted,

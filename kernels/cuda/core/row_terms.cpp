@@ -1,6 +1,8 @@
 // Penalties and plans of rows, cached in the ratings they belong to.
 #include "core/row_terms.hpp"
 
+#include <array>
+
 namespace concerto::cuda {
 
 std::span<const EntryIndex> counted_entries(const RatingsBuffer& ratings, const Objective& objective) noexcept {
@@ -19,7 +21,15 @@ RowTerms make_row_terms(MemoryPool& pool, const Stream& stream, std::span<const 
   std::vector<float> penalties(counts.size());
   std::vector<float> divisors(objective.biases ? counts.size() : 0);
   std::vector<float> bias_penalties(divisors.size());
+  std::array<std::size_t, 1024> earlier{};  // A row whose count was seen before takes no powers.
   for (std::size_t r = 0; r < counts.size(); ++r) {
+    if (const std::size_t same = std::exchange(earlier[counts[r] % earlier.size()], r);
+        same < r && counts[same] == counts[r]) {
+      penalties[r] = penalties[same];
+      if (objective.biases) bias_penalties[r] = bias_penalties[same];
+      if (objective.biases) divisors[r] = divisors[same];
+      continue;
+    }
     const auto count = static_cast<double>(counts[r]);
     penalties[r] = static_cast<float>(objective.penalty(count, column_count));
     if (objective.biases) {

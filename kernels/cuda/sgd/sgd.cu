@@ -35,6 +35,7 @@
 #include "core/shadow.hpp"
 #include "device/launch.cuh"
 #include "sgd/sgd_buffer.cuh"
+#include "sgd/sgd_update.cuh"
 
 namespace concerto::cuda {
 namespace {
@@ -356,7 +357,8 @@ const DecayWeights& decay_weights(MemoryPool& pool, const Stream& stream, const 
   for (const DecayWeights& known : grid.weights) {
     if (known.exponent == exponent) return known;
   }
-  const auto upload = [&](const std::vector<EntryIndex>& counts, const std::vector<bool>& is_in_grid) {
+  const auto upload = [&](std::vector<EntryIndex> counts, const std::vector<bool>& is_in_grid) {
+    for (std::size_t r = 0; r < counts.size(); ++r) counts[r] = is_in_grid[r] ? counts[r] : 0;  // These take no power.
     std::vector<float> weights = sgd_decay_weights(counts, exponent);
     for (std::size_t r = 0; r < weights.size(); ++r) {
       weights[r] = is_in_grid[r] ? std::max(weights[r], std::numeric_limits<float>::min()) : 0.0F;

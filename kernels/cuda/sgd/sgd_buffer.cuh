@@ -6,7 +6,6 @@
 
 #include "core/cuda_backend.hpp"
 #include "sgd/sgd_grid.hpp"
-#include "sgd/sgd_update.cuh"
 
 namespace concerto::cuda {
 

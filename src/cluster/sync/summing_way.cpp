@@ -116,9 +116,12 @@ class SummingWay final : public ShardedWay {
       gram_.reserve(totals.size());
       totals = gram_.floats({0, totals.size()});
       inputs_.problem.gram = totals.first(gram_floats());
+      add_in_worker_order(parts, totals);
+      run_.priors(Side::kUsers).take_sums(totals.subspan(gram_floats()));
+    } else {
+      add_in_worker_order(parts, totals);
     }
-    add_in_worker_order(parts, totals);
-    if (step.round == 0) run_.priors(Side::kUsers).take_sums(totals.subspan(gram_floats()));
+
     const RowRange slice = slice_of(slot.tile, run_.sharding.rank);
     if (slice.size() > 0 && slot.pass == 0) add_item_priors(slice, totals);
     const BufferPart own = results_of(slot, run_.sharding.rank);
@@ -322,11 +325,9 @@ class SummingWay final : public ShardedWay {
 
   /// A prior is one more term of an item's right side, and so of its first residual.
   void add_item_priors(RowRange slice, std::span<float> totals) {
-    RowPriors& priors = run_.priors(Side::kItems);
-    if (!priors.is_used()) return;
     const std::size_t floats = totals.size() / slice.size();
     const std::size_t right = passes_ > 1 ? 0 : SystemLayout{run_.options.rank}.right();
-    priors.add_to_sums(slice, totals, floats, right);
+    run_.priors(Side::kItems).add_to_sums(slice, totals, floats, right);
   }
 
   void sum_tile(const StepId& step, Slot& slot) {

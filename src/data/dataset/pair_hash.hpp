@@ -13,16 +13,11 @@
 #include "concerto/data/local_rows.hpp"
 #include "concerto/data/reader.hpp"
 
+#include "base/random/philox.hpp"
+
 namespace concerto::data {
 
-/// Each bit of the result depends on every bit given. One to one.
-/// Source: the output function of SplitMix64 (Steele, Lea and Flood 2014).
-[[nodiscard]] constexpr std::uint64_t mix_bits(std::uint64_t bits) noexcept {
-  bits += 0x9e3779b97f4a7c15U;
-  bits = (bits ^ (bits >> 30U)) * 0xbf58476d1ce4e5b9U;
-  bits = (bits ^ (bits >> 27U)) * 0x94d049bb133111ebU;
-  return bits ^ (bits >> 31U);
-}
+using rng::mix_bits;
 
 /// Of an id that is a number, and of any id as text: 17 and "17" are one id, "017" is another.
 [[nodiscard]] constexpr std::uint64_t hash_of_id(std::uint64_t number) noexcept {

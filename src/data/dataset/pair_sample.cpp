@@ -23,13 +23,14 @@ std::vector<std::uint64_t> hashes_up_to(std::uint64_t limit, const CompressedRow
                                         const IdMap& users, const IdMap& items, ThreadPool& pool) {
   const RowLengths lengths(entries);
   const data::RowHashes of_users = data::hashes_of_rows(users, numbers, &lengths, pool);
-  const data::RowHashes of_items = data::hashes_of_rows(items, {}, nullptr, pool);
+  data::RowHashes of_items = data::hashes_of_rows(items, {}, nullptr, pool);
+  for (std::uint64_t& hash : of_items) hash = data::mix_bits(hash);  // This half of hash_of_pair() is done once.
   std::vector<std::vector<std::uint64_t>> found(pool.size());
   stream_rows(entries, [&](RowRange rows) {
     pool.parallel_for(rows.size(), kRowsOfATask, [&](std::size_t begin, std::size_t end, unsigned worker) {
       for (std::size_t user = rows.begin + begin; user < rows.begin + end; ++user) {
         for (const RowIndex item : entries.row_columns(static_cast<RowIndex>(user))) {
-          const std::uint64_t hash = data::hash_of_pair(of_users[user], of_items[item]);
+          const std::uint64_t hash = data::mix_bits(of_users[user] ^ of_items[item]);
           if (hash <= limit) found[worker].push_back(hash);
         }
       }

@@ -50,6 +50,20 @@ std::vector<RowIndex> chunks_of(RowIndex rows, std::span<const RowRange> ranges)
   return chunks;
 }
 
+/// Whether columns fall only from one row to the next, and are in range. The long loop vectorizes.
+bool are_rows_sound(const RowLengths& lengths, RowRange rows, std::span<const RowIndex> columns,
+                    RowIndex column_count) {
+  std::size_t falls = 0;
+  for (std::size_t k = 1; k < columns.size(); ++k) falls += columns[k] < columns[k - 1] ? 1 : 0;
+  for (RowIndex row = rows.begin; row < rows.end; ++row) {
+    if (lengths.count(row) == 0) continue;
+    const EntryIndex end = lengths.offsets[row + 1] - lengths.offsets[rows.begin];
+    if (columns[end - 1] >= column_count) return false;
+    if (end < columns.size()) falls -= columns[end] < columns[end - 1] ? 1 : 0;
+  }
+  return falls == 0;
+}
+
 }  // namespace
 
 PreparedDirectory::PreparedDirectory(const fs::path& folder, ThreadPool& pool)
@@ -156,7 +170,8 @@ void PreparedDirectory::verify_chunk(const Matrix& matrix, RowIndex chunk, std::
   compare(matrix.name + ".columns", std::as_bytes(columns));
   if (!values.empty()) compare(matrix.name + ".values", std::as_bytes(values));
   const EntryIndex first = matrix.lengths.offsets[rows.begin];
-  for (RowIndex row = rows.begin; row < rows.end; ++row) {
+  const bool is_sound = are_rows_sound(matrix.lengths, rows, columns, matrix.column_count);
+  for (RowIndex row = rows.begin; !is_sound && row < rows.end; ++row) {
     const std::span<const RowIndex> own =
         columns.subspan(matrix.lengths.offsets[row] - first, matrix.lengths.count(row));
     if (!own.empty() && (!std::ranges::is_sorted(own) || own.back() >= matrix.column_count)) {
@@ -164,8 +179,9 @@ void PreparedDirectory::verify_chunk(const Matrix& matrix, RowIndex chunk, std::
               fmt::format("column indices are unsorted or out of range in row {}", row));
     }
   }
-  const auto bad = std::ranges::find_if(values, [](float v) { return !std::isfinite(v); });
-  if (bad != values.end()) {
+  unsigned not_finite = 0;
+  for (const float value : values) not_finite |= std::isfinite(value) ? 0U : 1U;
+  if (not_finite != 0) {
     corrupt(path(matrix.name + ".values"), fmt::format("a value is not finite in rows {} to {}", rows.begin, rows.end));
   }
 }

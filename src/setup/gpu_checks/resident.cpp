@@ -1,6 +1,8 @@
 // See resident.hpp.
 #include "setup/gpu_checks/resident.hpp"
 
+#include <cmath>
+
 #include "train/features/ridge.hpp"
 #include "train/metrics/resident_test_set.hpp"
 #include "train/row_store.hpp"
@@ -67,6 +69,13 @@ void check_row_copies(Backend& backend, const FactorTable& table, Recorder& reco
     rows = backend.create_table(table.shape());
     device->upload_rounded(std::array{std::span<const std::byte>(rounded)}, all, *rows);
   }
+  recorder.record(backend, *rows, table.shape());
+
+  recorder.begin("random factors");
+  FactorTable drawn(table.shape());
+  if (device == nullptr) initialize(drawn, Side::kUsers, 1, std::sqrt(table.rank()));
+  rows = upload(backend, drawn);
+  if (device != nullptr) device->draw_factors(*rows, runs, {.seed = 1});
   recorder.record(backend, *rows, table.shape());
 
   recorder.begin("finiteness and checksums");

@@ -42,7 +42,7 @@ std::uint64_t priors_device_bytes(const TrainOptions& options, RowIndex users, R
   std::uint64_t bytes = 0;
   for (const Side side : {Side::kUsers, Side::kItems}) {
     const auto& features = options.features[static_cast<std::size_t>(side)];
-    if (!features || !takes_priors(options.solver)) continue;
+    if (!features || !takes_priors(options.solver) || options.feature_strength == 0.0) continue;
     const CompressedMatrix& matrix = features->by_row;
     bytes += (side == Side::kUsers ? users : items) * row_bytes + 17 * matrix.columns.size() +
              matrix.rows * (sizeof(Ridge::Slice) + 12) +

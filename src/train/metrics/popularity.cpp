@@ -48,9 +48,9 @@ ItemPopularity::ItemPopularity(std::span<const float> scores, std::span<const Ro
 
 void value_sums_of(const CompressedRows& matrix, RowRange rows, std::span<double> sums) {
   for (RowIndex row = rows.begin; row < rows.end; ++row) {
-    double sum = 0.0;
-    for (EntryIndex i = matrix.offsets[row]; i < matrix.offsets[row + 1]; ++i) sum += matrix.value(i);
-    sums[row] = sum;
+    const std::span<const float> values = matrix.row_values(row);
+    sums[row] =
+        values.empty() ? static_cast<double>(matrix.count(row)) : std::accumulate(values.begin(), values.end(), 0.0);
   }
 }
 

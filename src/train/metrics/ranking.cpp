@@ -12,6 +12,15 @@
 namespace concerto {
 namespace {
 
+/// A binary search whose only branch does not depend on the items, and so is predicted well.
+bool has_item(std::span<const RowIndex> ascending, RowIndex item) {
+  if (ascending.empty()) return false;
+  std::size_t first = 0;
+  for (std::size_t size = ascending.size(); size > 1; size -= size / 2)
+    first += static_cast<std::size_t>(ascending[first + size / 2] <= item) * (size / 2);
+  return ascending[first] == item;
+}
+
 /// Places count from 0.
 double place_divisor(MetricKind kind, std::size_t place) {
   if (kind == MetricKind::kNdcg) return std::log2(static_cast<double>(place) + 2.0);
@@ -113,12 +122,10 @@ std::uint64_t RankingSums::count_wanted(RowIndex user, const CompressedRows& hel
                                         std::span<const std::uint32_t> unknown) const {
   const std::span<const RowIndex> relevant = held_out.row_columns(user);
   const std::span<const RowIndex> hidden = masked(seen, user);
-  auto next = hidden.begin();
   std::uint64_t wanted = unknown.empty() ? 0 : unknown[user];
   for (std::size_t i = 0; i < relevant.size(); ++i) {
-    while (next != hidden.end() && *next < relevant[i]) ++next;
     const bool is_duplicate = i > 0 && relevant[i] == relevant[i - 1];
-    wanted += is_duplicate || (next != hidden.end() && *next == relevant[i]) ? 0 : 1;
+    wanted += is_duplicate || has_item(hidden, relevant[i]) ? 0 : 1;
   }
   return wanted;
 }

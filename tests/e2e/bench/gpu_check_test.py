@@ -337,8 +337,11 @@ if shard == 2: os.abort()
         self.implicit(has_cuda=True)
         self.assertIn("| implicit | implicit 9.9, ALS epoch | 50.00 |", self.check("implicit").stdout)
 
-    def test_at_most_twenty_cases_are_sanitized(self):
-        self.assertLessEqual(len(load().SANITIZED), 20)
+    def test_few_cases_are_sanitized_and_all_of_them_exist(self):
+        self.assertLessEqual(len(load().SANITIZED), 30)
+        sources = "".join(path.read_text() for path in pathlib.Path(__file__).parents[2].glob("conformance/*_test.cpp"))
+        for name in load().SANITIZED:
+            self.assertTrue(f"TEST_P({name.replace('.', ', ')})" in sources, name)
 
 
 if __name__ == "__main__":

@@ -1,85 +1,26 @@
 #!/usr/bin/env python3
 """Training on simulated GPUs (tests/support/fake_nccl/simulated_gpu.hpp) whose factors stay in device memory."""
-import json
 import os
-import pathlib
 import re
 import signal
 import unittest
 
-from launching import LaunchingTest, children_of
-from mock_gpus import is_rank, mock_environment
-
-EMULATED = os.environ.get("CONCERTO_EMULATED", "")
-CONFIG = """
-[data]
-train = "data"
-
-[model]
-rank = 12
-regularization = 0.05
-
-[solver]
-epochs = 3
-
-[compute]
-backend = "cuda"
-threads = 1
-
-[replication]
-digest_every = 1
-
-[output]
-model = "model"
-report = "report.json"
-"""
-IMPLICIT = ("model.objective=implicit",)
-PRECONDITIONED = (*IMPLICIT, "solver.inner=pcg")
-REPLICATED = ("replication.layout=replicated", "replication.collective=factors")
-PARTITIONED = ("replication.layout=partitioned",)
-SYSTEMS = ("replication.collective=grams", "solver.inner=cholesky")
-SGD = ("solver.kind=sgd", "compute.deterministic=true")
-EVENTUAL = ("replication.level=eventual",)
-SOFTMAX = (*IMPLICIT, "model.loss=softmax", "model.regularization=", "solver.negatives=64")
+from launching import children_of
+from mock_gpus import (
+    EVENTUAL,
+    IMPLICIT,
+    PARTITIONED,
+    PRECONDITIONED,
+    REPLICATED,
+    SGD,
+    SOFTMAX,
+    SYSTEMS,
+    SimulatedJobs,
+    is_rank,
+)
 
 
-@unittest.skipUnless(pathlib.Path(EMULATED).is_file(), "this build has no program with the GPU emulator")
-class SimulatedGpuTest(LaunchingTest):
-    def setUp(self):
-        super().setUp()
-        self.environment = mock_environment(self.scratch / "lib")
-        (self.scratch / "run.toml").write_text(CONFIG)
-
-    def make_data(self, users=260, items=130, entries=2000):
-        sizes = ("--users", users, "--items", items, "--entries", entries, "--rank", 4)
-        for arguments in (("synth", *sizes, "--out", "text"), ("prepare", "text/train.txt", "--out", "data")):
-            finished = self.launch("--nproc-per-node", 1, "--", EMULATED, *arguments)
-            self.assertEqual(finished.returncode, 0, finished.stderr)
-
-    def job(self, workers, settings, gpu, launcher):
-        options = [word for setting in settings for word in ("--set", setting)]
-        environment = self.environment | {"SIMULATED_GPU": f"{gpu},counts={self.scratch}"}
-        return ("--nproc-per-node", workers, "--devices", ",".join(map(str, range(workers))), *launcher, "--", EMULATED,
-                "train", "run.toml", *options), environment
-
-    def attempt(self, workers, *settings, gpu="late", launcher=("--max-restarts", 0)):
-        arguments, environment = self.job(workers, settings, gpu, launcher)
-        return self.launch(*arguments, environment=environment)
-
-    def read(self, name):
-        return json.loads((self.scratch / name).read_text())
-
-    def factors(self):
-        return {path.name: path.read_bytes() for path in (self.scratch / "model").iterdir()
-                if path.name.endswith(("_factors.bin", "_biases.bin"))}
-
-    def train(self, workers, *settings, **more):
-        """Returns the model's files and the loss."""
-        finished = self.attempt(workers, *settings, **more)
-        self.assertEqual(finished.returncode, 0, finished.stderr)
-        self.assertGreaterEqual(len(self.factors()), 2)
-        return self.factors(), self.read("report.json")["final"]["loss"]
-
+class SimulatedGpuTest(SimulatedJobs):
     def test_exchanges_in_place_give_the_model_of_one_gpu(self):
         self.make_data()
         for settings in ((), PRECONDITIONED, ("solver.kind=subspace", "solver.slice=6")):
@@ -116,10 +57,7 @@ class SimulatedGpuTest(LaunchingTest):
 
     def test_side_features_give_the_loss_of_cpus(self):
         self.make_data()
-        for name, count in (("items", 140), ("users", 270)):
-            (self.scratch / f"{name}.csv").write_text("id,kind\n" + "".join(f"{k},k{k % 5}\n" for k in range(count)))
-        features = ("data.item_features=items.csv", "data.user_features=users.csv", "compute.gather=fp32",
-                    "solver.inner=cholesky")
+        features = (*self.make_features(), "compute.gather=fp32", "solver.inner=cholesky")
         for workers, settings in ((1, ("model.biases=true",)), (2, (*IMPLICIT, *REPLICATED)), (2, PARTITIONED)):
             with self.subTest(settings=settings):
                 on_cpu = self.train(1, *features, *settings, "compute.backend=cpu")[1]
@@ -172,16 +110,6 @@ class SimulatedGpuTest(LaunchingTest):
 
         unnoticed = [hex(site) for site in waits if not (shows(site, "late") or shows(site, "late,eager_copies"))]
         self.assertEqual(unnoticed, [])
-
-    def counts_per_epoch(self, workers, *settings):
-        counts = []
-        for epochs in (2, 4):
-            self.train(workers, *settings, "model.rank=64", f"solver.epochs={epochs}", gpu="late,no_kernels")
-            counts.append(self.read("0.json"))
-            for name, reported in self.read("report.json")["final"]["device_counts"].items():
-                self.assertEqual(reported, counts[-1].get(name, 0), name)
-        return {name: (counts[1].get(name, 0) - counts[0].get(name, 0)) / 2
-                for name in self.read("report.json")["final"]["device_counts"]}
 
     def test_an_epoch_moves_no_factors_to_or_from_the_host(self):
         self.make_data(users=160000, items=4000, entries=300000)  # The items take 1 MB, and the users 41 MB.
@@ -236,7 +164,7 @@ class SimulatedGpuTest(LaunchingTest):
 
     def test_survivors_return_to_the_last_complete_epoch(self):
         self.make_data()
-        for settings in (REPLICATED, PARTITIONED, SGD):
+        for settings in (REPLICATED, (*PARTITIONED, *self.make_features()), SGD):
             with self.subTest(settings=settings):
                 settings = (*settings, "solver.epochs=15")
                 factors, loss = self.train(3, *settings)

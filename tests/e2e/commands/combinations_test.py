@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Every cell of the table of what solvers support, and every kind of model with every caller of its solver."""
 import json
+import os
 import struct
 import subprocess
 import sys
@@ -49,12 +50,12 @@ class CombinationsTest(ProgramTest):
                                'compute.backend = "cpu"\n'
                                'output = {model = "m", report = "report.json", keep_seen = true}\n')
 
-    def attempt(self, *settings):
+    def attempt(self, *settings, program=PROGRAM, **variables):
         is_job = any(one.startswith("replication.") for one in settings)
         launcher = [f"{PROGRAM}-launch", "--nproc-per-node", "2", "--max-restarts", "0", "--"] if is_job else []
         words = [word for one in settings for word in ("--set", one)]
-        return subprocess.run([*launcher, PROGRAM, "train", "run.toml", "--quiet", *words], cwd=self.scratch, text=True,
-                              capture_output=True, timeout=SECONDS, check=False)
+        return subprocess.run([*launcher, program, "train", "run.toml", "--quiet", *words], cwd=self.scratch, text=True,
+                              capture_output=True, timeout=SECONDS, check=False, env=os.environ | variables)
 
     def train(self, *settings):
         done = self.attempt(*settings)
@@ -118,6 +119,21 @@ class CombinationsTest(ProgramTest):
                                      alone["data"]["train_entries"] + alone["data"]["validation_entries"])
                     if name in ("ALS with features", "ratings with features"):  # The loss includes the priors.
                         self.assertAlmostEqual(self.report()["final"]["loss"] / alone["final"]["loss"], 1, delta=0.02)
+
+    @unittest.skipUnless(os.path.isfile(f"{PROGRAM}-emulated"), "this build has no program with the GPU emulator")
+    def test_every_kind_stops_early_on_a_simulated_gpu_as_on_a_cpu(self):
+        for name in ("non-negative ALS with features", "iALS++ with features", "ALS with time", "softmax with time",
+                     "ratings with features", "non-negative SGD"):
+            with self.subTest(name):
+                settings = [*KINDS[name], "data.validation=0.1", "data.test=0.1", "solver.stop_after=2", "model.rank=6",
+                            "solver.epochs=2"]
+                self.train(*settings)
+                on_cpu = self.report()["epochs"][-1]["loss"]
+                done = self.attempt(*settings, "compute.backend=cuda", program=f"{PROGRAM}-emulated",
+                                    SIMULATED_GPU=f"counts={self.scratch}")
+                self.assertEqual(done.returncode, 0, done.stderr)
+                self.assertEqual(json.loads((self.scratch / "0.json").read_text())["unchecked"], "")
+                self.assertAlmostEqual(self.report()["epochs"][-1]["loss"] / on_cpu, 1, delta=0.05)
 
     def test_the_automatic_level_begins_with_the_iteration_of_one_process(self):
         self.train(*CLICKS, "solver.epochs=3")

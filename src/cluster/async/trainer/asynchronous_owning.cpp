@@ -81,6 +81,7 @@ AsynchronousTrainer::Impl::Grid& AsynchronousTrainer::Impl::grid_of(const BlockS
 }
 
 Recovery AsynchronousTrainer::Impl::recover(const BlockStep& step, const TrainingState* snapshot) {
+  for (const TableSide& side : sides_) side.states->finish_upload();
   Recovery recovery;
   std::vector<BlockId> rest;
   for (std::size_t i = 0; i < step.blocks.size(); ++i) {

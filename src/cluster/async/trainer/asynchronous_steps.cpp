@@ -38,26 +38,27 @@ void AsynchronousTrainer::Impl::prepare(const BlockStep& step, const Replicator&
 void AsynchronousTrainer::Impl::prepare_solving(const BlockStep& step) {
   BlockStates& fixed = states(across(step.table));
   fixed.set_frozen(true);  // until the next step, for Freshness::kAsLastRead
-  fixed.upload(fixed.blocks());
-  if (are_priors_stale(step)) states(step.table).upload(states(step.table).blocks());
+  fixed.plan_upload(fixed.blocks());
+  if (are_priors_stale(step)) states(step.table).plan_upload(states(step.table).blocks());
   for (const BlockId b : step.blocks) {
     blocks_[b].rounded = {};
     states(step.table).lend(b);
   }
-  states(step.table).upload(step.blocks);
+  states(step.table).plan_upload(step.blocks);
 }
 
 /// Nothing is frozen: such a step reads only the rows that it changes.
 void AsynchronousTrainer::Impl::prepare_descent(const BlockStep& step, const Replicator& replicator) {
   for (const BlockId b : wanted_) states(Side::kUsers).lend(b);
-  states(Side::kUsers).upload(wanted_);
+  states(Side::kUsers).plan_upload(wanted_);
   for (const BlockId b : step.blocks) blocks_[b].written = view(b, replicator);
   if (device_of(backend_) != nullptr) return;
   for (const BlockId b : step.blocks) states(Side::kItems).lend(b, blocks_[b].written);
-  states(Side::kItems).upload(step.blocks);
+  states(Side::kItems).plan_upload(step.blocks);
 }
 
 void AsynchronousTrainer::Impl::run(const BlockStep& step) {
+  for (const TableSide& side : sides_) side.states->finish_upload();
   if (descends()) {
     descend(step);
   } else {

@@ -203,15 +203,29 @@ void BlockStates::settle() {
 }
 
 void BlockStates::upload(std::span<const BlockId> blocks) {
+  plan_upload(blocks);
+  finish_upload();
+}
+
+void BlockStates::plan_upload(std::span<const BlockId> blocks) {
   if (store_.is_shared()) return;
   const std::scoped_lock lock(mutex_);
-  std::vector<BlockId> lacking;
-  std::vector<BlockId> packed;
   for (const BlockId b : blocks) {
-    if (std::exchange(blocks_[b].needs_upload, false)) (blocks_[b].packed ? packed : lacking).push_back(b);
+    if (std::exchange(blocks_[b].needs_upload, false)) planned_[b] = blocks_[b].packed;
   }
-  upload_packed(packed);
-  for (const RowRange rows : plan_.rows_of(lacking, side_)) store_.upload(rows);
+}
+
+void BlockStates::finish_upload() {
+  std::unique_lock lock(mutex_);
+  std::map<BlockId, SharedBytes> planned = std::exchange(planned_, {});
+  std::vector<BlockId> in_rows;
+  for (const auto& [block, packed] : planned) {
+    if (!packed) in_rows.push_back(block);
+  }
+  for (const RowRange rows : plan_.rows_of(in_rows, side_)) store_.upload(rows);
+  lock.unlock();
+  for (const BlockId b : in_rows) planned.erase(b);
+  upload_packed(planned);
 }
 
 void BlockStates::note_overwritten(std::span<const BlockId> blocks) {
@@ -219,14 +233,14 @@ void BlockStates::note_overwritten(std::span<const BlockId> blocks) {
   for (const BlockId b : blocks) blocks_[b].needs_upload = true;
 }
 
-void BlockStates::upload_packed(std::span<const BlockId> blocks) {
+void BlockStates::upload_packed(const std::map<BlockId, SharedBytes>& blocks) {
   constexpr std::size_t kBytesAtATime = std::size_t{8} << 20U;
-  while (!blocks.empty()) {
+  for (auto next = blocks.begin(); next != blocks.end();) {
     std::vector<std::span<const std::byte>> parts;
     std::vector<RowRange> ranges;
-    for (std::size_t bytes = 0; !blocks.empty() && bytes < kBytesAtATime; blocks = blocks.subspan(1)) {
-      bytes += parts.emplace_back(*blocks_[blocks.front()].packed).size();
-      for (const RowRange rows : plan_.pieces(blocks.front())) ranges.push_back(rows);
+    for (std::size_t bytes = 0; next != blocks.end() && bytes < kBytesAtATime; ++next) {
+      bytes += parts.emplace_back(*next->second).size();
+      for (const RowRange rows : plan_.pieces(next->first)) ranges.push_back(rows);
     }
     device_->upload_rounded(parts, ranges, store_.buffer());
   }

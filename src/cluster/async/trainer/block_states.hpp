@@ -10,6 +10,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <span>
@@ -72,6 +73,10 @@ class BlockStates {
   void settle();
   /// The backend gets what it lacks of these blocks' rows.
   void upload(std::span<const BlockId> blocks);
+  /// The same in two parts, so that the thread that serves the network never waits for a GPU. The first part chooses
+  /// the states. Their rows must stay frozen or lent until the second part has copied them.
+  void plan_upload(std::span<const BlockId> blocks);
+  void finish_upload();
   /// A step has changed the rows of these blocks in a GPU, without lending them.
   void note_overwritten(std::span<const BlockId> blocks);
 
@@ -96,7 +101,7 @@ class BlockStates {
   [[nodiscard]] Floats expand(std::span<const std::byte> packed) const;
   void decode_locked(BlockId block);
   void settle_packed(Block& mine);
-  void upload_packed(std::span<const BlockId> blocks);
+  void upload_packed(const std::map<BlockId, SharedBytes>& blocks);
 
   const BlockPlan& plan_;
   Side side_;
@@ -109,6 +114,7 @@ class BlockStates {
   mutable std::mutex mutex_;
   std::vector<Block> blocks_;  ///< by id
   bool is_frozen_ = false;
+  std::map<BlockId, SharedBytes> planned_;  ///< Null stands for the rows of the host.
   std::uint64_t changes_ = 0;
 };
 

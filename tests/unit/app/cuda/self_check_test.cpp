@@ -28,6 +28,7 @@ class GpuSelfCheck : public test::ProgramTest {
   }
   void TearDown() override {
     simt::plant_fault(simt::Fault::kNone);
+    simt::skip_kernel("");
     forget_gpu_checks();
   }
 
@@ -58,6 +59,40 @@ TEST_F(GpuSelfCheck, SoundKernelsPass) {
         EXPECT_EQ(check_gpu_solver(options, shape), "");
       }
     }
+  }
+}
+
+TEST_F(GpuSelfCheck, SoundKernelsOfJobsAndFeaturesPass) {
+  for (const Solver solver : {Solver::kCg, Solver::kCholesky, Solver::kSgd, Solver::kSoftmax}) {
+    for (const std::uint32_t rank : {2U, 16U}) {
+      const bool is_implicit = rank == 2 && solver != Solver::kSgd;
+      EXPECT_EQ(
+          check_gpu_training({}, {.rank = rank, .biases = !is_implicit, .is_implicit = is_implicit, .solver = solver},
+                             {true, true}),
+          "");
+    }
+  }
+}
+
+TEST_F(GpuSelfCheck, NoticesAKernelThatDoesNothing) {
+  for (const char* kernel : {"descend_light_rows",   "interleave_matrices",
+                             "sum_product_segments", "add_product_segments",
+                             "advance_items",        "apply_results",
+                             "mirror_triangle",      "pack_systems",
+                             "sum_groups",           "pack_runs",
+                             "unpack_runs",          "add_parts",
+                             "subtract_values",      "round_runs",
+                             "expand_runs",          "draw_runs",
+                             "find_not_finite",      "digest_runs",
+                             "measure_lists",        "score_unknown",
+                             "weigh_feature_rows",   "sum_feature_segments",
+                             "advance_map",          "measure_map",
+                             "predict_feature_rows"}) {
+    simt::skip_kernel(kernel);
+    forget_gpu_checks();
+    EXPECT_THAT(check_gpu_training({}, {.rank = 4, .is_implicit = true}, {true, true}),
+                HasSubstr("failed its self-check"))
+        << kernel;
   }
 }
 

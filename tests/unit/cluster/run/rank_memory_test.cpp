@@ -58,6 +58,29 @@ struct JobOfShape {
   JobEnvironment job;
 };
 
+TEST(JobLayout, GpusPartitionOnlyIfTheirLinksCostMoreThanTheExtraPasses) {
+  const auto is_partitioned = [](EntryIndex entries, Rank workers, double link, bool lacks_memory = false) {
+    const auto even = [entries](RowIndex rows) {
+      std::vector<EntryIndex> offsets(rows + 1);
+      for (RowIndex row = 0; row <= rows; ++row) offsets[row] = entries * row / rows;
+      return offsets;
+    };
+    TrainOptions options;
+    options.rank = 64;
+    options.cg_steps = 2;
+    return job_layout(Config(), options, {480'189, even(480'189)}, {17'770, even(17'770)}, workers, lacks_memory, link)
+        .is_partitioned;
+  };
+  constexpr double kNvlink = 150e9;
+  constexpr double kPcie = 12e9;
+  EXPECT_TRUE(is_partitioned(100'000'000, 2, 0.0));
+  EXPECT_FALSE(is_partitioned(100'000'000, 8, kNvlink));
+  EXPECT_TRUE(is_partitioned(100'000'000, 8, kNvlink, true));
+  EXPECT_TRUE(is_partitioned(100'000'000, 8, kPcie));
+  EXPECT_FALSE(is_partitioned(100'000'000, 2, kPcie));
+  EXPECT_TRUE(is_partitioned(9'000'000, 2, kPcie));
+}
+
 TEST(JobLayout, PartitionsWhenThatSendsLessOrMemoryIsShort) {
   JobOfShape tall(100'000, 1'000, 64);
   EXPECT_TRUE(tall.layout().is_partitioned);

@@ -45,10 +45,9 @@ TEST(Costs, TheRest) {
   EXPECT_DOUBLE_EQ(top_k_work(kUsers, 100).tensor_flops, 2.0 * 480189.0 * 17770.0 * 64.0);
   EXPECT_DOUBLE_EQ(entry_loss_work(kUsers).gather_bytes, 99072112.0 * 256.0);
   EXPECT_DOUBLE_EQ(gram_work(17770, 64).tensor_flops, 17770.0 * 64.0 * 65.0);
-  EXPECT_DOUBLE_EQ(triple_bytes(99072112), 1188865344.0);
   EXPECT_DOUBLE_EQ(orientations_bytes(480189, 17770, 99072112), 16.0 * 99072112.0 + 8.0 * 497961.0);
   EXPECT_DOUBLE_EQ(factors_bytes(480189, 17770, 64), 497959.0 * 64.0 * 6.0);
-  EXPECT_DOUBLE_EQ(build_work(0, 0, 10).stream_bytes, 760.0);
+  EXPECT_DOUBLE_EQ(build_work(10).stream_bytes, 200.0);
 }
 
 TEST(Costs, NothingOfNothing) {

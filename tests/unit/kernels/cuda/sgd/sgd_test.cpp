@@ -10,13 +10,13 @@
 #include "conformance/problems.hpp"
 #include "core/cuda_backend.hpp"
 #include "machine.hpp"
+#include "sgd/sgd_buffer.cuh"
 #include "sgd/sgd_grid.hpp"
 
 namespace concerto::test {
 namespace {
 
 using cuda::SgdEntry;
-using cuda::SgdGrid;
 using cuda::SgdPart;
 
 /// Pairs drawn with repetition, items with a skew; rows 0 and 5 of either side have no entries.
@@ -33,8 +33,25 @@ Problem skewed_problem(RowIndex users, RowIndex items, std::size_t entries) {
   return make_problem("skewed", users, items, list, true);
 }
 
-SgdGrid cut(const Problem& problem) {
-  return cuda::cut_sgd_grid(problem.by_user.view(), problem.by_item.view(), cuda_sgd_limits());
+struct SgdGrid {
+  std::uint32_t side;
+  unsigned parts_per_block;
+  std::vector<SgdEntry> entries;
+  std::vector<cuda::SgdRun> runs;
+  std::vector<SgdPart> parts;
+  friend bool operator==(const SgdGrid&, const SgdGrid&) = default;
+};
+
+SgdGrid cut(const Problem& problem, EntryIndex batch_entries = cuda::kSgdBatchEntries) {
+  const cuda::Stream stream;
+  cuda::MemoryPool pool;
+  const auto read = [&]<class T>(const cuda::DeviceArray<T>& array) {
+    std::vector<T> values(array.size());
+    cuda::copy_to_host(stream, values.data(), array.data(), array.bytes());
+    return values;
+  };
+  const auto grid = cuda::cut_sgd_grid(pool, stream, problem.by_user.view(), problem.by_item.view(), batch_entries);
+  return {grid->side, grid->parts_per_block, read(grid->entries), read(grid->runs), read(grid->parts)};
 }
 
 struct WalkedEntry {
@@ -97,6 +114,11 @@ TEST(SgdGrid, PartsAreWholeRunsOfAboutEqualEntries) {
       EXPECT_LE(walked.size(), p < count ? entries / count + longest : 0.0) << "part " << p;
     }
   }
+}
+
+TEST(SgdGrid, DoesNotDependOnTheBatchesOfItsUpload) {
+  const Problem problem = skewed_problem(700, 61, 9000);
+  for (const EntryIndex batch : {1U, 4000U}) EXPECT_TRUE(cut(problem, batch) == cut(problem));
 }
 
 TEST(SgdGrid, RunsNameAUserOnceABlock) {

@@ -5,10 +5,8 @@
 
 #include <algorithm>
 #include <array>
-#include <bit>
 #include <cmath>
 #include <cstring>
-#include <numbers>
 
 #ifdef __x86_64__
 #include <immintrin.h>
@@ -16,56 +14,11 @@
 
 #include "concerto/base/rng.hpp"
 
-#include "base/philox.hpp"
+#include "base/random/normal_series.hpp"
+#include "base/random/philox.hpp"
 
 namespace concerto {
 namespace {
-
-constexpr std::size_t kTerms = 10;
-using Series = std::array<double, kTerms>;
-
-/// Of atanh(x) / x and sin(x) / x, in powers of x^2. What is left out is below 3e-16 where they are used.
-constexpr Series kAtanhSeries = [] {
-  Series series{};
-  for (std::size_t k = 0; k < kTerms; ++k) series[k] = 1.0 / static_cast<double>(2 * k + 1);
-  return series;
-}();
-constexpr Series kSineSeries = [] {
-  Series series{1.0};
-  for (std::size_t k = 1; k < kTerms; ++k) series[k] = -series[k - 1] / static_cast<double>(2 * k * (2 * k + 1));
-  return series;
-}();
-
-[[gnu::always_inline]] inline double odd_series(const Series& series, double x) noexcept {
-  const double square = x * x;
-  double sum = series[kTerms - 1] * square + series[kTerms - 2];
-#pragma GCC unroll 10
-  for (std::size_t k = kTerms - 2; k > 0; k -= 2) {  // two terms a step: half as many wait for each other
-    sum = sum * (square * square) + (series[k - 1] * square + series[k - 2]);
-  }
-  return sum * x;
-}
-
-/// Exact below 2^52. Vector units before AVX-512 convert no unsigned numbers.
-[[gnu::always_inline]] inline double exactly(std::uint64_t number) noexcept {
-  return std::bit_cast<double>(number | std::bit_cast<std::uint64_t>(0x1p52)) - 0x1p52;
-}
-
-/// sqrt(-2 log u), with u = 2^e m, m within a factor sqrt(2) of 1, and log m = 2 atanh((m - 1) / (m + 1)).
-[[gnu::always_inline]] inline double radius_of(std::uint32_t word) noexcept {
-  constexpr auto kOne = std::bit_cast<std::uint64_t>(1.0);
-  constexpr auto kLowest = std::bit_cast<std::uint64_t>(std::numbers::sqrt2 / 2);
-  const auto u = std::bit_cast<std::uint64_t>((exactly(word) + 0.5) * 0x1p-32);
-  const std::uint64_t biased = (u + kOne - kLowest) >> 52U;
-  const auto m = std::bit_cast<double>(u + kOne - (biased << 52U));
-  return std::sqrt((1023.0 - exactly(biased)) * (2.0 * std::numbers::ln2) -
-                   4.0 * odd_series(kAtanhSeries, (m - 1.0) / (m + 1.0)));
-}
-
-/// cos(2 pi v) = sin(2 pi (|v - 1/2| - 1/4)).
-[[gnu::always_inline]] inline double cosine_of(std::uint32_t word) noexcept {
-  return odd_series(kSineSeries, 2.0 * std::numbers::pi * (std::fabs(exactly(word) * 0x1p-32 - 0.5) - 0.25));
-}
 
 constexpr std::size_t kColumns = 32;
 
@@ -141,10 +94,11 @@ template <auto kDrawWords>
   for (std::uint32_t first = 0; first < values.size(); first += kColumns) {
     kDrawWords(seed, table, row, first, words);
     const std::size_t count = std::min(kColumns, values.size() - first);
-    for (std::size_t k = 0; k < count; ++k) radii[k] = radius_of(words.radii[k]);  // Short loops overlap better.
+    for (std::size_t k = 0; k < count; ++k)
+      radii[k] = std::sqrt(rng::squared_radius_of(words.radii[k]));  // Short loops overlap better.
     std::uint32_t doubts = 0;
     for (std::size_t k = 0; k < count; ++k) {
-      const double value = radii[k] * cosine_of(words.angles[k]);
+      const double value = radii[k] * rng::cosine_of(words.angles[k]);
       low[k] = static_cast<float>(value - kDoubt);
       high[k] = static_cast<float>(value + kDoubt);
       doubts += low[k] != high[k] ? 1 : 0;

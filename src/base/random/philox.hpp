@@ -13,11 +13,13 @@ inline constexpr std::uint32_t kWeyl0 = 0x9E3779B9U;
 inline constexpr std::uint32_t kWeyl1 = 0xBB67AE85U;
 inline constexpr int kRounds = 10;
 
-[[gnu::always_inline]] inline std::array<std::uint32_t, 4> philox_rounds(std::array<std::uint32_t, 4> counter,
-                                                                         std::uint64_t key) noexcept {
+[[gnu::always_inline]] constexpr std::array<std::uint32_t, 4> philox_rounds(std::array<std::uint32_t, 4> counter,
+                                                                            std::uint64_t key) noexcept {
   auto key0 = static_cast<std::uint32_t>(key);
   auto key1 = static_cast<std::uint32_t>(key >> 32);
+#ifndef __CUDACC__
 #pragma GCC unroll 10
+#endif
   for (int round = 0; round < kRounds; ++round) {
     const std::uint64_t product0 = std::uint64_t{kMultiplier0} * counter[0];
     const std::uint64_t product1 = std::uint64_t{kMultiplier1} * counter[2];
@@ -33,10 +35,26 @@ inline constexpr int kRounds = 10;
 inline constexpr std::uint32_t kNormalTag = 0x6e6f726dU;
 
 /// The words of normal_at for a pair of columns, two each.
-[[gnu::always_inline]] inline std::array<std::uint32_t, 4> normal_block(std::uint64_t seed, std::uint32_t table,
-                                                                        std::uint32_t row,
-                                                                        std::uint32_t pair) noexcept {
+[[gnu::always_inline]] constexpr std::array<std::uint32_t, 4> normal_block(std::uint64_t seed, std::uint32_t table,
+                                                                           std::uint32_t row,
+                                                                           std::uint32_t pair) noexcept {
   return philox_rounds({pair, row, table, kNormalTag}, seed);
+}
+
+/// Each bit of the result depends on every bit given. One to one.
+/// Source: the output function of SplitMix64 (Steele, Lea and Flood 2014).
+[[nodiscard]] constexpr std::uint64_t mix_bits(std::uint64_t bits) noexcept {
+  bits += 0x9e3779b97f4a7c15U;
+  bits = (bits ^ (bits >> 30U)) * 0xbf58476d1ce4e5b9U;
+  bits = (bits ^ (bits >> 27U)) * 0x94d049bb133111ebU;
+  return bits ^ (bits >> 31U);
+}
+
+/// Returns 16 bits for each of the four columns from `first` on, from which a positive start is made.
+[[nodiscard]] constexpr std::uint64_t positive_block(std::uint64_t seed, std::uint32_t row,
+                                                     std::uint64_t first) noexcept {
+  constexpr std::uint64_t kIncrement = 0x9e3779b97f4a7c15U;
+  return mix_bits(mix_bits(mix_bits(seed) + kIncrement * row) + kIncrement * (first + 1));
 }
 
 }  // namespace concerto::rng

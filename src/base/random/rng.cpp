@@ -10,7 +10,7 @@
 #include "concerto/base/check.hpp"
 #include "concerto/base/large_array.hpp"
 
-#include "base/philox.hpp"
+#include "base/random/philox.hpp"
 
 namespace concerto {
 namespace {
