@@ -161,8 +161,9 @@ std::uint64_t gram_bytes(const MemoryShape& shape) {
   const std::uint64_t chunks = whole + (rows % chunk != 0 ? 1 : 0);
   const std::uint64_t stack = std::bit_width(chunks - 1) + std::uint64_t{1};
   const std::uint64_t batch = whole > 1 ? std::min<std::uint64_t>(kGramBatchBytes, whole * matrix) : 0;
-  const std::uint64_t padded = shape.rank <= kMostSystemWidth ? std::max(32U, std::bit_ceil(shape.rank)) : 0;
-  return (2 + stack) * matrix + std::max(batch, array_bytes(2 * padded * padded, sizeof(float)));
+  // While rows are solved, the preconditioner and the two interleaved matrices take the place of the batch.
+const std::uint64_t padded = shape.rank <= kMostSystemWidth ? std::max(32U, std::bit_ceil(shape.rank)) : 0;
+  return (1 + stack) * matrix + std::max(batch, array_bytes(3 * padded * padded, sizeof(float)));
 }
 
 /// The room for a sample from a matrix of so many rows.

@@ -7,7 +7,7 @@ import unittest
 
 from mock_gpus import EMULATED, EVENTUAL, IMPLICIT, PARTITIONED, REPLICATED, SGD, SOFTMAX, SimulatedJobs
 
-TESTED = ("data.train=text/train.txt", "data.test=text/test.txt")
+TESTED = ("data.train=text/train.txt", "data.test=text/test.txt", "output.keep_seen=true")
 STOPPING = ("data.train=text/train.txt", "data.validation=text/test.txt", "solver.stop_after=9")
 RANKINGS = ("recall@5", "recall_capped@2", "precision@7", "ndcg@20", "map@20", "mrr@20", "hr@3", "coverage@2")
 
@@ -100,7 +100,7 @@ class GpuDefaultsTest(SimulatedJobs):
     def test_doctor_says_how_many_gpus_are_enough(self):
         self.make_data(users=160000, items=400, entries=300000)
         gpu = f"late,no_kernels,memory={400 << 20}"
-        done = self.run_alone("doctor", "run.toml", "--factors", "256", gpu=gpu)
+        done = self.run_alone("doctor", "run.toml", "--set", "model.rank=256", gpu=gpu)
         self.assertNotEqual(done.returncode, 0, done.stdout)
         enough = int(re.search(r"the data needs (\d+) such GPUs", " ".join(done.stdout.split()))[1])
         self.assertIn("use more GPUs", self.attempt(enough - 1, "model.rank=256", gpu=gpu).stderr)
@@ -108,9 +108,9 @@ class GpuDefaultsTest(SimulatedJobs):
 
     def test_gloo_is_a_warning_unless_it_was_asked_for(self):
         self.make_data()
-        (self.scratch / "lib/libcudart.so.13").unlink()
-        (self.scratch / "lib/libcudart.so.13").symlink_to(self.scratch / "lib/libnccl.so.2")
-        self.assertRegex(self.attempt(2, *REPLICATED).stderr, "warning: .*through Gloo.*libcudart")
+        (self.scratch / "lib/libnccl.so.2").unlink()  # A library without its functions takes its place.
+        (self.scratch / "lib/libnccl.so.2").symlink_to(self.scratch / "lib/libcudart.so.13")
+        self.assertRegex(self.attempt(2, *REPLICATED).stderr, "warning: .*through Gloo.*libnccl")
         self.assertNotIn("through Gloo", self.attempt(2, *REPLICATED, "cluster.collectives=gloo").stderr)
 
 

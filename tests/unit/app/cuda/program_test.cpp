@@ -103,7 +103,7 @@ TEST_F(ProgramOnCuda, WhatDoesNotFitIsRefusedBeforeWorkStarts) {
       refused.errors()[0],
       testing::ContainsRegex("GPU memory: training 131072 users and 20 items with 400 interactions at rank 8192 "
                              "needs about 6.* GiB, but the GPU has only 4.0 GiB free [(].* GiB short[)]; "
-                             "lower model.rank, or set compute.backend = \"cpu\""));
+                             "lower model.rank, use more GPUs .*, or set compute.backend = \"cpu\""));
   EXPECT_FALSE(std::filesystem::exists(path("model")));
 
   std::vector<std::string> automatic = large;

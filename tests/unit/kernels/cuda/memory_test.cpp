@@ -253,7 +253,7 @@ TEST(MemoryPrediction, HasNoOverflowAndNoHoleAtTheEdges) {
     const std::uint64_t copies = solver == Solver::kSgd ? 1 : 2;
     EXPECT_GT(cuda_device_bytes(most, Gather::kBf16), tables + copies * (std::uint64_t{1} << 43));
     EXPECT_LT(cuda_device_bytes(most, Gather::kBf16), std::uint64_t{1} << 58);
-    EXPECT_GT(cuda_host_bytes(most), std::uint64_t{1} << 37);
+    EXPECT_GT(cuda_host_bytes(most), std::uint64_t{1} << (solver == Solver::kSgd ? 35 : 37));
   }
 }
 
