@@ -162,7 +162,7 @@ std::uint64_t gram_bytes(const MemoryShape& shape) {
   const std::uint64_t stack = std::bit_width(chunks - 1) + std::uint64_t{1};
   const std::uint64_t batch = whole > 1 ? std::min<std::uint64_t>(kGramBatchBytes, whole * matrix) : 0;
   // While rows are solved, the preconditioner and the two interleaved matrices take the place of the batch.
-const std::uint64_t padded = shape.rank <= kMostSystemWidth ? std::max(32U, std::bit_ceil(shape.rank)) : 0;
+  const std::uint64_t padded = shape.rank <= kMostSystemWidth ? std::max(32U, std::bit_ceil(shape.rank)) : 0;
   return (1 + stack) * matrix + std::max(batch, array_bytes(3 * padded * padded, sizeof(float)));
 }
 

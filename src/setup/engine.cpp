@@ -120,8 +120,8 @@ void Engine::settle_for(const MemoryShape& shape, const std::string& what, std::
 }
 
 bool Engine::lacks_room(std::uint64_t bytes, const std::string& what) const {
-  if (compute_.backend != "auto")
-    return false;  // A GPU that was named is tried, because the prediction is an upper bound.
+  // A GPU that was named is tried, because the prediction is an upper bound.
+  if (compute_.backend != "auto") return false;
   const std::string shortage = device_shortage(bytes, gpu_free_bytes(compute_), what);
   if (!shortage.empty()) log_.warn(shortage + "; using the CPU instead");
   return !shortage.empty();
@@ -184,7 +184,7 @@ std::string Engine::objection_to_gpu(const std::function<std::string()>& check) 
   if (failure.empty()) return "";
   if (!may_use_cpu) {
     throw Error(ErrorCode::kIo, failure + R"(; please report this as a bug, and set compute.backend = "cpu" for now)",
-                R"(compute.backend = "cuda")");
+                fmt::format(R"(compute.backend = "{}")", compute_.backend));
   }
   log_.warn(failure + "; using the CPU instead; please report this as a bug");
   return "it failed its self-check";

@@ -157,8 +157,8 @@ FactorTable start_values(const TrainOptions& options, Side side, const RowLength
 }
 
 bool can_start_on_device(const TrainOptions& options) {
-  return !options.nonnegative &&
-         loss_of(options.objective).reserved_factors == 0;  // RowSolver::constrain() does nothing.
+  // In these cases, RowSolver::constrain() does nothing.
+  return !options.nonnegative && loss_of(options.objective).reserved_factors == 0;
 }
 
 void start_on_device(Backend& backend, const TrainOptions& options, Side side, const RowLengths& lengths,

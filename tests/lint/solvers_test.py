@@ -34,6 +34,7 @@ class SolversTest(unittest.TestCase):
 
     def test_few_files_branch_on_features(self):
         files = [path for path in files_with(repository(), FEATURES) if not OF_FEATURES.search(path)]
+        files.remove("src/setup/self_check.cpp")  # It must know which kernels a run launches.
         self.assertLessEqual(len(files), 22, files)
 
     def test_only_solvers_and_the_self_check_call_the_kernels_that_compute_rows(self):

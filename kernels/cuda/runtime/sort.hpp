@@ -1,6 +1,5 @@
-// Sorting on the device, through CUB (the host machine of the tests has the standard library's). Stable,
-// ascending, by some bits of unsigned keys; the result is in `keys`. Scratch comes from the
-// pool.
+// Sorting on the device, through CUB (the host machine of the tests has the standard library's). Stable, ascending,
+// by some bits of unsigned keys; the result is in `keys`. Scratch comes from the pool.
 #pragma once
 
 #include <cstddef>

@@ -50,7 +50,7 @@ inline constexpr EntryIndex kSgdBatchEntries = EntryIndex{8} << 20U;
 /// n^(exponent - 1) of each row, which times lambda is the decay that an entry's update applies to it; 0 where n is 0.
 [[nodiscard]] std::vector<float> sgd_decay_weights(const std::vector<EntryIndex>& counts, double exponent);
 
-/// What a grid takes at most, on the device: entries, runs, parts.
+/// What a grid takes at most on the device: entries, runs, parts.
 /// The rows' part of it is not counted: 8 bytes a row on the host; on the device 20 a row of either side for weights
 /// and states.
 [[nodiscard]] std::uint64_t sgd_grid_bytes(EntryIndex entries, RowIndex users, RowIndex items) noexcept;

@@ -188,7 +188,9 @@ std::uint64_t more_on_device(const WorkerMemory& job, const ShardedOptions& layo
   sum += priors_device_bytes(job.options, of_model.users, of_model.items);
   if (layout.only_concludes) {  // Own rows before a step and in 16 bits, and a batch of those of other workers.
     constexpr std::uint64_t kBatchBytes = std::uint64_t{12} << 20U;
-    return sum + (descends ? 0 : 2 * row * rows / workers + kBatchBytes);
+    if (!descends) return sum + 2 * row * rows / workers + kBatchBytes;
+    // SGD holds the items of a step before and after it, and one block of users on its way to the host.
+    return sum + row * (2 * std::uint64_t{own.items} + job.shape.users / kBlocksPerTable);
   }
   const bool are_apart = descends || layout.collective != Collective::kFactors;
   if (!descends && are_apart && !layout.is_partitioned) sum += own.entries * (own.values ? 8 : 4);

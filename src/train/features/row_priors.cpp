@@ -37,7 +37,7 @@ std::vector<float> regression_weights(const Dataset& data, Side side, const Trai
 }
 
 std::uint64_t priors_device_bytes(const TrainOptions& options, RowIndex users, RowIndex items) {
-  constexpr std::uint64_t kMaps = 5;  // The map has a copy and a right side, and a job exchanges that.
+  constexpr std::uint64_t kMaps = 6;  // The map and its right side have copies, and a job exchanges the right side.
   const std::uint64_t row_bytes = FactorTable::bytes({1, options.rank + (options.objective.biases ? 1 : 0), false});
   std::uint64_t bytes = 0;
   for (const Side side : {Side::kUsers, Side::kItems}) {
@@ -92,13 +92,16 @@ std::vector<RowRun> RowPriors::runs_of(std::span<const RowRange> ranges) const {
 
 std::function<void()> RowPriors::save_map() {
   if (gpu_ == nullptr) return [] {};
-  const std::shared_ptr<DeviceMemory> copy = device_of(*gpu_)->allocate(sum_floats(), "the map of the features");
-  device_of(*gpu_)->add_in_order(on_device().map().data(), 0, 1, copy->floats(), false);
-  return [this, copy, was_fitted = is_fitted_] {
+  const std::shared_ptr<DeviceMemory> copy = device_of(*gpu_)->allocate(2 * sum_floats(), "the map of the features");
+  device_of(*gpu_)->add_in_order(on_device().map().data(), 0, 1, copy->floats().first(sum_floats()), false);
+  const std::span<float> pending = copy->floats().subspan(sum_floats(), sums_.size());
+  if (!pending.empty()) device_of(*gpu_)->add_in_order(sums_.data(), 0, 1, pending, false);
+  return [this, copy, pending, was_fitted = is_fitted_] {
     device_of(*gpu_)->add_in_order(copy->floats().data(), 0, 1, on_device().map(), false);
     begin_fit(0);
     is_fitted_ = was_fitted;
     sums_ = {};
+    if (!pending.empty()) device_of(*gpu_)->add_in_order(pending.data(), 0, 1, new_sums(), false);
   };
 }
 

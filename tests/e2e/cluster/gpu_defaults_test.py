@@ -50,7 +50,7 @@ class GpuDefaultsTest(SimulatedJobs):
                 self.assertEqual(done.returncode, 0, done.stderr)
                 for name in names:
                     self.assertAlmostEqual(self.read("report.json")["final"]["metrics"][name],
-                                           self.read("cpu.json")["metrics"][name], delta=1e-6, msg=name)
+                                           self.read("cpu.json")["final"]["metrics"][name], delta=1e-6, msg=name)
 
     def test_deltas_and_priors_of_asynchronous_workers_give_the_loss_of_cpus(self):
         self.make_data()

@@ -129,7 +129,9 @@ void WorkerStart::found_under(const Roster& roster) {
       load(team, interruption.get_token());
       enter_phase(JobPhase::kStarting);
       agree_on_settings(team);
-      gpu_link_ = std::ranges::min(team.gather(gpu_link_speed(group_->links(roster), assembly_->of(roster).name())));
+      // The memory was checked for the layout of the first links, so a later formation keeps their speed.
+      if (!memory_) gpu_link_ = gpu_link_speed(group_->links(roster), assembly_->of(roster).name());
+      gpu_link_ = std::ranges::min(team.gather(gpu_link_));
       if (!memory_) load_start();
       compare_workers(team);
       least_workers = team.most(memory_->least_workers);

@@ -129,6 +129,7 @@ void AsynchronousTrainer::Impl::publish(BlockId block, bool is_in_backend) {
   if (descends() && is_in_backend) {  // own users, which steps leave there
     if (!table.store().is_shared()) {
       const std::scoped_lock lock(inspecting_);
+      if (device_of(backend_) != nullptr) return table.accept_from_device(block);
       download(Side::kUsers, std::span(&block, 1));
     }
     return table.accept(block);
@@ -178,19 +179,16 @@ bool AsynchronousTrainer::Impl::perform(const ReplicaEffect& effect, std::span<c
   const BlockId b = effect.block;
   Block& mine = blocks_[b];
   if (payload_.block == b) payload_.block.reset();
-  if (effect.kind == Kind::kInstall && payload.size() != exact_bytes(b) && payload.size() == plan_.blocks[b].bytes) {
-    mine.is_rounded = true;
+  if (effect.kind == Kind::kInstall) {
+    if (payload.size() != exact_bytes(b) && payload.size() != plan_.blocks[b].bytes) return false;
+    mine.is_rounded = payload.size() != exact_bytes(b);
     states_of(b).write_packed(b, payload, false);
     return true;
   }
-  const bool has_rows = effect.kind == Kind::kInstall || effect.kind == Kind::kMergeReceived;
+  const bool has_rows = effect.kind == Kind::kMergeReceived;
   Floats received = has_rows ? unpack(b, payload) : Floats();
   if (has_rows && received.empty()) return false;
   switch (effect.kind) {
-    case Kind::kInstall:
-      mine.is_rounded = false;
-      states_of(b).write(b, std::move(received));
-      break;
     case Kind::kReplace:
     case Kind::kRecover:
       publish(b, effect.kind == Kind::kReplace);

@@ -2,6 +2,7 @@
 #include "cluster/async/trainer/block_states.hpp"
 
 #include <algorithm>
+#include <cstring>
 #include <iterator>
 #include <utility>
 
@@ -47,16 +48,23 @@ void BlockStates::fill_rows(BlockId block, const Floats& from) {
   for (const RowRange rows : plan_.pieces(block)) next = unpack_rows(next, rows, store_.factors(), store_.rates());
 }
 
-BlockStates::Floats BlockStates::expand(std::span<const std::byte> packed) const {
-  Floats state(packed.size() / quantized_.row_bytes() * row_floats_);
-  quantized_.unpack(packed, state);
+BlockStates::Floats BlockStates::expand(BlockId block, std::span<const std::byte> packed) const {
+  Floats state(plan_.row_count(block) * row_floats_);
+  is_exact(block, packed) ? (void)std::memcpy(state.data(), packed.data(), packed.size())
+                          : quantized_.unpack(packed, state);
   return state;
+}
+
+std::vector<RowRun> BlockStates::runs_of(BlockId block) const {
+  std::vector<RowRun> runs;
+  store_.add_runs(plan_.pieces(block), 0, runs);
+  return runs;
 }
 
 void BlockStates::decode_locked(BlockId block) {
   Block& mine = blocks_[block];
   if (!mine.packed || mine.is_lent || std::exchange(mine.is_decoded, true)) return;
-  fill_rows(block, expand(*mine.packed));
+  fill_rows(block, expand(block, *mine.packed));
 }
 
 void BlockStates::decode(std::span<const BlockId> blocks) {
@@ -71,11 +79,28 @@ void BlockStates::settle_packed(Block& mine) {
 }
 
 void BlockStates::write_packed(BlockId block, std::span<const std::byte> state, bool is_in_backend) {
-  if (!is_in_backend && (device_ == nullptr || side_ == Side::kItems)) return write(block, expand(state));
+  if (!is_in_backend && (device_ == nullptr || side_ == Side::kItems)) return write(block, expand(block, state));
+  const auto copy = std::make_shared<Bytes>(state.size());
+  std::ranges::copy(state, copy->begin());
+  keep_packed(block, copy, is_in_backend);
+}
+
+void BlockStates::accept_from_device(BlockId block) {
+  if (const std::scoped_lock lock(mutex_); !blocks_[block].is_lent) return;
+  const std::size_t floats = plan_.row_count(block) * row_floats_;
+  const auto rows = device_->allocate(floats, "the rows of a block");
+  const auto state = std::make_shared<Bytes>(floats * sizeof(float));
+  store_.pack(runs_of(block), rows->floats().data());
+  device_->begin_download(rows->floats().data(), {reinterpret_cast<float*>(state->data()), floats});
+  device_->finish();
+  keep_packed(block, state, true);
+}
+
+void BlockStates::keep_packed(BlockId block, SharedBytes state, bool is_in_backend) {
   const std::scoped_lock lock(mutex_);
   Block& mine = blocks_[block];
   mine.apart = Floats();
-  mine.packed = std::make_shared<const Bytes>(state.begin(), state.end());
+  mine.packed = std::move(state);
   mine.is_decoded = false;
   mine.is_superseded = true;
   mine.is_pending = !is_in_backend;
@@ -99,7 +124,7 @@ void BlockStates::scatter(BlockId block, const Floats& from) {
 
 BlockStates::Floats BlockStates::read(BlockId block) const {
   const std::scoped_lock lock(mutex_);
-  if (blocks_[block].packed) return expand(*blocks_[block].packed);
+  if (blocks_[block].packed) return expand(block, *blocks_[block].packed);
   if (blocks_[block].apart.empty()) return gather(block);
   return blocks_[block].apart;
 }
@@ -116,6 +141,8 @@ void BlockStates::read_row(BlockId block, RowIndex row, std::span<float> to) con
   }
   std::size_t before = 0;
   for (const RowRange rows : plan_.pieces(block)) before += std::clamp(row, rows.begin, rows.end) - rows.begin;
+  if (is_exact(block, packed))
+    return (void)std::memcpy(to.data(), &packed[before * row_floats_ * sizeof(float)], to.size_bytes());
   if (!packed.empty())
     return quantized_.unpack(packed.subspan(before * quantized_.row_bytes(), quantized_.row_bytes()), to);
   std::copy_n(&apart[before * row_floats_], to.size(), to.begin());
@@ -140,12 +167,12 @@ void BlockStates::write(BlockId block, Floats state) {
 void BlockStates::lend(BlockId block) {
   const std::scoped_lock lock(mutex_);
   Block& mine = blocks_[block];
+  for (const RowRange rows : plan_.pieces(block)) store_.factors().hold(rows);
   if (mine.packed) {
     if (!mine.is_lent || mine.is_superseded) settle_packed(mine);
     mine.is_pending = true;  // The backend needs it again unless the step's result is accepted.
     mine.is_decoded = false;
   } else if (mine.apart.empty()) {
-    for (const RowRange rows : plan_.pieces(block)) store_.factors().hold(rows);
     mine.apart = gather(block);
   } else if (!mine.is_lent || mine.is_superseded) {
     scatter(block, mine.apart);
@@ -224,7 +251,16 @@ void BlockStates::finish_upload() {
   }
   for (const RowRange rows : plan_.rows_of(in_rows, side_)) store_.upload(rows);
   lock.unlock();
-  for (const BlockId b : in_rows) planned.erase(b);
+  for (const auto& [block, packed] : std::exchange(planned, {})) {
+    if (!packed) continue;
+    if (!is_exact(block, *packed)) {
+      planned[block] = packed;
+      continue;
+    }
+    const auto rows = device_->allocate(packed->size() / sizeof(float), "the rows of a block");
+    device_->upload({reinterpret_cast<const float*>(packed->data()), rows->floats().size()}, rows->floats().data());
+    device_->unpack_rows(rows->floats().data(), runs_of(block), store_.has_rates(), store_.buffer());
+  }
   upload_packed(planned);
 }
 

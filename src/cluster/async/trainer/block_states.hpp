@@ -4,7 +4,7 @@
 // A state is kept *apart* while its rows are *lent* to a step, which changes them, or because it came while its table
 // was *frozen* for a reader. There is at most one such state a block: a newer one takes its place.
 //
-// With a GPU, the state of a block of users may instead be *packed*: it stays in the 16-bit form in which it travels,
+// With a GPU, the state of a block of users may instead be *packed*: it stays in the buffer in which it travels,
 // the GPU expands it, and the host's rows are filled only by decode().
 #pragma once
 
@@ -32,7 +32,7 @@ namespace concerto {
 class BlockStates {
  public:
   using Floats = std::vector<float>;
-  using Bytes = std::vector<std::byte>;
+  using Bytes = std::vector<std::byte, UninitializedAllocator<std::byte>>;
   /// Never changed, so that the queues of all peers can share it. Null stands for none.
   using SharedBytes = std::shared_ptr<const Bytes>;
 
@@ -48,7 +48,8 @@ class BlockStates {
   /// A row of the block's pieces, with its rate if `to` has room for it.
   void read_row(BlockId block, RowIndex row, std::span<float> to) const;
   void write(BlockId block, Floats state);
-  /// A state in the form of QuantizedRows. `is_in_backend`: it is what a step has left in the lent rows of a GPU.
+  /// A state as exact floats, or in the form of QuantizedRows. `is_in_backend`: it is what a step has left in the lent
+  /// rows of a GPU.
   void write_packed(BlockId block, std::span<const std::byte> state, bool is_in_backend);
   /// Null unless the state is packed.
   [[nodiscard]] SharedBytes read_packed(BlockId block) const;
@@ -63,6 +64,8 @@ class BlockStates {
   [[nodiscard]] Floats lent_rows(BlockId block) const;
   /// They become the state.
   void accept(BlockId block);
+  /// The same for the rows in a GPU, which become a packed state.
+  void accept_from_device(BlockId block);
   /// They count for nothing.
   void take_back(BlockId block);
   [[nodiscard]] std::vector<BlockId> lent() const;
@@ -73,8 +76,8 @@ class BlockStates {
   void settle();
   /// The backend gets what it lacks of these blocks' rows.
   void upload(std::span<const BlockId> blocks);
-  /// The same in two parts, so that the thread that serves the network never waits for a GPU. The first part chooses
-  /// the states. Their rows must stay frozen or lent until the second part has copied them.
+  /// The same in two parts, so that the thread of the step does the copying. The first part chooses the states. The
+  /// second holds the lock while it reads rows of the table, because they may be neither frozen nor lent.
   void plan_upload(std::span<const BlockId> blocks);
   void finish_upload();
   /// A step has changed the rows of these blocks in a GPU, without lending them.
@@ -98,7 +101,12 @@ class BlockStates {
   [[nodiscard]] Floats gather(BlockId block) const;
   void scatter(BlockId block, const Floats& from);
   void fill_rows(BlockId block, const Floats& from);
-  [[nodiscard]] Floats expand(std::span<const std::byte> packed) const;
+  [[nodiscard]] bool is_exact(BlockId block, std::span<const std::byte> packed) const {
+    return packed.size() == plan_.row_count(block) * row_floats_ * sizeof(float);
+  }
+  [[nodiscard]] std::vector<RowRun> runs_of(BlockId block) const;
+  void keep_packed(BlockId block, SharedBytes state, bool is_in_backend);
+  [[nodiscard]] Floats expand(BlockId block, std::span<const std::byte> packed) const;
   void decode_locked(BlockId block);
   void settle_packed(Block& mine);
   void upload_packed(const std::map<BlockId, SharedBytes>& blocks);
