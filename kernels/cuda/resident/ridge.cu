@@ -105,7 +105,7 @@ __global__ void sum_feature_segments(const WorkItem* segments, FeatureMatrix fea
 #pragma unroll
   for (unsigned k = 0; k < 4; ++k) {
     for (unsigned step = 16; step >= 4; step /= 2) sums[k] += __shfl_xor_sync(0xffffffffU, sums[k], step);
-    if (threadIdx.x < 4) partials[std::uint64_t{blockIdx.x} * kSlice + threadIdx.x * 4 + k] = sums[k];
+    if (threadIdx.x < 4) partials[std::uint64_t{blockIdx.x} * kSlice + std::uint64_t{threadIdx.x} * 4 + k] = sums[k];
   }
 }
 
@@ -113,7 +113,7 @@ __global__ void sum_feature_segments(const WorkItem* segments, FeatureMatrix fea
 struct SliceVectors {
   /// Returns the sum of term(at, feature) over the column of this thread block.
   template <class Term>
-  __device__ __forceinline__ float sum(const Term& term) const {
+  [[nodiscard]] __device__ __forceinline__ float sum(const Term& term) const {
     float total = 0.0F;
     for (std::uint64_t feature = threadIdx.x; feature < features; feature += blockDim.x)
       total += term(feature * kSlice + blockIdx.x, feature);
@@ -134,7 +134,7 @@ __global__ void __launch_bounds__(1024)
     advance_map(SliceVectors v, const float* right_side, std::uint32_t step, float* norms) {
   constexpr auto kEnough = static_cast<float>(RidgeProblem::kTolerance * RidgeProblem::kTolerance);
   const auto ratio = [](float above, float below) { return below > 1e-30F ? above / below : 0.0F; };
-  float* const now = norms + step * kSlice;
+  float* const now = norms + std::size_t{step} * kSlice;
   float norm = 0.0F;
   float length = 0.0F;
   if (step > 0) {
@@ -230,14 +230,15 @@ class CudaRidge final : public DeviceRidge {
 
   /// With the priors p = s G B, the sum of w p (p / s - 2 x) over the rows is s B . G^T W (G B - 2 X).
   void measure_penalty_change(const Buffer& table, std::span<const RowRun> runs, double& change) override {
-    auto* const sums = backend_.results().reserve<float>(slices_ * kSlice, [this, &change](std::span<const float> all) {
-      for (std::size_t c = 0; c < all.size(); ++c)
-        change += static_cast<double>(all[c]) * (c < shape_.rank ? penalty_ : bias_penalty_);
-    });
+    auto* const sums =
+        backend_.results().reserve<float>(std::size_t{slices_} * kSlice, [this, &change](std::span<const float> all) {
+          for (std::size_t c = 0; c < all.size(); ++c)
+            change += static_cast<double>(all[c]) * (c < shape_.rank ? penalty_ : bias_penalty_);
+        });
     for (unsigned slice = 0; slice < slices_; ++slice) {
       const SliceVectors v = vectors_of(slice, !runs.empty() && runs.front().rows.begin == 0 ? ridge_ : 0.0F);
       multiply(runs, v.map, slice_of<const float>(buffer_as<TableBuffer>(&table), slice, -2.0F), vectors_.data());
-      launch(stream_, "measure_map", measure_map, block_per_column(), v, sums + slice * kSlice);
+      launch(stream_, "measure_map", measure_map, block_per_column(), v, sums + std::size_t{slice} * kSlice);
     }
   }
 

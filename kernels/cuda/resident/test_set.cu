@@ -42,7 +42,7 @@ __device__ void add_pair(const double (&own)[2], double* pairs) {
 __global__ void score_unknown(const UnknownEntry* entries, std::uint64_t count, const float* user_biases,
                               const float* item_biases, double mean, ErrorMeasure measure, double* pairs) {
   double sums[2] = {};
-  for (std::uint64_t k = blockIdx.x * 32 + threadIdx.x; k < count; k += gridDim.x * 32) {
+  for (std::uint64_t k = blockIdx.x * 32 + threadIdx.x; k < count; k += std::uint64_t{gridDim.x} * 32) {
     double score = mean;
     if (entries[k].user != kNoRow && user_biases != nullptr) score += user_biases[entries[k].user];
     if (entries[k].item != kNoRow && item_biases != nullptr) score += item_biases[entries[k].item];
@@ -69,7 +69,7 @@ struct ListArguments {
 
 __global__ void measure_lists(ListArguments a) {
   double sums[2] = {};
-  for (std::uint64_t k = blockIdx.x * 32 + threadIdx.x; k < a.user_count; k += gridDim.x * 32) {
+  for (std::uint64_t k = blockIdx.x * 32 + threadIdx.x; k < a.user_count; k += std::uint64_t{gridDim.x} * 32) {
     const EntryIndex begin = a.offsets[a.users[k]];
     const EntryIndex end = a.offsets[a.users[k] + 1];
     const RowIndex* const list = a.lists + k * a.length;

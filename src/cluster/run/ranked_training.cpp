@@ -189,9 +189,14 @@ void RankedTraining::run(const TrainObserver& shown, const Publish& publish) {
     if (shown.on_epoch) shown.on_epoch(record);
   };
   if (!job_.joins) {
+    RankLinks links = group_->links(roster());
+    if (links.are_all_on_gpus && backend_.name() != "cuda") {  // The worker left its GPU after it had connected.
+      links.are_all_on_gpus = false;
+      links.collectives = facts_.collectives;
+      links.why_not_nccl = "this worker does not use a GPU";
+    }
     log_.info(fmt::format("rank {} of {} completed the rendezvous; communicating over {}", job_.rank, founders_,
-                          describe_transport(group_->links(roster()), facts_.collectives, is_asynchronous())));
-    const RankLinks links = group_->links(roster());
+                          describe_transport(links, facts_.collectives, is_asynchronous())));
     if (job_.rank == 0 && founders_ > 1 && links.are_all_on_gpus && !links.why_not_nccl.empty() && !is_asynchronous())
       log_.warn("the GPUs exchange their factors through Gloo and host memory, which is much slower than NCCL: " +
                 links.why_not_nccl);

@@ -53,7 +53,7 @@ using simt::event_of;
 using simt::stream_of;
 
 namespace {
-thread_local int selected_device = 0;
+thread_local int selected_device = 0;  // NOLINT(cppcoreguidelines-avoid-non-const-global-variables): as in CUDA
 }  // namespace
 
 int DeviceScope::selected() noexcept {

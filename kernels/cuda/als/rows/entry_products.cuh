@@ -67,6 +67,7 @@ class EntryProducts {
     __syncwarp();
 #pragma unroll
     for (unsigned part = 0; part < kParts; ++part) {
+      // NOLINTNEXTLINE(bugprone-implicit-widening-of-multiplication-result): shared memory has 32-bit addresses
       auto* to = reinterpret_cast<float4*>(shared_ + lane() / kLanes * Width + column_of(part));
 #pragma unroll
       for (unsigned c = 0; c < kPartColumns; c += 4)

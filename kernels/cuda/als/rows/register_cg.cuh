@@ -98,6 +98,7 @@ class FormedSystem {
     return {right.add(-1.0F, product(x)), Vector::read(view_.sum, width_), view_.scalars[0], right_norm};
   }
 
+  // NOLINTBEGIN(bugprone-implicit-widening-of-multiplication-result): shared memory has 32-bit addresses
   /// Each square of the lower triangle serves its rows and, transposed, its columns.
   [[nodiscard]] __device__ Vector product(const float* p) const {
     for_each_square([&](unsigned slot, unsigned number, Square square) {
@@ -106,8 +107,8 @@ class FormedSystem {
       for_each_pair(slot, square, [&](unsigned r, unsigned c, float first, float second) {
         const float2 pair = *reinterpret_cast<const float2*>(p + square.column * 32 + 2 * t() + 8 * c);
         of_rows[r] = of_rows[r] + first * pair.x + second * pair.y;
-        if (kKnowsSquares && square.row == square.column && r / 2 == c / 2)
-          return;  // Such a block has both of its triangles.
+        // A block on the diagonal has both of its triangles.
+        if (kKnowsSquares && square.row == square.column && r / 2 == c / 2) return;
         const float value = (p + square.row * 32 + g())[8 * r];
         of_columns[c] = {of_columns[c].x + first * value, of_columns[c].y + second * value};
       });
@@ -133,6 +134,7 @@ class FormedSystem {
       return sum;
     });
   }
+  // NOLINTEND(bugprone-implicit-widening-of-multiplication-result)
 
  private:
   /// A square has four terms for each of its rows, and eight for each column. This pitch has no bank conflicts.
@@ -209,6 +211,7 @@ class EntrySystem {
   /// Vectors in shared memory must be padded to this size.
   static constexpr unsigned kPadded = std::bit_ceil(Width);
 
+  // NOLINTNEXTLINE(readability-non-const-parameter): entries_ writes to it
   __device__ EntrySystem(const SystemArguments& a, const WorkItem& item, float* shared)
       : a_(a), entries_(a, item, shared) {}
 
@@ -243,7 +246,7 @@ class EntrySystem {
 template <class System>
 __device__ __forceinline__ void solve_in_registers(const SystemArguments& a, RowIndex row, const System& system,
                                                    float* shared, float* scratch) {
-  using Vector = typename System::Vector;
+  using Vector = typename System::Vector;  // NOLINT(readability-redundant-typename)
   const bool has_biases = a.bias_divisors != nullptr;
   const float penalty = a.penalties[row];
   const float inverse = has_biases ? 1.0F / a.bias_divisors[row] : 0.0F;

@@ -28,7 +28,7 @@ __global__ void interleave_matrices(const SystemArguments a, unsigned padded, fl
   to += interleaved_place(padded, row, column);
   to[0] = is_inside ? a.base * a.gram[row * a.gram_stride + column] : 0.0F;
   if (a.cg.inverse != nullptr)
-    to[padded * padded] = is_inside ? a.cg.inverse[column * a.cg.inverse_stride + row] : 0.0F;
+    to[std::size_t{padded} * padded] = is_inside ? a.cg.inverse[column * a.cg.inverse_stride + row] : 0.0F;
 }
 
 /// The widths that kernels exist for; a system takes the least that holds it.
@@ -145,8 +145,9 @@ void solve_planned_rows(const Stream& stream, MemoryPool& pool, SystemArguments 
   const std::size_t square = a.by_cholesky || a.gram == nullptr ? 0 : kernels.width * kernels.width;
   DeviceArray<float> matrices(pool, 2 * square, "Gram matrices");
   if (square > 0) {
-    launch(stream, "interleave_matrices", interleave_matrices,
-           {.grid_x = blocks_for(square, kClearThreads), .block = kClearThreads}, a, kernels.width, matrices.data());
+    constexpr unsigned kBlock = 256;
+    launch(stream, "interleave_matrices", interleave_matrices, {.grid_x = blocks_for(square, kBlock), .block = kBlock},
+           a, kernels.width, matrices.data());
     a.dense_part = matrices.data();
     if (a.cg.inverse != nullptr) a.preconditioner = matrices.data() + square;
   }

@@ -168,7 +168,7 @@ struct LightRow {
 
 /// How much shared memory light rows of up to `most` entries take, after the vectors.
 __host__ __device__ constexpr std::size_t light_bytes(unsigned width, unsigned most) {
-  return (std::size_t{most} * (width + 1) + 3 * most + packed_floats(most + 1)) * sizeof(float);
+  return (std::size_t{most} * (width + 1) + std::size_t{3} * most + packed_floats(most + 1)) * sizeof(float);
 }
 
 /// z of the system of the entries, then x = Y^T z.
@@ -218,7 +218,7 @@ __global__ void __launch_bounds__(kLightThreads)
   light.count = item.length;
   light.pitch = a.width + 1;
   light.rows = scalars + kScalars;
-  light.right = light.rows + most * light.pitch;
+  light.right = light.rows + std::size_t{most} * light.pitch;
   light.products = light.right + most;
   float* inverses = light.products + most;
   light.system = inverses + most;
