@@ -158,7 +158,7 @@ __global__ void __launch_bounds__(1024)
     return v.inverse_diagonal[feature] * v.residual[at] * v.residual[at];
   });
   const float kept = ratio(next, norm);
-  v.sum([&](std::uint64_t at, std::uint64_t feature) {
+  (void)v.sum([&](std::uint64_t at, std::uint64_t feature) {
     return v.direction[at] = v.inverse_diagonal[feature] * v.residual[at] + kept * v.direction[at];
   });
   if (threadIdx.x == 0) now[blockIdx.x] = next;
