@@ -125,8 +125,8 @@ class CombinationsTest(ProgramTest):
         for name in ("non-negative ALS with features", "iALS++ with features", "ALS with time", "softmax with time",
                      "ratings with features", "non-negative SGD"):
             with self.subTest(name):
-                settings = [*KINDS[name], "data.validation=0.1", "data.test=0.1", "solver.stop_after=2", "model.rank=6",
-                            "solver.epochs=2"]
+                settings = [*KINDS[name], "data.validation=0.1", "data.split.test=0.1", "solver.stop_after=2",
+                            "model.rank=6", "solver.epochs=2"]
                 self.train(*settings)
                 on_cpu = self.report()["epochs"][-1]["loss"]
                 done = self.attempt(*settings, "compute.backend=cuda", program=f"{PROGRAM}-emulated",
