@@ -81,6 +81,8 @@ class Device {
 
   // Memory and events.
   [[nodiscard]] virtual std::unique_ptr<DeviceMemory> allocate(std::size_t floats, const char* what) = 0;
+  /// Host memory that the device copies to directly.
+  [[nodiscard]] virtual std::unique_ptr<DeviceMemory> allocate_pinned(std::size_t floats) = 0;
   /// What can be allocated without taking memory that earlier work has needed at its peak.
   [[nodiscard]] virtual std::uint64_t spare_bytes() const = 0;
   /// Whether something that could also stay on the host fits, with room left for rankings and for a larger share.
@@ -109,10 +111,10 @@ class Device {
   virtual void unpack_rows(const float* from, std::span<const RowRun> runs, bool has_rates, Buffer& table) = 0;
 
   // Rows in the 16-bit form of cluster/async/trainer/quantized_rows.hpp, one range after another.
-  /// Rounds the rows in the table. finish() fills `host` with their 16-bit form, and `host_moves` with two numbers for
-  /// each row: its squared distance from its packed form in `before`, and its squared norm.
+  /// Rounds the rows in the table. finish() fills `pinned` with their 16-bit form, and `host_moves` with two numbers
+  /// for each row: its squared distance from its packed form in `before`, and its squared norm.
   virtual void round_rows(Buffer& table, std::span<const RowRange> ranges, const float* before,
-                          std::span<std::byte> host, std::span<float> host_moves) = 0;
+                          std::span<std::byte> pinned, std::span<float> host_moves) = 0;
   /// The parts of `host`, one after another, hold the rows. They may be changed on return.
   virtual void upload_rounded(std::span<const std::span<const std::byte>> host, std::span<const RowRange> ranges,
                               Buffer& table) = 0;

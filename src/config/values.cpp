@@ -59,6 +59,9 @@ class Reader {
         return;
       }
     }
+    if (word.starts_with("cuda:") && entry_.name == "compute.backend") {
+      fail(fmt::format(R"({} does not name a GPU; give its number, as in "cuda:0")", shown(entry_.value)));
+    }
     fail(fmt::format("{} is not one of {}{}", shown(entry_.value), fmt::join(key.words, ", "),
                      value_hint(entry_.name, word, key.words)));
   }

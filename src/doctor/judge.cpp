@@ -319,7 +319,7 @@ class Judge {
       found_.ok("gpu", facts.rank, found + (facts.is_gpu_checked ? "; the self-check passed" : ""));
     } else if (named_gpu(backend)) {
       found_.problem("gpu", facts.rank, fmt::format("{}; {}", found, facts.cuda_obstacle),
-                     "set compute.backend = \"cpu\", or use a machine with a GPU");
+                     "set compute.backend = \"cpu\", or select a usable GPU");
     } else {
       const std::string need = backend == "auto" ? "backend auto uses the CPU" : "no GPU is required";
       found_.ok("gpu", facts.rank, fmt::format("{}; {}: {}", found, need, facts.cuda_obstacle));

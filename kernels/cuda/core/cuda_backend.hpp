@@ -213,6 +213,7 @@ class CudaBackend final : public Backend, public Device {
 
   // resident/
   [[nodiscard]] std::unique_ptr<DeviceMemory> allocate(std::size_t floats, const char* what) override;
+  [[nodiscard]] std::unique_ptr<DeviceMemory> allocate_pinned(std::size_t floats) override;
   [[nodiscard]] std::unique_ptr<DeviceEvent> make_event() override;
   void record(DeviceEvent& event) override;
   void follow(const DeviceEvent& event) override;
@@ -226,7 +227,7 @@ class CudaBackend final : public Backend, public Device {
   [[nodiscard]] std::unique_ptr<Buffer> load_counts(std::span<const EntryIndex> counts, RowIndex columns) override;
   void pack_rows(const Buffer& buffer, std::span<const RowRun> runs, bool has_rates, float* to) override;
   void unpack_rows(const float* from, std::span<const RowRun> runs, bool has_rates, Buffer& buffer) override;
-  void round_rows(Buffer& buffer, std::span<const RowRange> ranges, const float* before, std::span<std::byte> host,
+  void round_rows(Buffer& buffer, std::span<const RowRange> ranges, const float* before, std::span<std::byte> pinned,
                   std::span<float> host_moves) override;
   void upload_rounded(std::span<const std::span<const std::byte>> host, std::span<const RowRange> ranges,
                       Buffer& buffer) override;

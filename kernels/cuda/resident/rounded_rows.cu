@@ -123,16 +123,16 @@ std::size_t count_runs(std::span<const RowRange> ranges, std::vector<RowRun>& ru
 }  // namespace
 
 void CudaBackend::round_rows(Buffer& buffer, std::span<const RowRange> ranges, const float* before,
-                             std::span<std::byte> host, std::span<float> host_moves) {
+                             std::span<std::byte> pinned, std::span<float> host_moves) {
   auto& table = buffer_as<TableBuffer>(&buffer);
   const RoundedTable rounded(table);
   std::vector<RowRun> runs;
   const std::size_t rows = count_runs(ranges, runs);
-  CONCERTO_CHECK(host.size() == 2 * rows * rounded.halves && host_moves.size() == 2 * rows, "room for other rows");
+  CONCERTO_CHECK(pinned.size() == 2 * rows * rounded.halves && host_moves.size() == 2 * rows, "room for other rows");
   std::uint16_t* const halves = rounded_.at_least(pool_, rows * rounded.halves, kRounded);
   float* const moves = moves_.at_least(pool_, 2 * rows, kRounded);
   launch_over(stream_, "round_runs", round_runs, table.shape, runs, rounded, before, halves, moves);
-  downloads_.begin(stream_, host.data(), halves, host.size());
+  copy_to_pinned(stream_, pinned.data(), halves, pinned.size());
   begin_download(moves, host_moves);
 }
 

@@ -85,8 +85,8 @@ void* MemoryPool::allocate(std::size_t bytes, const char* what) {
   }
   if (pointer == nullptr) {
     throw Error(ErrorCode::kOutOfMemory,
-                fmt::format("cannot allocate {}: {} of GPU memory needed, {} free, {} in use; lower model.rank, or set "
-                            "compute.backend = \"cpu\"",
+                fmt::format("cannot allocate {}: {} of GPU memory needed, {} free, {} in use; use a GPU with more "
+                            "free memory, or set compute.backend = \"cpu\"",
                             what, mebibytes(bytes), mebibytes(available_bytes()), mebibytes(used_)),
                 "GPU memory");
   }

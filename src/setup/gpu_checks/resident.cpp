@@ -61,8 +61,10 @@ void check_row_copies(Backend& backend, const FactorTable& table, Recorder& reco
     device->subtract(doubled.floats(), packed.floats().data());
     rows = backend.create_table(table.shape());
     device->unpack_rows(doubled.floats().data(), runs, false, *rows);
-    std::vector<std::byte> rounded(sizeof(std::int16_t) * table.rows() *
-                                   (table.rank() + (table.shape().biases ? 3 : 1)));
+    const auto pinned = device->allocate_pinned(floats);
+    const auto rounded =
+        std::as_writable_bytes(pinned->floats())
+            .first(sizeof(std::int16_t) * table.rows() * (table.rank() + (table.shape().biases ? 3 : 1)));
     std::vector<float> moves(2 * std::size_t{table.rows()});
     device->round_rows(*rows, all, packed.floats().data(), rounded, moves);
     device->finish();

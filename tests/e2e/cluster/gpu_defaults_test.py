@@ -82,7 +82,7 @@ class GpuDefaultsTest(SimulatedJobs):
                 self.assertEqual(self.read("0.json")["unchecked"], "")
                 self.assertGreater(self.read("0.json")["allocations_on_gpu_1"], 0)
                 self.assertNotIn("allocations_on_gpu_0", self.read("0.json"))
-        for name, message in (("cuda:2", "no GPU 2"), ("cuda:", "is not one of"), ("cuda:-1", "is not one of")):
+        for name, message in (("cuda:2", "no GPU 2"), ("cuda:", "give its number"), ("cuda:-1", "give its number")):
             self.assertIn(message, self.run_alone("train", "run.toml", "--backend", name).stderr)
         self.assertIn("--devices", self.attempt(2, "compute.backend=cuda:1").stderr)
 

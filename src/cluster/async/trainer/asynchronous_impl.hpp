@@ -150,8 +150,8 @@ class AsynchronousTrainer::Impl {
   std::array<TableSide, 2> sides_;
   std::vector<Block> blocks_;
   Payload payload_;
-  std::vector<std::byte> rounded_;
-  bool is_strong_ = false;  ///< the last step
+  std::unique_ptr<DeviceMemory> rounded_;  ///< in pinned host memory
+  bool is_strong_ = false;                 ///< the last step
   BegunSweep begun_;
   bool starts_warm_;
   std::vector<BlockId> loaded_;          ///< whose entries are here, ascending

@@ -137,15 +137,17 @@ void AsynchronousTrainer::Impl::solve_and_round(const BlockStep& step, RowSweep&
   const auto before = device.allocate(floats, "rows before a step");
   store.pack(runs, before->floats().data());
   sweep.solve(moved, plan_.rows_of(step.blocks, step.table));
-  rounded_.resize(std::max(rounded_.size(), rows * quantized_.row_bytes()));
+  const std::size_t bytes = rows * quantized_.row_bytes();
+  if (!rounded_ || rounded_->floats().size_bytes() < bytes)
+    rounded_ = device.allocate_pinned(bytes / sizeof(float) + 1);
+  const std::span<std::byte> rounded = std::as_writable_bytes(rounded_->floats()).first(bytes);
   std::vector<float> moves(2 * rows);
-  device.round_rows(store.buffer(), ranges, before->floats().data(),
-                    std::span(rounded_).first(rows * quantized_.row_bytes()), moves);
+  device.round_rows(store.buffer(), ranges, before->floats().data(), rounded, moves);
   device.finish();
   std::size_t row = 0;
   for (const BlockId b : step.blocks) {
     const std::size_t count = plan_.row_count(b);
-    blocks_[b].rounded = std::span(rounded_).subspan(row * quantized_.row_bytes(), count * quantized_.row_bytes());
+    blocks_[b].rounded = rounded.subspan(row * quantized_.row_bytes(), count * quantized_.row_bytes());
     double distance = 0.0;
     double norm = 0.0;
     for (const std::size_t end = row + count; row < end; ++row) {

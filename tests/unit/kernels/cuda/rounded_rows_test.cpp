@@ -48,11 +48,12 @@ TEST(RoundedRowsOnCuda, AreThoseOfTheHost) {
     RowStore owner(*backend, rows_of_many_sizes(shape));
     const auto before = device.allocate(exact.size(), "rows");
     device.upload(std::vector<float>(exact.size(), 0.5F), before->floats().data());
-    std::vector<std::byte> bytes(expected.size());
+    const auto pinned = device.allocate_pinned(exact.size());
+    const auto bytes = std::as_writable_bytes(pinned->floats()).first(expected.size());
     std::vector<float> moves(std::size_t{2} * 43);
     device.round_rows(owner.buffer(), ranges, before->floats().data(), bytes, moves);
     device.finish();
-    EXPECT_EQ(bytes, expected);
+    EXPECT_EQ(std::vector(bytes.begin(), bytes.end()), expected);
     owner.note_changed({0, shape.rows});
     EXPECT_EQ(packed_ranges(owner.factors(), ranges), rounded);
     double distance = 0.0;
