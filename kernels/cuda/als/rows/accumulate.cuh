@@ -77,7 +77,9 @@ struct Square {
 template <unsigned kBands>
 __device__ constexpr Square square_at(unsigned number) {
   Square square{0, number};
+#ifdef __CUDA_ARCH__  // CUDA 12 passes constexpr functions to the host compiler, which warns about this pragma.
 #pragma unroll
+#endif
   for (unsigned row = 1; row < kBands; ++row) {
     const unsigned first = row * (row + 1) / 2;
     if (number >= first) square = {row, number - first};
