@@ -35,6 +35,19 @@ class RankingIndex {
     std::span<const RowIndex> tie_order;      ///< as in TopKQuery, like `cosine`
     std::span<const std::uint8_t> is_listed;  ///< by row: 0 keeps it out of all lists; empty: all are
     bool cosine = false;
+    /// With a pool and without `cosine`, the candidates are divided into so many clusters for approximate search.
+    RowIndex clusters = 0;
+  };
+  /// No two cosines differ by this much.
+  static constexpr float kExact = 2.01F;
+  struct Search {
+    const CompressedRows* exclude = nullptr;
+    std::uint32_t k = 10;
+    std::span<const std::uint8_t> is_listed{};  ///< Unless it is empty, it replaces that of the candidates.
+    /// A cluster is skipped unless its center could enter the list with a cosine to the query that is higher by this
+    /// much.
+    float margin = kExact;
+    ThreadPool* pool = nullptr;  ///< Without it, the calling thread does the work.
   };
 
   /// With a pool it keeps a copy in bytes, a quarter of the table, by which most candidates need not be scored. Making
@@ -46,6 +59,8 @@ class RankingIndex {
 
   /// For all rows of `queries`, on the calling thread; from several at once. `exclude` may be null.
   [[nodiscard]] TopKResult top_k(const FactorTable& queries, const CompressedRows* exclude, std::uint32_t k) const;
+  /// The same with more options.
+  [[nodiscard]] TopKResult search(const FactorTable& queries, const Search& how) const;
 
  private:
   struct State;

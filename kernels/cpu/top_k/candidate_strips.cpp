@@ -13,19 +13,23 @@ constexpr std::size_t kRowsAtATime = 1024;
 struct Measured {
   ByteRange range;
   RowIndex row;
+  RowIndex cluster;
 };
 
-std::vector<Measured> longest_first(const CandidateRows& candidates, const CandidateTerms& terms, ThreadPool& pool) {
+std::vector<Measured> longest_first(const CandidateRows& candidates, const CandidateTerms& terms, ThreadPool& pool,
+                                    std::span<const RowIndex> clusters) {
   std::vector<Measured> measured(candidates.rows());
   pool.parallel_for(measured.size(), kRowsAtATime, [&](std::size_t begin, std::size_t end, unsigned) {
     AlignedVector<float> scaled;
     for (std::size_t place = begin; place < end; ++place) {
       const auto row = static_cast<RowIndex>(place);
       const float* const values = candidates.scaled_row(row, terms, scaled);
-      measured[place] = {measure_row(values, candidates.width(), kCandidateForm), row};
+      measured[place] = {measure_row(values, candidates.width(), kCandidateForm), row,
+                         clusters.empty() ? 0 : clusters[row]};
     }
   });
   std::ranges::sort(measured, [](const Measured& a, const Measured& b) {
+    if (a.cluster != b.cluster) return a.cluster < b.cluster;
     return a.range.length != b.range.length ? a.range.length > b.range.length : a.row < b.row;
   });
   return measured;
@@ -33,12 +37,20 @@ std::vector<Measured> longest_first(const CandidateRows& candidates, const Candi
 
 }  // namespace
 
-CandidateStrips::CandidateStrips(const CandidateRows& candidates, const CandidateTerms& terms, ThreadPool& pool)
+CandidateStrips::CandidateStrips(const CandidateRows& candidates, const CandidateTerms& terms, ThreadPool& pool,
+                                 std::span<const RowIndex> clusters)
     : rows_(candidates.rows()) {
-  const std::vector<Measured> measured = longest_first(candidates, terms, pool);
+  const std::vector<Measured> measured = longest_first(candidates, terms, pool, clusters);
   std::ranges::transform(measured, rows_.begin(), &Measured::row);
   const std::size_t width = screen_width();
-  const std::size_t count = (rows_.size() + width - 1) / width;
+  for (RowIndex place = 0; place < rows_.size(); ++place) {
+    const bool begins_cluster = measured[place].cluster == first_strips_.size();
+    if (begins_cluster) first_strips_.push_back(static_cast<RowIndex>(first_rows_.size()));
+    if (begins_cluster || place - first_rows_.back() == width) first_rows_.push_back(place);
+  }
+  const std::size_t count = first_rows_.size();
+  first_strips_.push_back(static_cast<RowIndex>(count));
+  first_rows_.push_back(candidates.rows());
   bytes_.resize(count * strip_bytes(candidates.width()));
   shifts_.resize(count * width);
   strips_.resize(count);
@@ -47,10 +59,10 @@ CandidateStrips::CandidateStrips(const CandidateRows& candidates, const Candidat
     AlignedVector<float> scaled;
     std::vector<std::int8_t> bytes(width * candidates.width());
     for (std::size_t strip = begin; strip < end; ++strip) {
-      ByteRange range{0.0F, measured[strip * width].range.length, 0.0F};
+      ByteRange range{0.0F, measured[first_rows_[strip]].range.length, 0.0F};
       const std::span<const RowIndex> rows = this->rows(strip);
       for (std::size_t c = 0; c < rows.size(); ++c) {
-        range.scale = std::max(range.scale, measured[strip * width + c].range.scale);
+        range.scale = std::max(range.scale, measured[first_rows_[strip] + c].range.scale);
       }
       for (std::size_t c = 0; c < rows.size(); ++c) {
         const float* const values = candidates.scaled_row(rows[c], terms, scaled);
@@ -62,18 +74,14 @@ CandidateStrips::CandidateStrips(const CandidateRows& candidates, const Candidat
       strips_[strip] = {packed, shifts_.data() + strip * width, 0.0F, range};
     }
   });
-  if (!terms.shifts.empty()) take_shifts(terms.shifts);
+  for (RowIndex cluster = 0; !terms.shifts.empty() && cluster + 1 < first_strips_.size(); ++cluster)
+    take_shifts(terms.shifts, of_cluster(cluster));
 }
 
-std::span<const RowIndex> CandidateStrips::rows(std::size_t strip) const noexcept {
-  const std::size_t first = strip * screen_width();
-  return std::span(rows_).subspan(first, std::min(screen_width(), rows_.size() - first));
-}
-
-void CandidateStrips::take_shifts(std::span<const float> shifts) {
+void CandidateStrips::take_shifts(std::span<const float> shifts, RowRange strips) {
   constexpr float kRounding = 4.0F * std::numeric_limits<float>::epsilon();
   float highest = -std::numeric_limits<float>::infinity();
-  for (std::size_t strip = size(); strip-- > 0;) {
+  for (std::size_t strip = strips.end; strip-- > strips.begin;) {
     float* to = shifts_.data() + strip * screen_width();
     for (const RowIndex row : rows(strip)) {
       const float loss = kRounding * std::fabs(shifts[row]);

@@ -18,21 +18,29 @@ namespace concerto::cpu {
 
 class CandidateStrips {
  public:
-  CandidateStrips(const CandidateRows& candidates, const CandidateTerms& terms, ThreadPool& pool);
+  /// With `clusters`, which has one for each candidate, each cluster gets strips of its own and is sorted apart.
+  CandidateStrips(const CandidateRows& candidates, const CandidateTerms& terms, ThreadPool& pool,
+                  std::span<const RowIndex> clusters = {});
 
-  [[nodiscard]] std::size_t size() const noexcept { return strips_.size(); }
+  [[nodiscard]] RowRange of_cluster(RowIndex cluster) const noexcept {
+    return {first_strips_[cluster], first_strips_[cluster + 1]};
+  }
   /// Up to screen_width() of them.
-  [[nodiscard]] std::span<const RowIndex> rows(std::size_t strip) const noexcept;
+  [[nodiscard]] std::span<const RowIndex> rows(std::size_t strip) const noexcept {
+    return {rows_.data() + first_rows_[strip], rows_.data() + first_rows_[strip + 1]};
+  }
   [[nodiscard]] const ScreenStrip& operator[](std::size_t strip) const noexcept { return strips_[strip]; }
-  /// No candidate of this strip or a later one scores higher for a query of this length.
+  /// No candidate of this strip or a later one of its cluster scores higher for a query of this length.
   [[nodiscard]] float reach(std::size_t strip, float length) const noexcept {
     return length * strips_[strip].range.length + highest_shifts_[strip];
   }
 
  private:
-  void take_shifts(std::span<const float> shifts);
+  void take_shifts(std::span<const float> shifts, RowRange strips);
 
   std::vector<RowIndex> rows_;
+  std::vector<RowIndex> first_rows_;    ///< by strip, in `rows_`
+  std::vector<RowIndex> first_strips_;  ///< by cluster
   AlignedVector<std::int8_t> bytes_;
   AlignedVector<float> shifts_;
   std::vector<ScreenStrip> strips_;

@@ -11,12 +11,14 @@
 #include <memory>
 #include <numeric>
 #include <optional>
+#include <utility>
 
 #include "concerto/compute/ranking_index.hpp"
 
 #include "core/cpu_backend.hpp"
 #include "core/row_kernel.hpp"
 #include "top_k/best_list.hpp"
+#include "top_k/candidate_clusters.hpp"
 #include "top_k/candidate_strips.hpp"
 
 namespace concerto::cpu {
@@ -30,6 +32,7 @@ constexpr std::size_t kFewestQueries = 64;
 constexpr std::size_t kRowsOfTask = 2048;
 /// Strips after which it is seen whether queries are done.
 constexpr std::size_t kStripsBetween = 8;
+constexpr std::size_t kFirstProbes = 6;
 /// Places in the lists of a batch, 8 bytes each.
 constexpr std::size_t kMostPlaces = std::size_t{1} << 21;
 
@@ -67,27 +70,49 @@ std::size_t queries_of_batch(const TopKQuery& query, unsigned threads) {
   return std::min(std::clamp(shared, kFewestQueries, kMostQueries), fitting);
 }
 
+/// What is prepared once for all queries.
+struct Screen {
+  Screen(const CandidateRows& candidates, bool cosine, ThreadPool& pool,
+         std::optional<CandidateClusters> its_clusters = {})
+      : terms(candidate_terms(candidates, cosine, pool)),
+        clusters(std::move(its_clusters)),
+        strips(candidates, terms, pool, clusters ? clusters->by_candidate() : std::span<const RowIndex>()) {}
+
+  CandidateTerms terms;
+  std::optional<CandidateClusters> clusters;
+  CandidateStrips strips;
+};
+
+/// What all threads of a ranking share.
+struct Ranking {
+  const TopKQuery& query;
+  const FactorTable& queries;
+  const CandidateRows& candidates;
+  std::span<const std::uint8_t> is_listed;
+  const Screen* screen = nullptr;  ///< Without it, all candidates are scored.
+  float margin = RankingIndex::kExact;
+};
+
 /// One thread's memory for a batch. Queries have a place in it; those that the screen still works for, a slot.
 class BatchRanker {
  public:
-  /// strips: nullptr to score all candidates.
-  BatchRanker(const TopKQuery& query, const FactorTable& queries, const CandidateRows& candidates,
-              const CandidateTerms& terms, const CandidateStrips* strips, std::size_t most,
-              std::span<const std::uint8_t> is_listed = {})
-      : query_(query),
-        queries_(queries),
-        candidates_(candidates),
-        terms_(terms),
-        strips_(strips),
-        is_listed_(is_listed),
-        values_(most * queries.stride()),
+  BatchRanker(const Ranking& ranking, std::size_t most)
+      : query_(ranking.query),
+        queries_(ranking.queries),
+        candidates_(ranking.candidates),
+        screen_(ranking.screen),
+        margin_(ranking.margin),
+        is_listed_(ranking.is_listed),
+        values_(most * queries_.stride()),
         excluded_(most),
-        lists_(most, BestList(query.k, query.tie_order)) {
-    if (strips == nullptr) return;
+        lists_(most, BestList(query_.k, query_.tie_order)) {
+    if (screen_ == nullptr) return;
+    ranges_.resize(most);
+    rounded_.resize(most * queries_.stride());
     waiting_.resize(most * kScoredTogether);
     waiting_counts_.resize(most);
     const std::size_t slots = (most + kQueryGroup - 1) / kQueryGroup * kQueryGroup;
-    bytes_.resize(slots * queries.stride());
+    bytes_.resize(slots * queries_.stride());
     for (AlignedVector<float>* const numbers : {&thresholds_, &scales_, &lengths_, &losses_}) numbers->resize(slots);
     places_.resize(slots);
     hits_.resize(slots * screen_width());
@@ -96,7 +121,7 @@ class BatchRanker {
   /// Ranks all candidates for query.rows[begin, end) and writes their lists.
   void rank(std::size_t begin, std::size_t end, TopKResult& result) {
     begin_batch(begin, end);
-    if (strips_ != nullptr) {
+    if (screen_ != nullptr) {
       rank_screened(end - begin);
     } else {
       for_each_group(0, candidates_.rows(), [this](RowRange rows) { score_group(rows); });
@@ -133,6 +158,8 @@ class BatchRanker {
   }
 
  private:
+  using Probes = std::vector<std::pair<RowIndex, RowIndex>>;  ///< Each has a cluster and a place.
+
   void load(std::size_t place, RowIndex row) {
     const float scale = query_.cosine ? inverse_norm(queries_, row) : 1.0F;
     std::ranges::transform(queries_.row(row), values_.data() + place * queries_.stride(),
@@ -172,46 +199,98 @@ class BatchRanker {
     candidates_.multiply(&values_[place * queries_.stride()], rows, products.data());
     for (std::size_t i = 0; i < rows.size(); ++i) {
       float score = products[i];
-      if (!terms_.scales.empty()) score *= terms_.scales[rows[i]];
-      if (!terms_.shifts.empty()) score += terms_.shifts[rows[i]];
+      if (!screen_->terms.scales.empty()) score *= screen_->terms.scales[rows[i]];
+      if (!screen_->terms.shifts.empty()) score += screen_->terms.shifts[rows[i]];
       offer(place, score, rows[i]);
     }
   }
 
   void rank_screened(std::size_t count) {
-    fill_slots(count);
-    for (std::size_t strip = 0; strip < strips_->size(); ++strip) {
-      if (strip % kStripsBetween == 0) drop_done(strip);
+    std::vector<std::size_t> places;
+    for (std::size_t place = 0; place < count; ++place) {
+      const float* const values = &values_[place * queries_.stride()];
+      ByteRange& range = ranges_[place] = measure_row(values, queries_.stride(), kQueryForm);
+      range.loss = write_bytes(values, queries_.stride(), kQueryForm, range, &rounded_[place * queries_.stride()]);
+      const bool are_equal = range.length == 0.0F && screen_->terms.shifts.empty() && query_.tie_order.empty();
+      are_equal ? rank_equal(place) : places.push_back(place);
+    }
+    if (screen_->clusters) return probe_clusters(*screen_->clusters, places);
+    for (const std::size_t place : places) take_slot(place);
+    screen_cluster(0);
+    for (const std::size_t place : places) score_waiting(place);
+  }
+
+  /// Each query takes its most promising clusters in rounds of growing size, until no estimate exceeds its threshold. A
+  /// round reads a cluster once for all queries. Choices are made only between rounds, so a list does not depend on its
+  /// batch.
+  void probe_clusters(const CandidateClusters& clusters, std::span<const std::size_t> places) {
+    estimates_.resize(batch_size_ * clusters.size());
+    const auto estimates_of = [&](std::size_t place) {
+      return std::span(estimates_).subspan(place * clusters.size(), clusters.size());
+    };
+    Probes probes;
+    for (const std::size_t place : places) {
+      const std::span<float> estimates = estimates_of(place);
+      clusters.estimate(&values_[place * queries_.stride()], margin_ * ranges_[place].length, estimates);
+      const auto best = std::ranges::max_element(estimates);
+      probes.emplace_back(best - estimates.begin(), place);
+      *best = kLowest;
+    }
+    std::vector<Scored> open;
+    for (std::size_t most = kFirstProbes; !probes.empty(); most *= kFirstProbes) {
+      screen_probes(std::exchange(probes, {}));
+      for (const std::size_t place : places) {
+        score_waiting(place);
+        const std::span<float> estimates = estimates_of(place);
+        const float threshold = lists_[place].threshold();
+        open.clear();
+        for (RowIndex cluster = 0; cluster < estimates.size(); ++cluster) {
+          if (estimates[cluster] > threshold) open.push_back({estimates[cluster], cluster});
+        }
+        const std::size_t taken = std::min(most, open.size());
+        std::ranges::nth_element(open, open.begin() + static_cast<std::ptrdiff_t>(taken), Better());
+        for (const Scored& cluster : std::span(open).first(taken)) {
+          probes.emplace_back(cluster.row, place);
+          estimates[cluster.row] = kLowest;
+        }
+      }
+    }
+  }
+
+  void screen_probes(Probes probes) {
+    std::ranges::sort(probes);
+    for (std::size_t k = 0; k < probes.size(); ++k) {
+      take_slot(probes[k].second);
+      if (k + 1 == probes.size() || probes[k + 1].first != probes[k].first) screen_cluster(probes[k].first);
+    }
+  }
+
+  /// Works for the queries that have slots, and frees the slots.
+  void screen_cluster(RowIndex cluster) {
+    const RowRange strips = screen_->strips.of_cluster(cluster);
+    for (std::size_t strip = strips.begin; strip < strips.end; ++strip) {
+      if ((strip - strips.begin) % kStripsBetween == 0) drop_done(strip);
       if (slots_ == 0) break;
       const ScreenQueries queries{bytes_.data(),  queries_.stride(), std::span(thresholds_).first(grouped(slots_)),
                                   scales_.data(), lengths_.data(),   losses_.data(),
                                   slots_};
-      const std::span<const RowIndex> rows = strips_->rows(strip);
-      for (const ScreenHit& hit : std::span(hits_).first(find_hits(queries, (*strips_)[strip], hits_))) {
+      const std::span<const RowIndex> rows = screen_->strips.rows(strip);
+      for (const ScreenHit& hit : std::span(hits_).first(find_hits(queries, screen_->strips[strip], hits_))) {
         if (hit.query < slots_ && hit.candidate < rows.size()) wait(hit.query, rows[hit.candidate]);
       }
     }
-    for (std::size_t place = 0; place < count; ++place) score_waiting(place);
+    slots_ = 0;
   }
 
   static std::size_t grouped(std::size_t slots) { return (slots + kQueryGroup - 1) / kQueryGroup * kQueryGroup; }
 
-  void fill_slots(std::size_t count) {
-    slots_ = 0;
-    for (std::size_t place = 0; place < count; ++place) {
-      const float* const values = values_.data() + place * queries_.stride();
-      const ByteRange range = measure_row(values, queries_.stride(), kQueryForm);
-      if (range.length == 0.0F && terms_.shifts.empty() && query_.tie_order.empty()) {
-        rank_equal(place);
-        continue;
-      }
-      losses_[slots_] =
-          write_bytes(values, queries_.stride(), kQueryForm, range, bytes_.data() + slots_ * queries_.stride());
-      lengths_[slots_] = range.length;
-      scales_[slots_] = range.scale;
-      thresholds_[slots_] = kLowest;
-      places_[slots_++] = place;
-    }
+  void take_slot(std::size_t place) {
+    std::copy_n(&rounded_[place * queries_.stride()], queries_.stride(), &bytes_[slots_ * queries_.stride()]);
+    losses_[slots_] = ranges_[place].loss;
+    lengths_[slots_] = ranges_[place].length;
+    scales_[slots_] = ranges_[place].scale;
+    thresholds_[slots_] = lists_[place].threshold();
+    places_[slots_++] = place;
   }
 
   /// Where all scores are equal, the first rows are the best.
@@ -226,7 +305,7 @@ class BatchRanker {
   void drop_done(std::size_t strip) {
     std::size_t kept = 0;
     for (std::size_t slot = 0; slot < slots_; ++slot) {
-      if (strips_->reach(strip, lengths_[slot]) <= thresholds_[slot]) continue;
+      if (screen_->strips.reach(strip, lengths_[slot]) <= thresholds_[slot]) continue;
       if (kept != slot) {
         std::copy_n(bytes_.data() + slot * queries_.stride(), queries_.stride(),
                     bytes_.data() + kept * queries_.stride());
@@ -245,6 +324,7 @@ class BatchRanker {
   }
 
   void wait(std::size_t slot, RowIndex row) {
+    if (!is_listed_.empty() && is_listed_[row] == 0) return;
     const std::size_t place = places_[slot];
     waiting_[place * kScoredTogether + waiting_counts_[place]++] = row;
     if (waiting_counts_[place] < kScoredTogether) return;
@@ -260,17 +340,20 @@ class BatchRanker {
   const TopKQuery& query_;
   const FactorTable& queries_;
   const CandidateRows& candidates_;
-  const CandidateTerms& terms_;
-  const CandidateStrips* strips_;
+  const Screen* screen_;
+  float margin_;
   std::span<const std::uint8_t> is_listed_;
   std::size_t first_query_ = 0;
   std::size_t batch_size_ = 0;
   // By place:
   AlignedVector<float> values_;
+  AlignedVector<std::int8_t> rounded_;
+  std::vector<ByteRange> ranges_;
   std::vector<std::span<const RowIndex>> excluded_;
   std::vector<BestList> lists_;
   std::vector<RowIndex> waiting_;  ///< to be scored, kScoredTogether of each
   std::vector<std::size_t> waiting_counts_;
+  std::vector<float> estimates_;  ///< one for each cluster
   // By slot:
   std::size_t slots_ = 0;
   AlignedVector<std::int8_t> bytes_;
@@ -282,17 +365,8 @@ class BatchRanker {
   std::vector<ScreenHit> hits_;
 };
 
-/// What all threads of a ranking share.
-struct Ranking {
-  const TopKQuery& query;
-  const FactorTable& queries;
-  const CandidateRows& candidates;
-  std::span<const std::uint8_t> is_listed;
-};
-
 /// For few queries, the threads share the candidates. Each candidate is read once, also for its norm.
 void rank_few(ThreadPool& pool, const Ranking& ranking, TopKResult& result) {
-  const CandidateTerms none;
   const std::size_t count = ranking.query.rows.size();
   const std::size_t rows = ranking.candidates.rows();
   const std::size_t size = std::min(count, queries_of_batch(ranking.query, 1));
@@ -300,8 +374,7 @@ void rank_few(ThreadPool& pool, const Ranking& ranking, TopKResult& result) {
     std::vector<std::unique_ptr<BatchRanker>> rankers(pool.size());
     const auto rank_rows = [&](std::size_t begin, std::size_t end, unsigned worker) {
       if (!rankers[worker]) {
-        rankers[worker] = std::make_unique<BatchRanker>(ranking.query, ranking.queries, ranking.candidates, none,
-                                                        nullptr, size, ranking.is_listed);
+        rankers[worker] = std::make_unique<BatchRanker>(ranking, size);
         rankers[worker]->begin_batch(first, std::min(count, first + size));
       }
       for_each_group(begin, end, [&](RowRange group) { rankers[worker]->score_group(group); });
@@ -319,16 +392,14 @@ void rank_few(ThreadPool& pool, const Ranking& ranking, TopKResult& result) {
 }
 
 /// For many queries, the threads share the queries.
-void rank_many(ThreadPool& pool, const Ranking& ranking, TopKResult& result) {
-  const auto& [query, queries, candidates, is_listed] = ranking;
-  const CandidateTerms terms = candidate_terms(candidates, query.cosine, pool);
-  const CandidateStrips strips(candidates, terms, pool);
+void rank_many(ThreadPool& pool, Ranking ranking, TopKResult& result) {
+  std::optional<Screen> screen;
+  if (ranking.screen == nullptr) ranking.screen = &screen.emplace(ranking.candidates, ranking.query.cosine, pool);
   std::vector<std::unique_ptr<BatchRanker>> rankers(pool.size());
-  const std::size_t size = queries_of_batch(query, pool.size());
-  pool.parallel_for(query.rows.size(), size, [&](std::size_t begin, std::size_t end, unsigned worker) {
-    if (!rankers[worker]) {
-      rankers[worker] = std::make_unique<BatchRanker>(query, queries, candidates, terms, &strips, size, is_listed);
-    }
+  const std::size_t count = ranking.query.rows.size();
+  const std::size_t size = std::min(queries_of_batch(ranking.query, pool.size()), (count - 1) / pool.size() + 1);
+  pool.parallel_for(count, size, [&](std::size_t begin, std::size_t end, unsigned worker) {
+    if (!rankers[worker]) rankers[worker] = std::make_unique<BatchRanker>(ranking, size);
     rankers[worker]->rank(begin, end, result);
   });
 }
@@ -338,7 +409,8 @@ TopKResult rank(ThreadPool& pool, const Ranking& ranking) {
   const std::size_t places = ranking.query.rows.size() * ranking.query.k;
   TopKResult result{std::vector<RowIndex>(places, kNoRow), std::vector<float>(places, kLowest)};
   if (places == 0 || ranking.candidates.rows() == 0) return result;
-  ranking.query.rows.size() < kFewestScreened ? rank_few(pool, ranking, result) : rank_many(pool, ranking, result);
+  ranking.screen == nullptr&& ranking.query.rows.size() < kFewestScreened ? rank_few(pool, ranking, result)
+                                                                          : rank_many(pool, ranking, result);
   return result;
 }
 
@@ -369,33 +441,47 @@ TopKResult rank_array(const FactorTable& queries, const ArrayRanking& array, Thr
 struct RankingIndex::State {
   Candidates candidates;
   cpu::CandidateRows rows{*candidates.table};
-  cpu::CandidateTerms terms{};
-  std::optional<cpu::CandidateStrips> strips{};
+  std::optional<cpu::Screen> screen{};
 };
 
 RankingIndex::RankingIndex(const Candidates& candidates, ThreadPool* pool)
     : state_(std::make_unique<State>(State{candidates})) {
   if (pool == nullptr) return;
-  state_->terms = cpu::candidate_terms(state_->rows, candidates.cosine, *pool);
-  state_->strips.emplace(state_->rows, state_->terms, *pool);
+  std::optional<cpu::CandidateClusters> clusters;
+  if (candidates.clusters > 0 && !candidates.cosine && state_->rows.rows() > 0)
+    clusters.emplace(*candidates.table, candidates.clusters, *pool);
+  state_->screen.emplace(state_->rows, candidates.cosine, *pool, std::move(clusters));
 }
 
 RankingIndex::~RankingIndex() = default;
 
-TopKResult RankingIndex::top_k(const FactorTable& queries, const CompressedRows* exclude, std::uint32_t k) const {
-  const auto& [candidates, candidate_rows, terms, strips] = *state_;
+TopKResult RankingIndex::search(const FactorTable& queries, const Search& how) const {
+  const auto& [candidates, candidate_rows, screen] = *state_;
   CONCERTO_CHECK(queries.rank() == candidates.table->rank(), "queries and candidates differ in rank");
   const std::vector<RowIndex> rows = cpu::all_rows(queries);
   const TopKQuery query{
-      .rows = rows, .exclude = exclude, .k = k, .cosine = candidates.cosine, .tie_order = candidates.tie_order};
-  TopKResult result{std::vector<RowIndex>(rows.size() * k, kNoRow), std::vector<float>(rows.size() * k, cpu::kLowest)};
-  if (result.scores.empty()) return result;
+      .rows = rows, .exclude = how.exclude, .k = how.k, .cosine = candidates.cosine, .tie_order = candidates.tie_order};
+  // One thread with the screen is about as fast as four without it.
+  const bool leaves_threads_idle = how.pool != nullptr && how.margin == kExact && 4 * rows.size() < how.pool->size();
+  const cpu::Ranking ranking{query,
+                             queries,
+                             candidate_rows,
+                             how.is_listed.empty() ? candidates.is_listed : how.is_listed,
+                             screen && !leaves_threads_idle ? &*screen : nullptr,
+                             how.margin};
+  if (how.pool != nullptr) return cpu::rank(*how.pool, ranking);
+  TopKResult result{std::vector<RowIndex>(rows.size() * how.k, kNoRow),
+                    std::vector<float>(rows.size() * how.k, cpu::kLowest)};
+  if (result.scores.empty() || candidate_rows.rows() == 0) return result;
   const std::size_t size = std::min(rows.size(), cpu::queries_of_batch(query, 1));
-  cpu::BatchRanker ranker(query, queries, candidate_rows, terms, strips ? &*strips : nullptr, size,
-                          candidates.is_listed);
+  cpu::BatchRanker ranker(ranking, size);
   for (std::size_t begin = 0; begin < rows.size(); begin += size)
     ranker.rank(begin, std::min(begin + size, rows.size()), result);
   return result;
+}
+
+TopKResult RankingIndex::top_k(const FactorTable& queries, const CompressedRows* exclude, std::uint32_t k) const {
+  return search(queries, {exclude, k});
 }
 
 }  // namespace concerto

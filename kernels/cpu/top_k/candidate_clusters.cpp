@@ -1,0 +1,98 @@
+// See candidate_clusters.hpp.
+#include "top_k/candidate_clusters.hpp"
+
+#include <algorithm>
+#include <cmath>
+#include <numeric>
+
+#include "concerto/compute/ranking_index.hpp"
+
+#include "core/row_kernel.hpp"
+#include "top_k/best_list.hpp"
+#include "top_k/candidate_rows.hpp"
+
+namespace concerto::cpu {
+namespace {
+
+float squared_length(const FactorTable& table, RowIndex row) {
+  return squared_norm(table.row(row).data(), table.stride());
+}
+
+/// Long rows fill the lists, so rows are sampled by their squared length, and the long ones get small clusters.
+FactorTable sample_by_length(const FactorTable& table, RowIndex count) {
+  constexpr double kGoldenRatio = 0.6180339887498949;
+  std::vector<double> sums(table.rows());
+  for (RowIndex row = 0; row < table.rows(); ++row) sums[row] = squared_length(table, row);
+  std::partial_sum(sums.begin(), sums.end(), sums.begin());
+  FactorTable sample({count, table.rank(), false});
+  for (RowIndex k = 0; k < count; ++k) {
+    const auto found = std::ranges::lower_bound(sums, sums.back() * std::fmod((k + 1) * kGoldenRatio, 1.0));
+    std::ranges::copy(table.row(static_cast<RowIndex>(found - sums.begin())), sample.row(k).begin());
+  }
+  return sample;
+}
+
+FactorTable cluster_means(const FactorTable& table, std::span<const RowIndex> clusters) {
+  FactorTable means({std::ranges::max(clusters) + 1, table.rank(), true});
+  std::vector<RowIndex> sizes(means.rows());
+  for (RowIndex row = 0; row < clusters.size(); ++row) {
+    const std::span<float> mean = means.row(clusters[row]);
+    const float share = 1.0F / static_cast<float>(++sizes[clusters[row]]);
+    std::ranges::transform(mean, table.row(row), mean.begin(),
+                           [share](float old, float value) { return old + share * (value - old); });
+  }
+  return means;
+}
+
+/// Assigns each row to its nearest center, and numbers the clusters that have members.
+std::vector<RowIndex> assign_clusters(const FactorTable& table, FactorTable centers, ThreadPool& pool) {
+  for (RowIndex k = 0; k < centers.rows(); ++k) centers.biases()[k] = -0.5F * squared_length(centers, k);
+  std::vector<RowIndex> clusters =
+      RankingIndex({&centers, {}, {}}, nullptr).search(table, {.k = 1, .pool = &pool}).candidates;
+  std::vector<RowIndex> numbers(centers.rows(), kNoRow);
+  RowIndex next = 0;
+  for (RowIndex& cluster : clusters) {
+    RowIndex& number = numbers[cluster == kNoRow ? 0 : cluster];
+    if (number == kNoRow) number = next++;
+    cluster = number;
+  }
+  return clusters;
+}
+
+}  // namespace
+
+CandidateClusters::CandidateClusters(const FactorTable& candidates, RowIndex count, ThreadPool& pool) {
+  constexpr RowIndex kSampledPerCluster = 64;
+  constexpr int kIterations = 8;
+  const FactorTable sample = sample_by_length(candidates, kSampledPerCluster * count);
+  std::vector<RowIndex> clusters(count);
+  std::iota(clusters.begin(), clusters.end(), RowIndex{0});
+  for (int k = 0; k < kIterations; ++k) clusters = assign_clusters(sample, cluster_means(sample, clusters), pool);
+  by_candidate_ = assign_clusters(candidates, cluster_means(sample, clusters), pool);
+
+  centers_ = cluster_means(candidates, by_candidate_);
+  lengths_.resize(size());
+  std::ranges::fill(centers_.biases(), kLowest);
+  for (RowIndex row = 0; row < candidates.rows(); ++row) {
+    const RowIndex cluster = by_candidate_[row];
+    lengths_[cluster] = std::max(lengths_[cluster], std::sqrt(squared_length(candidates, row)));
+    centers_.biases()[cluster] = std::max(centers_.bias(cluster), candidates.bias(row));
+  }
+  for (RowIndex cluster = 0; cluster < size(); ++cluster) {
+    const float length = std::sqrt(squared_length(centers_, cluster));
+    for (float& value : centers_.row(cluster)) value = length > 0.0F ? value / length * lengths_[cluster] : 0.0F;
+  }
+}
+
+void CandidateClusters::estimate(const float* query, float slack, std::span<float> scores) const {
+  const CandidateRows centers(centers_);
+  alignas(kCacheLine) float products[kScoredTogether];
+  std::uint32_t above = 0;
+  for_each_group(0, size(), [&](RowRange rows) {
+    centers.scan(rows, {query, {&kLowest, 1}, false, products, &above});
+    for (std::size_t k = 0; k < rows.size(); ++k)
+      scores[rows.begin + k] = products[k] + slack * lengths_[rows.begin + k];
+  });
+}
+
+}  // namespace concerto::cpu
