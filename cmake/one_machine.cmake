@@ -5,6 +5,7 @@ set_source_files_properties(src/base/storage/arrow_module.cpp PROPERTIES SKIP_PR
   COMPILE_DEFINITIONS CONCERTO_MODULE_FOLDER="${CMAKE_INSTALL_PREFIX}/lib/concerto")
 concerto_layer(data src/data
   USES ZLIB::ZLIB PkgConfig::ZSTD BZip2::BZip2 LibLZMA::LibLZMA Iconv::Iconv PkgConfig::SIMDJSON PkgConfig::UTF8PROC)
+target_include_directories(concerto_data SYSTEM PRIVATE ${SQLITE_HEADERS} ${LIBPQ_HEADERS})
 concerto_layer(model src/model USES concerto_data nlohmann_json::nlohmann_json)
 
 concerto_layer(kernels_reference kernels/reference USES concerto_model concerto_data)

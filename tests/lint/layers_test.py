@@ -27,6 +27,7 @@ VENDORS = [
     ("iconv", r"iconv\.h"),
     ("simdjson", r"simdjson\.h"),
     ("utf8proc", r"utf8proc\.h"),
+    ("databases", r"sqlite3\.h|libpq-fe\.h"),
     ("nlohmann", r"nlohmann/"),
     ("toml++", r"toml\+\+/|toml\.hpp"),
     ("highway", r"hwy/"),
@@ -68,6 +69,8 @@ FOLDERS = {
     "src/data/bytes": (["base", "data"], ["fmt", "iconv", "simdjson", "posix"],
                        ["src/data/compression", "src/data/handoff", "src/data/text"]),
     "src/data/compression": (["base"], ["fmt", "zlib", "zstd", "bzip2", "lzma"], []),
+    "src/data/event_store": (["base", "data"], ["fmt", "databases", "loader", "posix"], ["src/base", "src/data/text"]),
+    "src/page": ([], [], []),
     "src/data/team": (["base"], [], []),
     "src/data/features": (["base", "data"], ["fmt", "utf8proc"],
                           ["src/data/bytes", "src/data/npz", "src/data/parquet", "src/data/parser", "src/data/text"]),
@@ -81,21 +84,25 @@ FOLDERS = {
     "kernels/cuda/nvidia/device": ([], ["cuda"], ["kernels/cuda/nvidia", "kernels/cuda/runtime", "src/base"]),
     "src/train": ([*KERNELS, "train"], ["fmt"],
                   ["src/base/random", "src/compute", "src/data/dataset", "src/data/streaming"]),
-    "src/config": (ONE_MACHINE, ["fmt"], ["src/base", "src/data/features", "src/data/text"]),
+    "src/config": (ONE_MACHINE, ["fmt"], ["src/base", "src/data/features", "src/data/text",
+                                          "src/data/event_store"]),
     "src/config/toml": (ONE_MACHINE, ["fmt", "toml++"], ["src/config"]),
     "src/setup": (ONE_MACHINE, ["fmt", "nlohmann", "posix"],
                   ["src/data/bytes", "src/data/dataset", "src/data/features", "src/data/outliers",
                    "src/data/spill", "src/data/text", "src/compute", "src/model", "src/train", "src/train/features",
-                   "src/train/solvers"]),
+                   "src/train/solvers",
+                   "src/data/event_store"]),
     "src/recommend": (ONE_MACHINE, ["fmt"],
                       ["src/data/dataset", "src/data/features", "src/data/lists", "src/model", "src/setup",
                        "src/compute", "src/data/timeline", "src/train/solvers"]),
     "src/recommend/update": (ONE_MACHINE, ["fmt"],
                              ["src/compute", "src/data", "src/data/text", "src/model", "src/recommend", "src/setup",
-                              "src/train"]),
+                              "src/train",
+                              "src/data/event_store"]),
     "src/pipeline": (ONE_MACHINE, ["fmt"],
                      ["src/compute", "src/config", "src/data/dataset", "src/data/text", "src/data/timeline",
-                      "src/model", "src/recommend", "src/setup", "src/train", "src/tune"]),
+                      "src/model", "src/recommend", "src/setup", "src/train", "src/tune",
+                      "src/data/event_store"]),
     "src/tune": (["base", "config"], ["fmt", "nlohmann"], []),
     "src/library": (ONE_MACHINE, ["fmt"],
                     ["src/data", "src/data/text", "src/model", "src/pipeline", "src/recommend", "src/recommend/update",
@@ -118,16 +125,20 @@ FOLDERS = {
     "src/monitor": (["base", "comm", "node"], ["fmt", "nlohmann"], ["src/http/access", "src/http"]),
     "src/monitor/log": (["base"], ["fmt", "nlohmann"], []),
     "src/serve": (ORDER, ["fmt", "nlohmann"], ["src/recommend", "src/http/access", "src/http",
-                                               "src/serve/sources", "src/serve/views", "src/setup"]),
+                                               "src/serve/sources", "src/serve/views", "src/setup",
+                                               "src/data/event_store", "src/data/features", "src/data/text",
+                                               "src/data/timeline", "src/model"]),
     "src/http/access": (["base", "comm"], ["fmt", "openssl"], ["src/http"]),
     "src/http": (["base"], ["fmt", "boost", "nlohmann", "posix"], []),
     "src/serve/sources": (ORDER, ["fmt"], ["src/cluster", "src/recommend", "src/serve/views", "src/setup"]),
-    "src/serve/views": (ONE_MACHINE, ["fmt"], ["src/recommend", "src/setup"]),
+    "src/serve/views": (ONE_MACHINE, ["fmt"], ["src/recommend", "src/setup",
+                                               "src/data/event_store", "src/model"]),
     "src/doctor": (ORDER, ["fmt", "nlohmann", "posix", "loader"], ["src/cluster", "src/setup"]),
     "src/sweep": (ORDER, ["fmt", "nlohmann", "boost", "posix"], ["src/setup", "src/sweep/relay"]),
     "src/sweep/relay": (["base"], ["fmt", "boost"], []),
     "src/app": (ORDER, ["fmt", "CLI11", "spdlog", "posix"],
-                ["src/app/commands", "src/app/output", "src/config", "src/monitor/log"]),
+                ["src/app/commands", "src/app/output", "src/config", "src/monitor/log",
+                 "src/data/event_store"]),
     "src/app/output": (ORDER, ["fmt", "nlohmann", "zlib"],
                        ["src/app", "src/base", "src/cluster/metrics", "src/monitor/log", "src/pipeline", "src/setup",
                         "src/recommend"]),
@@ -135,13 +146,15 @@ FOLDERS = {
                          ["src/app", "src/app/output", "src/base", "src/cluster", "src/config", "src/config/toml",
                           "src/doctor", "src/library", "src/model", "src/monitor", "src/monitor/log", "src/pipeline",
                           "src/recommend", "src/serve", "src/http/access", "src/http", "src/serve/sources",
-                          "src/comm/etcd", "src/data/npz", "src/setup", "src/sweep", "src/tune"]),
+                          "src/comm/etcd", "src/data/npz", "src/setup", "src/sweep", "src/tune",
+                          "src/data/event_store", "src/data/text"]),
     "launcher": (ORDER, EVERYTHING, ["src/monitor", "src/monitor/log", "src/http"]),
 }
 
 # The tables of losses and solvers are constants that every layer from the model up may read.
 SHARED_TABLES = ("src/model/losses.hpp", "src/train/solvers/support.hpp", "src/config/period.hpp",
-                 "src/config/value_kind.hpp", "src/config/gpu_name.hpp", "src/train/metrics/statistics.hpp")
+                 "src/config/value_kind.hpp", "src/config/gpu_name.hpp", "src/train/metrics/statistics.hpp",
+                 "src/page/page.hpp")
 
 # Training on one machine includes none of this, not even through another header.
 CLUSTER = ("src/cluster/", "src/comm/", "src/legacy/", *(f"include/concerto/{name}/" for name in CLUSTER_CONTRACTS))
@@ -149,7 +162,8 @@ WITHOUT_CLUSTER = tuple(f"{folder}/" for folder, (contracts, _, _) in FOLDERS.it
 
 # State machines have no threads, no waiting and no files, and time is an argument. They are the headers below these
 # folders and the files that the list names.
-PURE_CONTRACTS = ("include/concerto/node/", "include/concerto/replication/")
+PURE_CONTRACTS = ("include/concerto/node/", "include/concerto/replication/", "src/serve/writes/ledger.",
+                  "src/data/event_store/event.hpp")
 STATE_MACHINES = "src/cluster/state_machines.txt"
 IMPURE_HEADERS = {"barrier", "condition_variable", "filesystem", "fstream", "future", "iostream", "latch", "mutex",
                   "semaphore",

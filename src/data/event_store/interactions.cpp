@@ -1,0 +1,182 @@
+// See interactions.hpp.
+#include "data/event_store/interactions.hpp"
+
+#include <algorithm>
+#include <cmath>
+#include <unordered_set>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+
+#include "data/text/ids.hpp"
+#include "data/text/time_scale.hpp"
+#include "data/text/times.hpp"
+
+namespace concerto {
+namespace {
+
+/// Makes a column of labels from ids in any order.
+class EventIds {
+ public:
+  void add(std::string id) { values_.push_back(numbers_.try_emplace(std::move(id), numbers_.size()).first->second); }
+
+  [[nodiscard]] IdColumn column() && {
+    IdColumn column{std::move(values_), true, {}, std::nullopt};
+    std::vector<std::uint32_t> places(numbers_.size());
+    for (const auto& [id, number] : numbers_) {
+      places[number] = static_cast<std::uint32_t>(column.labels.size());
+      column.labels.push_back(id);
+    }
+    for (std::uint32_t& value : column.values) value = places[value];
+    return column;
+  }
+
+ private:
+  std::map<std::string, std::uint32_t> numbers_;
+  std::vector<std::uint32_t> values_;
+};
+
+/// Returns the value that stands for an id in a column.
+std::optional<std::uint32_t> value_in_column(const IdColumn& column, const std::string& id) {
+  if (column.is_label) {
+    const auto found = std::ranges::lower_bound(column.labels, id);
+    if (found == column.labels.end() || *found != id) return std::nullopt;
+    return static_cast<std::uint32_t>(found - column.labels.begin());
+  }
+  const std::uint64_t value = data::number_of_id(id).value_or(EventStore::kEnd) - column.first_index.value_or(0);
+  return value < kNoRow ? std::optional(static_cast<std::uint32_t>(value)) : std::nullopt;
+}
+
+/// Lets integer ids stay integers if the new ones are integers too. Returns the shape that then fits all ids.
+RowIndex number_like(const IdColumn& known, RowIndex shape, IdColumn& added) {
+  std::vector<std::uint32_t> numbers;
+  for (const std::string& id : added.labels) {
+    const std::optional<std::uint32_t> number = known.is_label ? std::nullopt : value_in_column(known, id);
+    if (!number) return 0;
+    numbers.push_back(*number);
+  }
+  for (std::uint32_t& value : added.values) value = numbers[value];
+  added = {std::move(added.values), false, {}, known.first_index};
+  return std::ranges::max(numbers) < shape ? shape : 0;
+}
+
+void drop_erased_users(RawRatings& data, const std::map<std::string, Erasure>& erasures) {
+  std::unordered_set<std::uint32_t> erased;
+  for (const auto& [user, erasure] : erasures) {
+    if (const auto value = value_in_column(data.users, user)) erased.insert(*value);
+  }
+  if (erased.empty()) return;
+  std::vector<bool> is_erased(data.size());
+  for (std::size_t k = 0; k < data.size(); ++k) is_erased[k] = erased.contains(data.users.values[k]);
+  const auto drop = [](auto& values, const auto& is_dropped) {
+    std::size_t kept = 0;
+    for (std::size_t k = 0; k < values.size(); ++k) {
+      if (!is_dropped(k)) std::swap(values[kept++], values[k]);
+    }
+    values.resize(kept);
+  };
+  const auto is_of_erased = [&](std::size_t k) { return is_erased[k]; };
+  drop(data.users.values, is_of_erased);
+  drop(data.items.values, is_of_erased);
+  drop(data.values, is_of_erased);
+  drop(data.times, is_of_erased);
+  if (!data.users.is_label) return;
+  std::vector<std::uint32_t> places{0};
+  for (std::uint32_t k = 0; k < data.users.labels.size(); ++k)
+    places.push_back(places.back() + (erased.contains(k) ? 0 : 1));
+  for (std::uint32_t& value : data.users.values) value = places[value];
+  drop(data.users.labels, [&](std::size_t k) { return places[k] == places[k + 1]; });
+}
+
+/// Gives both columns one unit.
+void align_times(std::vector<std::int64_t>& times, std::vector<std::int64_t>& microseconds) {
+  const data::TimeScale scale(times);
+  if (!scale.has_dates())
+    throw Error(ErrorCode::kBadInput,
+                "day numbers cannot be compared with the times of stored events; write dates or Unix times",
+                "data.columns.time");
+  const std::int64_t latest = std::max<std::int64_t>(std::ranges::max(times), 1);
+  const std::int64_t unit =
+      scale.is_unix_time() ? std::max<std::int64_t>(data::ticks_of(latest) / latest, 1) : data::kTicksPerSecond;
+  for (std::int64_t& time : microseconds) time /= unit;
+  if (scale.is_unix_time()) return;
+  for (std::int64_t& time : times) time = data::is_missing_time(time) ? time : std::llround(scale.seconds(time));
+}
+
+}  // namespace
+
+EventValues::EventValues(const DatasetOptions& rules, bool needs_ratings)
+    : weights_(rules.events),
+      needs_ratings_(needs_ratings),
+      usual_value_(static_cast<float>(rules.accepts(1.0F)      ? 1.0
+                                      : rules.is_too_low(1.0F) ? *rules.min_value
+                                                               : *rules.max_value)) {}
+
+std::string EventValues::problem_of(const StoredEvent& event) const {
+  if (weights_.empty() || event.type.empty())
+    return needs_ratings_ && !event.value ? "a rating model needs a value" : "";
+  return weights_.weight_of(event.type)
+             ? ""
+             : fmt::format(R"(the model has no weight for the type "{}" in data.events)", event.type);
+}
+
+std::optional<float> EventValues::value_of(const StoredEvent& event) const {
+  if (weights_.empty() || event.type.empty()) return event.value || needs_ratings_ ? event.value : usual_value_;
+  const std::optional<float> weight = weights_.weight_of(event.type);
+  return weight == EventWeights::kSkip ? std::nullopt : weight;
+}
+
+StoredInteractions read_interactions(EventStore& store, EventPosition after, EventPosition last,
+                                     const EventValues& values, const Log& log) {
+  StoredInteractions stored;
+  RawRatings& raw = stored.interactions;
+  EventIds users;
+  EventIds items;
+  stored.state = store.read(0, after, last, [&](StoredEvent event) {
+    if (const std::string problem = values.problem_of(event); !problem.empty())
+      throw Error(
+          ErrorCode::kBadInput,
+          fmt::format("event {}: {}; train with settings that fit the events, or delete this row of concerto_events",
+                      event.position, problem),
+          store.address());
+    const std::optional<float> value = values.value_of(event);
+    if (!value) return;
+    users.add(std::move(event.user));
+    items.add(std::move(event.item));
+    raw.values.push_back(*value);
+    raw.times.push_back(event.time);
+  });
+  raw.users = std::move(users).column();
+  raw.items = std::move(items).column();
+  raw.lines = raw.size();
+  log.info(fmt::format("{}: read {} events; {} users have been erased", store.address(), raw.size(),
+                       stored.state.erasures.size()));
+  if (after == 0 && stored.state.pruned > 0)
+    log.warn(store.address() +
+             ": older events were pruned, so the model has them only if they are in its training data");
+  return stored;
+}
+
+void add_interactions(RawRatings& data, StoredInteractions stored) {
+  RawRatings& added = stored.interactions;
+  drop_erased_users(data, stored.state.erasures);
+  if (added.size() == 0) return;
+  if (data.size() == 0) {
+    data = std::move(added);
+    return;
+  }
+  data.shape_users = number_like(data.users, data.shape_users, added.users);
+  data.shape_items = number_like(data.items, data.shape_items, added.items);
+  if (!data.times.empty()) align_times(data.times, added.times);
+  if (data.values.empty() && std::ranges::count(added.values, 1.0F) < std::ssize(added.values))
+    data.values.assign(data.size(), 1.0F);
+  append(data, std::move(added));
+  data.first_never_held_out = RawRatings().first_never_held_out;
+}
+
+StoredInteractions read_erasures(const std::string& address) {
+  return {{}, address.empty() ? EventState() : EventStore(address).read(0, 0, 0, {})};
+}
+
+}  // namespace concerto
