@@ -56,6 +56,8 @@ void add_run_settings(CLI::App& command, config::RunSettings& settings) {
   add("--test", "FILE", "data.test", "File with the test set")->excludes(split, split_seed);
   add("--validation", "SET", "data.validation", "The validation set: a file, or a part of the data as for --split");
   add("--item-features", "FILE", "data.item_features", "Features of the items, so that new items can be recommended");
+  add("--event-store", "STORE", "data.event_store",
+      "Also train on the events that servers have recorded in this store. --events STORE is the same");
   add("--user-features", "FILE", "data.user_features", "Features of the users, so that new users get recommendations");
   add("--min-value", "FLOAT", "data.min_value", kMinValueHelp);
   add("--max-value", "FLOAT", "data.max_value", kMaxValueHelp);

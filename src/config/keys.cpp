@@ -146,6 +146,12 @@ const std::vector<KeyRule>& rules() {
        "The weight of each event type, such as \"view=1,purchase=10,dislike=0,search=skip\". An event of weight 0 only "
        "marks its item as seen, and \"skip\" leaves the event out. An unlisted type is an error unless the type \"*\" "
        "is listed. With this key, model.objective defaults to \"implicit\" and model.values to \"weight\"."},
+      {"data.event_store", TextKey{at<&Config::data, &DataConfig::event_store>},
+       "The event store of a server: the path of an SQLite file, or a postgresql:// URL. Its events are added to "
+       "data.train, and its erased users are left out. It requires output.keep_seen."},
+      {"data.event_position", LongCountKey{at<&Config::data, &DataConfig::event_position>, std::uint64_t{1} << 53U},
+       "Reads data.event_store only up to the position that an earlier model has recorded, to repeat that run. If 0, "
+       "all events are read."},
       {"data.separator", TextKey{at<&Config::data, &DataConfig::separator>},
        "The field separator of text files: \"comma\", \"semicolon\", \"tab\", \"space\", \"pipe\", \"colons\" (::), or "
        "the character itself. Detected by default."},

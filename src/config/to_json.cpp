@@ -6,6 +6,7 @@
 #include "config/keys.hpp"
 #include "config/text.hpp"
 #include "config/values.hpp"
+#include "data/event_store/address.hpp"
 
 namespace concerto {
 namespace {
@@ -36,7 +37,8 @@ std::string table_json(std::string_view table, const Config& config) {
 }  // namespace
 
 std::string config_to_json(const Config& config) {
-  const Config resolved = resolve_defaults(config);
+  Config resolved = resolve_defaults(config);
+  resolved.data.event_store = public_address(resolved.data.event_store);
   std::string tables;
   for (const std::string_view table : config::table_names()) {
     if (table.find('.') != std::string_view::npos) continue;

@@ -146,6 +146,7 @@ class Training {
     setup.source = look_at_source(origin.file);
     const Config& config = setup.config;
     const SharedKey key = AtRestKey::read(config.security.at_rest_key);  // held until the model has it
+    setup.pin_events();
     const Log warnings([&log](LogLevel level, const std::string& line) {
       if (level == LogLevel::kWarning) log.warn(line);
     });
@@ -202,6 +203,7 @@ class Training {
     Recommender::State::Run run{TrainingSetup(with_split_for_auto(config)), {}, {}};
     TrainingSetup& setup = run.setup;
     setup.continue_from(state.model().config_json);
+    setup.config.data.event_position = event_mark_of(state.model().trained_json).position;
     setup.config.output.publish_if.clear();  // Recommender::publish then measures what the conditions need.
     setup.rules.keep_left_out = false;
     setup.rules.trains_on_validation = config.solver.refit;

@@ -27,6 +27,7 @@ std::string settled_metrics(const std::optional<MetricValues>& measured) {
 
 std::vector<std::string> model_keys(std::vector<std::string> keys) {
   std::erase_if(keys, [](const std::string& key) {
+    if (key.starts_with("data.event_")) return true;
     if (key.starts_with("data.")) {
       return key != "data.validation" && std::ranges::count(inputs_of({}), key, &NamedPath::what) > 0;
     }

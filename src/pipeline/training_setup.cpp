@@ -11,6 +11,7 @@
 #include "concerto/config/condition.hpp"
 
 #include "config/losses.hpp"
+#include "data/event_store/event_store.hpp"
 #include "model/lineage.hpp"
 #include "pipeline/feature_fitting.hpp"
 #include "pipeline/finishing.hpp"
@@ -73,6 +74,16 @@ TrainingSetup::TrainingSetup(const Config& given)
       rules(reading_rules(given)),
       source(look_at_source(given.data.train)) {
   rules.keep_left_out = given.output.keep_seen;
+}
+
+void TrainingSetup::pin_events(const std::string& json) {
+  if (config.data.event_store.empty()) return;
+  EventStore store(config.data.event_store);
+  const EventState bounds = store.bounds();
+  EventPosition& position = config.data.event_position;
+  if (!json.empty()) position = static_cast<EventPosition>(json_number(json, "/data/event_position").value_or(0.0));
+  position = position == 0 ? bounds.head : std::clamp(position, bounds.pruned, bounds.head);
+  source.events = {store.name(), position};
 }
 
 bool TrainingSetup::would_undo_update(const std::string& json) const {

@@ -32,6 +32,10 @@ struct TrainingSetup {
 
   /// Takes over the settings of an earlier part of this run, as with_settings_of does, before settle().
   void continue_from(const std::string& json);
+  /// Fixes how far data.event_store is read, before the data is loaded. That is the position in the settings `json` of
+  /// an
+  /// earlier part of this run, or else data.event_position, or else the newest one.
+  void pin_events(const std::string& json = {});
   /// Completes loaded data with its features, and checks that it has the held-out sets that the settings need.
   void take_data(SharedData& data, Engine& engine, const Log& log);
   /// Makes the choices of model.auto and model.loss = "auto" if they are open, before settle(). Throws the errors of

@@ -65,7 +65,7 @@ std::string provenance_json(const DataSource& source, const Dataset& train, std:
   json["items"] = train.lengths(Side::kItems).rows_with_entries();
   json["entries"] = train.entries();
   json["epochs"] = epochs;
-  return json.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace);
+  return with_event_mark(json.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace), source.events);
 }
 
 std::string provenance_of_update(const std::string& before, const DataSource& source, const Dataset& all) {
@@ -75,7 +75,7 @@ std::string provenance_of_update(const std::string& before, const DataSource& so
   auto json = nlohmann::ordered_json::parse(provenance_json(source, all, count("/epochs")));
   json["trained_at"] = time_of_training(before);
   json["updates"] = count("/updates") + 1;
-  return json.dump();
+  return with_event_mark(json.dump(), event_mark_of(before));
 }
 
 std::string provenance_of_change(const std::string& before) {
@@ -96,6 +96,19 @@ std::string provenance_of_removal(const std::string& before, RowIndex users, Row
 
 std::string time_of_training(const std::string& provenance) {
   return json_text(provenance, "/trained_at").value_or(json_text(provenance, "/at").value_or(""));
+}
+
+EventMark event_mark_of(const std::string& provenance) {
+  return {json_text(provenance, "/event_store").value_or(""),
+          static_cast<EventPosition>(json_number(provenance, "/event_position").value_or(0.0))};
+}
+
+std::string with_event_mark(const std::string& provenance, const EventMark& mark) {
+  if (mark.store.empty()) return provenance;
+  auto json = nlohmann::ordered_json::parse(json_object(provenance, ""));
+  json["event_store"] = mark.store;
+  json["event_position"] = mark.position;
+  return json.dump();
 }
 
 }  // namespace concerto

@@ -8,6 +8,8 @@
 
 #include "concerto/data/dataset.hpp"
 
+#include "data/event_store/event.hpp"
+
 namespace concerto {
 
 /// What a run reads, as it is when the run begins.
@@ -17,7 +19,9 @@ struct DataSource {
   std::optional<std::time_t> modified;
   std::optional<std::time_t>
       epoch;  ///< SOURCE_DATE_EPOCH, which stands for the time, so that equal runs give equal bytes
+  EventMark events{};
 };
+
 /// Error{kBadInput} where SOURCE_DATE_EPOCH is no time.
 [[nodiscard]] DataSource look_at_source(const std::string& path);
 
@@ -37,5 +41,8 @@ struct DataSource {
 
 /// Returns the time of the last full training, which updates do not change, or an empty string.
 [[nodiscard]] std::string time_of_training(const std::string& provenance);
+
+[[nodiscard]] EventMark event_mark_of(const std::string& provenance);
+[[nodiscard]] std::string with_event_mark(const std::string& provenance, const EventMark& mark);
 
 }  // namespace concerto

@@ -53,8 +53,10 @@ struct DataConfig {
   std::string user_features{};
   std::vector<std::string> item_feature_roles{};  ///< each is "COLUMN=ROLE"
   std::vector<std::string> user_feature_roles{};
-  std::string events{};             ///< The weights of event types, such as "view=1,purchase=10". See EventWeights.
-  std::string validation_period{};  ///< data.validation given as a duration or a date
+  std::string events{};              ///< The weights of event types, such as "view=1,purchase=10". See EventWeights.
+  std::string validation_period{};   ///< data.validation given as a duration or a date
+  std::string event_store{};         ///< The address of a store whose events are added to `train`, or empty.
+  std::uint64_t event_position = 0;  ///< Later events are left out. 0 stands for the newest one.
 
   /// Without a test set, `split` only says how the validation set is chosen.
   [[nodiscard]] bool splits_test() const noexcept { return split && (split->test != 0.0 || !split->period.empty()); }

@@ -71,6 +71,7 @@ std::string shared_settings(const Config& config, bool began_warm) {
   Config shared;
   shared.model = config.model;
   shared.solver = config.solver;
+  shared.data.event_position = config.data.event_position;
   shared.model.warm_start = began_warm ? "a model" : "";
   return config_to_json(shared);
 }

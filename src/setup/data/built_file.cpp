@@ -78,7 +78,11 @@ BuiltFile build_file(const std::filesystem::path& path, const FileRules& rules, 
                      const std::function<void(const ReadAs&)>& after_reading) {
   const auto read_all = [&](const ReadOptions& options) {
     RawRatings raw = read_ratings(path, options, pool);
-    if (!rules.also.empty()) append(raw, read_ratings(rules.also, rules.layouts.fit(options, rules.also), pool));
+    if (rules.stored) add_interactions(raw, *rules.stored);
+    if (rules.also.empty()) return raw;
+    RawRatings more = read_ratings(rules.also, rules.layouts.fit(options, rules.also), pool);
+    if (rules.stored) add_interactions(more, {{}, rules.stored->state});
+    append(raw, std::move(more));
     return raw;
   };
   ReadOptions reading = rules.reading;

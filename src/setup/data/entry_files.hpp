@@ -10,6 +10,7 @@
 #include "concerto/base/thread_pool.hpp"
 #include "concerto/data/dataset.hpp"
 
+#include "data/event_store/interactions.hpp"
 #include "setup/data/file_layout.hpp"
 
 namespace concerto {
@@ -24,6 +25,7 @@ struct FileRules {
   Log log = {};                     ///< is told how the file was read, and of times that cannot be read
   std::filesystem::path also = {};  ///< a second file whose entries are added; empty: none
   bool wants_times = false;         ///< As in ReadingRules, for a training file that has a time column.
+  std::shared_ptr<const StoredInteractions> stored = {};  ///< Events that are added to a training file, or null.
 };
 
 /// One line on how such a file was read, if it is text.

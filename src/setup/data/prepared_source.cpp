@@ -51,7 +51,7 @@ void refuse_other_merging(const MergeFacts& merging, const std::string& path, Du
 
 bool is_built_again(const DataConfig& data, const ReadingRules& rules) {
   const bool changes_validation = rules.trains_on_validation ? !data.validation_file.empty() : data.splits_validation();
-  return data.splits_test() || changes_validation || rules.half_life_seconds > 0.0;
+  return data.splits_test() || changes_validation || rules.half_life_seconds > 0.0 || !data.event_store.empty();
 }
 
 Dataset::Opened open_prepared(const DataConfig& data, const ReadingRules& rules, ThreadPool& pool, const Log& log) {

@@ -122,7 +122,7 @@ PreparedSizes prepare_spilled(const Preparation& task, ThreadPool& pool, const L
 }
 
 bool can_spill(const Preparation& task) {
-  return is_text_file(task.data.train, task);
+  return is_text_file(task.data.train, task) && task.data.event_store.empty();
 }
 
 bool needs_spilling(const Preparation& task) {

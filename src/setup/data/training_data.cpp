@@ -96,6 +96,12 @@ void end_if_stopped(const std::stop_token& stop) {
   if (stop.stop_requested()) throw Error(ErrorCode::kCancelled, "stopped while loading data; nothing was saved");
 }
 
+StoredInteractions stored_interactions(const DataConfig& data, const ReadingRules& rules, const Log& log) {
+  EventStore store(data.event_store);
+  return read_interactions(store, 0, data.event_position > 0 ? data.event_position : EventStore::kEnd,
+                           {dataset_options(data, rules), !rules.is_implicit}, log);
+}
+
 /// `also`: a second file of training entries, or none.
 LoadedData read_and_build(const DataConfig& data, const std::string& also, const ReadingRules& rules, ThreadPool& pool,
                           const Log& log, const std::stop_token& stop) {
@@ -103,6 +109,8 @@ LoadedData read_and_build(const DataConfig& data, const std::string& also, const
   FileRules how{read_options(data, rules), dataset_options(data, rules)};
   how.layouts = FileLayouts(data);
   how.also = also;
+  if (!data.event_store.empty())
+    how.stored = std::make_shared<StoredInteractions>(stored_interactions(data, rules, log));
   how.wants_times = rules.wants_times && !recognize(data.train, how.reading).columns.time.empty();
   how.log = log;
   const auto after_reading = [&](const ReadAs& read_as) {
@@ -307,6 +315,7 @@ void leave_out_validation_file(RawRatings& left_out, FileFormat format, const Da
   FileRules beside = held_out_rules(data, rules, format, Log());
   beside.reading.declared_users = beside.reading.declared_items = 0;
   RawRatings validation = read_entries(data.validation_file, beside, pool);
+  add_interactions(validation, read_erasures(data.event_store));
   if (left_out.size() > 0) append(validation, std::move(left_out));
   left_out = std::move(validation);
 }
@@ -388,13 +397,16 @@ LoadedData load_data(const DataConfig& data, const ReadingRules& rules, const Me
 
 LoadedData load_ratings(RawRatings ratings, const std::string& name, const DataConfig& given, const ReadingRules& rules,
                         ThreadPool& pool, const Log& log) {
+  if (!given.event_store.empty()) add_interactions(ratings, stored_interactions(given, rules, log));
   if (rules.trains_on_validation && !given.validation_file.empty()) {
     FileRules beside = held_out_rules(given, rules, ratings.format, log);
     const bool has_times = !recognize(given.validation_file, beside.layouts.fit(beside.reading, given.validation_file))
                                 .columns.time.empty();
     beside.reading.keep_times = !ratings.times.empty() && (has_times || rules.key_of_times != nullptr);
     beside.reading.need_values = rules.use_values && !ratings.values.empty();
-    append(ratings, read_entries(given.validation_file, beside, pool));
+    RawRatings validation = read_entries(given.validation_file, beside, pool);
+    add_interactions(validation, read_erasures(given.event_store));
+    append(ratings, std::move(validation));
   }
   const DataConfig data = rules.trains_on_validation ? without_validation(given) : given;
   DatasetOptions options = dataset_options(data, rules);

@@ -10,6 +10,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/pages.hpp"
 
+#include "data/event_store/interactions.hpp"
 #include "data/features/cells.hpp"
 #include "data/text/text_fields.hpp"
 #include "setup/memory.hpp"
@@ -40,18 +41,19 @@ LoadedFeatures load_side(const Config& config, Side side, const Dataset& train, 
   LoadedFeatures loaded{path, {}, {}, {}};
   std::vector<RowIndex> trained(ids.size(), kNoRow);
   std::vector<RowIndex> cold;
+  const auto erased = read_erasures(of_users ? data.event_store : "").state.erasures;
   std::vector<bool> is_trained(table.ids.size());
   for (RowIndex row = 0; row < table.ids.size(); ++row) {
     const std::optional<RowIndex> known = ids.find(table.ids[row]);
     is_trained[row] = known && ids.is_used(*known);
     if (known && is_trained[row]) {
       trained[*known] = row;
-    } else {
+    } else if (!erased.contains(std::string(table.ids[row]))) {
       cold.push_back(row);
       loaded.cold.ids.emplace_back(table.ids[row]);
     }
   }
-  const std::size_t matched = table.ids.size() - cold.size();
+  const auto matched = static_cast<std::size_t>(std::ranges::count(is_trained, true));
   if (matched == 0) {
     const std::string remedy =
         table.matrix

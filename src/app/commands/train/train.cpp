@@ -30,6 +30,7 @@
 #include "cluster/checkpoint/snapshot_fit.hpp"
 #include "cluster/rendezvous/job_store.hpp"
 #include "config/gpu_name.hpp"
+#include "model/snapshot/earlier_runs.hpp"
 #include "pipeline/publication.hpp"
 #include "setup/engine.hpp"
 #include "setup/json_text.hpp"
@@ -51,6 +52,14 @@ void warn_of_what_stays_plain(const Config& config, const Log& log) {
   if (Dataset::is_prepared(config.data.train)) warn_of_plain_files(config.data.train, log);
   if (has_versions(config.output.model)) warn_of_plain_files(config.output.model, log);
   if (storage::is_folder(config.output.snapshots)) warn_of_plain_files(config.output.snapshots, log);
+}
+
+bool has_unfinished_run(const std::string& checkpoints) try {
+  const std::vector<SnapshotEntry> entries = list_snapshots(checkpoints);
+  const auto newest = std::ranges::find(entries, false, &SnapshotEntry::is_set_aside);
+  return newest != entries.end() && !is_of_finished_run(read_snapshot(newest->path));
+} catch (const Error&) {
+  return true;  // An older checkpoint may be intact.
 }
 
 void check_monitoring(const TrainArguments& arguments, const Config& config, const std::string& config_file,
@@ -116,6 +125,12 @@ int run_train(const TrainArguments& arguments, Console& console) {
                 "the version log must cover a whole run; remove this setting if you pass --resume", "output.versions");
   }
   if (arguments.resume && is_first) setup.continue_from(settings_of_checkpoint(config.output.snapshots));
+  if (!config.data.event_store.empty() && !config.output.keep_seen)
+    throw Error(ErrorCode::kBadInput,
+                "the model must store the events that it has learned; set output.keep_seen = true", "data.event_store");
+  const bool may_resume =
+      is_first && (arguments.resume || (is_automatic && has_unfinished_run(config.output.snapshots)));
+  setup.pin_events(may_resume ? settings_of_checkpoint(config.output.snapshots) : "");
   if (key && is_first) warn_of_what_stays_plain(config, console.log);
   if (job && named_gpu(config.compute.backend) > 0) {
     throw Error(

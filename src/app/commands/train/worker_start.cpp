@@ -160,6 +160,7 @@ void WorkerStart::join_training() {
   }
   {
     const OwedWork owed;  // It is a member already if training began just as it joined.
+    run_.pin_events(settled->settings);
     load({}, run_.signals.token());
     settle_as_founders_did(*settled);
     gpu_link_ = settled->founder.gpu_link;
@@ -177,10 +178,15 @@ void WorkerStart::join_training() {
 
 /// A worker that has the data already helps the others to get theirs, and keeps its own.
 void WorkerStart::load(const data::Team& team, const std::stop_token& stop) {
+  Config given = given_;
+  if (!given.data.event_store.empty()) {
+    // A worker that has its data already, or resumes a run, has the earliest position.
+    const EventPosition position = team.least(run_.config.data.event_position);
+    given.data.event_position = run_.config.data.event_position = run_.source.events.position = position;
+  }
   const auto load_into = [&](std::unique_ptr<JobData>& data, const ReadingRules& rules, const Log& log) {
     if (!team.any(data == nullptr)) return;
-    JobData loaded =
-        load_job_data({given_, rules, run_.budget(sharing_workers()), team, log, stop}, run_.engine.pool());
+    JobData loaded = load_job_data({given, rules, run_.budget(sharing_workers()), team, log, stop}, run_.engine.pool());
     if (!data) data = std::make_unique<JobData>(std::move(loaded));
   };
   const bool had_data = data_ != nullptr;
