@@ -46,7 +46,7 @@ std::optional<Identity> parse_identity(std::string_view uri) {
   Identity identity;
   const auto job = take_part(uri);
   const auto role = parse_role(take_part(uri).value_or(""));
-  if (!job || !role || role == Role::kMonitor || !is_job_name(*job)) return std::nullopt;
+  if (!job || !role || role == Role::kMonitor || role == Role::kWriter || !is_job_name(*job)) return std::nullopt;
   identity.job = *job;
   identity.role = *role;
   if (*role != Role::kRank) {

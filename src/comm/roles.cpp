@@ -8,7 +8,8 @@
 namespace concerto {
 namespace {
 
-constexpr auto kRoleWords = std::to_array<std::string_view>({"launcher", "rank", "operator", "reader", "monitor"});
+constexpr auto kRoleWords =
+    std::to_array<std::string_view>({"launcher", "rank", "operator", "reader", "monitor", "writer"});
 
 bool is_share_of(const Identity& who, KeySpace::Share share, std::string_view rest) {
   const auto is_under = [rest](const std::string& folder) {
@@ -33,6 +34,7 @@ bool is_share_of(const Identity& who, KeySpace::Share share, std::string_view re
 
 bool may(Role role, Privilege privilege) noexcept {
   if (role == Role::kMonitor) return privilege == Privilege::kReadMetrics;
+  if (role == Role::kWriter) return privilege == Privilege::kQuery || privilege == Privilege::kWriteEvents;
   const auto* const row = std::ranges::find(kPermissions, privilege, &Permission::privilege);
   const auto column = static_cast<std::size_t>(role);
   return row != kPermissions.end() && column < kRoles.size() && row->roles[column];

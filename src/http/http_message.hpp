@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -16,7 +17,11 @@ struct HttpRequest {
   std::string authorization{};
   std::string body{};
   bool keeps_alive = true;
-  std::string client{};  ///< its address, without the port
+  std::string client{};          ///< its address, without the port
+  bool is_cross_origin = false;  ///< A browser sent it for a page of another site.
+  /// Returns whether the client has closed the connection. It may be called by one thread at a time, until the
+  /// response.
+  std::function<bool()> is_abandoned = [] { return false; };
 };
 
 struct HttpResponse {

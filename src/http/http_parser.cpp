@@ -126,6 +126,8 @@ struct HttpParser::State {
                owned_text(message[http::field::authorization]),
                "",
                message.keep_alive()};
+    const std::string origin = lower_case(owned_text(message[http::field::origin]));
+    request.is_cross_origin = !origin.empty() && origin.substr(start_of_host(origin)) != lower_case(host);
   }
 
   [[nodiscard]] HttpRequest take_request() {

@@ -18,6 +18,7 @@
 #include <boost/asio/ssl/stream.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <fmt/format.h>
+#include <poll.h>
 #include <sys/resource.h>
 
 #include "concerto/base/error.hpp"
@@ -135,6 +136,7 @@ class Session : public std::enable_shared_from_this<Session> {
     timer_.cancel();
     move_to(hall_.served);
     request.client = client_;
+    request.is_abandoned = [this] { return has_client_left(); };  // `respond` keeps the session and its socket.
     auto respond = [self = shared_from_this(), keeps_alive = request.keeps_alive, has_body = request.method != "HEAD",
                     work = std::make_shared<Work>(hall_.io.get_executor())](HttpResponse response) {
       asio::post(self->hall_.io, [self, keeps_alive, has_body, made = std::move(response)] {
@@ -143,6 +145,18 @@ class Session : public std::enable_shared_from_this<Session> {
       work->reset();
     };
     hall_.handler->handle(std::move(request), std::move(respond));
+  }
+
+  /// A client that has only finished sending still awaits its response. Without TLS, the first byte of that response
+  /// tells
+  /// the two apart, because a closed socket on this machine rejects it at once.
+  bool has_client_left() {
+    pollfd state{socket_.native_handle(), POLLRDHUP, 0};
+    if (::poll(&state, 1, 0) <= 0) return false;
+    if (tls_) return true;
+    if (sent_early_ == 0 && ::send(state.fd, "H", 1, MSG_DONTWAIT | MSG_NOSIGNAL) == 1) sent_early_ = 1;
+    state.events = 0;
+    return ::poll(&state, 1, 0) > 0;
   }
 
   void refuse(const HttpProblem& problem) { send(hall_.handler->refuse(problem), false, true); }
@@ -165,7 +179,7 @@ class Session : public std::enable_shared_from_this<Session> {
     make_room(bytes.size());
     unsent_ = std::move(bytes);
     hall_.unsent_bytes += unsent_.size();
-    write_from(0, then);
+    write_from(std::exchange(sent_early_, 0), then);
   }
 
   /// At the cost of those who have left their answers longest.
@@ -227,6 +241,7 @@ class Session : public std::enable_shared_from_this<Session> {
   bool is_reading_ = false;
   std::array<char, std::size_t{16} << 10U> buffer_{};
   std::string unsent_;
+  std::size_t sent_early_ = 0;
 };
 
 tcp::endpoint endpoint_of(asio::io_context& io, const std::string& address, const std::string& option) {

@@ -13,7 +13,7 @@
 namespace concerto {
 
 /// A monitor reads metrics over HTTP. It has a token, but never a certificate.
-enum class Role : std::uint8_t { kLauncher, kRank, kOperator, kReader, kMonitor };
+enum class Role : std::uint8_t { kLauncher, kRank, kOperator, kReader, kMonitor, kWriter };
 
 struct Identity {
   std::string job;  ///< letters, digits, '-' and '_', 1 to 64 of them

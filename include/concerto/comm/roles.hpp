@@ -32,6 +32,7 @@ enum class Privilege : std::uint8_t {
   kReadReplicas,
   kQuery,
   kReadMetrics,
+  kWriteEvents,
 };
 
 struct Permission {
@@ -60,6 +61,7 @@ inline constexpr std::array kPermissions = std::to_array<Permission>({
     // At `concerto serve`.
     {Privilege::kQuery,            {false, false, true,  true},  "request recommendations, scores or factors"},
     {Privilege::kReadMetrics,      {false, false, true,  false}, "read metrics"},
+    {Privilege::kWriteEvents,      {false, false, false, false}, "record events or erase users, which needs the role writer"},
 });
 // clang-format on
 
@@ -94,7 +96,7 @@ inline constexpr std::array kKeySpaces = std::to_array<KeySpace>({
 inline constexpr std::array kKeysOfMembers = std::to_array<std::string_view>(
     {"job/", "launchers/", run_keys::kRosters, run_keys::kRevoked, run_keys::kReplicas});
 
-/// A monitor has no column, and may only read metrics.
+/// A monitor has no column, and may only read metrics. Neither has a writer, who may make queries and write events.
 [[nodiscard]] bool may(Role role, Privilege privilege) noexcept;
 /// "reader 7 may not read metrics"
 [[nodiscard]] std::string refusal_of(const std::string& who, Privilege privilege);

@@ -40,7 +40,7 @@ void add_token(const TokenArguments& arguments, Console& console) {
   constexpr double kLongestTokenLife = 100 * 365.25 * 86'400;
   const std::optional<Role> role = parse_role(arguments.role);
   if (!role || !(may(*role, Privilege::kQuery) || may(*role, Privilege::kReadMetrics)))
-    throw Error(ErrorCode::kBadInput, "must be reader, monitor or operator", "--role " + arguments.role);
+    throw Error(ErrorCode::kBadInput, "must be reader, writer, monitor or operator", "--role " + arguments.role);
   if (!is_job_name(arguments.name))
     throw Error(ErrorCode::kBadInput, "must be 1 to 64 letters, digits, hyphens or underscores", "NAME");
   const double life = std::min(parse_duration(arguments.expires, "--expires"), kLongestTokenLife);

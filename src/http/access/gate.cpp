@@ -32,12 +32,14 @@ Admission Gate::admit(const HttpRequest& request, Privilege privilege) const {
     std::ranges::replace_if(
         name, [](unsigned char letter) { return letter < ' ' || letter > '~'; }, '?');
     const char* const allowed =
-        privilege == Privilege::kQuery || !allowed_hosts.empty()
+        privilege != Privilege::kReadMetrics || !allowed_hosts.empty()
             ? "the Host header must be localhost, a loopback address such as 127.0.0.1, or a name that is passed to "
               "--allow-host"
             : "without tokens, the Host header must be localhost or a loopback address such as 127.0.0.1";
     return {403, fmt::format("{}, but it is {}", allowed, name)};
   }
+  if (tokens == nullptr && request.is_cross_origin && privilege == Privilege::kWriteEvents)
+    return {403, "without tokens, web pages of other sites may not write; send the request from your own server"};
   if (tokens == nullptr) return {200, request.client};
   if (!bearer_token(request.authorization))
     return bearer_denial(401, "a token is required; send the header Authorization: Bearer TOKEN");
