@@ -26,7 +26,7 @@ concerto_layer(monitor src/monitor USES concerto_http concerto_node concerto_com
 concerto_embed_page(monitor job_page.hpp monitor::page_skeleton=index.html)
 concerto_layer(serve src/serve
   USES concerto_http concerto_runtime concerto_recommend concerto_comm_tls nlohmann_json::nlohmann_json OpenSSL::SSL)
-concerto_embed_page(serve pages.hpp serve::api_description=openapi.json serve::api_page=index.html)
+concerto_embed_page(serve pages.hpp serve::api_description=openapi.json serve::api_page=docs.html serve::model_page=index.html)
 
 concerto_layer(relay src/sweep/relay USES Threads::Threads)
 concerto_layer(sweep src/sweep EXCEPT src/sweep/relay
@@ -35,9 +35,7 @@ find_file(CONCERTO_CHART_JS chart.min.js PATHS /usr/share/javascript/chart.js /u
 if(NOT EXISTS "${CONCERTO_CHART_JS}")
   message(FATAL_ERROR "There is no chart.min.js: install libjs-chart.js, or say where it is by -DCONCERTO_CHART_JS=PATH")
 endif()
-concerto_embed_page(sweep page_files.hpp
-  bench::page_files=index.html,page.css,text.js,charts.js,timeline.js,page.js,${CONCERTO_CHART_JS})
-add_custom_command(OUTPUT ${PROJECT_BINARY_DIR}/generated/sweep_page.cpp APPEND DEPENDS ${CONCERTO_CHART_JS})
+concerto_embed_page(sweep page_skeleton.hpp bench::page_skeleton=index.html)
 
 concerto_small_batches(7 serve)
 concerto_small_batches(16 app runtime)

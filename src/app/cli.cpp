@@ -19,6 +19,7 @@
 #include "app/commands/snapshot.hpp"
 #include "app/output/wrapping.hpp"
 #include "app/process/log.hpp"
+#include "data/event_store/address.hpp"
 
 namespace concerto {
 namespace {
@@ -32,6 +33,8 @@ struct AllArguments {
   RecommendArguments recommend;
   ExplainArguments explain;
   SimilarArguments similar;
+  AudienceArguments audience;
+  PruneArguments prune;
   InspectArguments inspect;
   ExportArguments exporting;
   ImportArguments importing;
@@ -67,8 +70,9 @@ int run_snapshot_action(const std::string& action, const SnapshotArguments& argu
 }
 
 void add_at_rest_key(CLI::App& program, std::string& source) {
-  for (const char* name : {"train", "tune", "evaluate", "recommend", "explain", "similar", "serve", "inspect", "export",
-                           "import", "update", "add", "versions", "snapshot", "key", "prepare", "doctor"}) {
+  for (const char* name :
+       {"train", "tune", "evaluate", "recommend", "explain", "similar", "serve", "inspect", "export", "import",
+        "update", "add", "versions", "snapshot", "key", "prepare", "doctor", "audience", "prune"}) {
     program.get_subcommand(name)
         ->add_option("--at-rest-key", source,
                      fmt::format("Key for encryption at rest: a key file, or command:LINE for a shell command that "
@@ -82,7 +86,7 @@ void add_at_rest_key(CLI::App& program, std::string& source) {
 
 /// A command with a configuration reads the key itself. For others it is returned, to be held while they run.
 SharedKey take_at_rest_key(const std::string& name, AllArguments& arguments) {
-  const std::string& source = arguments.prepare.at_rest_key = arguments.at_rest_key;
+  const std::string& source = arguments.serve.at_rest_key = arguments.prepare.at_rest_key = arguments.at_rest_key;
   if (source.empty()) return nullptr;
   for (auto* overrides :
        {&arguments.train.settings.overrides, &arguments.tune.settings.overrides, &arguments.doctor.overrides}) {
@@ -105,6 +109,8 @@ int run_chosen(const CLI::App& program, AllArguments& arguments, Console& consol
   if (name == "recommend") run_recommend(arguments.recommend, console);
   if (name == "explain") run_explain(arguments.explain, console);
   if (name == "similar") run_similar(arguments.similar, console);
+  if (name == "audience") run_audience(arguments.audience, console);
+  if (name == "prune") run_prune(arguments.prune, console);
   if (name == "inspect") run_inspect(arguments.inspect, console);
   if (name == "export") run_export(arguments.exporting, console);
   if (name == "import") run_import(arguments.importing, console);
@@ -143,6 +149,7 @@ void add_commands(CLI::App& program, AllArguments& arguments) {
   close_group("Training commands");
   add_recommend(program, arguments.recommend);
   add_similar(program, arguments.similar);
+  add_audience(program, arguments.audience);
   add_explain(program, arguments.explain);
   add_serve(program, arguments.serve);
   add_export(program, arguments.exporting);
@@ -154,6 +161,7 @@ void add_commands(CLI::App& program, AllArguments& arguments) {
   add_inspect(program, arguments.inspect);
   add_prepare(program, arguments.prepare);
   add_synth(program, arguments.synth);
+  add_prune(program, arguments.prune);
   close_group("Data commands");
   add_job(program, arguments.job);
   add_doctor(program, arguments.doctor);
@@ -199,8 +207,12 @@ int parse_and_run(const std::vector<std::string>& words, std::ostream& out, std:
   } catch (const CLI::ParseError& error) {
     if (error.get_exit_code() == 0) return program.exit(error, out, err);
     const std::string unknown = unknown_word(program, words);
-    throw Error(ErrorCode::kBadInput, (unknown.empty() ? std::string(error.what()) : unknown) + " (see --help)",
-                "command line");
+    std::string problem = unknown.empty() ? error.what() : unknown;
+    for (const std::string& word : words) {
+      const std::size_t at = word.find("://") != std::string::npos ? problem.find(word) : std::string::npos;
+      if (at != std::string::npos) problem.replace(at, word.size(), public_address(word));
+    }
+    throw Error(ErrorCode::kBadInput, problem + " (see --help)", "command line");
   }
   const Log log = log_to(err, is_quiet);
   Console console{out, err, log, !is_quiet && !events::is_json() && &err == &std::cerr && isatty(STDERR_FILENO) == 1,
@@ -220,7 +232,7 @@ int run_program(const std::vector<std::string>& arguments, std::ostream& out, st
   events::choose_format("concerto", arguments);
   try {
     bool may_lose_output = false;
-    const int status = parse_and_run(arguments, out, err, may_lose_output);
+    const int status = parse_and_run(with_event_store_named(arguments), out, err, may_lose_output);
     if (!may_lose_output && !out.flush())
       throw Error(ErrorCode::kIo, "writing failed, so the output is incomplete", "standard output");
     return status;

@@ -87,7 +87,8 @@ void add_serve(CLI::App& program, ServeArguments& arguments) {
       ->delimiter(',');
   add("--drain-delay", arguments.drain_delay,
       "After SIGTERM, keep answering requests for this time, such as 5s, while /readyz reports 503");
-  add("--audit-log", arguments.audit_log, "File in which denied requests and requests by operators are recorded");
+  add("--audit-log", arguments.audit_log,
+      "File in which denied requests, erasures and requests by operators are recorded");
   add("--exclude", arguments.exclude,
       "Do not recommend items that the user has interacted with in this file, in addition to those that the model "
       "stores as seen");
@@ -97,6 +98,11 @@ void add_serve(CLI::App& program, ServeArguments& arguments) {
       "Recommend only the items in this file, which has one id per line or an item column");
   add("--exclude-items-file", arguments.exclude_items_file, "Never recommend the items in this file");
   add_min_count(command, arguments.min_count);
+  add_catalog(command, arguments.catalog);
+  add_overlap(command, arguments.overlap);
+  add("--event-store", arguments.event_store,
+      "Accept writes, and record them in this SQLite file or at this postgresql:// URL. --events STORE is the same")
+      ->type_name("STORE");
   add("--cache", arguments.cache,
       "Memory for factors, such as 1GiB; other factors are read on demand. For a running job this limits only the user "
       "factors");
@@ -120,9 +126,9 @@ void add_serve(CLI::App& program, ServeArguments& arguments) {
       "Example:\n"
       "  concerto serve my.model &\n"
       "  curl 'localhost:8080/recommend?user=1&top=3'\n\n"
-      "The page at / documents every request. If the model is replaced, the new one is served within about two\n"
+      "The page at / lets you explore the model. If the model is replaced, the new one is served within about two\n"
       "seconds. The server exits with status 0 on SIGTERM or Ctrl-C, or when the job finishes training.\n"
-      "SIGHUP reloads the certificate, the tokens and the files with exclusions.");
+      "SIGHUP reloads the certificate, the tokens, the catalog and the files with exclusions.");
 }
 
 void add_token(CLI::App& program, TokenArguments& arguments) {
@@ -134,7 +140,8 @@ void add_token(CLI::App& program, TokenArguments& arguments) {
   command.add_option("NAME", arguments.name, "Name of the client that uses the token");
   command
       .add_option("--role", arguments.role,
-                  "For new: reader makes requests, monitor reads only metrics, and operator does both")
+                  "For new: reader makes requests, monitor reads only metrics, operator does both, and writer makes "
+                  "requests, records events and erases users")
       ->capture_default_str();
   command.add_option("--expires", arguments.expires, "For new: the lifetime of the token")->capture_default_str();
   command.add_option("--out", arguments.out, "For new: write the token to a new file that only you can read");
@@ -168,7 +175,10 @@ void add_audit(CLI::App& program, AuditArguments& arguments) {
 void add_key(CLI::App& program, KeyArguments& arguments) {
   CLI::App& command = *program.add_subcommand("key", "Create and rotate keys for encryption at rest");
   command.add_option("ACTION", arguments.action, "One of the actions below")->required();
-  command.add_option("PATH", arguments.paths, "A key file, or models, prepared directories and checkpoint directories")
+  command
+      .add_option(
+          "PATH", arguments.paths,
+          "A key file, or models, prepared directories and checkpoint directories. change also takes event stores")
       ->required();
   command.add_option("--to", arguments.to, "For change: the new key. Pass the old one as --at-rest-key");
   command.footer(

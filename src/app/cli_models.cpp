@@ -47,6 +47,11 @@ void add_recommend(CLI::App& program, RecommendArguments& arguments) {
            "with a warning");
   add_file("--history", arguments.history,
            "Recommend to the users in this file from the interactions in it (fold-in). They need not be in the model");
+  add_file("--recent", arguments.recent,
+           "Interactions that are newer than the model. They are blended with their users, and not recommended. "
+           "Without other users, recommend to the users in this file");
+  add_catalog(command, arguments.catalog);
+  add_overlap(command, arguments.overlap);
   add_top(command, arguments.top, "Number of items for each user");
   add_file("--exclude", arguments.exclude,
            "Do not recommend items that the user has interacted with in this file, in addition to those that the model "
@@ -89,6 +94,7 @@ void add_similar(CLI::App& program, SimilarArguments& arguments) {
   command.add_option("MODEL", arguments.model, kModelHelp)->required();
   add_ids(command, "--items", arguments.items, "Item")->required();
   add_top(command, arguments.top, "Number of similar items for each item");
+  add_catalog(command, arguments.catalog);
   add_min_count(command, arguments.min_count);
   add_list_output(command, arguments.list);
   add_backend(command, arguments.compute);
@@ -96,6 +102,45 @@ void add_similar(CLI::App& program, SimilarArguments& arguments) {
       "Each line of the output has an item, a similar item, and the cosine of their embeddings.\n\n"
       "Example:\n"
       "  concerto similar my.model --items 260 --top 5");
+}
+
+void add_audience(CLI::App& program, AudienceArguments& arguments) {
+  CLI::App& command = *program.add_subcommand("audience", "Print the users who score highest for items");
+  command.add_option("MODEL", arguments.model, kModelHelp)->required();
+  add_ids(command, "--items", arguments.items, "Item")->required();
+  add_top(command, arguments.top, "Number of users for each item");
+  command
+      .add_option("--exclude", arguments.exclude,
+                  "Also leave out the users who have interacted with the item in this file")
+      ->type_name("FILE");
+  command.add_flag("--include-seen", arguments.include_seen,
+                   "Allow the users for whom the model stores the item as seen");
+  add_list_output(command, arguments.list);
+  add_threads(command, arguments.compute);
+  arguments.compute.backend = "cpu";
+  command.footer(
+      "Each line of the output has an item, a user and a score.\n\n"
+      "Example:\n"
+      "  concerto audience my.model --items 260 --top 1000");
+}
+
+void add_prune(CLI::App& program, PruneArguments& arguments) {
+  CLI::App& command = *program.add_subcommand("prune", "Delete old events from the event store of a server");
+  command.add_option("STORE", arguments.store, "SQLite file or postgresql:// URL")->required();
+  command
+      .add_option("MODEL", arguments.models,
+                  "The models that use the store. An event is kept until all their versions have learned it")
+      ->required();
+  command
+      .add_option("--older-than", arguments.older_than,
+                  "Keep the events that were received within this time, which may be 0")
+      ->capture_default_str();
+  command.add_option("--out", arguments.out, "Write the events to this new, unencrypted CSV file first")
+      ->type_name("FILE");
+  command.footer(
+      "Later training runs have the deleted events only if you add them to the training data.\n\n"
+      "Example:\n"
+      "  concerto prune events.db my.model --older-than 90d --out old-events.csv");
 }
 
 void add_explain(CLI::App& program, ExplainArguments& arguments) {
@@ -106,6 +151,7 @@ void add_explain(CLI::App& program, ExplainArguments& arguments) {
   command.add_option("--history", arguments.history, "The user's interactions. The default is the training data")
       ->type_name("FILE");
   add_top(command, arguments.top, "Number of interactions to show");
+  add_catalog(command, arguments.catalog);
   add_list_output(command, arguments.list);
   add_backend(command, arguments.compute);
   add_layout(command, "--input-format", arguments.files);
@@ -162,8 +208,11 @@ void add_update(CLI::App& program, UpdateArguments& arguments) {
   command
       .add_option("--history", arguments.history,
                   "All earlier interactions. Required unless the model was trained with output.keep_seen")
-      ->type_name("FILE")
-      ->needs("DATA");
+      ->type_name("FILE");
+  command
+      .add_option("--event-store", arguments.event_store,
+                  "Learn the new events of this store, and remove its erased users. --events STORE is the same")
+      ->type_name("STORE");
   const auto add_removal = [&command](const std::string& side, UpdateArguments::Ids& ids) {
     command
         .add_option("--remove-" + side, ids.words,

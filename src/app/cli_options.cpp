@@ -12,6 +12,8 @@
 
 #include "concerto/data/reader.hpp"
 
+#include "data/event_store/event_store.hpp"
+
 namespace concerto::cli {
 namespace {
 
@@ -140,6 +142,45 @@ void add_min_count(CLI::App& command, std::uint32_t& count) {
 void add_strict(CLI::App& command, bool& is_strict) {
   command.add_flag("--strict", is_strict,
                    "Exit with status 2, instead of warning, if a file clearly belongs to another data set");
+}
+
+void add_catalog(CLI::App& command, CatalogArguments& catalog) {
+  auto* const file = command.add_option("--catalog", catalog.file, "Table of the items, for titles, filters and caps")
+                         ->type_name("FILE");
+  command
+      .add_option(
+          "--where", catalog.where,
+          "List only items with this value in the catalog. Repeat it for alternative values, or for more columns")
+      ->type_name("COLUMN=VALUE")
+      ->allow_extra_args(false)
+      ->needs(file);
+  command.add_option("--cap", catalog.cap, "List at most N items with the same value in this column of the catalog")
+      ->type_name("COLUMN=N")
+      ->allow_extra_args(false)
+      ->needs(file);
+}
+
+void add_overlap(CLI::App& command, double& overlap) {
+  command
+      .add_option(
+          "--overlap", overlap,
+          "Search approximately, so that recommendations share this fraction, such as 0.95, with the exact ones")
+      ->check(real([](double value) { return value > 0.0 && value <= 1.0; }, "above 0 and at most 1"));
+}
+
+std::vector<std::string> with_event_store_named(std::vector<std::string> words) {
+  constexpr std::string_view kOption = "--events";
+  const bool serves = std::ranges::count(words, "serve") > 0;
+  for (std::size_t k = 0; k < words.size(); ++k) {
+    const bool is_joined = words[k].starts_with("--events=");
+    if (!is_joined && (words[k] != kOption || k + 1 == words.size())) continue;
+    const std::string value = is_joined ? words[k].substr(kOption.size() + 1) : words[k + 1];
+    const bool is_path =
+        value.find('=') == std::string::npos && (serves || value.find_first_of("./") != std::string::npos);
+    const bool is_connection = value.find("://") != std::string::npos || value.find(" password=") != std::string::npos;
+    if (is_path || is_connection || names_event_store(value)) words[k].replace(0, kOption.size(), "--event-store");
+  }
+  return words;
 }
 
 }  // namespace concerto::cli

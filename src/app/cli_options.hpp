@@ -36,6 +36,10 @@ void add_overrides(CLI::App& command, std::vector<std::string>& overrides);
 void add_threads(CLI::App& command, ComputeConfig& compute);
 void add_backend(CLI::App& command, ComputeConfig& compute);
 void add_min_count(CLI::App& command, std::uint32_t& count);
+void add_catalog(CLI::App& command, CatalogArguments& catalog);
+void add_overlap(CLI::App& command, double& overlap);
+/// --events takes either weights or a store. This renames it to --event-store where it has a store.
+[[nodiscard]] std::vector<std::string> with_event_store_named(std::vector<std::string> words);
 void add_strict(CLI::App& command, bool& is_strict);
 
 // cli_training.cpp
@@ -53,6 +57,8 @@ void add_bench_page(CLI::App& program, BenchPageArguments& arguments);
 // cli_models.cpp
 void add_recommend(CLI::App& program, RecommendArguments& arguments);
 void add_similar(CLI::App& program, SimilarArguments& arguments);
+void add_audience(CLI::App& program, AudienceArguments& arguments);
+void add_prune(CLI::App& program, PruneArguments& arguments);
 void add_explain(CLI::App& program, ExplainArguments& arguments);
 void add_export(CLI::App& program, ExportArguments& arguments);
 void add_import(CLI::App& program, ImportArguments& arguments);

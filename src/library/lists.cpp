@@ -11,6 +11,7 @@
 #include "library/entries.hpp"
 #include "library/recommender_state.hpp"
 #include "model/adjustments.hpp"
+#include "recommend/audience/audience.hpp"
 #include "recommend/explained_score.hpp"
 #include "recommend/histories.hpp"
 #include "setup/data/user_items.hpp"
@@ -83,7 +84,7 @@ const UserItems& Recommender::State::pairs_of(const RecommendOptions& options) {
 void Recommender::State::recommend(std::span<const RowIndex> users, std::span<const std::string> other_ids,
                                    const RecommendOptions& options, const CompressedRows* seen,
                                    const std::function<void(std::size_t, const ItemList&)>& visit) {
-  require_rows(users, model().users.rows(), options.popular_fallback, "users");
+  require_rows(users, model().users.rows(), options.popular_fallback || options.recent != nullptr, "users");
   require_rows(options.among, model().items.rows(), false, "among");
   if (!options.include_seen && options.exclude == nullptr && !model().seen && !recommends_repeats(model())) {
     throw Error(
@@ -102,16 +103,33 @@ void Recommender::State::recommend(std::span<const RowIndex> users, std::span<co
     warn_of_rare_items(*factors, allow, options.log);
   const UserItems* const pairs = options.exclude != nullptr ? &pairs_of(options) : nullptr;
   const std::uint32_t top = list_length(options.count, allow != nullptr ? chosen.size() : model().item_ids.used());
+  const ItemFilter where = parse_filter(options.catalog.where);
+  const std::vector<ItemCap> caps = parse_caps(options.catalog.cap);
+  factors->set_overlap(options.overlap, top, options.log);
+  std::optional<RecentBatch> recent;
+  if (options.recent != nullptr && options.recent->size() > 0) {
+    const Ratings::Entries& entries = *options.recent->entries_;
+    if (entries.origin.time_error) throw Error(*entries.origin.time_error);
+    Backend& backend = engine.fold_in_backend(model().items.shape(), model().objective);
+    if (!fold_in) fold_in = fold_in_of_model(*factors, backend);
+    recent.emplace(*catalog, entries.all(), entries.name_or("recent"), std::cref(fold_in), backend, options.log);
+  }
   std::size_t next_other = 0;
   const auto request_of = [&](std::size_t k) {
     ListRequest request{.row = users[k],
                         .allow = allow,
                         .top = top,
                         .include_seen = options.include_seen,
-                        .falls_back = options.popular_fallback};
+                        .falls_back = options.popular_fallback,
+                        .where = &where,
+                        .caps = caps};
     if (users[k] == kNoRow && next_other < other_ids.size()) request.id = other_ids[next_other++];
     if (pairs != nullptr) request.exclude = items_of(*pairs, model().user_ids, users[k], request.id);
     if (seen != nullptr) request.history = seen->row_columns(users[k]);
+    if (recent) recent->apply_to(request);
+    if (options.recent != nullptr && request.folded == nullptr && !request.falls_back)
+      request.row =
+          known_row(Side::kUsers, users[k] == kNoRow ? std::string(request.id) : model().user_ids.text(users[k]));
     return request;
   };
   std::size_t without_factors = 0;
@@ -132,8 +150,8 @@ std::vector<std::vector<ScoredItem>> Recommender::recommend_with(const std::vect
   std::vector<std::string> other_ids;
   rows.reserve(users.size());
   for (const std::string& user : users) {
-    rows.push_back(options.popular_fallback ? model().user_ids.find(user).value_or(kNoRow)
-                                            : state_->known_row(Side::kUsers, user));
+    rows.push_back(options.popular_fallback || options.recent != nullptr ? model().user_ids.find(user).value_or(kNoRow)
+                                                                         : state_->known_row(Side::kUsers, user));
     if (rows.back() == kNoRow) other_ids.push_back(user);
   }
   std::vector<std::vector<ScoredItem>> lists;
@@ -188,6 +206,7 @@ std::vector<std::pair<std::string, std::vector<ScoredItem>>> Recommender::recomm
   const FoldedUsers folded = fold_in(model(), histories.entries_->all(), backend, state_->engine.pool());
   log_histories(folded, histories.entries_->name_or("histories"), log);
   if (!std::exchange(state_->has_checked_rare_items, true)) warn_of_rare_items(*state_->factors, nullptr, log);
+  state_->factors->set_overlap(1.0, 0, log);
   const std::vector<RowIndex> rows = folded.ids.used_rows();
   const std::uint32_t top = list_length(count, model().item_ids.used());
   const auto request_of = [&](std::size_t k) {
@@ -214,10 +233,52 @@ std::vector<std::pair<std::string, std::vector<ScoredItem>>> Recommender::recomm
 }
 
 std::vector<ScoredItem> Recommender::similar(std::string_view item, std::size_t count) const {
+  return similar_with(item, count, {});
+}
+
+std::vector<ScoredItem> Recommender::similar_with(std::string_view item, std::size_t count,
+                                                  const CatalogRules& rules) const {
   const std::scoped_lock lock(state_->lock);
+  const ItemFilter where = parse_filter(rules.where);
+  const std::vector<ItemCap> caps = parse_caps(rules.cap);
   const ListRequest request{.row = state_->known_row(Side::kItems, item),
-                            .top = list_length(count, model().item_ids.used())};
+                            .top = list_length(count, model().item_ids.used()),
+                            .where = &where,
+                            .caps = caps};
   return scored_items(make_lists(*state_->factors, Side::kItems, {&request, 1}).front(), model().item_ids);
+}
+
+std::vector<ScoredItem> Recommender::audience(std::string_view item, std::size_t count, bool include_seen) const {
+  const std::scoped_lock lock(state_->lock);
+  if (!include_seen && !model().seen && !recommends_repeats(model()))
+    throw Error(
+        ErrorCode::kBadInput,
+        "the model does not know who has seen the item, because it was saved without keep_seen; set include_seen",
+        "audience");
+  const ListRequest request{.row = state_->known_row(Side::kItems, item),
+                            .top = list_length(count, model().user_ids.used()),
+                            .include_seen = include_seen};
+  return scored_items(make_audiences(*state_->factors, {&request, 1}).front(), model().user_ids);
+}
+
+void Recommender::set_catalog(const std::filesystem::path& file, const Log& log) {
+  const std::scoped_lock lock(state_->lock);
+  state_->catalog->set_table(std::make_shared<const ItemTable>(file.string(), model(), "", log));
+  state_->factors->forget_subsets();
+}
+
+bool Recommender::has_catalog() const {
+  const std::scoped_lock lock(state_->lock);
+  return state_->catalog->table() != nullptr;
+}
+
+std::vector<std::string> Recommender::titles(const std::vector<std::string>& items) const {
+  const std::scoped_lock lock(state_->lock);
+  std::vector<std::string> found(items.size());
+  for (std::size_t k = 0; k < items.size(); ++k) {
+    if (const auto item = model().item_ids.find(items[k])) found[k] = state_->catalog->title(*item);
+  }
+  return found;
 }
 
 RowLists Recommender::similar_rows(Side side, std::span<const RowIndex> rows, std::size_t count) const {

@@ -14,6 +14,7 @@
 #include "recommend/adjust/cold_share.hpp"
 #include "recommend/cold_rows.hpp"
 #include "recommend/histories.hpp"
+#include "recommend/update/from_events.hpp"
 #include "recommend/update/removal.hpp"
 #include "recommend/update/update.hpp"
 #include "setup/data/prepared_source.hpp"
@@ -64,6 +65,12 @@ Recommender Recommender::from_model(Model model, const ComputeConfig& compute) {
   return Recommender(std::move(state));
 }
 
+Recommender Recommender::State::successor(Model changed) const {
+  Recommender next = from_model(std::move(changed), compute);
+  next.state_->catalog->set_table(catalog->table());
+  return next;
+}
+
 Recommender Recommender::updated(const Ratings& added, const UpdateOptions& options) const {
   const std::scoped_lock lock(state_->lock);
   const bool has_ages = weighs_times(model()) || adjustments_of(model()).uses_times();
@@ -74,20 +81,23 @@ Recommender Recommender::updated(const Ratings& added, const UpdateOptions& opti
   const RawRatings raw = added.entries_->all();
   const RawRatings history = options.history != nullptr ? options.history->entries_->all() : RawRatings{};
   const UpdateData data{raw, added.entries_->name_or("the new interactions"), history.size() > 0 ? &history : nullptr};
-  return from_model(updated_model(model(), data, state_->engine.pool(), options.log), state_->compute);
+  ThreadPool& pool = state_->engine.pool();
+  return state_->successor(options.event_store.empty()
+                               ? updated_model(model(), data, pool, options.log)
+                               : updated_from_events(model(), options.event_store, data, pool, options.log));
 }
 
 Recommender Recommender::without(const RemoveOptions& options) const {
   const std::scoped_lock lock(state_->lock);
-  return from_model(without_ids(model(), options.users, options.items, state_->engine.pool(), options.log),
-                    state_->compute);
+  return state_->successor(without_ids(model(), options.users, options.items, state_->engine.pool(), options.log));
 }
 
 Recommender Recommender::with_added(const AddOptions& options) const {
   Model more = model();
   add_feature_files(more, options.item_features, options.user_features, options.log);
   limit_added_items(more, model());
-  return from_model(std::move(more), state_->compute);
+  const std::scoped_lock lock(state_->lock);
+  return state_->successor(std::move(more));
 }
 
 FactorTable Recommender::index_vectors(Side side) const {

@@ -15,6 +15,8 @@
 #include "model/lineage.hpp"
 #include "pipeline/local_training.hpp"
 #include "recommend/lists.hpp"
+#include "recommend/model_factors.hpp"
+#include "recommend/recent/recent.hpp"
 #include "setup/engine.hpp"
 
 namespace concerto {
@@ -30,6 +32,8 @@ struct Recommender::State {
     factors.emplace(catalog.emplace(std::move(model), rank), engine.backend());
   }
   [[nodiscard]] const Model& model() const noexcept { return catalog->model(); }
+  /// Returns a changed model with the same settings and catalog.
+  [[nodiscard]] Recommender successor(Model changed) const;
   /// Throws Error{kBadInput} for an id without training interactions.
   [[nodiscard]] RowIndex known_row(Side side, std::string_view id) const;
 
@@ -62,6 +66,7 @@ struct Recommender::State {
   UserItems excluded;
   std::uint64_t excluded_version = 0;
   bool has_checked_rare_items = false;
+  FoldIn fold_in;  ///< for recent interactions
 };
 
 }  // namespace concerto

@@ -4,7 +4,10 @@
 #include <algorithm>
 #include <optional>
 
+#include <fmt/format.h>
 #include <nlohmann/json.hpp>
+
+#include "page/page.hpp"
 
 namespace concerto::monitor {
 namespace {
@@ -71,13 +74,15 @@ std::string history_json(const JobHistory& history, double now) {
   Json json{{"job", state.job},
             {"stage", state.stage},
             {"now", now},
+            {"interactions", state.run ? state.run->interactions : 0},
             {"consistency_index", or_null(state.consistency)},
             {"progress", object_of(state, now)},
             {"levels", history.levels()},
             {"curve", Json::array()},
             {"timelines", Json::array()},
             {"events", Json::array()}};
-  for (const auto& [epoch, point] : history.curve()) json["curve"].push_back(object_of(point));
+  for (const auto& [epoch, point] : history.curve())
+    json["curve"].emplace_back(object_of(point))["is_sampled"] = point.is_sampled;
   for (const auto& [life, timeline] : history.timelines()) {
     Json points = Json::array();
     for (const TimelinePoint& one : timeline) points.push_back({one.time, one.compute_seconds, one.waiting_seconds});
@@ -89,14 +94,9 @@ std::string history_json(const JobHistory& history, double now) {
   return text_of(json);
 }
 
-std::string page_html(const JobHistory& history, double now, bool is_live) {
-  constexpr std::string_view kDataSlot = "{{history}}";
-  std::string data = is_live ? R"({"live":true,"history":)" : R"({"live":false,"history":)";
-  for (const char letter : history_json(history, now)) {  // Nothing in a name may end the script element.
-    letter == '<' ? data += "\\u003c" : data += letter;
-  }
-  std::string page(page_skeleton());
-  return page.replace(page.find(kDataSlot), kDataSlot.size(), data + '}');
+std::string page_html(const JobHistory& history, double now, bool is_live, const std::string& report) {
+  return page_with_data(page_skeleton(), fmt::format(R"({{"live":{},"history":{},"report":{}}})", is_live,
+                                                     history_json(history, now), report));
 }
 
 }  // namespace concerto::monitor

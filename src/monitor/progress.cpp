@@ -12,7 +12,7 @@ using Record = nlohmann::json;
 
 template <class Visit>
 void visit_fields(EpochPoint& point, const Visit& visit) {
-  visit(point.epoch, point.loss, point.test, point.validation);
+  visit(point.epoch, point.loss, point.test, point.validation, point.is_sampled);
 }
 
 template <class Visit>

@@ -22,6 +22,7 @@ struct EpochPoint {
   std::optional<double> loss{};
   NamedValues test{};
   NamedValues validation{};
+  bool is_sampled = false;  ///< whether the ranking metrics of `test` are of a sample of the users
   bool operator==(const EpochPoint&) const = default;
 };
 

@@ -3,6 +3,8 @@
 
 #include <utility>
 
+#include "concerto/base/error.hpp"
+
 #include "recommend/histories.hpp"
 #include "setup/data/large_entries.hpp"
 #include "setup/data/user_items.hpp"
@@ -14,18 +16,62 @@ Catalog::Catalog(Model model, std::uint32_t rank)
       rank_(rank),
       entry_rules_(concerto::entry_rules(model_, std::nullopt)),
       is_listed_(model_.item_ids.size()) {
-  for (RowIndex item = 0; item < is_listed_.size(); ++item) is_listed_[item] = model_.item_ids.is_used(item);
+  for (RowIndex item = 0; item < is_listed_.size(); ++item) is_listed_[item] = model_.item_ids.is_used(item) ? 1 : 0;
 }
 
-Catalog::Catalog(Model model, std::uint32_t rank, const ListRules& rules, const Log& log)
+Catalog::Catalog(Model model, std::uint32_t rank, const ListRules& rules, const Log& log, const Catalog* before)
     : Catalog(std::move(model), rank) {
   IdFiles files(model_, rules.layout, {rules.exclude}, log);
-  apply(rules, files, log);
+  apply(rules, files, log, before);
 }
 
-void Catalog::apply(const ListRules& rules, IdFiles& files, const Log& log) {
-  is_listed_.assign(is_listed_.size(), false);
-  for (const RowIndex item : choose_items(model_, rules.items, files, log)) is_listed_[item] = true;
+void Catalog::apply(const ListRules& rules, IdFiles& files, const Log& log, const Catalog* before) {
+  const auto is_unchanged = [&](const std::string& path, FileIdentity Catalog::*file) {
+    this->*file = identity_of(path);
+    std::error_code unknown;
+    return before != nullptr && before->*file == this->*file && std::filesystem::is_regular_file(path, unknown);
+  };
+  if (is_unchanged(rules.catalog, &Catalog::table_file_)) {
+    table_ = before->table_;
+    table_rows_ = before->table_rows_;
+  } else if (!rules.catalog.empty()) {
+    set_table(std::make_shared<const ItemTable>(rules.catalog, model_, rules.layout.encoding, log));
+  }
+  caps_ = rules.caps;
+  includes_seen_ = rules.include_seen;
+  for (const ItemCap& cap : caps_) (void)required_table().values(cap.column);
+
+  std::vector<RowIndex> items = choose_items(model_, rules.items, files, log);
+  keep_passing(rules.where, items);
+  if (items.empty())
+    throw Error(ErrorCode::kBadInput, "no item passes this filter; write the values as in the catalog", "--where");
+  is_listed_.assign(is_listed_.size(), 0);
+  for (const RowIndex item : items) is_listed_[item] = 1;
+  listed_count_ = static_cast<RowIndex>(items.size());
+
+  if (!is_unchanged(rules.exclude, &Catalog::excluded_file_)) return read_excluded(rules, files, log);
+  excluded_ = before->excluded_;
+  model_.item_counts = before->model_.item_counts;
+}
+
+void Catalog::set_table(std::shared_ptr<const ItemTable> table) {
+  if (table) table_rows_ = table->rows_of(model_.item_ids);
+  table_ = std::move(table);
+}
+
+const ItemTable& Catalog::required_table() const {
+  if (table_) return *table_;
+  throw Error(ErrorCode::kBadInput,
+              "where and cap need a catalog; pass --catalog to the command, or call set_catalog in a program");
+}
+
+void Catalog::keep_passing(const ItemFilter& filter, std::vector<RowIndex>& items) const {
+  if (filter.empty()) return;
+  const std::vector<bool> passes = required_table().passing(filter);
+  std::erase_if(items, [&](RowIndex item) { return table_rows_[item] == kNoRow || !passes[table_rows_[item]]; });
+}
+
+void Catalog::read_excluded(const ListRules& rules, IdFiles& files, const Log& log) {
   if (rules.exclude.empty()) {
     if (model_.seen || entry_rules_.keeps_repeats || rules.seen_part() == SeenPart::kNone ||
         rules.has_warned->exchange(true))
@@ -43,21 +89,23 @@ void Catalog::apply(const ListRules& rules, IdFiles& files, const Log& log) {
   };
   const IdMap& users = model_.user_ids;
   const IdMap& items = model_.item_ids;
+  UserItems excluded;
   if (Dataset::is_prepared(rules.exclude) && has_same_ids(Dataset::open(rules.exclude, pool).dataset, users, items)) {
     HeldOut pairs = load_into_rows(rules.exclude, users, items, reading, PreparedPart::kTraining, pool);
     check(pairs);
-    excluded_ = {std::move(pairs.known), {}};
+    excluded = {std::move(pairs.known), {}};
   } else if (is_large_text(rules.exclude, users, reading)) {
-    excluded_ = load_large_pairs(rules.exclude, users, items, reading, pool, check);
+    excluded = load_large_pairs(rules.exclude, users, items, reading, pool, check);
   } else {
     const RawRatings raw = read_entries(rules.exclude, reading, pool);
     HeldOut pairs = pairs_in_rows(raw, users, items, pool);
     check(pairs);
-    excluded_ = with_other_users(std::move(pairs), raw, users, items, pool);
+    excluded = with_other_users(std::move(pairs), raw, users, items, pool);
   }
+  excluded_ = std::make_shared<const UserItems>(std::move(excluded));
   if (!model_.item_counts.empty()) return;
   model_.item_counts.resize(items.size());  // An imported model has no counts, so the excluded pairs stand in for them.
-  for (const RowIndex item : excluded_.items.columns) ++model_.item_counts[item];
+  for (const RowIndex item : excluded_->items.columns) ++model_.item_counts[item];
 }
 
 std::optional<RowIndex> Catalog::find(Side side, std::string_view id) const {
@@ -69,7 +117,7 @@ std::vector<RowIndex> Catalog::listed(const std::vector<RowIndex>* allow) const 
   std::vector<RowIndex> items;
   const std::size_t count = allow != nullptr ? allow->size() : is_listed_.size();
   for (RowIndex k = 0; k < count; ++k) {
-    if (const RowIndex item = allow != nullptr ? (*allow)[k] : k; is_listed_[item]) items.push_back(item);
+    if (const RowIndex item = allow != nullptr ? (*allow)[k] : k; is_listed_[item] != 0) items.push_back(item);
   }
   return items;
 }
@@ -77,14 +125,14 @@ std::vector<RowIndex> Catalog::listed(const std::vector<RowIndex>* allow) const 
 void Catalog::for_each_hidden(RowIndex row, std::string_view id, bool include_seen,
                               const std::function<void(std::span<const RowIndex>)>& hide) const {
   if (row == kNoRow && !id.empty()) row = model_.user_ids.find(id).value_or(kNoRow);
-  hide(items_of(excluded_, model_.user_ids, row, id));
+  hide(items_of(*excluded_, model_.user_ids, row, id));
   if (include_seen || !model_.seen) return;
   if (row != kNoRow && !entry_rules_.keeps_repeats) hide(model_.seen->trained.rows.row_columns(row));
   hide(items_of(model_.seen->untrained, model_.user_ids, row, id));
 }
 
 std::uint64_t Catalog::hidden_per_user() const noexcept {
-  std::uint64_t pairs = excluded_.items.columns.size();
+  std::uint64_t pairs = excluded_->items.columns.size();
   if (model_.seen) pairs += model_.seen->trained.rows.columns.size() + model_.seen->untrained.items.columns.size();
   return pairs / (std::uint64_t{model_.user_ids.size()} + 1);
 }

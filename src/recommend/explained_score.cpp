@@ -9,6 +9,7 @@
 #include "concerto/compute/backends.hpp"
 #include "concerto/train/explain.hpp"
 
+#include "model/adjustments.hpp"
 #include "model/losses.hpp"
 #include "recommend/cold_rows.hpp"
 #include "setup/model/fitted_settings.hpp"
@@ -36,6 +37,24 @@ ExplainedScore explain_score(const Model& model, std::span<const RowIndex> histo
   for (std::size_t k = 0; k < history.size(); ++k) explained.entries.push_back({history[k], explanation.parts[k]});
   std::ranges::stable_sort(explained.entries, std::ranges::greater(), &ExplainedScore::Entry::adds);
   return explained;
+}
+
+std::vector<double> explain_entries(const FactorSource& source, const CompressedRows& history,
+                                    std::span<const float> user, RowIndex item,
+                                    const std::function<std::vector<double>()>& gram) {
+  const Model& model = source.catalog().model();
+  std::vector<RowIndex> rows(history.columns.begin(), history.columns.end());
+  std::vector<RowIndex> places(rows.size());
+  std::iota(places.begin(), places.end(), RowIndex{0});
+  rows.push_back(item);
+  const FactorTable scored = source.factors(Side::kItems, rows);
+  const FactorTable trained = adjustments_of(model).trained_items ? gather_factors(trained_items(model), rows) : scored;
+  const FixedItems items{
+      .table = &trained, .trained_rows = fixed_items(model).trained_rows, .gram = gram, .scored = &scored};
+  ThreadPool alone(1);
+  return make_row_solver(fold_in_options_of(model))
+      ->explain(items, {1, scored.rows(), history.offsets, places, history.values}, user, scored.rows() - 1, alone)
+      .parts;
 }
 
 }  // namespace concerto

@@ -7,6 +7,8 @@
 #include "concerto/base/thread_pool.hpp"
 #include "concerto/model/model.hpp"
 
+#include "recommend/factor_source.hpp"
+
 namespace concerto {
 
 struct ExplainedScore {
@@ -22,5 +24,11 @@ struct ExplainedScore {
 /// `history`: a user's items, as rows of the model; `values` one for each, or empty where each is 1.
 [[nodiscard]] ExplainedScore explain_score(const Model& model, std::span<const RowIndex> history,
                                            std::span<const float> values, RowIndex item, ThreadPool& pool);
+
+/// Returns what each entry of one row adds to the score of an item, without reading other items. `user` was folded in
+/// from that row, and `gram` returns the Gram matrix of the trained items.
+[[nodiscard]] std::vector<double> explain_entries(const FactorSource& source, const CompressedRows& history,
+                                                  std::span<const float> user, RowIndex item,
+                                                  const std::function<std::vector<double>()>& gram);
 
 }  // namespace concerto

@@ -2,41 +2,11 @@
 #include "recommend/factor_source.hpp"
 
 #include <algorithm>
-#include <numeric>
 #include <utility>
 
 #include "model/adjustments.hpp"
 
 namespace concerto {
-namespace {
-
-class BackendCandidates final : public Candidates {
- public:
-  BackendCandidates(std::vector<RowIndex> items, const FactorTable& factors, const Catalog& catalog, Backend& backend)
-      : Candidates(std::move(items), catalog), backend_(backend), table_(upload_table(factors, backend)) {}
-
- private:
-  [[nodiscard]] TopKResult rank(const FactorTable& queries, const CompressedRows& exclude, std::uint32_t k,
-                                bool cosine) const override {
-    const std::unique_ptr<Buffer> own = upload_table(queries, backend_);
-    std::vector<RowIndex> all(queries.rows());
-    std::iota(all.begin(), all.end(), RowIndex{0});
-    TopKQuery query;
-    query.queries = own.get();
-    query.rows = all;
-    query.candidates = table_.get();
-    query.exclude = exclude.entries() > 0 ? &exclude : nullptr;
-    query.k = k;
-    query.cosine = cosine;
-    query.tie_order = tie_order();
-    return backend_.top_k(query);
-  }
-
-  Backend& backend_;
-  std::unique_ptr<Buffer> table_;
-};
-
-}  // namespace
 
 Candidates::Candidates(std::vector<RowIndex> rows, const Catalog& catalog) : rows_(std::move(rows)) {
   const std::span<const RowIndex> order = catalog.ids(Side::kItems).rank_order();
@@ -51,9 +21,9 @@ std::optional<RowIndex> Candidates::place_of(RowIndex item) const noexcept {
   return *found == item ? std::optional(static_cast<RowIndex>(found - rows_.begin())) : std::nullopt;
 }
 
-TopKResult Candidates::best(const FactorTable& queries, const CompressedRows& exclude, std::uint32_t k,
-                            bool cosine) const {
-  if (size() == exclude.column_count) return rank(queries, exclude, k, cosine);  // Places and rows are the same.
+TopKResult Candidates::best(PartRanking task) const {
+  const CompressedRows exclude = task.exclude;
+  if (size() == exclude.column_count) return rank(task);  // Places and rows are the same.
   CompressedMatrix places{exclude.rows, size(), {0}, {}, {}};
   for (RowIndex query = 0; query < exclude.rows; ++query) {
     const std::span<const RowIndex> items = exclude.row_columns(query);
@@ -63,7 +33,11 @@ TopKResult Candidates::best(const FactorTable& queries, const CompressedRows& ex
     }
     places.offsets.push_back(places.columns.size());
   }
-  TopKResult lists = rank(queries, places.view(), k, cosine);
+  task.exclude = places.view();
+  std::vector<std::uint8_t> is_listed(task.is_listed.empty() ? 0 : size());
+  for (RowIndex place = 0; place < is_listed.size(); ++place) is_listed[place] = task.is_listed[rows_[place]];
+  task.is_listed = is_listed;
+  TopKResult lists = rank(task);
   for (RowIndex& candidate : lists.candidates) {
     if (candidate != kNoRow) candidate = rows_[candidate];
   }
@@ -78,50 +52,40 @@ const Candidates& FactorSource::trained_part() const {
   return *trained_part_;
 }
 
-FactorTable ModelFactors::factors(Side side, std::span<const RowIndex> rows) const {
-  if (side == Side::kItems) return gather_factors(catalog_.model().items, rows);
-  std::vector<RowIndex> places;
-  for (RowIndex place = batch_begin_; place < preloaded_rows_.size() && places.size() < rows.size(); ++place) {
-    if (preloaded_rows_[place] == rows[places.size()]) places.push_back(place);
+std::shared_ptr<const ItemSubset> FactorSource::subset(Side side, const ItemFilter& filter,
+                                                       const std::vector<RowIndex>* allow) const {
+  const SubsetKey key{side, filter, allow != nullptr ? std::optional(*allow) : std::nullopt};
+  if (auto kept = subsets_.find(key)) return *std::move(kept);
+  const auto made = std::make_shared<ItemSubset>(ItemSubset{catalog().listed(allow)});
+  std::vector<RowIndex>& rows = made->rows;
+  if (allow != nullptr && !filter.empty()) {
+    const std::shared_ptr<const ItemSubset> passing = subset(side, filter, nullptr);
+    std::erase_if(rows, [&](RowIndex item) { return !std::ranges::binary_search(passing->rows, item); });
+  } else {
+    catalog().keep_passing(filter, rows);
   }
-  if (rows.empty() || places.size() < rows.size()) return gather_users(catalog_.model(), rows);
-  batch_begin_ = places.front();
-  return gather_factors(preloaded_, places);
-}
-
-void ModelFactors::preload(std::span<const RowIndex> users) {
-  if (!catalog_.model().read_users) return;
-  preloaded_ = {};
-  preloaded_rows_.assign(users.begin(), users.end());
-  batch_begin_ = 0;
-  preloaded_ = gather_users(catalog_.model(), preloaded_rows_);
-}
-
-/// A backend prepares all items again for each batch, so batches are large.
-std::size_t ModelFactors::batch_size() const noexcept {
-  constexpr std::uint64_t kBytes = std::uint64_t{24} << 20U;
-  const std::uint64_t of_user =
-      3 * FactorTable::bytes(catalog_.shape(1)) + sizeof(RowIndex) * catalog_.hidden_per_user();
-  return std::clamp<std::size_t>(kBytes / of_user, 4096, 16'384);
-}
-
-std::size_t ModelFactors::users_at_a_time() const noexcept {
-  constexpr std::uint64_t kBytes = std::uint64_t{192} << 20U;
-  return std::max<std::size_t>(batch_size(), kBytes / FactorTable::bytes(catalog_.shape(1)));
-}
-
-void ModelFactors::for_each_part(const std::function<void(const Candidates&)>& visit) const {
-  if (!listed_) {
-    const std::vector<RowIndex> items = catalog_.listed();
-    const FactorTable& all = catalog_.model().items;
-    listed_ = items.size() == all.rows() ? std::make_unique<const BackendCandidates>(items, all, catalog_, backend_)
-                                         : part_of(items, gather_factors(all, items));
+  rows.shrink_to_fit();
+  std::uint64_t bytes = sizeof(RowIndex) * (4 * rows.size() + (allow != nullptr ? allow->size() : 0));
+  for (const ItemCondition& condition : filter) {
+    for (const std::string& value : condition.values) bytes += sizeof(std::string) + value.size();
   }
-  visit(*listed_);
+  if (allow == nullptr && !copies(rows.size())) {
+    made->is_listed.resize(catalog().is_listed().size());
+    for (const RowIndex item : rows) made->is_listed[item] = 1;
+    bytes += made->is_listed.size();
+  } else if (!rows.empty()) {
+    const auto& trained = adjustments_of(catalog().model()).trained_items;
+    made->part =
+        part_of(rows, trained && side == Side::kItems ? gather_factors(*trained, rows) : factors(Side::kItems, rows));
+    bytes += FactorTable::bytes(catalog().shape(rows.size())) * 5 / 4;
+  }
+  if (allow == nullptr || keeps_allowed_) subsets_.put(key, made, bytes);
+  return made;
 }
 
-std::unique_ptr<const Candidates> ModelFactors::part_of(std::vector<RowIndex> items, FactorTable factors) const {
-  return std::make_unique<const BackendCandidates>(std::move(items), factors, catalog_, backend_);
+std::uint64_t bytes_for_subsets(const TableShape& items) noexcept {
+  constexpr std::uint64_t kLeastBytes = std::uint64_t{16} << 20U;
+  return kLeastBytes + FactorTable::bytes(items) * 8 / 5;
 }
 
 }  // namespace concerto

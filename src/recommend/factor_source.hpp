@@ -7,14 +7,26 @@
 #include <mutex>
 #include <optional>
 #include <span>
+#include <tuple>
 #include <vector>
 
 #include "concerto/compute/backend.hpp"
 
 #include "compute/row_copies.hpp"
 #include "recommend/catalog.hpp"
+#include "recommend/lru_cache.hpp"
 
 namespace concerto {
+
+/// Items are rows of the model in Candidates::best, and places in the part in Candidates::rank.
+struct PartRanking {
+  const FactorTable& queries;
+  CompressedRows exclude;
+  std::uint32_t k = 0;
+  bool cosine = false;
+  std::span<const std::uint8_t> is_listed{};  ///< If it is empty, all items are.
+  bool may_approximate = false;
+};
 
 /// Some of a model's items, ready to be ranked.
 class Candidates {
@@ -25,14 +37,11 @@ class Candidates {
 
   [[nodiscard]] RowIndex size() const noexcept { return static_cast<RowIndex>(rows_.size()); }
   [[nodiscard]] std::optional<RowIndex> place_of(RowIndex item) const noexcept;
-  /// Backend::top_k for all `queries`, among the listed items. `exclude` and the result have rows of the model.
-  [[nodiscard]] TopKResult best(const FactorTable& queries, const CompressedRows& exclude, std::uint32_t k,
-                                bool cosine) const;
+  /// Backend::top_k for all queries.
+  [[nodiscard]] TopKResult best(PartRanking task) const;
 
  protected:
-  /// The same with places in `rows()`.
-  [[nodiscard]] virtual TopKResult rank(const FactorTable& queries, const CompressedRows& exclude, std::uint32_t k,
-                                        bool cosine) const = 0;
+  [[nodiscard]] virtual TopKResult rank(const PartRanking& task) const = 0;
   [[nodiscard]] const std::vector<RowIndex>& rows() const noexcept { return rows_; }
   [[nodiscard]] const std::vector<RowIndex>& tie_order() const noexcept { return tie_order_; }
 
@@ -41,8 +50,19 @@ class Candidates {
   std::vector<RowIndex> tie_order_;
 };
 
+/// The listed items among which a list chooses.
+struct ItemSubset {
+  std::vector<RowIndex> rows;                ///< ascending
+  std::unique_ptr<const Candidates> part{};  ///< A copy of their factors, or null.
+  std::vector<std::uint8_t> is_listed{};     ///< Without that copy, this marks them among all items.
+};
+
 class FactorSource {
  public:
+  /// `cache_bytes` is the memory for subsets.
+  /// Those with an allow list are kept only if such lists are likely to repeat.
+  explicit FactorSource(std::uint64_t cache_bytes = 0, bool keeps_allowed = false)
+      : subsets_(cache_bytes), keeps_allowed_(keeps_allowed) {}
   virtual ~FactorSource() = default;
   [[nodiscard]] virtual const Catalog& catalog() const noexcept = 0;
   /// Returns the rows in their order.
@@ -53,7 +73,14 @@ class FactorSource {
   [[nodiscard]] virtual std::unique_ptr<const Candidates> part_of(std::vector<RowIndex> items,
                                                                   FactorTable factors) const = 0;
   /// Returns all listed items with their trained factors, for a model whose items were adjusted.
-  [[nodiscard]] const Candidates& trained_part() const;
+  [[nodiscard]] virtual const Candidates& trained_part() const;
+  /// Returns the listed items that pass a filter and are in `allow`, unless that is null. `side` is as in make_lists.
+  /// The most recently used subsets are kept, with their screens. Throws Error{kBadInput} for an unknown column.
+  [[nodiscard]] std::shared_ptr<const ItemSubset> subset(Side side, const ItemFilter& filter,
+                                                         const std::vector<RowIndex>* allow) const;
+  void forget_subsets() { subsets_.clear(); }
+  /// Whether a subset of so many items gets a copy of their factors.
+  [[nodiscard]] virtual bool copies(std::size_t items) const noexcept = 0;
   /// The most queries to rank at a time.
   [[nodiscard]] virtual std::size_t batch_size() const noexcept = 0;
   /// The threads that may prepare a batch and collect its lists, or null.
@@ -62,34 +89,12 @@ class FactorSource {
  private:
   mutable std::once_flag making_trained_part_;
   mutable std::unique_ptr<const Candidates> trained_part_;
+  using SubsetKey = std::tuple<Side, ItemFilter, std::optional<std::vector<RowIndex>>>;
+  mutable LruCache<SubsetKey, std::shared_ptr<const ItemSubset>> subsets_;
+  bool keeps_allowed_;
 };
 
-/// A whole model, which a backend ranks with all its threads. Not thread-safe.
-class ModelFactors final : public FactorSource {
- public:
-  /// The catalog's model has its items. Both arguments outlive this.
-  ModelFactors(const Catalog& catalog, Backend& backend) : catalog_(catalog), backend_(backend) {}
-
-  [[nodiscard]] const Catalog& catalog() const noexcept override { return catalog_; }
-  [[nodiscard]] FactorTable factors(Side side, std::span<const RowIndex> rows) const override;
-  void for_each_part(const std::function<void(const Candidates&)>& visit) const override;
-  [[nodiscard]] std::unique_ptr<const Candidates> part_of(std::vector<RowIndex> items,
-                                                          FactorTable factors) const override;
-  [[nodiscard]] std::size_t batch_size() const noexcept override;
-  [[nodiscard]] ThreadPool* threads() const noexcept override { return backend_.host_threads(); }
-
-  /// If the model reads its users on demand, each read is a pass over its file. This reads those that are about to be
-  /// asked for, in that order and in place of the last ones; `users_at_a_time` of them take a few hundred megabytes.
-  void preload(std::span<const RowIndex> users);
-  [[nodiscard]] std::size_t users_at_a_time() const noexcept;
-
- private:
-  std::vector<RowIndex> preloaded_rows_;
-  mutable RowIndex batch_begin_ = 0;  // the place of the last batch in the preloaded rows
-  FactorTable preloaded_;
-  const Catalog& catalog_;
-  Backend& backend_;
-  mutable std::unique_ptr<const Candidates> listed_;  // made when it is first needed
-};
+/// A cache of this size holds the subsets for all values of one column.
+[[nodiscard]] std::uint64_t bytes_for_subsets(const TableShape& items) noexcept;
 
 }  // namespace concerto

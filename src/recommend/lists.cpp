@@ -6,6 +6,7 @@
 #include <map>
 #include <numeric>
 #include <optional>
+#include <tuple>
 #include <utility>
 
 #include <fmt/format.h>
@@ -14,6 +15,7 @@
 #include "concerto/base/thread_pool.hpp"
 
 #include "model/adjustments.hpp"
+#include "recommend/list_caps.hpp"
 
 namespace concerto {
 namespace {
@@ -33,14 +35,14 @@ class ListMaker {
 
   std::vector<ItemList> make() && {
     // Lists of about one length go together, so that one long list does not slow down all others.
-    std::map<std::pair<const void*, unsigned>, std::vector<RowIndex>> groups;
+    std::map<std::tuple<const void*, ItemFilter, unsigned>, std::vector<RowIndex>> groups;
     for (RowIndex place = 0; place < requests_.size(); ++place) {
       const ListRequest& request = requests_[place];
       lists_[place].lack = subjects_.lacks[place];
       if (lists_[place].lack == Lack::kNone) {
         if (side_ == Side::kUsers)
           lists_[place].offset = catalog_.model().objective.mean + subjects_.factors.bias(place);
-        if (request.top > 0) groups[{request.allow, std::bit_width(request.top)}].push_back(place);
+        if (request.top > 0) groups[{request.allow, filter_of(request), std::bit_width(request.top)}].push_back(place);
       } else if (request.falls_back) {
         fall_back(place);
       }
@@ -50,6 +52,16 @@ class ListMaker {
   }
 
  private:
+  static ItemFilter filter_of(const ListRequest& request) {
+    return request.where != nullptr ? *request.where : ItemFilter();
+  }
+
+  /// Returns null for all listed items.
+  [[nodiscard]] std::shared_ptr<const ItemSubset> subset_of(const ListRequest& request) const {
+    const ItemFilter filter = filter_of(request);
+    return filter.empty() && request.allow == nullptr ? nullptr : source_.subset(side_, filter, request.allow);
+  }
+
   template <class Body>
   void for_each_place(std::size_t count, const Body& body) const {
     constexpr std::size_t kPlacesOfTask = 256;
@@ -93,23 +105,27 @@ class ListMaker {
   void fall_back(RowIndex place) {
     if (before_step_) before_step_();
     const ListRequest& request = requests_[place];
-    if (request.allow != nullptr && request.allow != std::exchange(popular_among_, request.allow)) {
-      popular_.emplace(catalog_.model(), catalog_.listed(request.allow), "fallback");
+    std::pair among(request.allow, filter_of(request));
+    if (among != popular_among_) {
+      popular_.reset();
+      if (const auto subset = subset_of(request)) popular_.emplace(catalog_.model(), subset->rows, "fallback");
+      popular_among_ = std::move(among);
     }
     const std::span<const RowIndex> hidden = hidden_items({&place, 1}).columns;
-    PopularItems::List best = (request.allow != nullptr ? *popular_ : catalog_.popular()).best(hidden, request.top);
+    PopularItems::List best = (popular_ ? *popular_ : catalog_.popular()).best(hidden, request.top);
     lists_[place].items = std::move(best.items);
     lists_[place].scores = std::move(best.scores);
   }
 
   void rank_together(std::span<const RowIndex> places) {
-    std::unique_ptr<const Candidates> allowed;
-    if (const std::vector<RowIndex>* const allow = requests_[places.front()].allow) {
-      const std::vector<RowIndex> items = catalog_.listed(allow);
-      if (items.empty()) return;
-      allowed = source_.part_of(
-          items, trained_ != nullptr ? gather_factors(*trained_, items) : source_.factors(Side::kItems, items));
-    }
+    const std::shared_ptr<const ItemSubset> subset = subset_of(requests_[places.front()]);
+    const std::size_t listed = subset ? subset->rows.size() : catalog_.listed_count();
+    if (listed == 0) return;
+    const Candidates* const only = subset && subset->part ? subset->part.get()
+                                   : trained_ != nullptr  ? &source_.trained_part()
+                                                          : nullptr;
+    std::span<const std::uint8_t> is_listed = subset ? subset->is_listed : catalog_.is_listed();
+    if (listed == is_listed.size()) is_listed = {};
     for (std::size_t first = 0; first < places.size(); first += source_.batch_size()) {
       const auto batch = places.subspan(first, std::min(source_.batch_size(), places.size() - first));
       FactorTable queries({static_cast<RowIndex>(batch.size()), subjects_.factors.rank(), false});
@@ -123,30 +139,14 @@ class ListMaker {
       const auto rank = [&](const Candidates& part) {
         if (before_step_) before_step_();
         const std::uint32_t count = std::min(top, part.size());
-        const TopKResult best = part.best(queries, hidden, count, side_ == Side::kItems);
-        for_each_place(batch.size(), [&](std::size_t k) { merge(batch[k], best, k * count, (k + 1) * count); });
+        const TopKResult best =
+            part.best({queries, hidden, count, side_ == Side::kItems, is_listed, 2 * listed >= part.size()});
+        for_each_place(batch.size(), [&](std::size_t k) {
+          lists_[batch[k]].merge(best, k * count, (k + 1) * count, requests_[batch[k]].top,
+                                 catalog_.ids(Side::kItems).rank_order());
+        });
       };
-      allowed || trained_ != nullptr ? rank(allowed ? *allowed : source_.trained_part()) : source_.for_each_part(rank);
-    }
-  }
-
-  /// Merges the places from `next` to `end` of one part's result into a list.
-  void merge(RowIndex place, const TopKResult& best, std::size_t next, std::size_t end) {
-    const std::span<const RowIndex> order = catalog_.ids(Side::kItems).rank_order();
-    ItemList& list = lists_[place];
-    const std::vector<RowIndex> items = std::exchange(list.items, {});
-    const std::vector<float> scores = std::exchange(list.scores, {});
-    while (end > next && best.candidates[end - 1] == kNoRow) --end;
-    const std::size_t size = std::min<std::size_t>(items.size() + end - next, requests_[place].top);
-    list.items.reserve(size);
-    list.scores.reserve(size);
-    for (std::size_t old = 0; list.items.size() < size;) {
-      const bool takes_old =
-          next == end ||
-          (old < items.size() && (scores[old] != best.scores[next] ? scores[old] > best.scores[next]
-                                                                   : order[items[old]] < order[best.candidates[next]]));
-      list.items.push_back(takes_old ? items[old] : best.candidates[next]);
-      list.scores.push_back(takes_old ? scores[old++] : best.scores[next++]);
+      only != nullptr ? rank(*only) : source_.for_each_part(rank);
     }
   }
 
@@ -160,11 +160,29 @@ class ListMaker {
   std::vector<EntryIndex> hidden_offsets_;
   std::vector<RowIndex, UninitializedAllocator<RowIndex>> hidden_;
   const FactorTable* trained_;  // Similar items are found among these rows, if the model has adjusted ones.
-  const std::vector<RowIndex>* popular_among_ = nullptr;
+  std::pair<const std::vector<RowIndex>*, ItemFilter> popular_among_;
   std::optional<PopularItems> popular_;
 };
 
 }  // namespace
+
+void ItemList::merge(const TopKResult& best, std::size_t next, std::size_t end, std::uint32_t top,
+                     std::span<const RowIndex> order) {
+  const std::vector<RowIndex> old_items = std::exchange(items, {});
+  const std::vector<float> old_scores = std::exchange(scores, {});
+  while (end > next && best.candidates[end - 1] == kNoRow) --end;
+  const std::size_t size = std::min<std::size_t>(old_items.size() + end - next, top);
+  items.reserve(size);
+  scores.reserve(size);
+  for (std::size_t old = 0; items.size() < size;) {
+    const bool takes_old =
+        next == end || (old < old_items.size() &&
+                        (old_scores[old] != best.scores[next] ? old_scores[old] > best.scores[next]
+                                                              : order[old_items[old]] < order[best.candidates[next]]));
+    items.push_back(takes_old ? old_items[old] : best.candidates[next]);
+    scores.push_back(takes_old ? old_scores[old++] : best.scores[next++]);
+  }
+}
 
 Subjects subjects_of(const FactorSource& source, Side side, std::span<const ListRequest> requests) {
   Subjects subjects{FactorTable(source.catalog().shape(requests.size())), std::vector<Lack>(requests.size())};
@@ -195,21 +213,28 @@ Subjects subjects_of(const FactorSource& source, Side side, std::span<const List
 
 std::vector<ItemList> make_lists(const FactorSource& source, Side side, std::span<const ListRequest> requests,
                                  const std::function<void()>& before_step) {
-  return ListMaker(source, side, requests, before_step).make();
+  const auto rank = [&](std::span<const ListRequest> some) {
+    return ListMaker(source, side, some, before_step).make();
+  };
+  const bool has_caps = !source.catalog().caps().empty() ||
+                        std::ranges::any_of(requests, [](const ListRequest& one) { return !one.caps.empty(); });
+  return has_caps ? capped_lists(source.catalog(), requests, rank) : rank(requests);
 }
 
 void for_each_batch_of_lists(
     const FactorSource& source, Side side, std::size_t count, std::uint32_t top,
     const std::function<ListRequest(std::size_t)>& request_of,
-    const std::function<void(std::size_t, std::span<const ListRequest>, std::span<ItemList>)>& visit) {
+    const std::function<void(std::size_t, std::span<const ListRequest>, std::span<ItemList>)>& visit,
+    const MakeLists& make) {
   constexpr std::size_t kPlaces = std::size_t{1} << 20;
-  const std::size_t length = std::clamp<std::size_t>(source.catalog().ids(Side::kItems).size(), 1, std::max(top, 1U));
+  const std::size_t length =
+      std::clamp<std::size_t>(source.catalog().ids(make ? Side::kUsers : Side::kItems).size(), 1, std::max(top, 1U));
   const std::size_t batch = std::clamp<std::size_t>(kPlaces / length, 1, source.batch_size());
   std::vector<ListRequest> requests;
   for (std::size_t first = 0; first < count; first += batch) {
     requests.clear();
     for (std::size_t k = first; k < std::min(count, first + batch); ++k) requests.push_back(request_of(k));
-    std::vector<ItemList> lists = make_lists(source, side, requests);
+    std::vector<ItemList> lists = make ? make(requests) : make_lists(source, side, requests);
     visit(first, requests, lists);
   }
 }

@@ -27,6 +27,8 @@ struct ListRequest {
   std::uint32_t top = 10;
   bool include_seen = false;
   bool falls_back = false;  ///< whether a user without factors gets the most popular items
+  const ItemFilter* where = nullptr;
+  std::span<const ItemCap> caps{};  ///< in addition to those of the catalog
 };
 
 /// Why a request has no factors.
@@ -44,6 +46,10 @@ struct ItemList {
   std::vector<RowIndex> items;  ///< best first; equal scores are in the order of ids
   std::vector<float> scores;
   double offset = 0.0;  ///< the mean and the user's bias, which are to be added to every score
+
+  /// Merges the places from `next` to `end` of a result into the list. `order` decides ties.
+  void merge(const TopKResult& best, std::size_t next, std::size_t end, std::uint32_t top,
+             std::span<const RowIndex> order);
 };
 
 /// Returns a list for each request: recommendations for Side::kUsers, and neighbors by cosine for Side::kItems.
@@ -52,12 +58,15 @@ struct ItemList {
                                                std::span<const ListRequest> requests,
                                                const std::function<void()>& before_step = {});
 
+using MakeLists = std::function<std::vector<ItemList>(std::span<const ListRequest>)>;
+
 /// Makes `count` lists in batches of about 8 MiB. `request_of` returns each request, which has at most `top` items, and
-/// `visit` gets each batch with the number of its first list.
+/// `visit` gets each batch with the number of its first list. With `make`, they are the lists of users that it returns.
 void for_each_batch_of_lists(
     const FactorSource& source, Side side, std::size_t count, std::uint32_t top,
     const std::function<ListRequest(std::size_t)>& request_of,
-    const std::function<void(std::size_t, std::span<const ListRequest>, std::span<ItemList>)>& visit);
+    const std::function<void(std::size_t, std::span<const ListRequest>, std::span<ItemList>)>& visit,
+    const MakeLists& make = {});
 
 /// Says that `count` users have no interactions that the model can use. It is a warning unless they get the fallback.
 void log_users_without_factors(std::size_t count, bool falls_back, const Log& log);

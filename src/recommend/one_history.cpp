@@ -41,6 +41,11 @@ std::vector<float> age_weights_of(const Model& model, const std::vector<std::int
 
 }  // namespace
 
+std::vector<double> gram_without(FactorTable items, std::span<const RowIndex> cold_items, Backend& backend) {
+  for (const RowIndex item : cold_items) std::ranges::fill(items.row(item), 0.0F);
+  return gram_of_items(backend, items);
+}
+
 FoldIn prepare_fold_in(const FactorSource& source, Backend& backend,
                        const std::function<std::vector<double>(std::span<const RowIndex>)>& gram) {
   TrainOptions options = fold_in_options_of(source.catalog().model());
@@ -51,11 +56,6 @@ FoldIn prepare_fold_in(const FactorSource& source, Backend& backend,
   items.gram = std::bind_front(gram, items.cold_rows);
   if (const std::shared_ptr<const FactorTable>& trained = adjustments_of(source.catalog().model()).trained_items) {
     items.read = [trained](std::span<const RowIndex> rows) { return gather_factors(*trained, rows); };
-    items.gram = [&] {
-      FactorTable warm = *trained;
-      for (const RowIndex item : items.cold_rows) std::ranges::fill(warm.row(item), 0.0F);
-      return gram_of_items(backend, warm);
-    };
   }
   return make_row_solver(options)->fold_in(backend, items);
 }
@@ -83,7 +83,7 @@ FoldedUser fold_in_one(const Catalog& catalog, std::span<const HistoryEntry> his
   }
   std::ranges::sort(user.items);
   std::ranges::stable_sort(entries, {}, &std::pair<RowIndex, float>::first);
-  CompressedMatrix row;
+  CompressedMatrix& row = user.row;
   std::vector<RowIndex>& items = row.columns;
   for (const auto& [item, value] : entries) {
     if (items.empty() || items.back() != item || rules.duplicates == Duplicates::kKeep) {

@@ -23,10 +23,14 @@ struct FoldedUser {
   FactorTable factors;          ///< one row, which is zero if no interaction counts
   std::vector<RowIndex> items;  ///< the ascending items of the history that are not to be recommended
   std::size_t unknown_items = 0;
+  CompressedMatrix row{};  ///< The interactions that count, with their weights.
 };
 
+[[nodiscard]] std::vector<double> gram_without(FactorTable items, std::span<const RowIndex> cold_items,
+                                               Backend& backend);
+
 /// Prepares fold-in against items that are read on demand. `source` must outlive the result. `gram` is called if the
-/// loss needs the Gram matrix of all items but the cold ones that it is given.
+/// loss needs the Gram matrix of all trained items but the cold ones that it is given.
 [[nodiscard]] FoldIn prepare_fold_in(const FactorSource& source, Backend& backend,
                                      const std::function<std::vector<double>(std::span<const RowIndex>)>& gram);
 

@@ -51,6 +51,8 @@ void ServerMetrics::write(PrometheusText& text, const SourceStatus& source, std:
     text.family("model_age_seconds", "Time since the served model was trained.")
         .add(std::time(nullptr) - *source.trained_at);
   }
+  text.family("search_overlap", "Fraction of the exact lists of sampled users that the search finds.")
+      .add(source.overlap);
   text.family("source_up",
               "1 if the latest model, or every worker that owns item factors of the job, can be read; otherwise 0.")
       .add(source.trouble.empty());

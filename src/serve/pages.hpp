@@ -9,5 +9,7 @@ namespace concerto::serve {
 [[nodiscard]] std::string_view api_description();
 /// Shows that, and lets a person try each request.
 [[nodiscard]] std::string_view api_page();
+/// Lets a person explore the model.
+[[nodiscard]] std::string_view model_page();
 
 }  // namespace concerto::serve

@@ -15,10 +15,10 @@
 #include "concerto/compute/backends.hpp"
 
 #include "http/access/rate_limit.hpp"
-#include "serve/answers.hpp"
+#include "serve/answers/answers.hpp"
 #include "serve/metrics.hpp"
 #include "serve/pages.hpp"
-#include "serve/requests.hpp"
+#include "serve/requests/requests.hpp"
 #include "serve/workers.hpp"
 #include "setup/json_text.hpp"
 
@@ -30,31 +30,46 @@ using ServiceClock = std::chrono::steady_clock;
 constexpr unsigned kThreadsThatWait = 16;
 /// Of one client.
 constexpr std::size_t kInFlightOfThread = 256;
+constexpr std::size_t kRankedTogether = 64;
+/// Of the URL and the body of a small request.
+constexpr std::size_t kMostSmallBytes = std::size_t{16} << 10U;
 
 /// Such requests have threads of their own, so that no small one waits for them.
 bool is_large(const Query& query) {
-  constexpr std::size_t kMostSmallAsks = 8;
-  constexpr std::size_t kMostSmallIds = 2'000;
+  constexpr std::size_t kMostSmallAsks = 4;
+  constexpr std::size_t kMostSmallIds = 1'000;
   std::size_t ids = query.users.size() + query.items.size();
-  for (const Ask& ask : query.asks) ids += ask.top + (ask.items ? ask.items->size() : 0);
-  return query.asks.size() > kMostSmallAsks || ids > kMostSmallIds;
+  const auto size_of = [](const auto& given) { return given ? given->size() : 0; };
+  for (const Ask& ask : query.asks) ids += ask.top + size_of(ask.items) + size_of(ask.allow) + size_of(ask.history);
+  return query.kind >= Query::Kind::kAudience || query.asks.size() > kMostSmallAsks || ids > kMostSmallIds;
 }
 
 struct Route {
   std::string_view path;
   std::optional<Privilege> privilege{};  ///< nothing: for anybody
   std::optional<Query::Kind> kind{};
+  std::string_view methods = kind ? "GET, HEAD, POST" : "GET, HEAD";
 };
+constexpr std::string_view kUsersPrefix = "/users/";
+constexpr std::string_view kUserPath = "/users/{id}";
 constexpr std::array kRoutes = std::to_array<Route>({
     {"/recommend", Privilege::kQuery, Query::Kind::kRecommend},
     {"/similar", Privilege::kQuery, Query::Kind::kSimilar},
     {"/score", Privilege::kQuery, Query::Kind::kScore},
     {"/factors", Privilege::kQuery, Query::Kind::kFactors},
+    {"/audience", Privilege::kQuery, Query::Kind::kAudience},
+    {"/explain", Privilege::kQuery, Query::Kind::kExplain},
+    {"/history", Privilege::kQuery, Query::Kind::kHistory},
+    {"/items", Privilege::kQuery, Query::Kind::kItems},
+    {"/model", Privilege::kQuery, Query::Kind::kModel},
+    {"/interactions", Privilege::kWriteEvents, std::nullopt, "POST"},
+    {kUserPath, Privilege::kWriteEvents, std::nullopt, "DELETE"},
     {"/metrics", Privilege::kReadMetrics},
     {"/health"},
     {"/livez"},
     {"/readyz"},
     {"/openapi.json"},
+    {"/docs"},
     {"/"},
 });
 constexpr std::string_view kOtherPath = "other";
@@ -62,7 +77,6 @@ constexpr std::string_view kOtherPath = "other";
 HttpResponse response_of(const Refusal& refusal) {
   HttpResponse response{refusal.status(), "{" + error_member(refusal.code(), refusal.what()) + "}\n"};
   if (refusal.status() == 429 || refusal.status() == 503) response.headers.emplace_back("Retry-After", "1");
-  if (refusal.status() == 405) response.headers.emplace_back("Allow", "GET, HEAD");
   return response;
 }
 
@@ -83,8 +97,8 @@ class Service final : public HttpHandler {
       : source_(source),
         options_(std::move(options)),
         rates_(options_.rate),
-        small_(options_.threads),
-        large_(options_.threads) {}
+        small_(*this, kRankedTogether),
+        large_(*this, 1) {}
 
   HttpResponse refuse(const HttpProblem& problem) override {
     metrics_.count(kOtherPath, problem.status, 0.0);
@@ -97,10 +111,12 @@ class Service final : public HttpHandler {
     ++in_flight_;
     attempt(*call, [&] {
       admit(*call);
-      if (!call->route->kind) return finish(*call, page_of(call->route->path));
+      if (!call->route->kind && call->route->privilege != Privilege::kWriteEvents)
+        return finish(*call, page_of(call->route->path));
       take_place(*call);
-      small_.workers.push(call->client,
-                          [this, call](unsigned worker) { attempt(*call, [&] { begin(call, worker); }); });
+      const bool is_small = call->request.target.size() + call->request.body.size() <= kMostSmallBytes;
+      if (is_small && !call->route->kind) return write(call);  // It waits for nothing here.
+      (is_small ? small_ : large_).workers.push(call->client, call);
     });
   }
 
@@ -116,15 +132,29 @@ class Service final : public HttpHandler {
     std::string audited_as{};  ///< an operator
     std::string challenge{};   ///< of a denial
     Query query{};
+    std::optional<Reading> reading{};  ///< Once it is set, the call is queued only to be computed.
+
+    [[nodiscard]] std::string_view path() const {
+      return std::string_view(request.target).substr(0, request.target.find('?'));
+    }
+    [[nodiscard]] std::string_view parameters() const {
+      return std::string_view(request.target).substr(std::min(path().size() + 1, request.target.size()));
+    }
   };
+  using SharedCall = std::shared_ptr<Call>;
+  using Queue = Workers<SharedCall>;
   struct Engine {
     ThreadPool pool{1};
     std::unique_ptr<Backend> backend = make_cpu_backend(pool);
   };
   struct Lane {
-    explicit Lane(unsigned threads) : engines(threads), workers(threads) {}
+    Lane(Service& service, std::size_t batch)
+        : engines(service.options_.threads),
+          workers(
+              service.options_.threads, batch,
+              {std::bind_front(&Service::drop_if_late, &service), std::bind_front(&Service::work, &service, this)}) {}
     std::vector<Engine> engines;  ///< by worker
-    Workers workers;
+    Queue workers;
   };
 
   void take_place(Call& call) {
@@ -139,19 +169,18 @@ class Service final : public HttpHandler {
   /// Finds its route, and throws where it may not go there.
   void admit(Call& call) {
     const HttpRequest& request = call.request;
-    const std::string_view path = std::string_view(request.target).substr(0, request.target.find('?'));
+    const bool is_of_user = call.path().starts_with(kUsersPrefix) && call.path().rfind('/') < kUsersPrefix.size();
+    const std::string_view path = is_of_user ? kUserPath : call.path();
     const auto* const route = std::ranges::find(kRoutes, path, &Route::path);
     if (route == kRoutes.end()) {
       throw Refusal(404, "unknown_path",
-                    "unknown path; the endpoints are /recommend, /similar, /score, /factors, /health, /livez, /readyz, "
-                    "/metrics and "
-                    "/openapi.json, and / documents them");
+                    "unknown path; /docs describes the endpoints, such as /recommend and /similar");
     }
     call.route = route;
-    if (request.method != "GET" && request.method != "HEAD" && (request.method != "POST" || !route->kind)) {
-      throw Refusal(405, "bad_method",
-                    route->kind ? "method not allowed; use GET or POST" : "method not allowed; use GET");
-    }
+    if (route->privilege == Privilege::kWriteEvents && options_.events == nullptr)
+      throw Refusal(404, "read_only", "this server only reads; start it with --events STORE to accept writes");
+    if (fmt::format(" {},", route->methods).find(' ' + request.method + ',') == std::string::npos)
+      throw Refusal(405, "bad_method", fmt::format("method not allowed; use {}", route->methods));
     if (!route->privilege) return;
     call.client = authorize(call, *route->privilege);
     if (!rates_.admits(call.client, call.began)) {
@@ -183,7 +212,8 @@ class Service final : public HttpHandler {
   }
 
   [[nodiscard]] HttpResponse page_of(std::string_view path) const {
-    if (path == "/") return {200, std::string(api_page()), "text/html; charset=utf-8"};
+    if (path == "/" || path == "/docs")
+      return {200, std::string(path == "/" ? model_page() : api_page()), "text/html; charset=utf-8"};
     if (path == "/openapi.json") return {200, std::string(api_description())};
     if (path == "/livez")
       return {200, R"({"status":"ok"})"
@@ -194,10 +224,12 @@ class Service final : public HttpHandler {
       PrometheusText text;
       metrics_.write(text, status, in_flight_ - 1, !obstacle);
       options_.gate.add_metrics(text);
+      if (options_.events != nullptr) options_.events->add_metrics(text);
       return std::move(text).response();
     }
     if (obstacle) throw Refusal(*obstacle);
-    return {200, fmt::format(R"({{"status":"{}"}})", status.trouble.empty() ? "ok" : "stale") + '\n'};
+    const bool is_stale = !status.trouble.empty() || (options_.events != nullptr && options_.events->is_stale());
+    return {200, fmt::format(R"({{"status":"{}"}})", is_stale ? "stale" : "ok") + '\n'};
   }
 
   /// The reason is public, so it names no file.
@@ -211,43 +243,97 @@ class Service final : public HttpHandler {
     return closed.empty() ? std::nullopt : std::optional(Refusal(503, "failing", closed));
   }
 
-  void begin(const std::shared_ptr<Call>& call, unsigned worker) {
-    const HttpRequest& request = call->request;
-    const std::size_t mark = request.target.find('?');
-    const std::string_view parameters =
-        mark == std::string::npos ? "" : std::string_view(request.target).substr(mark + 1);
-    call->query = parse_query(*call->route->kind, parameters, request.body, options_.most_list);
-    if (options_.audit && !call->audited_as.empty()) {
+  /// A write is recorded even if its client does not wait for the answer.
+  bool drop_if_late(const SharedCall& call) {
+    if (ServiceClock::now() >= call->deadline) {
+      finish(*call, response_of({503, "busy", "the server is busy; the request timed out in the queue"}));
+    } else if (call->route->kind && call->request.is_abandoned()) {
+      finish(*call, response_of({499, "abandoned", "the client has closed the connection"}));
+    }
+    return !call->respond;
+  }
+
+  void work(Lane* lane, const std::vector<SharedCall>& calls, unsigned worker) {
+    std::vector<Call*> ready;
+    std::vector<Question> questions;
+    for (const SharedCall& call : calls) {
+      attempt(*call, [&] {
+        if (!call->route->kind) return write(call);
+        if (!call->reading && !begin(call)) return;
+        if (lane == &small_ && is_large(call->query)) return queue(call);
+        ready.push_back(call.get());
+        questions.push_back({call->query, *call->reading, call->deadline});
+      });
+    }
+    std::vector<Answer> answers = answer(questions, *lane->engines[worker].backend);
+    for (std::size_t k = 0; k < answers.size(); ++k) {
+      attempt(*ready[k], [&] {
+        if (answers[k].error) std::rethrow_exception(answers[k].error);
+        metrics_.count_lists(answers[k].lists, answers[k].fallbacks);
+        finish(*ready[k], {200, std::move(answers[k].body)});
+      });
+    }
+  }
+
+  // The next two return whether the call can be computed now. Otherwise it is queued again later.
+
+  bool begin(const SharedCall& call) {
+    const Query& query = call->query =
+        parse_query(*call->route->kind, call->parameters(), call->request.body, options_.most_list);
+    if (options_.events == nullptr && (query.after || query.max_staleness))
+      throw Refusal(422, "invalid",
+                    "after and max_staleness need an event store; start the server with --events STORE");
+    if (options_.audit && !call->audited_as.empty())
       options_.audit({"read", call->audited_as,
-                      fmt::format("{} from {}: {}", call->route->path, request.client, words_for(call->query))});
-    }
-    if (std::optional<Reading> reading = source_.at_once(call->query)) {
-      return is_large(call->query) ? queue(call, *std::move(reading))
-                                   : compute(*call, *reading, small_.engines[worker]);
-    }
+                      fmt::format("{} from {}: {}", call->route->path, call->request.client, words_for(query))});
+    if (std::optional<Reading> reading = source_.at_once(query)) return add_events(call, *std::move(reading));
     // A level that cannot be kept holds up no other.
-    const ReadLevel::Kind kind = call->query.level.kind;
-    Workers& waiting = kind == ReadLevel::Kind::kEventual ? fetching_
-                       : kind == ReadLevel::Kind::kAt     ? loading_
-                                                          : catching_up_;
-    waiting.push(call->client, [this, call](unsigned) {
-      attempt(*call, [&] { queue(call, source_.awaited(call->query, call->deadline)); });
-    });
+    const ReadLevel::Kind kind = query.level.kind;
+    (kind == ReadLevel::Kind::kEventual ? fetching_
+     : kind == ReadLevel::Kind::kAt     ? loading_
+                                        : catching_up_)
+        .push(call->client, call);
+    return false;
   }
 
-  void queue(const std::shared_ptr<Call>& call, Reading reading) {
-    Lane& lane = is_large(call->query) ? large_ : small_;
-    lane.workers.push(call->client, [this, &lane, call, held = std::move(reading)](unsigned worker) {
-      attempt(*call, [&] { compute(*call, held, lane.engines[worker]); });
-    });
+  bool add_events(const SharedCall& call, Reading reading) {
+    call->reading = std::move(reading);
+    if (options_.events == nullptr) return true;
+    return options_.events->complete(call->query, *call->reading, call->began, call->deadline,
+                                     [this, call](const Refusal* refusal, const std::string&) {
+                                       refusal != nullptr ? finish(*call, response_of(*refusal)) : queue(call);
+                                     });
   }
 
-  void compute(Call& call, const Reading& reading, Engine& engine) {
-    if (ServiceClock::now() >= call.deadline)
-      throw Refusal(503, "busy", "the server is busy; the request timed out in the queue");
-    Answer made = answer(call.query, reading, *engine.backend, call.deadline);
-    metrics_.count_lists(made.lists, made.fallbacks);
-    finish(call, {200, std::move(made.body)});
+  void await_source(const std::vector<SharedCall>& calls, unsigned /*worker*/) {
+    for (const SharedCall& call : calls) {
+      attempt(*call, [&] {
+        if (add_events(call, source_.awaited(call->query, call->deadline))) queue(call);
+      });
+    }
+  }
+
+  void queue(const SharedCall& call) { (is_large(call->query) ? large_ : small_).workers.push(call->client, call); }
+
+  void write(const SharedCall& call) {
+    const std::shared_ptr<const View> view = source_.at_once({}).value().view;
+    const std::int64_t now = std::chrono::system_clock::now().time_since_epoch() / std::chrono::microseconds(1);
+    WriteRequest request =
+        call->route->path == kUserPath
+            ? parse_erasure(call->path().substr(kUsersPrefix.size()), call->parameters(), view->catalog())
+            : parse_interactions(call->parameters(), call->request.body,
+                                 std::min(options_.most_list, Ledger::kMostQueuedEvents), view->catalog(), now);
+    const auto audit = [this, call, user = request.write.erased_user](const char* kind) {
+      if (options_.audit && !user.empty())
+        options_.audit({kind, call->client, fmt::format("user {} from {}", user, call->request.client)});
+    };
+    audit("erasing");
+    const unsigned status = request.is_strong ? 200 : 202;
+    options_.events->write(std::move(request), call->deadline,
+                           [this, call, audit, status](const Refusal* refusal, const std::string& body) {
+                             if (refusal == nullptr) audit("erased");
+                             finish(*call, refusal != nullptr ? response_of(*refusal) : HttpResponse{status, body});
+                           });
   }
 
   /// What `step` throws is the answer.
@@ -266,7 +352,7 @@ class Service final : public HttpHandler {
   void finish(Call& call, HttpResponse response) {
     const std::chrono::duration<double> took = ServiceClock::now() - call.began;
     metrics_.count(call.route != nullptr ? call.route->path : kOtherPath, response.status, took.count());
-    if (response.status == 405 && call.route->kind) response.headers.back().second += ", POST";
+    if (response.status == 405) response.headers.emplace_back("Allow", call.route->methods);
     if (!call.challenge.empty()) response.headers.emplace_back("WWW-Authenticate", call.challenge);
     --in_flight_;
     if (const std::scoped_lock lock(placing_); call.has_place && --places_[call.client] == 0)
@@ -285,9 +371,11 @@ class Service final : public HttpHandler {
   std::map<std::string, std::size_t> places_;  ///< requests in flight, by client
   Lane small_;
   Lane large_;
-  Workers fetching_{kThreadsThatWait};
-  Workers catching_up_{2 * kThreadsThatWait};
-  Workers loading_{2};
+  Queue::Handlers waiting_{std::bind_front(&Service::drop_if_late, this),
+                           std::bind_front(&Service::await_source, this)};
+  Queue fetching_{kThreadsThatWait, 1, waiting_};
+  Queue catching_up_{2 * kThreadsThatWait, 1, waiting_};
+  Queue loading_{2, 1, waiting_};
 };
 
 }  // namespace

@@ -13,6 +13,7 @@
 #include "http/access/gate.hpp"
 #include "http/http_server.hpp"
 #include "serve/sources/source.hpp"
+#include "serve/writes/live_events.hpp"
 
 namespace concerto::serve {
 
@@ -25,6 +26,7 @@ struct ServiceOptions {
   Log log{};
   AuditSink audit{};
   const std::atomic<bool>* is_draining = nullptr;  ///< While it is set, the server answers but is not ready.
+  LiveEvents* events = nullptr;                    ///< Without it, the server only reads.
 };
 
 /// `source` and the tokens outlive it, and it outlives the requests that it was given.

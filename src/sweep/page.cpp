@@ -1,16 +1,15 @@
 // A skeleton filled in. Texts of the results reach the page only as JSON that no browser takes for markup.
 #include "sweep/page.hpp"
 
-#include <array>
 #include <string_view>
-#include <utility>
 
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
 #include "concerto/base/error.hpp"
 
-#include "sweep/page_files.hpp"
+#include "page/page.hpp"
+#include "sweep/page_skeleton.hpp"
 
 namespace concerto::bench {
 namespace {
@@ -76,51 +75,12 @@ void require_results(const Json& results) {
   }
 }
 
-/// JSON that HTML cannot take for the end of a script, nor for a comment in it. Only texts hold "<" in JSON.
-std::string in_script(const Json& results) {
-  std::string escaped;
-  for (const char c : results.dump()) {
-    if (c == '<') {
-      escaped += "\\u003c";
-    } else {
-      escaped += c;
-    }
-  }
-  return escaped;
-}
-
-/// `skeleton` with a text in place of each {{name}}; what is put in is not looked at again.
-template <std::size_t count>
-std::string filled(std::string_view skeleton,
-                   const std::array<std::pair<std::string_view, std::string_view>, count>& texts) {
-  std::string page;
-  while (true) {
-    const std::size_t begin = skeleton.find("{{");
-    const std::size_t end = skeleton.find("}}", begin);
-    if (end == std::string_view::npos) return page.append(skeleton);
-    page.append(skeleton.substr(0, begin));
-    const std::string_view name = skeleton.substr(begin + 2, end - begin - 2);
-    for (const auto& [known, text] : texts) {
-      if (known == name) page.append(text);
-    }
-    skeleton.remove_prefix(end + 2);
-  }
-}
-
 }  // namespace
 
 std::string page_of(const std::string& results_json) {
   const Json results = parse(results_json);
   require_results(results);
-  const std::string data = in_script(results);
-  const PageFiles files = page_files();
-  return filled<7>(files.html, {{{"page.css", files.css},
-                                 {"chart.min.js", files.chart_js},
-                                 {"results.json", data},
-                                 {"text.js", files.text_js},
-                                 {"charts.js", files.charts_js},
-                                 {"timeline.js", files.timeline_js},
-                                 {"page.js", files.page_js}}});
+  return page_with_data(page_skeleton(), results.dump());
 }
 
 }  // namespace concerto::bench

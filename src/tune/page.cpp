@@ -3,6 +3,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "page/page.hpp"
 #include "tune/page_skeleton.hpp"
 
 namespace concerto::tune {
@@ -18,21 +19,6 @@ Json trial_json(const Space& space, const Trial& trial) {
           {"settings", settings},   {"steps", space.steps(trial.point)}};
 }
 
-/// JSON that HTML cannot take for markup: only texts hold "<" in it.
-std::string in_script(const Json& json) {
-  const std::string text = json.dump(-1, ' ', true, Json::error_handler_t::replace);
-  std::string escaped;
-  escaped.reserve(text.size());
-  for (const char letter : text) {
-    if (letter == '<') {
-      escaped += "\\u003c";
-    } else {
-      escaped += letter;
-    }
-  }
-  return escaped;
-}
-
 }  // namespace
 
 std::string page_of(const Space& space, const Outcome& outcome, const PageFacts& facts) {
@@ -44,10 +30,9 @@ std::string page_of(const Space& space, const Outcome& outcome, const PageFacts&
   for (const auto& [name, value] : facts.settings) json["settings"][name] = value;
   json["trials"] = Json::array();
   for (const Trial& trial : outcome.trials) json["trials"].push_back(trial_json(space, trial));
-  std::string page(page_skeleton());
-  constexpr std::string_view kPlace = "{{trials}}";
-  page.replace(page.find(kPlace), kPlace.size(), in_script(json));
-  return page;
+  json["keeps_initial"] = outcome.trials[outcome.best].point == Point{};
+  json["initial_score"] = outcome.first_settings().score;
+  return page_with_data(page_skeleton(), json.dump(-1, ' ', true, Json::error_handler_t::replace));
 }
 
 }  // namespace concerto::tune

@@ -5,7 +5,7 @@
 #include <string_view>
 
 #include "http/http_parser.hpp"
-#include "serve/requests.hpp"
+#include "serve/requests/requests.hpp"
 
 namespace {
 

@@ -36,6 +36,12 @@ struct RowLists {
   std::vector<float> scores;    ///< The score of each element of `items`.
 };
 
+/// Restricts a list by the columns of the catalog. See Recommender::set_catalog.
+struct CatalogRules {
+  std::vector<std::string> where{};  ///< Each is "COLUMN=VALUE". Any value of a column may match, and all columns must.
+  std::vector<std::string> cap{};    ///< Each is "COLUMN=N", and allows N items with the same value.
+};
+
 /// What Recommender::recommend_with and recommend_rows_with may recommend.
 struct RecommendOptions {
   std::size_t count = 10;     ///< The maximum number of items for each user.
@@ -45,6 +51,11 @@ struct RecommendOptions {
   std::uint32_t min_count = 1;        ///< Leaves out items with fewer training interactions.
   bool popular_fallback = false;  ///< Whether unknown users get the most popular items, instead of causing an error.
   Log log{};                      ///< Gets the warnings that `concerto recommend` would print.
+  /// Interactions that are newer than the model, oldest first. They are blended with their users and not recommended.
+  /// The model need not know these users.
+  const Ratings* recent = nullptr;
+  CatalogRules catalog{};
+  double overlap = 1.0;  ///< Below 1, a CPU searches approximately, and finds about this fraction of each exact list.
 };
 
 /// How Recommender::evaluate_with measures a model.
@@ -100,6 +111,9 @@ struct UpdateOptions {
   /// All interactions that the model was trained on, if it does not store them.
   const Ratings* history = nullptr;
   Log log{};
+  /// The event store of a server. Its new events are learned too, and its erased users are removed. The interactions
+  /// that are passed may then be empty.
+  std::string event_store{};
 };
 
 /// The factors of the users or the items, for Recommender::from_factors. The arrays are copied.
@@ -238,6 +252,24 @@ class Recommender {
   /// @return       the items with their similarities, most similar first, without `item` itself
   /// @throws Error{kBadInput} if the model does not know the item
   [[nodiscard]] std::vector<ScoredItem> similar(std::string_view item, std::size_t count) const;
+  /// The same among the items that the rules allow.
+  [[nodiscard]] std::vector<ScoredItem> similar_with(std::string_view item, std::size_t count,
+                                                     const CatalogRules& rules) const;
+
+  /// Finds the users who score highest for an item. ScoredItem::item holds their ids.
+  ///
+  /// @throws Error{kBadInput} if the model does not know the item
+  [[nodiscard]] std::vector<ScoredItem> audience(std::string_view item, std::size_t count,
+                                                 bool include_seen = false) const;
+
+  /// Reads a table of items for titles and CatalogRules, in place of the previous one. Updated copies keep it, but it
+  /// is not saved.
+  ///
+  /// @throws Error{kBadInput} if the file cannot be read as features, or has none of the model's items
+  void set_catalog(const std::filesystem::path& file, const Log& log = {});
+  [[nodiscard]] bool has_catalog() const;
+  /// Returns the title of each item, or an empty string if it has none.
+  [[nodiscard]] std::vector<std::string> titles(const std::vector<std::string>& items) const;
 
   /// Computes how much each given interaction of a user contributes to the score of an item.
   ///

@@ -36,6 +36,10 @@ struct ServeArguments {
   std::uint32_t rate = 10'000;
   std::string time_limit = "10s";
   std::string drain_delay;  ///< empty: none
+  CatalogArguments catalog;
+  double overlap = 1.0;
+  std::string event_store;
+  std::string at_rest_key;
 };
 void run_serve(const ServeArguments& arguments, Console& console);
 

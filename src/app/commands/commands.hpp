@@ -71,6 +71,19 @@ struct EvaluateArguments {
 };
 void run_evaluate(const EvaluateArguments& arguments, Console& console);
 
+struct CatalogArguments {
+  std::string file;
+  std::vector<std::string> where;
+  std::vector<std::string> cap;
+
+  [[nodiscard]] ListRules added_to(ListRules rules) const {
+    rules.catalog = file;
+    rules.where = parse_filter(where);
+    rules.caps = parse_caps(cap);
+    return rules;
+  }
+};
+
 struct RecommendArguments {
   std::string model;
   std::vector<std::string> users;  ///< lists of ids; one word "all" means every user
@@ -91,6 +104,9 @@ struct RecommendArguments {
   bool include_seen = false;
   std::string part = "1/1";  ///< of the users
   ListArguments list;
+  CatalogArguments catalog;
+  std::string recent;
+  double overlap = 1.0;
 };
 void run_recommend(const RecommendArguments& arguments, Console& console);
 
@@ -103,6 +119,7 @@ struct ExplainArguments {
   ListArguments list;
   DataConfig files = as_in_training();
   ComputeConfig compute;
+  CatalogArguments catalog;
 };
 void run_explain(const ExplainArguments& arguments, Console& console);
 
@@ -113,8 +130,23 @@ struct SimilarArguments {
   std::uint32_t min_count = 1;  ///< as in RecommendArguments
   ListArguments list;
   ComputeConfig compute;
+  CatalogArguments catalog;
 };
 void run_similar(const SimilarArguments& arguments, Console& console);
+
+struct AudienceArguments : SimilarArguments {
+  std::string exclude;
+  bool include_seen = false;
+};
+void run_audience(const AudienceArguments& arguments, Console& console);
+
+struct PruneArguments {
+  std::string store;
+  std::vector<std::string> models;
+  std::string older_than = "7d";
+  std::string out;
+};
+void run_prune(const PruneArguments& arguments, Console& console);
 
 struct InspectArguments {
   std::string path;
@@ -156,6 +188,7 @@ struct UpdateArguments {
   std::string tag;
   DataConfig files = as_in_training();
   ComputeConfig compute;
+  std::string event_store;
 };
 void run_update(const UpdateArguments& arguments, Console& console);
 

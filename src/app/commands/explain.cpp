@@ -18,6 +18,7 @@
 #include "model/losses.hpp"
 #include "recommend/explained_score.hpp"
 #include "recommend/histories.hpp"
+#include "recommend/list_caps.hpp"
 #include "setup/data/entry_files.hpp"
 #include "setup/engine.hpp"
 #include "setup/json_text.hpp"
@@ -91,17 +92,20 @@ const char* name_of_parts(const Model& model) {
   return loss_of(model.objective).explanations_add_up ? "adds" : "cosine";
 }
 
-void write_entries(ListOutput& out, const ExplainArguments& arguments, const Model& model,
+void write_entries(ListOutput& out, const ExplainArguments& arguments, const Catalog& catalog,
                    const ExplainedScore& explained, std::span<const ExplainedScore::Entry> shown) {
+  const Model& model = catalog.model();
   const bool is_json = out.format() == ListFormat::kJson;
   std::string text;
   for (const ExplainedScore::Entry& entry : shown) {
     const std::string item = model.item_ids.text(entry.item);
+    const std::string title(catalog.title(entry.item));
     if (is_json) {
-      text += fmt::format(R"({}{{"item": {}, "{}": {:.6g}}})", text.empty() ? "" : ", ", json_quote(item),
+      text += fmt::format(R"({}{{"item": {}, "{}": {:.6g}}})", text.empty() ? "" : ", ",
+                          json_quote(item) + (catalog.table() ? R"(, "title": )" + json_quote(title) : ""),
                           name_of_parts(model), entry.adds);
     } else {
-      out.write_row({item}, entry.adds);
+      catalog.table() ? out.write_row({item, title}, entry.adds) : out.write_row({item}, entry.adds);
     }
   }
   if (is_json) {
@@ -115,10 +119,15 @@ void write_entries(ListOutput& out, const ExplainArguments& arguments, const Mod
 }  // namespace
 
 void run_explain(const ExplainArguments& arguments, Console& console) {
-  const Model model =
+  Model opened =
       open_model(arguments.model, "MODEL", 1, arguments.history.empty() ? SeenPart::kPairsAndValues : SeenPart::kNone);
-  ListOutput out(arguments.list, {"item", name_of_parts(model)},
-                 {{"MODEL", arguments.model}, {"--history", arguments.history}}, console);
+  const std::uint32_t rank = opened.items.rank();
+  const Catalog catalog(std::move(opened), rank,
+                        arguments.catalog.added_to({.layout = arguments.files, .include_seen = true}), console.log);
+  const Model& model = catalog.model();
+  ListOutput out(arguments.list, with_title({"item", name_of_parts(model)}, arguments.catalog.file),
+                 {{"--catalog", arguments.catalog.file}, {"MODEL", arguments.model}, {"--history", arguments.history}},
+                 console);
   out.use_id_types(model, {Side::kItems});
   const RowIndex item =
       rows_of({arguments.item}, model.item_ids, "--item", "such an item has no score to explain").front();
@@ -128,8 +137,13 @@ void run_explain(const ExplainArguments& arguments, Console& console) {
   const UserEntries entries = entries_of(model, arguments, engine, console.log);
   const ExplainedScore explained = explain_score(model, entries.items, entries.values, item, engine.pool());
   const std::size_t count = explained.entries.size();
-  const auto shown = std::span(explained.entries).first(std::min<std::size_t>(count, arguments.top));
-  write_entries(out, arguments, model, explained, shown);
+  std::vector<ExplainedScore::Entry> shown;
+  CapCounter caps(catalog, {});
+  for (const ExplainedScore::Entry& entry : explained.entries) {
+    if (shown.size() < arguments.top && catalog.is_listed()[entry.item] != 0 && caps.take(entry.item))
+      shown.push_back(entry);
+  }
+  write_entries(out, arguments, catalog, explained, shown);
   if (const LossInfo& loss = loss_of(model.objective); !loss.explanations_add_up) {
     return console.log.info(
         fmt::format("score {:.6g}; these are the {} of the user's {} items that are most similar to the item; with the "

@@ -19,6 +19,7 @@
 #include "app/commands/access.hpp"
 #include "base/storage/directory_in_use.hpp"
 #include "base/storage/storage.hpp"
+#include "data/event_store/event_store.hpp"
 
 namespace concerto {
 namespace {
@@ -130,7 +131,12 @@ void change_keys(const KeyArguments& arguments, Console& console) {
   const SharedKey key = AtRestKey::read(arguments.to);
   std::vector<std::filesystem::path> encrypted;
   UnusedDirectories unused;
+  std::deque<EventStore> stores;
   for (const std::string& path : arguments.paths) {
+    if (names_event_store(path)) {
+      stores.emplace_back(path);
+      continue;
+    }
     storage::require_local(path, "keys cannot be changed",
                            "download the directory, change its key, and upload it again");
     if (storage::is_folder(path)) unused.add(path);
@@ -144,10 +150,11 @@ void change_keys(const KeyArguments& arguments, Console& console) {
     warn_of_plain_files(path, console.log);
     encrypted.insert(encrypted.end(), files.begin(), files.end());
   }
+  for (EventStore& store : stores) store.change_key(*key);
   change_key(encrypted, *key);
   console.begin_summary();
   if (!console.is_quiet)
-    console.out << fmt::format("{} now encrypted under the key {}\n", files_in_words(encrypted.size()),
+    console.out << fmt::format("{} now encrypted under the key {}\n", files_in_words(encrypted.size() + stores.size()),
                                checksum_text(key->id()));
 }
 

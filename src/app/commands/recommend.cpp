@@ -17,6 +17,8 @@
 #include "recommend/histories.hpp"
 #include "recommend/id_files.hpp"
 #include "recommend/lists.hpp"
+#include "recommend/model_factors.hpp"
+#include "recommend/recent/recent.hpp"
 #include "recommend/score_shares.hpp"
 #include "setup/engine.hpp"
 #include "setup/model/model_files.hpp"
@@ -30,6 +32,7 @@ struct Audience {
   std::vector<RowIndex> rows;        // of the model, or of `folded`
   std::vector<std::string> unknown;  // They get a list only with a fallback.
   std::optional<FoldedUsers> folded;
+  RecentBatch* recent = nullptr;
 };
 
 /// `--part K/N`.
@@ -64,7 +67,7 @@ void keep_part(Audience& audience, AudiencePart part) {
 void check_arguments(const RecommendArguments& arguments) {
   const int ways =
       (arguments.users.empty() ? 0 : 1) + (arguments.users_file.empty() ? 0 : 1) + (arguments.history.empty() ? 0 : 1);
-  if (ways != 1) {
+  if (ways > 1 || (ways == 0 && arguments.recent.empty())) {
     throw Error(ErrorCode::kBadInput, "pass exactly one of --users, --users-file and --history", "recommend");
   }
   if (arguments.min_value && arguments.history.empty()) {
@@ -82,6 +85,7 @@ void check_arguments(const RecommendArguments& arguments) {
                 "clipping applies to predicted ratings and cannot be combined with --scores share", "--clip range");
   }
   if (!arguments.users_file.empty()) require_data(arguments.users_file, "--users-file");
+  if (!arguments.recent.empty()) require_data(arguments.recent, "--recent");
   if (!arguments.exclude.empty()) require_data(arguments.exclude, "--exclude");
   if (!arguments.history.empty()) require_data(arguments.history, "--history");
 }
@@ -121,6 +125,23 @@ Audience audience_of_file(const std::string& file, IdFiles& lists, const Model& 
   return {std::move(list.rows), std::move(list.unknown), std::nullopt};
 }
 
+/// The users of --recent are the default audience. Other unknown users need a fallback.
+void add_recent_users(const RecommendArguments& arguments, const Catalog& catalog, Audience& audience, const Log& log) {
+  const IdMap& recent = audience.recent->users();
+  if (arguments.users.empty() && arguments.users_file.empty() && arguments.history.empty()) {
+    for (const RowIndex user : recent.used_rows()) {
+      const std::optional<RowIndex> row = catalog.find(Side::kUsers, recent.text(user));
+      row ? audience.rows.push_back(*row) : audience.unknown.push_back(recent.text(user));
+    }
+  }
+  const auto is_absent = [&recent](const std::string& id) { return !recent.find(id); };
+  const auto absent = std::ranges::find_if(audience.unknown, is_absent);
+  if (absent == audience.unknown.end() || arguments.fallback == "popular") return;
+  const std::string problem = fmt::format("neither the model nor {} knows the user {:.100}", arguments.recent, *absent);
+  if (!arguments.users.empty()) throw Error(ErrorCode::kBadInput, problem, "--users");
+  log.warn(fmt::format("{}; {} such users are skipped", problem, std::erase_if(audience.unknown, is_absent)));
+}
+
 void clip_to_ratings(const Model& model, ItemList& list) {
   for (float& score : list.scores) {
     score = std::clamp(static_cast<float>(score + list.offset), model.lowest_value, model.highest_value);
@@ -151,13 +172,14 @@ void write_recommendations(ModelFactors& source, const Audience& audience, const
     } else if (has_row) {
       request.row = audience.rows[k];
     }
+    if (audience.recent != nullptr) audience.recent->apply_to(request);
     return request;
   };
   std::vector<NamedList> ready;
   std::vector<NamedList> postponed;
   std::size_t without_factors = 0;
   const auto write = [&](std::vector<NamedList>& lists) {
-    out.write_lists(lists, model.item_ids, pool);
+    out.write_lists(lists, model.item_ids, pool, &source.catalog());
     lists.clear();
   };
   const auto write_batch = [&](std::size_t, std::span<const ListRequest> requests, std::span<ItemList> lists) {
@@ -193,8 +215,10 @@ void run_recommend(const RecommendArguments& arguments, Console& console) {
   ListArguments list = arguments.list;
   // Parts of a text output are concatenated, so only the first has the header.
   if (part.number > 1 && (format == ListFormat::kTsv || format == ListFormat::kCsv)) list.writes_header = false;
-  ListOutput out(list, {"user", "item", "score"},
-                 {{"MODEL", arguments.model},
+  ListOutput out(list, with_title({"user", "item", "score"}, arguments.catalog.file),
+                 {{"--catalog", arguments.catalog.file},
+                  {"--recent", arguments.recent},
+                  {"MODEL", arguments.model},
                   {"--users-file", arguments.users_file},
                   {"--history", arguments.history},
                   {"--exclude", arguments.exclude},
@@ -202,13 +226,14 @@ void run_recommend(const RecommendArguments& arguments, Console& console) {
                   {"--exclude-items-file", arguments.exclude_items_file}},
                  console);
   const Log& log = console.log;
-  const ListRules rules{{arguments.items_file, arguments.exclude_items_file, arguments.min_count},
-                        arguments.exclude,
-                        arguments.files,
-                        arguments.compute.threads,
-                        arguments.include_seen,
-                        arguments.is_strict,
-                        !arguments.history.empty()};
+  const ListRules rules =
+      arguments.catalog.added_to({{arguments.items_file, arguments.exclude_items_file, arguments.min_count},
+                                  arguments.exclude,
+                                  arguments.files,
+                                  arguments.compute.threads,
+                                  arguments.include_seen,
+                                  arguments.is_strict,
+                                  !arguments.history.empty()});
   Model opened = open_model(arguments.model, "MODEL", 2, rules.seen_part());
   const std::uint32_t rank = opened.items.rank();
   Catalog catalog(std::move(opened), rank);
@@ -218,16 +243,17 @@ void run_recommend(const RecommendArguments& arguments, Console& console) {
   const bool has_fallback = arguments.fallback == "popular";
   if (has_fallback && arguments.exclude.empty()) require_item_counts(model, "--fallback popular");
 
-  IdFiles lists(model, arguments.files, {arguments.exclude, arguments.history}, log);
+  IdFiles lists(model, arguments.files, {arguments.exclude, arguments.history, arguments.recent}, log);
+  const bool keeps_unknown = has_fallback || !arguments.recent.empty();
   Audience audience;
   if (!arguments.users_file.empty()) {
-    audience = audience_of_file(arguments.users_file, lists, model, has_fallback, log);
+    audience = audience_of_file(arguments.users_file, lists, model, keeps_unknown, log);
   } else if (arguments.users == std::vector<std::string>{"all"}) {
     audience.rows = model.user_ids.used_rows();
   } else if (!arguments.users.empty()) {
     audience.rows =
         rows_of(arguments.users, model.user_ids, "--users", "pass a file with their interactions as --history",
-                has_fallback ? &audience.unknown : nullptr);
+                keeps_unknown ? &audience.unknown : nullptr);
   }
   catalog.apply(rules, lists, log);
   Engine engine(arguments.compute, log);
@@ -239,8 +265,19 @@ void run_recommend(const RecommendArguments& arguments, Console& console) {
     log_histories(*audience.folded, arguments.history, log);
     audience.rows = audience.folded->ids.used_rows();
   }
-  keep_part(audience, part);
   ModelFactors source(catalog, engine.backend());
+  std::optional<RecentBatch> recent;
+  if (!arguments.recent.empty()) {
+    FileRules reading = file_rules(model, arguments.files, lists.files_to_check(), std::nullopt, log);
+    reading.reading.keep_times = reading.reading.may_lack_times =
+        !recognize(arguments.recent, reading.layouts.fit(reading.reading, arguments.recent)).columns.time.empty();
+    Backend& backend = engine.fold_in_backend(model.items.shape(), model.objective);
+    audience.recent = &recent.emplace(catalog, read_entries(arguments.recent, reading, engine.pool()), arguments.recent,
+                                      fold_in_of_model(source, backend), backend, log);
+    add_recent_users(arguments, catalog, audience, log);
+  }
+  keep_part(audience, part);
+  source.set_overlap(arguments.overlap, arguments.top, log);
   warn_of_rare_items(source, nullptr, log);
   write_recommendations(source, audience, arguments, engine.pool(), out, log);
   out.finish();

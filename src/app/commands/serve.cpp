@@ -103,15 +103,18 @@ std::unique_ptr<serve::Source> source_of(const ServeArguments& arguments, unsign
   const std::uint64_t cache = arguments.cache.empty() ? 0 : parse_size(arguments.cache, "--cache");
   const std::chrono::milliseconds refresh = parse_wait(arguments.refresh, "--refresh");
   for (const NamedPath& file :
-       {NamedPath{"--exclude", arguments.exclude}, NamedPath{"--items-file", arguments.items_file},
+       {NamedPath{"--catalog", arguments.catalog.file}, NamedPath{"--exclude", arguments.exclude},
+        NamedPath{"--items-file", arguments.items_file},
         NamedPath{"--exclude-items-file", arguments.exclude_items_file}}) {
     if (!file.path.empty()) require_data(file.path, file.what);
   }
-  const ListRules rules{{arguments.items_file, arguments.exclude_items_file, arguments.min_count},
-                        arguments.exclude,
-                        arguments.files,
-                        threads,
-                        arguments.include_seen};
+  ListRules rules =
+      arguments.catalog.added_to({{arguments.items_file, arguments.exclude_items_file, arguments.min_count},
+                                  arguments.exclude,
+                                  arguments.files,
+                                  threads,
+                                  arguments.include_seen});
+  rules.overlap = arguments.overlap;
   if (!is_of_job(arguments)) {
     require_model(arguments.source, "MODEL");
     return serve::make_model_source({arguments.source, cache, rules, log, audit});
@@ -137,9 +140,10 @@ class ListWatch {
   }
 
  private:
-  using Identities = std::array<FileIdentity, 2>;
+  using Identities = std::array<FileIdentity, 3>;
   [[nodiscard]] Identities look() const {
-    return {identity_of(arguments_.items_file), identity_of(arguments_.exclude_items_file)};
+    return {identity_of(arguments_.items_file), identity_of(arguments_.exclude_items_file),
+            identity_of(arguments_.catalog.file)};
   }
 
   const ServeArguments& arguments_;
@@ -179,6 +183,11 @@ void run_serve(const ServeArguments& arguments, Console& console) {
   std::optional<serve::TokenFile> tokens;
   if (!arguments.tokens.empty()) tokens.emplace(arguments.tokens, log, audit);
   const unsigned threads = arguments.compute.threads > 0 ? arguments.compute.threads : default_threads();
+  if ((!arguments.event_store.empty() || arguments.overlap < 1.0) && is_of_job(arguments))
+    throw Error(ErrorCode::kBadInput, "--events and --overlap need a saved model, not a running job", "command line");
+  std::optional<serve::LiveEvents> live;
+  if (!arguments.event_store.empty())
+    live.emplace(arguments.event_store, AtRestKey::held_or_read(arguments.at_rest_key), log);
   ServerEnd end;
   serve::PendingSource source;
   std::atomic<bool> is_draining = false;
@@ -189,7 +198,8 @@ void run_serve(const ServeArguments& arguments, Console& console) {
                                                     {&server, tokens ? &*tokens : nullptr, hosts},
                                                     log,
                                                     audit,
-                                                    &is_draining});
+                                                    &is_draining,
+                                                    live ? &*live : nullptr});
   // Probes are answered while the model loads. If that fails, the thread is stopped with this function.
   std::jthread serving([&](const std::stop_token& stop) {
     try {
@@ -199,13 +209,16 @@ void run_serve(const ServeArguments& arguments, Console& console) {
     }
   });
   ListWatch lists(arguments);
-  source.set(source_of(arguments, threads, log, audit, end));
+  std::unique_ptr<serve::Source> loaded = source_of(arguments, threads, log, audit, end);
+  if (live) live->start(loaded->at_once({}).value().view->mark);
+  source.set(std::move(loaded));
   const std::jthread chores = serve::each_second([&] {
     const bool is_asked = signals.take_hangup();
     if (is_asked) log.info("SIGHUP: reloading the certificate, the tokens and the exclusions");
     server.reload_certificate(is_asked, log);
     if (tokens) tokens->reload();
     if (lists.take_change() || is_asked) source.reload_rules();
+    if (live) live->follow(source.at_once({}).value().view->mark);
     if (audit_log) (void)audit_log->sync();
   });
   const std::stop_callback on_signal(signals.token(), [&end] { end.request(std::nullopt); });
@@ -217,6 +230,7 @@ void run_serve(const ServeArguments& arguments, Console& console) {
   if (signals.was_terminated()) std::this_thread::sleep_for(drain_delay);
   serving = {};
   if (audit_log) console.out << fmt::format(R"({{"audit":{}}})", encode_audit_head(audit_log->sync())) << std::endl;
+  if (live) live->flush(http.transfer_limit);
   end.throw_if_failed();
 }
 

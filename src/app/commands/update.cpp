@@ -33,8 +33,12 @@ std::vector<std::string> ids_to_remove(const Model& model, Side side, const Upda
 void run_update(const UpdateArguments& arguments, Console& console) {
   require_model(arguments.model, "MODEL");
   const bool removes = !arguments.remove_users.empty() || !arguments.remove_items.empty();
-  if (arguments.data.empty() && !removes)
-    throw Error(ErrorCode::kBadInput, "DATA is required, unless you pass users or items to remove", "update");
+  const bool learns = !arguments.data.empty() || !arguments.event_store.empty();
+  if (!learns && !arguments.history.empty())
+    throw Error(ErrorCode::kBadInput, "--history requires DATA or --events STORE", "command line");
+  if (!learns && !removes)
+    throw Error(ErrorCode::kBadInput, "DATA is required, unless you pass --events STORE, or users or items to remove",
+                "update");
   const std::vector<NamedPath> inputs = {{"DATA", arguments.data},
                                          {"--history", arguments.history},
                                          {"--remove-users-file", arguments.remove_users.file},
@@ -51,7 +55,7 @@ void run_update(const UpdateArguments& arguments, Console& console) {
   repeat_while_superseded(arguments.model, console.log, [&] {
     check_model_target(target);
     Recommender model = Recommender::open(arguments.model, compute);
-    if (!arguments.data.empty()) {
+    if (learns) {
       std::optional<Ratings> history;
       const auto read = [&](const std::string& file) {
         Ratings ratings = model.read(file, arguments.files);
@@ -59,7 +63,8 @@ void run_update(const UpdateArguments& arguments, Console& console) {
         return ratings;
       };
       if (!arguments.history.empty()) history = read(arguments.history);
-      model = model.updated(read(arguments.data), {history ? &*history : nullptr, console.log});
+      model = model.updated(arguments.data.empty() ? Ratings() : read(arguments.data),
+                            {history ? &*history : nullptr, console.log, arguments.event_store});
     }
     const auto ids = [&](Side side) { return ids_to_remove(model.model(), side, arguments, console.log); };
     if (removes) model = model.without({ids(Side::kUsers), ids(Side::kItems), console.log});

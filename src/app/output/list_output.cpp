@@ -78,6 +78,8 @@ bool is_formula(std::string_view field) {
 /// The text of some lists, which one thread formats.
 struct ListText {
   ListFormat format = ListFormat::kTsv;
+  const Catalog* titles = nullptr;
+  bool lists_users = false;
   std::string text{};
   std::string first_formula{};
 
@@ -99,6 +101,7 @@ struct ListText {
       } else {
         text += field(items.text_at(ranks[list.items[k]]));
       }
+      if (titles != nullptr) text += separator() + field(std::string(titles->title(list.items[k])));
       text += separator();
       append_score(list.scores[k] + list.offset, text);
       text += '\n';
@@ -107,10 +110,11 @@ struct ListText {
 
   void add_object(const NamedList& named, const IdMap& items) {
     const ItemList& list = named.list;
-    text += R"({"id": )" + json_quote(named.query) + R"(, "items": [)";
+    text += R"({"id": )" + json_quote(named.query) + (lists_users ? R"(, "users": [)" : R"(, "items": [)");
     for (std::size_t k = 0; k < list.items.size(); ++k) {
-      text += k == 0 ? R"({"item": )" : R"(, {"item": )";
+      text.append(k == 0 ? "" : ", ").append(lists_users ? R"({"user": )" : R"({"item": )");
       text += json_quote(items.text(list.items[k]));
+      if (titles != nullptr) text += R"(, "title": )" + json_quote(std::string(titles->title(list.items[k])));
       text += R"(, "score": )";
       append_score(list.scores[k] + list.offset, text);
       text += '}';
@@ -123,6 +127,11 @@ struct ListText {
 
 bool is_parquet_name(const std::string& path) {
   return lower_extension(path) == ".parquet";
+}
+
+std::vector<std::string> with_title(std::vector<std::string> columns, const std::string& catalog) {
+  if (!catalog.empty()) columns.insert(columns.end() - 1, "title");
+  return columns;
 }
 
 class ListOutput::File : private std::streambuf {
@@ -167,7 +176,8 @@ class ListOutput::File : private std::streambuf {
 ListOutput::ListOutput(const ListArguments& arguments, const std::vector<std::string>& columns,
                        const std::vector<NamedPath>& inputs, Console& console)
     : console_(console),
-      format_(is_parquet_by_name(arguments) ? ListFormat::kParquet : parse_list_format(arguments.format)) {
+      format_(is_parquet_by_name(arguments) ? ListFormat::kParquet : parse_list_format(arguments.format)),
+      lists_users_(columns[1] == "user") {
   if (format_ == ListFormat::kParquet) {
     if (arguments.out.empty() && console.is_terminal)
       throw Error(ErrorCode::kBadInput, "Parquet cannot be shown in a terminal; pass --out FILE.parquet",
@@ -232,17 +242,23 @@ void ListOutput::write_row(std::initializer_list<std::string_view> ids, double n
   stream() << line << '\n';
 }
 
-void ListOutput::write_lists(std::span<const NamedList> lists, const IdMap& items, ThreadPool& pool) {
+void ListOutput::write_lists(std::span<const NamedList> lists, const IdMap& items, ThreadPool& pool,
+                             const Catalog* titles) {
+  if (titles != nullptr && !titles->table()) titles = nullptr;
   if (parquet_ || format_ == ListFormat::kExcel) {
     for (const auto& [query, list] : lists) {
-      for (std::size_t k = 0; k < list.items.size(); ++k)
-        write_row({query, items.text(list.items[k])}, list.scores[k] + list.offset);
+      for (std::size_t k = 0; k < list.items.size(); ++k) {
+        const std::string item = items.text(list.items[k]);
+        const double score = list.scores[k] + list.offset;
+        titles != nullptr ? write_row({query, item, titles->title(list.items[k])}, score)
+                          : write_row({query, item}, score);
+      }
     }
     return;
   }
   std::vector<ListText> parts(std::min(lists.size(), std::size_t{4} * pool.size()));
   pool.parallel_for(parts.size(), 1, [&](std::size_t part, std::size_t, unsigned) {
-    ListText own{format_};  // Neighboring parts share a cache line.
+    ListText own{format_, titles, lists_users_};  // Neighboring parts share a cache line.
     for (std::size_t k = part * lists.size() / parts.size(); k < (part + 1) * lists.size() / parts.size(); ++k)
       format_ == ListFormat::kJson ? own.add_object(lists[k], items) : own.add_rows(lists[k], items);
     parts[part] = std::move(own);

@@ -32,6 +32,9 @@ struct ListArguments {
 
 [[nodiscard]] bool is_parquet_name(const std::string& path);
 
+/// Adds the column of titles before the last one, unless `catalog` is empty.
+[[nodiscard]] std::vector<std::string> with_title(std::vector<std::string> columns, const std::string& catalog);
+
 struct NamedList {
   std::string query;
   ItemList list;
@@ -55,7 +58,9 @@ class ListOutput {
   /// Writes one row in any format but JSON. In CSV, the first id that a spreadsheet would evaluate causes a warning.
   void write_row(std::initializer_list<std::string_view> ids, double number);
   /// Writes each list as rows `query item score`, or as one JSON object. All threads format the text.
-  void write_lists(std::span<const NamedList> lists, const IdMap& items, ThreadPool& pool);
+  /// If `titles` has a table, the title follows each item.
+  void write_lists(std::span<const NamedList> lists, const IdMap& items, ThreadPool& pool,
+                   const Catalog* titles = nullptr);
   /// All is written: the file takes its place.
   void finish();
 
@@ -65,6 +70,7 @@ class ListOutput {
 
   Console& console_;
   ListFormat format_;
+  bool lists_users_;
   std::string header_;  ///< empty once it is written
   std::unique_ptr<File> file_;
   Workbook workbook_;  ///< the rows of the Excel format, until `finish` writes them

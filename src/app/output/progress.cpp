@@ -55,10 +55,34 @@ void Progress::step(std::uint32_t epoch_number, double share) {
   drawn_width_ = bar.size();
 }
 
+void Progress::print_row(const EpochRecord& record) {
+  std::string header;
+  std::string row;
+  const auto add = [&](const std::string& name, const std::string& value, std::size_t least_width) {
+    header += fmt::format("  {:>{}}", name, least_width);
+    row += fmt::format("  {:>{}}", value, std::max(least_width, name.size()));
+  };
+  add("epoch", fmt::format("{}/{}", record.epoch, epochs_), 7);
+  add("time", duration_text(record.seconds), 10);
+  if (record.loss) add("loss", fmt::format("{:.6g}", *record.loss), 11);
+  for (const auto& [name, value] : record.test) {
+    const bool is_sampled = record.ranked_one_in > 1 && name.find('@') != std::string::npos;
+    add(name, fmt::format("{}{:.4f}", is_sampled ? "~" : "", value), 7);
+  }
+  for (const auto& [name, value] : record.validation) add("valid " + name, fmt::format("{:.4f}", value), 7);
+  if (!header_.starts_with(header)) {
+    if (row.find('~') != std::string::npos)
+      console_.log.info(fmt::format("~ marks a value for 1 in {} users", record.ranked_one_in));
+    console_.err << (header_ = header) << '\n';
+  }
+  console_.err << row << (record.last_epoch > record.epoch ? "  converged\n" : "\n") << std::flush;
+}
+
 void Progress::epoch(const EpochRecord& record) {
   clear_bar();
   if (record.last_epoch > 0) epochs_ = record.last_epoch;
   if (first_epoch_ == 0 || record.epoch < first_epoch_) first_epoch_ = record.epoch;
+  if (console_.shows_bar) return print_row(record);
   std::string line = fmt::format("epoch {}/{}  {}  {} updates/s", record.epoch, epochs_, duration_text(record.seconds),
                                  count_text(static_cast<double>(entries_) / std::max(record.seconds, 1e-9)));
   if (record.loss) line += fmt::format("  loss {:.6g}", *record.loss);

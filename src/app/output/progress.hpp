@@ -1,4 +1,4 @@
-// Progress of training: a bar on a terminal, a line an epoch elsewhere.
+// Progress of training: a table and a bar on a terminal, a line an epoch elsewhere.
 #pragma once
 
 #include <chrono>
@@ -26,6 +26,7 @@ class Progress {
   void step(std::uint32_t epoch, double share);
   void epoch(const EpochRecord& record);
   void clear_bar();
+  void print_row(const EpochRecord& record);
 
   Console& console_;
   std::uint32_t epochs_;
@@ -34,6 +35,7 @@ class Progress {
   std::chrono::steady_clock::time_point begin_;
   std::chrono::steady_clock::time_point last_drawn_;
   std::size_t drawn_width_ = 0;
+  std::string header_;  ///< of the table on a terminal
 };
 
 /// "0.3 s", "2 min 05 s", "1 h 02 min".

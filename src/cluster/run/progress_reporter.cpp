@@ -12,7 +12,7 @@
 namespace concerto {
 
 monitor::EpochPoint point_of(const EpochRecord& record) {
-  return {record.epoch, record.loss, record.test, record.validation};
+  return {record.epoch, record.loss, record.test, record.validation, record.ranked_one_in > 1};
 }
 
 void complete_progress(monitor::WorkerProgress& progress, const RunSnapshots* snapshots, double began) {

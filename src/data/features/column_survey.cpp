@@ -44,7 +44,8 @@ class ColumnSurvey {
       if (place == kNoRow) {
         if (is_missing_feature(column.texts[column.cells[k]])) continue;
         place = static_cast<std::uint32_t>(texts_.size());
-        texts_.push_back({column.texts[column.cells[k]], 0, column.numbers[column.cells[k]]});
+        texts_.push_back({column.texts[column.cells[k]], 0,
+                          column.numbers.empty() ? std::nullopt : column.numbers[column.cells[k]]});
       }
       ++texts_[place].cells;
       ++cells_;
@@ -328,6 +329,12 @@ std::vector<ColumnEncoding> survey_columns(FeatureTable& table, const std::vecto
   }
   make_many_numbers_linear(numbers);
   return all;
+}
+
+char list_separator(const FeatureColumn& column, RowIndex rows) {
+  const char mark = ColumnSurvey(column, std::vector<bool>(rows, true)).separator(false);
+  if (mark == ' ' && !column.name.ends_with(":token_seq")) return '|';
+  return mark == '>' ? kPathSeparators : mark;
 }
 
 }  // namespace concerto

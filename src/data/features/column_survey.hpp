@@ -12,4 +12,7 @@ namespace concerto {
 [[nodiscard]] std::vector<ColumnEncoding> survey_columns(FeatureTable& table, const std::vector<bool>& is_trained,
                                                          const std::vector<GivenRole>& roles);
 
+/// Returns the separator for CellSplitter that suits a column of a table with so many rows.
+[[nodiscard]] char list_separator(const FeatureColumn& column, RowIndex rows);
+
 }  // namespace concerto

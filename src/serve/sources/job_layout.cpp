@@ -5,7 +5,7 @@
 #include <iterator>
 #include <utility>
 
-#include "serve/views/segment.hpp"
+#include "recommend/segment.hpp"
 #include "setup/memory.hpp"
 
 namespace concerto::serve {

@@ -48,7 +48,7 @@ struct LoadedModel {
   std::shared_ptr<const View> view;
   std::uint64_t rules = 0;  ///< how often the rules had been reloaded
   std::optional<std::int64_t> trained_at{};
-  std::shared_ptr<const ModelReader> files{};  ///< They stay open, so new rules apply even if the path has no model.
+  std::shared_ptr<const View> without_rules{};
 };
 
 /// Models of the first format do not say when they were trained.
@@ -104,8 +104,11 @@ class ModelSource final : public Source {
 
   [[nodiscard]] SourceStatus status() const override {
     const std::scoped_lock lock(mutex_);
-    return {current_.version, trouble_,       loads_,         failed_loads_,
-            counts_.hits,     counts_.misses, is_unreadable_, current_.trained_at};
+    return {current_.version, trouble_,
+            loads_,           failed_loads_,
+            counts_.hits,     counts_.misses,
+            is_unreadable_,   current_.trained_at,
+            std::nullopt,     current_.view->overlap};
   }
 
   void reload_rules() override {
@@ -158,21 +161,30 @@ class ModelSource final : public Source {
       if (!reader || storage::identity_in(place.folder, "manifest.json") != place.manifest) continue;
       const std::string version =
           place.folder == path ? checksum_text(reader->digest()) : place.folder.filename().string();
-      return with_rules(place, version, std::make_shared<const ModelReader>(*std::move(reader)), cache_bytes);
+      const auto model = view_of_model(std::make_shared<const ModelReader>(*std::move(reader)), cache_bytes, counts_,
+                                       options_.rules, options_.log);
+      return with_current_rules({place, version, nullptr, 0, time_of_training(model->catalog().model()), model});
     }
   }
 
-  [[nodiscard]] LoadedModel with_rules(const ModelPlace& place, const std::string& version,
-                                       const std::shared_ptr<const ModelReader>& files, std::uint64_t cache_bytes) {
-    const std::uint64_t rules = rules_;
-    const auto view = view_of_model(files, cache_bytes, counts_, options_.rules, options_.log);
-    return {place, version, view, rules, time_of_training(view->catalog().model()), files};
+  [[nodiscard]] LoadedModel with_current_rules(LoadedModel model) {
+    model.rules = rules_;
+    model.view =
+        with_rules(model.without_rules, options_.rules, options_.log, model.view ? &model.view->catalog() : nullptr);
+    return model;
+  }
+
+  void take_rules() {
+    LoadedModel changed = with_current_rules(current_);
+    options_.log.info(fmt::format("{} items can now be recommended", changed.view->catalog().listed_count()));
+    const std::scoped_lock lock(mutex_);
+    std::swap(current_, changed);
   }
 
   /// For when the latest model cannot be loaded.
   void apply_rules_to_current(const std::string& trouble) {
     try {
-      take(with_rules(current_.place, current_.version, current_.files, options_.cache_bytes));
+      take_rules();
     } catch (const std::exception& error) {
       if (trouble != trouble_ && trouble != error.what())
         options_.log.warn(fmt::format("still using the previous exclusions: {}", error.what()));
@@ -220,7 +232,7 @@ class ModelSource final : public Source {
     try {
       failed_.reset();
       failed_ = place_of_model(options_.model);
-      take(load(options_.model, options_.cache_bytes));
+      *failed_ == current_.place && !is_unreadable_ ? take_rules() : take(load(options_.model, options_.cache_bytes));
       failed_.reset();
       release_freed_memory();
       return {};

@@ -102,13 +102,15 @@ struct Replica::Needs {
     const auto add_item = [&](const std::string& id) {
       if (const auto row = layout.catalog->find(Side::kItems, id)) units.push_back(layout.unit_of_item(*row));
     };
-    bool reads_all = query.kind == Query::Kind::kRecommend || query.kind == Query::Kind::kSimilar;
+    if (query.kind == Query::Kind::kAudience)
+      throw Refusal(422, "invalid", "/audience reads all users, so it needs a saved model or at=CHECKPOINT");
+    bool reads_all = query.kind != Query::Kind::kScore && query.kind != Query::Kind::kFactors;
     std::ranges::for_each(query.users, add_user);
     std::ranges::for_each(query.items, add_item);
     for (const Ask& ask : query.asks) {
       if (ask.id && !ask.history && query.kind != Query::Kind::kSimilar) add_user(*ask.id);
       if (ask.items) std::ranges::for_each(*ask.items, add_item);
-      reads_all = reads_all || ask.history;
+      reads_all = reads_all || ask.history || ask.recent;
     }
     if (reads_all) {
       units.resize(layout.units.size());

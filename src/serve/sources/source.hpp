@@ -27,6 +27,7 @@ struct SourceStatus {
   bool is_unreadable = false;                ///< Requests fail, because the files of the served model are damaged.
   std::optional<std::int64_t> trained_at{};  ///< of a model, in seconds since 1970
   std::optional<std::uint32_t> epoch{};      ///< of a job
+  double overlap = 1.0;
 };
 
 [[nodiscard]] inline Refusal still_starting() {

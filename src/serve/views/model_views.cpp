@@ -9,8 +9,11 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
+#include "concerto/compute/backends.hpp"
 
+#include "model/adjustments.hpp"
 #include "setup/memory.hpp"
+#include "setup/provenance.hpp"
 
 namespace concerto::serve {
 namespace {
@@ -21,33 +24,66 @@ std::vector<RowIndex> rows_in(RowRange range) {
   return rows;
 }
 
-class WholeView final : public View {
+/// Few requests need the values of the seen items, so these are read when one does.
+class FileView : public View {
  public:
-  WholeView(std::shared_ptr<const Catalog> catalog, FactorTable users, FactorTable items)
-      : catalog_(std::move(catalog)),
+  /// `files` may be null.
+  FileView(std::shared_ptr<const Catalog> catalog, std::shared_ptr<const ModelReader> files)
+      : catalog_(std::move(catalog)), files_(std::move(files)) {}
+
+  [[nodiscard]] const Catalog& catalog() const noexcept final { return *catalog_; }
+  [[nodiscard]] const Model& with_histories() const final {
+    const std::scoped_lock lock(reading_);
+    if (histories_ || !files_) return files_ ? *histories_ : catalog_->model();
+    require_memory(files_->seen_bytes(SeenPart::kPairsAndValues), {}, "reading the histories", "");
+    Model model = catalog_->model();
+    files_->read_training_data(SeenPart::kPairsAndValues, model);
+    return histories_.emplace(std::move(model));
+  }
+
+ protected:
+  std::shared_ptr<const Catalog> catalog_;
+  std::shared_ptr<const ModelReader> files_;
+
+ private:
+  mutable std::mutex reading_;
+  mutable std::optional<Model> histories_;
+};
+
+class WholeView final : public FileView {
+ public:
+  WholeView(std::shared_ptr<const Catalog> catalog, FactorTable users, FactorTable items,
+            std::shared_ptr<const ModelReader> files = nullptr)
+      : FileView(std::move(catalog), std::move(files)),
         users_(std::move(users)),
         items_(rows_in({0, catalog_->ids(Side::kItems).size()}), std::move(items), *catalog_) {}
 
-  void prepare(ThreadPool& pool) const { items_.prepare(pool); }
-  [[nodiscard]] const Catalog& catalog() const noexcept override { return *catalog_; }
+  void prepare(double wanted_overlap, ThreadPool& pool, const Log& log) {
+    constexpr std::uint32_t kUsualTop = 10;
+    overlap = items_.approximate(*this, wanted_overlap, kUsualTop, pool, log);
+    items_.prepare(pool, false);
+    const bool is_adjusted = adjustments_of(catalog_->model()).trained_items != nullptr;
+    (is_adjusted ? static_cast<const Segment&>(trained_part()) : items_).prepare(pool, true);
+  }
+
+  [[nodiscard]] bool copies(std::size_t items) const noexcept override { return files_ && 2 * items < items_.size(); }
+
   [[nodiscard]] FactorTable factors(Side side, std::span<const RowIndex> rows) const override {
     return gather_factors(side == Side::kUsers ? users_ : items_.factors(), rows);
   }
   void for_each_segment(const std::function<void(const Segment&)>& visit) const override { visit(items_); }
 
  private:
-  std::shared_ptr<const Catalog> catalog_;
   FactorTable users_;
   Segment items_;
 };
 
 /// Lists go through all items in turn, so a cache of the last used would never have the next one: the first are kept.
-class PagedView final : public View {
+class PagedView final : public FileView {
  public:
   PagedView(std::shared_ptr<const Catalog> catalog, std::shared_ptr<const ModelReader> files, std::uint64_t cache_bytes,
             CacheCounts& counts)
-      : catalog_(std::move(catalog)),
-        files_(std::move(files)),
+      : FileView(std::move(catalog), std::move(files)),
         reader_(*files_),
         counts_(counts),
         hot_(cache_bytes / 4, FactorTable::bytes(catalog_->shape(1)) + 2 * kAlignmentBytes) {
@@ -65,8 +101,6 @@ class PagedView final : public View {
       (void)reader_.rows(Side::kUsers, range_of(Side::kUsers, reader_.piece_rows(Side::kUsers), p));
     }
   }
-
-  [[nodiscard]] const Catalog& catalog() const noexcept override { return *catalog_; }
 
   [[nodiscard]] FactorTable factors(Side side, std::span<const RowIndex> rows) const override {
     FactorTable table(catalog_->shape(rows.size()));
@@ -138,8 +172,6 @@ class PagedView final : public View {
     return std::make_unique<const Segment>(rows_in(range), read_rows(Side::kItems, range), *catalog_);
   }
 
-  std::shared_ptr<const Catalog> catalog_;
-  std::shared_ptr<const ModelReader> files_;
   const ModelReader& reader_;
   CacheCounts& counts_;
   std::uint64_t segment_rows_ = 1;
@@ -147,6 +179,36 @@ class PagedView final : public View {
   mutable RowCache<FactorTable> hot_;
   mutable std::mutex mutex_;  // guards the next
   mutable std::optional<std::pair<Side, RowRange>> failed_;
+};
+
+class RuledView final : public View {
+ public:
+  RuledView(std::shared_ptr<const View> model, const ListRules& rules, const Log& log, const Catalog* before)
+      : View(bytes_for_subsets(model->catalog().shape(model->copies(0) ? model->catalog().listed_count() : 0))),
+        model_(std::move(model)),
+        catalog_(model_->catalog().model(), model_->catalog().shape(0).rank, rules, log, before) {
+    overlap = model_->overlap;
+    mark = event_mark_of(catalog_.model().trained_json);
+    if (before == nullptr && !catalog_.model().item_counts.empty()) (void)catalog_.popular();
+  }
+
+  [[nodiscard]] const Catalog& catalog() const noexcept override { return catalog_; }
+  [[nodiscard]] FactorTable factors(Side side, std::span<const RowIndex> rows) const override {
+    return model_->factors(side, rows);
+  }
+  void for_each_segment(const std::function<void(const Segment&)>& visit) const override {
+    model_->for_each_segment(visit);
+  }
+  void check_files() const override { model_->check_files(); }
+  [[nodiscard]] bool copies(std::size_t items) const noexcept override { return model_->copies(items); }
+  [[nodiscard]] const Candidates& trained_part() const override { return model_->trained_part(); }
+  [[nodiscard]] const FoldIn& fold_in(Backend& backend) const override { return model_->fold_in(backend); }
+  [[nodiscard]] const std::vector<double>& gram(Backend& backend) const override { return model_->gram(backend); }
+  [[nodiscard]] const Model& with_histories() const override { return model_->with_histories(); }
+
+ private:
+  std::shared_ptr<const View> model_;
+  Catalog catalog_;
 };
 
 /// A model of format 1 has one checksum for each table.
@@ -175,16 +237,24 @@ std::shared_ptr<const View> view_of_model(const std::shared_ptr<const ModelReade
                  is_paged ? "lower --cache" : "use --cache to keep only a part of it in memory");
   Model model = reader.without_factors();
   model.seen = reader.seen(rules.seen_part());
-  auto catalog = std::make_shared<const Catalog>(std::move(model), items.rank, rules, log);
+  auto catalog = std::make_shared<const Catalog>(std::move(model), items.rank);
   if (is_paged) {
     require_small_pieces(reader, cache_bytes);
+    if (rules.overlap < 1.0)
+      log.warn("the lists are exact, because approximate search needs all factors in memory; raise --cache");
     return std::make_shared<const PagedView>(std::move(catalog), files, cache_bytes, counts);
   }
-  auto view = std::make_shared<const WholeView>(std::move(catalog), reader.rows(Side::kUsers, {0, users.rows}),
-                                                reader.rows(Side::kItems, {0, items.rows}));
+  auto view = std::make_shared<WholeView>(std::move(catalog), reader.rows(Side::kUsers, {0, users.rows}),
+                                          reader.rows(Side::kItems, {0, items.rows}), files);
   ThreadPool pool(rules.threads);
-  view->prepare(pool);
+  view->prepare(rules.overlap, pool, log);
+  (void)view->fold_in(*make_cpu_backend(pool));
   return view;
+}
+
+std::shared_ptr<const View> with_rules(std::shared_ptr<const View> model, const ListRules& rules, const Log& log,
+                                       const Catalog* before) {
+  return std::make_shared<const RuledView>(std::move(model), rules, log, before);
 }
 
 std::shared_ptr<const View> view_of_snapshot(const Snapshot& snapshot, std::shared_ptr<const Catalog> catalog) {

@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "data/event_store/event.hpp"
 #include "recommend/one_history.hpp"
 
 namespace concerto::serve {
@@ -56,17 +57,39 @@ struct Ask {
   Ids items{};              ///< to be scored
   bool falls_back = false;  ///< to popular items, where the model has nothing of the user
   bool include_seen = false;
-  std::shared_ptr<const FeatureTable> features{};  ///< of a new user, in one row
+  std::shared_ptr<const FeatureTable> features{};            ///< of a new user, in one row
+  std::shared_ptr<const std::vector<StoredEvent>> recent{};  ///< They have no user, and a time of 0 stands for now.
+  std::shared_ptr<const ItemFilter> where{};
+  std::vector<ItemCap> caps{};
 };
 
 struct Query {
-  enum class Kind : std::uint8_t { kRecommend, kSimilar, kScore, kFactors };
+  /// The kinds from kAudience on may read much of the model.
+  enum class Kind : std::uint8_t {
+    kRecommend,
+    kSimilar,
+    kScore,
+    kFactors,
+    kAudience,
+    kExplain,
+    kHistory,
+    kItems,
+    kModel
+  };
   Kind kind = Kind::kRecommend;
   ReadLevel level{};
   bool is_batch = false;
   std::vector<Ask> asks{};
   std::vector<std::string> users{};  ///< kFactors, like the next
   std::vector<std::string> items{};
+  std::string search{};  ///< kItems
+  std::optional<WriteToken> after{};
+  std::optional<double> max_staleness{};  ///< of the stored events, in seconds
+
+  /// What the ids of the asks are.
+  [[nodiscard]] Side side() const noexcept {
+    return kind == Kind::kSimilar || kind == Kind::kAudience ? Side::kItems : Side::kUsers;
+  }
 };
 
 }  // namespace concerto::serve

@@ -3,13 +3,12 @@
 
 #include <atomic>
 #include <cstdint>
-#include <list>
-#include <mutex>
 #include <optional>
-#include <unordered_map>
 #include <utility>
 
 #include "concerto/base/ids.hpp"
+
+#include "recommend/lru_cache.hpp"
 
 namespace concerto::serve {
 
@@ -24,37 +23,14 @@ template <class Row>
 class RowCache {
  public:
   /// `row_bytes`: what a Row has beyond its own size.
-  RowCache(std::uint64_t bytes, std::uint64_t row_bytes) : most_(bytes / (row_bytes + sizeof(Row) + kBookkeeping)) {}
+  RowCache(std::uint64_t bytes, std::uint64_t row_bytes) : rows_(bytes), row_bytes_(row_bytes) {}
 
-  [[nodiscard]] std::optional<Row> find(Side side, RowIndex row) {
-    const std::scoped_lock lock(mutex_);
-    const auto found = places_.find(key_of(side, row));
-    if (found == places_.end()) return std::nullopt;
-    rows_.splice(rows_.end(), rows_, found->second);
-    return found->second->second;
-  }
-
-  void put(Side side, RowIndex row, Row values) {
-    const std::uint64_t key = key_of(side, row);
-    const std::scoped_lock lock(mutex_);
-    if (const auto found = places_.find(key); found != places_.end()) rows_.erase(found->second);
-    places_[key] = rows_.emplace(rows_.end(), key, std::move(values));
-    if (rows_.size() <= most_) return;
-    places_.erase(rows_.front().first);
-    rows_.pop_front();
-  }
+  [[nodiscard]] std::optional<Row> find(Side side, RowIndex row) { return rows_.find({side, row}); }
+  void put(Side side, RowIndex row, Row values) { rows_.put({side, row}, std::move(values), row_bytes_); }
 
  private:
-  using Rows = std::list<std::pair<std::uint64_t, Row>>;
-  static constexpr std::uint64_t kBookkeeping = 96;
-  [[nodiscard]] static std::uint64_t key_of(Side side, RowIndex row) noexcept {
-    return std::uint64_t{row} << 1U | static_cast<std::uint64_t>(side);
-  }
-
-  std::uint64_t most_;
-  std::mutex mutex_;
-  Rows rows_;  ///< the last used last
-  std::unordered_map<std::uint64_t, typename Rows::iterator> places_;
+  LruCache<std::pair<Side, RowIndex>, Row> rows_;
+  std::uint64_t row_bytes_;
 };
 
 }  // namespace concerto::serve

@@ -3,22 +3,27 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "data/event_store/event.hpp"
 #include "recommend/factor_source.hpp"
 #include "recommend/one_history.hpp"
-#include "serve/views/segment.hpp"
+#include "recommend/segment.hpp"
 
 namespace concerto::serve {
 
 /// Thread-safe. What reads files may throw their Error.
 class View : public FactorSource {
  public:
+  using FactorSource::FactorSource;
+
   /// Every item is in one.
   virtual void for_each_segment(const std::function<void(const Segment&)>& visit) const = 0;
 
@@ -32,23 +37,31 @@ class View : public FactorSource {
   /// The time limit of a request is checked between batches.
   [[nodiscard]] std::size_t batch_size() const noexcept final { return 256; }
 
-  /// Made by the first call.
-  [[nodiscard]] const FoldIn& fold_in(Backend& backend) const {
-    const std::scoped_lock lock(summing_);
-    if (fold_in_) return fold_in_;
-    return fold_in_ = prepare_fold_in(*this, backend, [&](std::span<const RowIndex> cold_items) {
-             std::vector<double> gram(SystemLayout{catalog().shape(0).rank}.gram_floats());
-             for_each_segment([&](const Segment& segment) {
-               const std::vector<double>& part = segment.gram(backend, cold_items);
-               for (std::size_t k = 0; k < part.size(); ++k) gram[k] += part[k];
-             });
-             return gram;
-           });
-  }
+  [[nodiscard]] bool copies(std::size_t /*items*/) const noexcept override { return false; }
+
+  // The first call of each of these makes its result.
+
+  /// It remembers the factors of the latest histories.
+  [[nodiscard]] virtual const FoldIn& fold_in(Backend& backend) const;
+  /// Of the trained items, without the cold ones.
+  [[nodiscard]] virtual const std::vector<double>& gram(Backend& backend) const;
+  /// The model with the values and the times of its seen items, if it stores them.
+  [[nodiscard]] virtual const Model& with_histories() const { return catalog().model(); }
+
+  double overlap = 1.0;  ///< of approximate and exact lists, on sampled users
+  EventMark mark;
 
  private:
-  mutable std::mutex summing_;
+  mutable std::mutex preparing_;
   mutable FoldIn fold_in_;
+  mutable std::mutex summing_;
+  mutable std::vector<double> gram_;
+};
+
+/// What the event store adds to a view for one request.
+struct LiveUsers {
+  std::set<std::string> erased;                            ///< What the model has of these users must be ignored.
+  std::map<std::string, std::vector<StoredEvent>> events;  ///< that the model lacks, by the id of an ask
 };
 
 /// A view, and how current it is.
@@ -57,6 +70,7 @@ struct Reading {
   std::string version;
   std::uint32_t lag = 0;  ///< behind the newest that is known here: epochs of a job; else 1 if there is a newer model
   double age_seconds = 0.0;  ///< since that was last looked for
+  LiveUsers live{};
 };
 
 }  // namespace concerto::serve

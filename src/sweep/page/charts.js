@@ -74,7 +74,7 @@ function options(x, y, more = {}) {
     animation: false,
     responsive: true,
     maintainAspectRatio: false,
-    color: color("text"),
+    color: color("ink"),
     interaction: {mode: "nearest", intersect: false},
     scales: {x, y},
     ...others,
@@ -89,7 +89,7 @@ function options(x, y, more = {}) {
           pointStyleWidth: 34,
           boxHeight: 7,
           padding: 12,
-          color: color("text"),
+          color: color("ink"),
           ...plugins.legend?.labels
         }
       },
@@ -135,7 +135,7 @@ const lineLegend = {
                    text: dataset.label,
                    datasetIndex: k,
                    hidden: !chart.isDatasetVisible(k),
-                   fontColor: color("text"),
+                   fontColor: color("ink"),
                    fillStyle: dataset.backgroundColor,
                    strokeStyle: dataset.borderColor,
                    lineWidth: 2,
@@ -214,7 +214,7 @@ function qualityChart(one, looks, within) {
         data: [{x: time, y: target}],
         isReached: true,
         borderColor: looks.color(level.name),
-        backgroundColor: color("panel"),
+        backgroundColor: color("plane"),
         borderWidth: 2.5,
         pointRadius: 6,
         pointHoverRadius: 6,
@@ -313,7 +313,7 @@ function bytesChart(one) {
   const datasets = kinds.map((kind, k) => ({
                                label: kind,
                                backgroundColor: partColor(k),
-                               borderColor: color("panel"),
+                               borderColor: color("plane"),
                                borderWidth: 1,
                                pointStyle: "rect",
                                maxBarThickness: 44,
@@ -352,7 +352,7 @@ function timeChart(one) {
   const datasets = names.map((name, part) => ({
                                label: name,
                                backgroundColor: name === "other" ? color("part-rest") : partColor(part),
-                               borderColor: color("panel"),
+                               borderColor: color("plane"),
                                borderWidth: 1,
                                pointStyle: "rect",
                                data: rows.map(({parts}) => parts[part]),
@@ -475,7 +475,7 @@ function drawAgain() {
 }
 
 function useColors() {
-  Chart.defaults.color = color("text");
+  Chart.defaults.color = color("ink");
   Chart.defaults.borderColor = color("line");
   Chart.defaults.font.family = getComputedStyle(document.body).fontFamily;
   Chart.defaults.font.size = 12;

@@ -1,13 +1,6 @@
 "use strict";
 // The page, from top to bottom, made of the results in it. Texts are set as texts, never as HTML.
 
-function element(tag, attributes, ...children) {
-  const made = document.createElement(tag);
-  for (const [name, value] of Object.entries(attributes ?? {})) made.setAttribute(name, value);
-  made.append(...children.filter((child) => child !== null && child !== ""));
-  return made;
-}
-
 function factList(pairs) {
   const rows = pairs.filter(([, value]) => value !== "" && value !== null)
                    .flatMap(([name, value]) => [element("dt", {}, name), element("dd", {}, value)]);
@@ -84,25 +77,47 @@ function limitsLine(cases) {
               open > 0 ? `, ${open} not known yet` : ""}.`);
 }
 
+/// The sentences on the levels of one case.
+function caseLines(one, looks, within) {
+  return element("ul", {class: "plain small"}, ...one.levels.map((level) => {
+    const {lead, value, rest} = shortLine(one, level, within);
+    return element("li", {}, swatch(looks, level.name), `${level.name}: `, lead, element("b", {}, value), ...withVerdict(rest));
+  }));
+}
+
+/// One chart with a row for each case, and a dot for each level that has reached the target.
 function inShort(results, looks) {
-  const within = number(results.target_within) ?? 0;
-  const lines = results.cases.map((one, index) => {
-    const levels = one.levels.map((level) => {
-      const {lead, value, rest} = shortLine(one, level, within);
-      return element(
-          "li", {class: isBaseline(one, level) ? "soft" : ""}, swatch(looks, level.name), `${level.name}: `, lead,
-          value === "" ? null : element("b", {}, value), ...withVerdict(rest));
+  const ratioOf = (level) => range(object(level.summary).ratio);
+  const drawn = (one) => one.levels.filter((level) => !isBaseline(one, level) && ratioOf(level) !== null);
+  const levels = results.cases.flatMap(drawn);
+  const end = Math.max(1.25, ...levels.map((level) => ratioOf(level).high));
+  const x = (ratio) => `${97 * ratio / end}%`;
+  const rows = results.cases.flatMap((one, index) => {
+    const dots = drawn(one).map((level, k) => {
+      const {median: middle, low, high} = ratioOf(level);
+      const y = 11 + 7 * k;
+      return shape(
+          "g", {color: `var(--${looks.variable(level.name)})`}, shape("title", {}, `${level.name}: ${ratioText(middle)}`),
+          shape("line", {x1: x(low), x2: x(high), y1: y, y2: y, stroke: "currentColor"}),
+          shape("circle", {cx: x(middle), cy: y, r: 4, fill: "currentColor"}));
     });
-    return element("li", {}, element("a", {href: `#${anchor(index)}`}, titleOf(one)), element("ul", {}, ...levels));
+    const baseline = shape("line", {x1: x(1), x2: x(1), y2: "100%", stroke: "var(--soft)"});
+    return [
+      element("a", {href: `#${anchor(index)}`}, titleOf(one)),
+      shape("svg", {style: `height: ${16 + 7 * dots.length}px`}, baseline, ...dots)
+    ];
   });
+  const ticks = [0, 0.5, 1, end].map((ratio) => shape("text", {x: x(ratio), y: 14, "text-anchor": "middle"}, ratioText(ratio)));
+  const legend = [...new Set(levels.map(({name}) => name))].flatMap((name) => [swatch(looks, name), `${name}\u2003`]);
   return element(
-      "section", {}, element("h2", {}, "Summary"), limitsLine(results.cases),
+      "section", {}, element("h2", {}, "Time to reach the baseline's quality"), limitsLine(results.cases),
       element(
           "p", {class: "soft small"},
-          "A ratio of 0.50 means that a level reaches the same quality in half the baseline's time. Values are " +
-              "medians of the repeats, with the range in parentheses. Terms such as auto are explained in the ",
+          "A ratio of 0.50 means half the baseline's time. Dots are medians of the repeats, and lines are their range. " +
+              "A level that never reached the target has no dot. Terms such as auto are explained in the ",
           element("a", {href: "#glossary"}, "glossary"), "."),
-      element("ul", {class: "short"}, ...lines));
+      element("div", {class: "small"}, ...legend),
+      element("div", {class: "overview"}, element("span", {}), shape("svg", {style: "height: 20px"}, ...ticks), ...rows));
 }
 
 // Columns of the table: name, unit, value.
@@ -339,7 +354,7 @@ function caseSection(one, index, looks, within, toDraw) {
         ["Baseline", text(one.baseline)],
         ["Longest drift", one.levels.some(({control}) => control === "sentinel") ? driftText(one) : ""],
       ]),
-      ...caseCharts(one, looks, within, toDraw), runNotes(one), settingsTable(one, looks));
+      caseLines(one, looks, within), ...caseCharts(one, looks, within, toDraw), runNotes(one), settingsTable(one, looks));
 }
 
 function networkSection(results, looks, toDraw) {

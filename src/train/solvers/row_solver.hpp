@@ -68,7 +68,7 @@ struct FixedItems {
   RowIndex trained_rows = 0;              ///< The number of items that penalties and samples count.
   std::span<const RowIndex> cold_rows{};  ///< These ascending items stay out of sums and samples over all items.
   std::function<FactorTable(std::span<const RowIndex>)> read{};
-  std::function<std::vector<double>()> gram{};  ///< Called only by RowSolver::fold_in(). See gram_of_items.
+  std::function<std::vector<double>()> gram{};  ///< See gram_of_items. It is not kept for later calls.
   const FactorTable* scored = nullptr;          ///< The rows whose scores are explained, if they differ from `table`.
 
   [[nodiscard]] FactorTable rows(std::span<const RowIndex> items) const;

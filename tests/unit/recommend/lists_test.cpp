@@ -8,6 +8,8 @@
 
 #include "concerto/compute/backends.hpp"
 
+#include "recommend/model_factors.hpp"
+
 namespace concerto {
 namespace {
 

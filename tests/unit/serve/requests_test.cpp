@@ -1,5 +1,5 @@
 // From the bytes of a client to a query: HTTP, parameters and bodies, tokens, rates.
-#include "serve/requests.hpp"
+#include "serve/requests/requests.hpp"
 
 #include <random>
 

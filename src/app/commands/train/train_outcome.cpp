@@ -14,6 +14,7 @@
 #include "cluster/run/progress_reporter.hpp"
 #include "model/snapshot/earlier_runs.hpp"
 #include "monitor/job_page.hpp"
+#include "setup/json_text.hpp"
 #include "setup/machine.hpp"
 
 namespace concerto {
@@ -62,13 +63,18 @@ void write_or_warn(const std::string& path, const char* what, const std::string&
 }
 
 /// The result has the whole learning curve, also of a run that was resumed.
-std::string final_page(const TrainRun& run, const TrainResult& result) {
+std::string final_page(const TrainRun& run, const TrainResult& result, const TrainReport& report) {
+  const std::string facts =
+      fmt::format(R"({{"users":{},"items":{},"train":{},"test":{},"popularity":{},"model":{},"solver":{}}})",
+                  report.data.users, report.data.items, report.data.train_entries, report.data.test_entries,
+                  metrics_to_json(report.popularity.value_or(MetricValues())),
+                  json_object(report.config_json, "/model"), json_object(report.config_json, "/solver"));
   const auto page_of = [&](monitor::JobHistory history) {
     for (const EpochRecord& record : result.epochs) {
       if (record.loss || !record.test.empty() || !record.validation.empty()) history.take(point_of(record));
     }
     history.set_stage(result.was_stopped ? "stopped" : "done");
-    return monitor::page_html(history, monitor::seconds_since_1970(), false);
+    return monitor::page_html(history, monitor::seconds_since_1970(), false, facts);
   };
   return run.watch != nullptr ? run.watch->with(page_of) : page_of({run.config.output.model, ""});
 }
@@ -153,7 +159,7 @@ void write_reports(TrainRun& run, const TrainResult& result, const TrainReport& 
   const OutputConfig& output = run.config.output;
   const Log& log = run.console.log;
   if (!output.report.empty()) write_or_warn(output.report, "the report", to_json(report), confirm, log);
-  if (!run.page.empty()) write_or_warn(run.page, "the page", final_page(run, result), confirm, log);
+  if (!run.page.empty()) write_or_warn(run.page, "the page", final_page(run, result, report), confirm, log);
   if (output.snapshots.empty() || result.was_stopped) return;
   try {
     mark_run_as_finished(output.snapshots);

@@ -83,7 +83,14 @@ Explanation SquaredSolver::explain(const FixedItems& items, const CompressedRows
   const FactorTable& table = *items.table;
   const std::vector<double> wanted = vector_of(items.scored != nullptr ? *items.scored : table, item);
   SymmetricMatrix system(wanted.size());
-  if (objective.base_weight() > 0.0) add_gram(table, items.cold_rows, objective.base_weight(), system, pool);
+  if (objective.base_weight() > 0.0 && items.gram) {
+    const std::vector<double> gram = items.gram();
+    for (std::size_t c = 0, next = 0; c < table.rank(); ++c) {
+      for (std::size_t r = c; r < table.rank(); ++r) system.at(r, c) = objective.base_weight() * gram[next++];
+    }
+  } else if (objective.base_weight() > 0.0) {
+    add_gram(table, items.cold_rows, objective.base_weight(), system, pool);
+  }
   double count = 0.0;
   for (std::size_t k = 0; k < history.entries(); ++k) {
     count += objective.counts(history.value(k)) ? 1.0 : 0.0;

@@ -1,113 +1,23 @@
 // Parameters of a URL become JSON, so that one reader knows the names.
-#include "serve/requests.hpp"
+#include "serve/requests/requests.hpp"
 
 #include <algorithm>
 #include <charconv>
 #include <cmath>
 #include <limits>
+#include <set>
 #include <utility>
 #include <vector>
 
 #include <fmt/format.h>
-#include <nlohmann/json.hpp>
 
-#include "concerto/base/nearest.hpp"
+#include "concerto/base/error.hpp"
 #include "concerto/model/versions.hpp"
+
+#include "serve/requests/json_fields.hpp"
 
 namespace concerto::serve {
 namespace {
-
-using Json = nlohmann::json;
-using Names = std::vector<std::string_view>;
-
-Refusal unfit(const std::string& message) {
-  return {422, "invalid", message};
-}
-
-/// A client's text in a message.
-std::string shown(std::string_view text) {
-  return fmt::format("\"{}\"", text.substr(0, 80));
-}
-
-std::string percent_decoded(std::string_view text) {
-  std::string decoded;
-  for (std::size_t at = 0; at < text.size(); ++at) {
-    unsigned value = static_cast<unsigned char>(text[at] == '+' ? ' ' : text[at]);
-    if (text[at] == '%') {
-      const std::string_view digits = text.substr(at + 1, 2);
-      if (digits.size() < 2 || std::from_chars(digits.begin(), digits.end(), value, 16).ptr != digits.end()) {
-        throw Refusal(400, "bad_url",
-                      "a % in the URL is not followed by two hexadecimal digits; encode a literal % as %25");
-      }
-      at += 2;
-    }
-    decoded += static_cast<char>(value);
-  }
-  return decoded;
-}
-
-/// Calls `visit` with what stands between the marks, unless that is empty.
-template <class Visit>
-void for_each_part(std::string_view text, char mark, const Visit& visit) {
-  for (std::size_t at = 0; at < text.size();) {
-    const std::string_view part = text.substr(at, text.find(mark, at) - at);
-    if (!part.empty()) visit(part);
-    at += part.size() + 1;
-  }
-}
-
-Json object_of_parameters(std::string_view parameters) {
-  const Names lists = {"users", "items", "allow", "exclude", "history"};
-  Json object = Json::object();
-  for_each_part(parameters, '&', [&](std::string_view pair) {
-    const std::size_t equals = std::min(pair.find('='), pair.size());
-    std::string name = percent_decoded(pair.substr(0, equals));
-    std::string_view value = pair.substr(std::min(equals + 1, pair.size()));
-    if (name == "strong" || name == "eventual" || name == "bounded" || name == "at") {
-      name = "level";
-      value = pair;
-    }
-    if (std::ranges::count(lists, name) == 0) {
-      if (!object.emplace(name, percent_decoded(value)).second)
-        throw unfit(shown(name) + " is specified more than once");
-      return;
-    }
-    Json& list = *object.emplace(name, Json::array()).first;
-    for_each_part(value, ',', [&](std::string_view id) { list.push_back(percent_decoded(id)); });
-  });
-  return object;
-}
-
-/// Deeper than any request is.
-void require_shallow(std::string_view body) {
-  constexpr int kDeepestRequest = 8;
-  int depth = 0;
-  bool is_text = false;
-  for (std::size_t at = 0; at < body.size(); ++at) {
-    const char letter = body[at];
-    if (is_text && letter == '\\') ++at;
-    if (letter == '"') is_text = !is_text;
-    if (!is_text && (letter == ']' || letter == '}')) --depth;
-    if (!is_text && (letter == '[' || letter == '{') && ++depth > kDeepestRequest)
-      throw unfit("the request body is nested too deeply");
-  }
-}
-
-Json object_of_body(std::string_view body) {
-  if (body.find_first_not_of(" \t\r\n") == std::string_view::npos) return Json::object();
-  require_shallow(body);
-  Json json;
-  try {
-    json = Json::parse(body);
-  } catch (const Json::parse_error& error) {
-    throw Refusal(400, "bad_json", fmt::format("the request body is not valid JSON (byte {})", error.byte));
-  } catch (const Json::exception&) {
-    throw Refusal(400, "bad_json", "the request body contains a number that is too large");
-  }
-  if (json.is_array()) return {{"batch", std::move(json)}};
-  if (!json.is_object()) throw unfit("the request body must be an object, or an array of objects for a batch");
-  return json;
-}
 
 std::optional<std::uint32_t> whole_number_of(std::string_view text) {
   std::uint32_t number = 0;
@@ -134,50 +44,106 @@ Ids joined_ids(const Ids& first, const Ids& second) {
   return std::make_shared<const std::vector<std::string>>(std::move(all));
 }
 
+/// Either list may be absent, and then allows all ids.
+Ids common_ids(const Ids& first, const Ids& second) {
+  if (!first || !second) return first ? first : second;
+  const std::set<std::string_view> allowed(first->begin(), first->end());
+  std::vector<std::string> both = *second;
+  std::erase_if(both, [&allowed](const std::string& id) { return !allowed.contains(id); });
+  return std::make_shared<const std::vector<std::string>>(std::move(both));
+}
+
+/// Turns `where` or `cap` into texts of the form COLUMN=VALUE. A column without values gets an empty one.
+std::vector<std::string> column_texts(const Json& json, const char* name) {
+  constexpr std::size_t kMostColumns = 16;
+  constexpr std::size_t kMostValues = 1000;
+  std::vector<std::string> texts;
+  const auto add = [&](const std::string& prefix, const Json& values) {
+    for (const Json& value : values.is_array() ? values : Json::array({values})) {
+      if (value.is_structured() || value.is_null())
+        throw unfit(fmt::format("a value in {} must be a string, a number or a boolean", name));
+      texts.push_back(prefix + (value.is_string() ? value.get<std::string>() : value.dump()));
+    }
+  };
+  if (!json.is_object()) add("", json);
+  for (auto at = json.begin(); json.is_object() && at != json.end(); ++at)
+    add(at.key().substr(0, 200) + '=', *at == Json::array() ? Json("") : *at);
+  const std::size_t most = name == std::string_view("cap") ? kMostColumns : kMostValues;
+  if (texts.size() > most) throw unfit(fmt::format("{} can have at most {} values", name, most));
+  return texts;
+}
+
+void read_freshness(const Json& object, Query& query) {
+  if (const Json* level = member(object, "level")) query.level = level_of(*level);
+  if (const Json* after = member(object, "after")) {
+    constexpr std::size_t kWriterDigits = 16;
+    const std::string text = after->is_string() ? after->get<std::string>() : "";
+    WriteToken& token = query.after.emplace(WriteToken{text.substr(0, kWriterDigits)});
+    const char* const end = text.data() + text.size();
+    if (text.find('-') != kWriterDigits || std::from_chars(&text[kWriterDigits + 1], end, token.sequence).ptr != end ||
+        token.sequence == 0)
+      throw unfit("after must be the token that a write has returned");
+  }
+  if (const Json* given = member(object, "max_staleness")) {
+    const std::string text = given->is_string() ? given->get<std::string>() : given->is_number() ? given->dump() : "";
+    double& seconds = query.max_staleness.emplace(-1.0);
+    if (std::from_chars(text.data(), text.data() + text.size(), seconds).ptr != text.data() + text.size() ||
+        !(seconds >= 0.0))
+      throw unfit("max_staleness must be a number of seconds, such as 0.5");
+  }
+}
+
+/// The first name is that of the ask's id.
+Names names_of_ask(Query::Kind kind) {
+  switch (kind) {
+    case Query::Kind::kSimilar:
+      return {"item", "top", "allow", "exclude", "where", "cap"};
+    case Query::Kind::kScore:
+      return {"user", "history", "recent", "items", "features"};
+    case Query::Kind::kAudience:
+      return {"item", "top", "include_seen"};
+    case Query::Kind::kExplain:
+      return {"user", "history", "recent", "items", "top"};
+    case Query::Kind::kHistory:
+      return {"user", "top"};
+    case Query::Kind::kItems:
+      return {"search", "top"};
+    default:
+      return {"user",  "history", "recent",   "top",          "allow",   "exclude",
+              "where", "cap",     "fallback", "include_seen", "features"};
+  }
+}
+
 class QueryReader {
  public:
   QueryReader(Query::Kind kind, std::size_t most_list) : query_{kind}, most_list_(most_list) {}
 
-  Query read(const Json& object) && {
-    const bool is_of_items = query_.kind == Query::Kind::kSimilar;
+  /// `restrictions` are those of the URL, which apply in addition.
+  Query read(const Json& object, const Json& restrictions) && {
+    const bool is_of_items = query_.side() == Side::kItems;
     const char* const many = is_of_items ? "items" : "users";
     if (query_.kind == Query::Kind::kFactors) {
-      require_names(object, {"level", "users", "items"});
+      require_names(object, {"level", "users", "items", "after", "max_staleness"});
       if (const Ids users = ids(object, "users")) query_.users = *users;
       if (const Ids items = ids(object, "items")) query_.items = *items;
       if (query_.users.empty() && query_.items.empty())
         throw unfit("users or items is required; pass a list of ids in either or both");
+    } else if (query_.kind == Query::Kind::kModel) {
+      require_names(object, {"level"});
+    } else if (query_.kind == Query::Kind::kItems) {
+      query_.search =
+          std::exchange(query_.asks.emplace_back(ask_of(object, {}, {"level"})).id, std::nullopt).value_or("");
     } else {
-      add_asks(object, many, ask_of(object, {}, {"level", "batch", many}));
+      Ask common = ask_of(object, {}, {"level", "batch", many, "after", "max_staleness"});
+      add_restrictions(restrictions, common);
+      allowed_by_url_ = ids(restrictions, "allow");
+      add_asks(object, many, std::move(common));
     }
-    if (const Json* level = member(object, "level")) query_.level = level_of(*level);
+    read_freshness(object, query_);
     return std::move(query_);
   }
 
  private:
-  /// Null also where it is null.
-  static const Json* member(const Json& object, const char* name) {
-    const auto found = object.find(name);
-    return found == object.end() || found->is_null() ? nullptr : &*found;
-  }
-
-  static void require_names(const Json& object, const Names& names) {
-    if (!object.is_object()) throw unfit("batch must be an array of objects");
-    for (auto at = object.begin(); at != object.end(); ++at) {
-      if (std::ranges::count(names, at.key()) > 0) continue;
-      const std::string_view meant = likely_word(at.key().substr(0, 80), names);
-      throw unfit(fmt::format("unknown parameter {}; {}", shown(at.key()),
-                              meant.empty() ? fmt::format("the valid parameters are {}", fmt::join(names, ", "))
-                                            : fmt::format("did you mean {}?", meant)));
-    }
-  }
-
-  static std::string id_of(const Json& json, const char* name) {
-    if (json.is_string()) return json.get<std::string>();
-    if (json.is_number_integer()) return json.dump();
-    throw unfit(fmt::format("an id in {} must be a string or an integer", name));
-  }
-
   [[nodiscard]] Refusal too_long(const std::string& what) const {
     return {422, "list_too_long", fmt::format("{} {}; send a smaller request or raise --max-list", what, most_list_)};
   }
@@ -243,19 +209,43 @@ class QueryReader {
     return *top;
   }
 
+  void add_restrictions(const Json& object, Ask& ask) const try {
+    ask.allow = common_ids(ask.allow, ids(object, "allow"));
+    ask.exclude = joined_ids(ask.exclude, ids(object, "exclude"));
+    if (const Json* cap = member(object, "cap"))
+      std::ranges::move(parse_caps(column_texts(*cap, "cap")), std::back_inserter(ask.caps));
+    if (const Json* where = member(object, "where")) {
+      ItemFilter filter = ask.where ? *ask.where : ItemFilter();
+      std::ranges::move(parse_filter(column_texts(*where, "where")), std::back_inserter(filter));
+      ask.where = std::make_shared<const ItemFilter>(std::move(filter));
+    }
+  } catch (const Error& error) {
+    throw unfit(error.what());
+  }
+
+  [[nodiscard]] bool takes_items() const {
+    return query_.kind == Query::Kind::kScore || query_.kind == Query::Kind::kExplain;
+  }
+
   /// What `object` says, and else what `ask` does. Their exclusions add up.
   [[nodiscard]] Ask ask_of(const Json& object, Ask ask, const Names& more) const {
-    Names names = {"user", "history", "top", "allow", "exclude", "fallback", "include_seen", "features"};
-    if (query_.kind == Query::Kind::kSimilar) names = {"item", "top", "allow", "exclude"};
-    if (query_.kind == Query::Kind::kScore) names = {"user", "history", "items", "features"};
+    Names names = names_of_ask(query_.kind);
     names.insert(names.end(), more.begin(), more.end());
     require_names(object, names);
     const char* const subject = names.front().data();
     if (const Json* id = member(object, subject)) ask.id = id_of(*id, subject);
     if (const Json* top = member(object, "top")) ask.top = top_of(*top);
-    if (Ids allow = ids(object, "allow")) ask.allow = std::move(allow);
-    ask.exclude = joined_ids(ask.exclude, ids(object, "exclude"));
-    if (Ids items = query_.kind == Query::Kind::kScore ? ids(object, "items") : nullptr) ask.items = std::move(items);
+    if (member(object, "allow") != nullptr) ask.allow = allowed_by_url_;
+    add_restrictions(object, ask);
+    if (const Json* recent = list(object, "recent")) {
+      std::vector<StoredEvent> events;
+      for (const Json& one : *recent) {
+        if (one.is_object()) require_names(one, {"item", "type", "value", "time"});
+        events.push_back(one.is_object() ? event_of(one) : StoredEvent{"", id_of(one, "recent")});
+      }
+      ask.recent = std::make_shared<const std::vector<StoredEvent>>(std::move(events));
+    }
+    if (Ids items = takes_items() ? ids(object, "items") : nullptr) ask.items = std::move(items);
     if (const Json* history = list(object, "history")) {
       std::vector<HistoryEntry> entries;
       for (const Json& one : *history) entries.push_back(entry_of(one));
@@ -278,7 +268,8 @@ class QueryReader {
     const Json* const batch = list(object, "batch");
     const Ids subjects = ids(object, many);
     query_.is_batch = batch != nullptr || subjects;
-    if ((batch != nullptr && subjects) || (query_.is_batch && (common.id || common.history || common.features))) {
+    if ((batch != nullptr && subjects) ||
+        (query_.is_batch && (common.id || common.history || common.features || common.recent))) {
       throw unfit(fmt::format("a single query, {} and batch cannot be combined; pass only one of them", many));
     }
     if (!query_.is_batch) add(common);
@@ -296,23 +287,26 @@ class QueryReader {
   }
 
   void add(Ask ask) {
-    if (!ask.id && !ask.history && !ask.features) {
-      throw unfit(query_.kind == Query::Kind::kSimilar ? "item is required"
-                                                       : "user is required, or history or features for a new user");
+    if (!ask.id && !ask.history && !ask.features && !ask.recent) {
+      throw unfit(query_.side() == Side::kItems          ? "item is required"
+                  : query_.kind == Query::Kind::kHistory ? "user is required"
+                                                         : "user is required, or history or features for a new user");
     }
-    if (query_.kind == Query::Kind::kScore && !ask.items)
-      throw unfit("items is required; pass the ids of the items to score");
+    if (takes_items() && !ask.items) throw unfit("items is required; pass the ids of the items to score");
     const auto size_of = [](const auto& given) { return given ? given->size() : 0; };
-    asked_for_ += ask.top + size_of(ask.allow) + size_of(ask.exclude) + size_of(ask.items) + size_of(ask.history);
+    asked_for_ += ask.top + size_of(ask.allow) + size_of(ask.exclude) + size_of(ask.items) + size_of(ask.history) +
+                  size_of(ask.recent);
+    for (std::size_t k = 0; k < size_of(ask.where); ++k) asked_for_ += (*ask.where)[k].values.size();
     if (asked_for_ > kListsOfRequest * most_list_)
       throw too_long(fmt::format("the total length of the lists in this batch exceeds {} times", kListsOfRequest));
-    answered_ += ask.items ? ask.items->size() : ask.top;
+    answered_ += ask.items ? ask.items->size() * (query_.kind == Query::Kind::kExplain ? ask.top : 1) : ask.top;
     if (answered_ > kListsOfAnswer * most_list_)
       throw too_long(fmt::format("the number of results for this batch exceeds {} times", kListsOfAnswer));
     query_.asks.push_back(std::move(ask));
   }
 
   Query query_;
+  Ids allowed_by_url_;  // An element of a batch may replace the list of the body, but not this one.
   std::size_t most_list_;
   std::size_t asked_for_ = 0;
   std::size_t answered_ = 0;
@@ -323,12 +317,13 @@ class QueryReader {
 Query parse_query(Query::Kind kind, std::string_view parameters, std::string_view body, std::size_t most_list) {
   Json object = object_of_body(body);
   const Json in_url = object_of_parameters(parameters);
+  Json restrictions = Json::object();
   for (auto at = in_url.begin(); at != in_url.end(); ++at) {
-    const auto [in_body, is_new] = object.emplace(at.key(), at.value());
-    if (is_new || at.key() != "exclude" || !(in_body->is_array() || in_body->is_null())) continue;
-    for (const Json& id : at.value()) in_body->push_back(id);
+    Json& in_body = object[at.key()];
+    const bool restricts = at.key() == "exclude" || at.key() == "allow" || at.key() == "where" || at.key() == "cap";
+    if (restricts || in_body.is_null()) (restricts ? restrictions[at.key()] : in_body) = at.value();
   }
-  return QueryReader(kind, most_list).read(object);
+  return QueryReader(kind, most_list).read(object, restrictions);
 }
 
 std::string to_string(const ReadLevel& level) {

@@ -16,7 +16,7 @@ inline constexpr std::size_t kListsOfRequest = 100;
 inline constexpr std::size_t kListsOfAnswer = 20;
 
 /// `parameters`: what follows the "?" of the URL; `body`: JSON, or empty. Both have the same names, and the body wins,
-/// except that their exclusions add up.
+/// except that the exclusions, allow lists, filters and caps of both apply.
 /// `most_list`: the longest list, batch and `top`.
 [[nodiscard]] Query parse_query(Query::Kind kind, std::string_view parameters, std::string_view body,
                                 std::size_t most_list);

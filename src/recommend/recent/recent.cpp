@@ -1,0 +1,152 @@
+// See recent.hpp. The constants were chosen with `bench/recent-clicks --validate`.
+#include "recommend/recent/recent.hpp"
+
+#include <algorithm>
+#include <cmath>
+#include <numeric>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+
+#include "data/timeline/timeline.hpp"
+#include "model/adjustments.hpp"
+#include "model/losses.hpp"
+#include "setup/data/user_items.hpp"
+#include "setup/data/value_checks.hpp"
+
+namespace concerto {
+namespace {
+
+/// Fills the items and the row of `user`.
+void merge_recent(const Catalog& catalog, std::vector<RecentEntry> entries, FoldedUser& user) {
+  constexpr std::size_t kMostRecentItems = 100;
+  const DatasetOptions& rules = catalog.entry_rules();
+  const bool is_implicit = catalog.model().objective.is_implicit();
+  user.unknown_items = std::erase_if(entries, [](const RecentEntry& entry) { return entry.item == kNoRow; });
+  std::ranges::stable_sort(entries, {}, &RecentEntry::seconds);
+  std::map<RowIndex, std::pair<float, double>> merged;  // the value and the place in time, by item
+  double place = 0.0;
+  for (std::size_t k = entries.size(); k-- > 0;) {
+    const auto& [item, value, seconds, may_hide] = entries[k];
+    if (!is_implicit && !value)
+      throw Error(ErrorCode::kBadInput, "a rating model needs a value for each interaction", "recent");
+    if (k + 1 < entries.size() && (seconds == RecentEntry::kNow || seconds < entries[k + 1].seconds)) --place;
+    const bool counts = !value || rules.accepts(*value);
+    if (may_hide && hides_item(rules, value)) user.items.push_back(item);
+    if (!counts || (is_implicit && merged.size() == kMostRecentItems)) continue;
+    const float weight = rules.use_values ? value.value_or(1.0F) : 1.0F;
+    const auto [at, is_new] = merged.try_emplace(item, weight, place);
+    if (!is_new && rules.use_values && rules.duplicates == Duplicates::kSum) at->second.first += weight;
+  }
+  std::ranges::sort(user.items);
+  user.row = {1, catalog.ids(Side::kItems).size(), {0, merged.size()}, {}, {}};
+  std::vector<double> places;
+  for (const auto& [item, entry] : merged) {
+    user.row.columns.push_back(item);
+    user.row.values.push_back(entry.first);
+    places.push_back(entry.second);
+  }
+  require_weights(user.row.view(), catalog.model().objective, "recent");
+  const double recency = adjustments_of(catalog.model()).recency;
+  if (is_implicit) data::weigh_by_recency(user.row, places, recency > 0.0 ? recency : 1.0);
+}
+
+float euclidean_length(std::span<const float> row) {
+  return static_cast<float>(std::sqrt(std::inner_product(row.begin(), row.end(), row.begin(), 0.0)));
+}
+
+}  // namespace
+
+void RecentUser::apply_to(ListRequest& request) const {
+  request.folded = &user.factors;
+  request.folded_row = 0;
+  request.history = user.items;
+}
+
+RecentUser blend_recent(const Catalog& catalog, FactorTable earlier, std::span<const RowIndex> history,
+                        std::vector<RecentEntry> entries, const FoldIn& solve, Backend& backend) {
+  constexpr float kLargestWeight = 2.0F;
+  constexpr float kRatingsOfHalfWeight = 10.0F;
+  RecentUser blend{{std::move(earlier), {history.begin(), history.end()}}};
+  merge_recent(catalog, std::move(entries), blend.user);
+  const auto count = static_cast<float>(blend.user.row.columns.size());
+  if (count == 0.0F) return blend;
+
+  const Objective& objective = catalog.model().objective;
+  FactorTable& factors = blend.user.factors;
+  const std::span<float> own = factors.row(0).first(factors.rank() - loss_of(objective).reserved_factors);
+  const float length = euclidean_length(own);
+  if (length == 0.0F) {
+    factors = solve(backend, blend.user.row.view(), nullptr);
+    blend.of_recent = 1.0F;
+    return blend;
+  }
+  // Ratings pull the user away from the earlier factors, which keeps the scores on the scale of the ratings. For
+  // clicks, the two directions are added, and the user keeps their length.
+  const FactorTable folded = solve(backend, blend.user.row.view(), objective.is_implicit() ? nullptr : &factors);
+  const float folded_length = euclidean_length(folded.row(0).first(own.size()));
+  if (folded_length == 0.0F) return blend;
+  const float weight = objective.is_implicit() ? std::min(std::sqrt(count), kLargestWeight) * length / folded_length
+                                               : count / kRatingsOfHalfWeight;
+  for (std::size_t k = 0; k < own.size(); ++k) own[k] += weight * folded.row(0)[k];
+  blend.of_earlier =
+      objective.is_implicit() ? length / std::max(euclidean_length(own), 1e-6F * length) : 1.0F / (1.0F + weight);
+  blend.of_recent = weight * blend.of_earlier;
+  for (float& value : own) value *= blend.of_earlier;
+  for (float& bias : factors.biases()) bias = blend.of_earlier * bias + blend.of_recent * folded.bias(0);
+  return blend;
+}
+
+RecentBatch::RecentBatch(const Catalog& catalog, const RawRatings& recent, const std::string& name, FoldIn solve,
+                         Backend& backend, const Log& log)
+    : catalog_(catalog),
+      backend_(backend),
+      solve_(std::move(solve)),
+      ids_(ids_of(recent.users)),
+      stored_(catalog.shape(ids_.size())),
+      entries_(ids_.size()) {
+  const std::vector<double> seconds = data::seconds_of(recent.times);
+  std::size_t unknown = 0;
+  for (std::size_t k = 0; k < recent.size(); ++k) {
+    const std::string id = recent.users.text(recent.users.values[k]);
+    RowIndex user = ids_.find(id).value();
+    if (const auto row = catalog.find(Side::kUsers, id)) user = known_.emplace(*row, user).first->second;
+    RecentEntry& entry = entries_[user].emplace_back();
+    entry.item = catalog.find(Side::kItems, recent.items.text(recent.items.values[k])).value_or(kNoRow);
+    if (!recent.values.empty()) entry.value = recent.values[k];
+    if (!seconds.empty() && seconds[k] > data::kUndated) entry.seconds = seconds[k];
+    unknown += entry.item == kNoRow ? 1 : 0;
+  }
+  if (unknown > 0)
+    log.warn(fmt::format("{}: {} of {} interactions are ignored, because the model does not know their items", name,
+                         unknown, recent.size()));
+  std::vector<RowIndex> rows;
+  rows.reserve(known_.size());
+  for (const auto& [row, user] : known_) rows.push_back(row);
+  const FactorTable known = gather_users(catalog.model(), rows);
+  for (RowIndex k = 0; k < known.rows(); ++k) copy_factors(known, k, stored_, known_[rows[k]]);
+}
+
+void RecentBatch::apply_to(ListRequest& request) {
+  const auto known = known_.find(request.row);
+  const std::optional<RowIndex> user = known != known_.end()   ? known->second
+                                       : request.row != kNoRow ? ids_.find(catalog_.ids(Side::kUsers).text(request.row))
+                                                               : ids_.find(request.id);
+  if (!user) return;
+  if (!blended_.contains(*user)) {
+    FactorTable earlier = request.folded != nullptr ? gather_factors(*request.folded, {&request.folded_row, 1})
+                                                    : gather_factors(stored_, {&*user, 1});
+    blended_.emplace(*user, blend_recent(catalog_, std::move(earlier), request.history, std::move(entries_[*user]),
+                                         solve_, backend_));
+  }
+  blended_.at(*user).apply_to(request);
+}
+
+FoldIn fold_in_of_model(const FactorSource& source, Backend& backend) {
+  return prepare_fold_in(source, backend, [&](std::span<const RowIndex> cold_items) {
+    return gram_without(trained_items(source.catalog().model()), cold_items, backend);
+  });
+}
+
+}  // namespace concerto

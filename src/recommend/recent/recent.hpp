@@ -1,0 +1,68 @@
+// Blends a user's factors with interactions that are newer than the model.
+#pragma once
+
+#include <limits>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "recommend/lists.hpp"
+#include "recommend/one_history.hpp"
+
+namespace concerto {
+
+struct RecentEntry {
+  static constexpr double kNow = std::numeric_limits<double>::infinity();
+
+  RowIndex item = kNoRow;  ///< An unknown item is ignored.
+  std::optional<float> value{};
+  double seconds = kNow;  ///< Entries without a time are the newest, and their order counts.
+  bool may_hide = true;
+};
+
+/// Whether an interaction keeps its item out of the user's list. With model.repeats, only a dislike does.
+[[nodiscard]] inline bool hides_item(const DatasetOptions& rules, std::optional<float> value) {
+  return !rules.keeps_repeats || (value && !rules.accepts(*value) && rules.hides_rejected());
+}
+
+struct RecentUser {
+  FoldedUser user;  ///< Its items include those of the request's history, and its row has the recent entries.
+  /// The weights of the earlier factors and of the folded recent entries in the result.
+  float of_earlier = 1.0F;
+  float of_recent = 0.0F;
+
+  void apply_to(ListRequest& request) const;
+};
+
+/// `earlier` has one row, which is zero for an unknown user. Throws Error{kBadInput} for values that the model cannot
+/// use.
+[[nodiscard]] RecentUser blend_recent(const Catalog& catalog, FactorTable earlier, std::span<const RowIndex> history,
+                                      std::vector<RecentEntry> entries, const FoldIn& solve, Backend& backend);
+
+/// The same for all users of a file or a table.
+class RecentBatch {
+ public:
+  /// The catalog's model has its factors. Messages call the interactions `name`.
+  RecentBatch(const Catalog& catalog, const RawRatings& recent, const std::string& name, FoldIn solve, Backend& backend,
+              const Log& log);
+
+  [[nodiscard]] const IdMap& users() const noexcept { return ids_; }
+  /// Gives a request the blended factors of its user, if the user has recent entries. They last as long as this object.
+  void apply_to(ListRequest& request);
+
+ private:
+  const Catalog& catalog_;
+  Backend& backend_;
+  FoldIn solve_;
+  IdMap ids_;
+  std::map<RowIndex, RowIndex> known_;  // the row in `ids_`, by the model's row
+  FactorTable stored_;                  // by row of `ids_`, like the next two
+  std::vector<std::vector<RecentEntry>> entries_;
+  std::map<RowIndex, RecentUser> blended_;
+};
+
+/// prepare_fold_in for a source whose model has its item factors.
+[[nodiscard]] FoldIn fold_in_of_model(const FactorSource& source, Backend& backend);
+
+}  // namespace concerto

@@ -1,0 +1,57 @@
+// See from_events.hpp.
+#include "recommend/update/from_events.hpp"
+
+#include "concerto/base/error.hpp"
+
+#include "data/event_store/interactions.hpp"
+#include "model/lineage.hpp"
+#include "recommend/histories.hpp"
+#include "recommend/update/removal.hpp"
+#include "setup/provenance.hpp"
+
+namespace concerto {
+
+Model updated_from_events(const Model& old, const std::string& address, const UpdateData& data, ThreadPool& pool,
+                          const Log& log) {
+  EventStore store(address);
+  const EventMark mark = event_mark_of(old.trained_json);
+  const EventPosition position = store.position_of(mark);
+  if (position == 0 && !mark.store.empty())
+    log.warn("the model has learned from another event store, and now follows " + store.address() + " from its start");
+  StoredInteractions stored = read_interactions(store, position, EventStore::kEnd,
+                                                {entry_rules(old, std::nullopt), !old.objective.is_implicit()}, log);
+  const EventState state = stored.state;
+  if (position > 0 && position < state.pruned)
+    throw Error(ErrorCode::kBadInput,
+                "events that this model lacks were pruned; update a newer version, or train again", store.address());
+  if (position > state.head)
+    throw Error(ErrorCode::kBadInput,
+                "the store is older than the model; if it was restored from a backup, start a server on both first",
+                store.address());
+
+  std::vector<std::string> erased;
+  for (const auto& [user, erasure] : state.erasures) {
+    const std::optional<RowIndex> row = old.user_ids.find(user);
+    const bool is_known = row ? old.user_ids.is_used(*row) || erasure.position > position
+                              : old.seen && old.seen->untrained.other_users.find(user);
+    if (is_known && erasure.hides_user_at(position)) erased.push_back(user);
+  }
+  std::optional<Model> model;
+  if (!erased.empty()) model = without_ids(old, erased, {}, pool, log);
+
+  RawRatings added = data.added;
+  add_interactions(added, std::move(stored));
+  if (added.size() > 0) {
+    RawRatings history = data.history != nullptr ? *data.history : RawRatings();
+    add_interactions(history, {{}, state});
+    model = updated_model(
+        model ? *model : old,
+        {added, data.added.size() > 0 ? data.name : store.address(), data.history != nullptr ? &history : nullptr},
+        pool, log);
+  }
+  if (!model) model.emplace(old).lineage = Lineage::derived_from(old.lineage);
+  model->trained_json = with_event_mark(provenance_of_change(model->trained_json), {store.name(), state.head});
+  return *std::move(model);
+}
+
+}  // namespace concerto

@@ -1,0 +1,373 @@
+// Translates a query into requests for lists, and the results into JSON.
+#include "serve/answers/answers.hpp"
+
+#include <algorithm>
+#include <map>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+
+#include "data/event_store/interactions.hpp"
+#include "recommend/audience/audience.hpp"
+#include "recommend/cold_rows.hpp"
+#include "recommend/lists.hpp"
+#include "serve/answers/browsing.hpp"
+#include "serve/answers/json_parts.hpp"
+#include "serve/requests/requests.hpp"
+#include "setup/json_text.hpp"
+
+namespace concerto::serve {
+namespace {
+
+bool lists_items(const Query& query) {
+  return query.kind == Query::Kind::kRecommend || query.kind == Query::Kind::kSimilar;
+}
+
+/// What a list or a user's scores are made of.
+class Answerer {
+ public:
+  /// Counts its recommendations in `counts`.
+  Answerer(const Question& question, Backend& backend, Answer& counts)
+      : counts_(counts),
+        query_(question.query),
+        live_(question.reading.live),
+        view_(*question.reading.view),
+        catalog_(view_.catalog()),
+        backend_(backend),
+        deadline_(question.deadline),
+        side_(query_.side()),
+        folded_(query_.asks.size()),
+        recent_(query_.asks.size()) {
+    requests.reserve(query_.asks.size());
+    try {
+      for (RowIndex place = 0; place < query_.asks.size(); ++place) requests.push_back(request_of(place));
+    } catch (const Error& error) {
+      if (error.code() != ErrorCode::kBadInput) throw;
+      throw Refusal(422, "invalid", error.what());
+    }
+  }
+
+  /// Returns the members of the answer. It makes the lists unless they have been set.
+  [[nodiscard]] std::string members() {
+    const auto check_time = [this] { require_time(deadline_); };
+    try {
+      if (query_.kind == Query::Kind::kAudience) lists = make_audiences(view_, requests, check_time);
+      if (lists.empty() && lists_items(query_)) lists = make_lists(view_, side_, requests, check_time);
+    } catch (const Error& error) {
+      if (error.where() != "fallback") throw;
+      throw Refusal(422, "invalid",
+                    "fallback=popular requires the interaction counts of the items, which this older model does not "
+                    "store; retrain the model");
+    }
+    if (lists.empty()) subjects_ = subjects_of(view_, side_, requests);
+    if (!query_.is_batch) return result(0);
+    std::string results;
+    for (RowIndex place = 0; place < query_.asks.size(); ++place) add_element(results, "{" + result(place) + "}");
+    return fmt::format(R"("results":[{}])", results);
+  }
+
+  std::vector<ListRequest> requests;  ///< by ask, like the next
+  std::vector<ItemList> lists;
+
+ private:
+  /// The members of one result.
+  [[nodiscard]] std::string result(RowIndex place) {
+    const Ask& ask = query_.asks[place];
+    const Lack lack = lists.empty() ? subjects_.lacks[place] : lists[place].lack;
+    std::string text = fmt::format(R"("{}":{},)", noun(), ask.id ? id_text(*ask.id) : "null");
+    if (query_.kind == Query::Kind::kHistory && (lack != Lack::kUnknownId || !events_of(ask).empty()))
+      return text + history_members(view_, requests[place].row, events_of(ask), ask.top);
+    if (lack != Lack::kNone && !ask.falls_back) {
+      if (!query_.is_batch) throw refusal_for(lack, ask);
+      const Refusal refusal = refusal_for(lack, ask);
+      return text + error_member(refusal.code(), refusal.what());
+    }
+    text += fmt::format(R"("{}":[{}])", query_.kind == Query::Kind::kAudience ? "users" : "items",
+                        lists.empty() ? scores_of(place) : elements_of(lists[place]));
+    if (lack != Lack::kNone) text += R"(,"fallback":"popular")";
+    counts_.lists += query_.kind == Query::Kind::kRecommend ? 1 : 0;
+    counts_.fallbacks += query_.kind == Query::Kind::kRecommend && lack != Lack::kNone ? 1 : 0;
+    const std::size_t unknown = folded_[place].unknown_items + recent_[place].user.unknown_items +
+                                look_up(ask.allow).unknown + look_up(ask.exclude).unknown;
+    return unknown > 0 ? fmt::format(R"({},"unknown_items":{})", text, unknown) : text;
+  }
+
+  struct FoundItems {
+    std::vector<RowIndex> rows;  ///< ascending, each once
+    std::size_t unknown = 0;
+  };
+
+  [[nodiscard]] const char* noun() const { return side_ == Side::kItems ? "item" : "user"; }
+
+  /// A list of ids is looked up once, however many asks share it.
+  [[nodiscard]] const FoundItems& look_up(const Ids& ids) {
+    const auto [at, is_new] = found_.try_emplace(ids.get());
+    FoundItems& found = at->second;
+    if (!is_new || !ids) return found;
+    for (const std::string& id : *ids) {
+      if (const auto row = catalog_.find(Side::kItems, id)) found.rows.push_back(*row);
+    }
+    found.unknown = ids->size() - found.rows.size();
+    std::ranges::sort(found.rows);
+    found.rows.erase(std::unique(found.rows.begin(), found.rows.end()), found.rows.end());
+    return found;
+  }
+
+  [[nodiscard]] ListRequest request_of(RowIndex place) {
+    const Ask& ask = query_.asks[place];
+    ListRequest request{.exclude = look_up(ask.exclude).rows,
+                        .allow = ask.allow ? &look_up(ask.allow).rows : nullptr,
+                        .top = ask.top,
+                        .include_seen = ask.include_seen,
+                        .falls_back = ask.falls_back,
+                        .where = ask.where.get(),
+                        .caps = ask.caps};
+    for (const ItemCap& cap : ask.caps) (void)catalog_.required_table().values(cap.column);
+    for (std::size_t k = 0; ask.where && k < ask.where->size(); ++k)
+      (void)catalog_.required_table().values((*ask.where)[k].column);
+    if (ask.id && !(side_ == Side::kUsers && live_.erased.contains(*ask.id))) {
+      request.row = catalog_.find(side_, *ask.id).value_or(kNoRow);
+      request.id = *ask.id;
+    }
+    if (query_.kind == Query::Kind::kAudience) request.exclude = absent_users(ask);
+    if (side_ == Side::kItems || query_.kind == Query::Kind::kHistory) return request;
+    if (ask.history || (ask.features && !is_warm(catalog_.model(), Side::kUsers, request.row))) fold_in(place, request);
+    if (ask.recent || !events_of(ask).empty()) add_recent(place, request);
+    return request;
+  }
+
+  [[nodiscard]] std::span<const StoredEvent> events_of(const Ask& ask) const {
+    const auto found = ask.id ? live_.events.find(*ask.id) : live_.events.end();
+    return found != live_.events.end() ? found->second : std::span<const StoredEvent>();
+  }
+
+  [[nodiscard]] EventValues event_values() const {
+    return {catalog_.entry_rules(), !catalog_.model().objective.is_implicit()};
+  }
+
+  /// Whether a stored event keeps its item out of its user's list, as a seen item of the model would.
+  [[nodiscard]] bool is_seen(const Ask& ask, std::optional<float> value) const {
+    return value && !ask.include_seen && !catalog_.includes_seen() && hides_item(catalog_.entry_rules(), value);
+  }
+
+  [[nodiscard]] std::span<const RowIndex> absent_users(const Ask& ask) {
+    std::vector<RowIndex>& rows = absent_.emplace_back();
+    const auto add = [&](const std::string& user) {
+      rows.push_back(catalog_.find(Side::kUsers, user).value_or(kNoRow));
+    };
+    std::ranges::for_each(live_.erased, add);
+    const EventValues values = event_values();
+    for (const StoredEvent& event : events_of(ask)) {
+      if (is_seen(ask, values.value_of(event))) add(event.user);
+    }
+    std::ranges::sort(rows);
+    return rows;
+  }
+
+  /// A history replaces the stored user, so the stored events then only count as seen.
+  void add_recent(RowIndex place, ListRequest& request) {
+    require_time(deadline_);
+    const Ask& ask = query_.asks[place];
+    const EventValues values = event_values();
+    const auto entry_of = [&](const StoredEvent& event) {
+      return RecentEntry{catalog_.find(Side::kItems, event.item).value_or(kNoRow), values.value_of(event),
+                         event.time > 0 ? 1e-6 * static_cast<double>(event.time) : RecentEntry::kNow};
+    };
+    std::vector<RecentEntry> entries;
+    std::vector<RowIndex> hidden(request.history.begin(), request.history.end());
+    for (const StoredEvent& event : events_of(ask)) {
+      RecentEntry entry = entry_of(event);
+      if (entry.item == kNoRow || !entry.value) continue;
+      if (is_seen(ask, entry.value)) hidden.push_back(entry.item);
+      entry.may_hide = false;
+      if (!ask.history) entries.push_back(entry);
+    }
+    for (const StoredEvent& event : ask.recent ? *ask.recent : std::span<const StoredEvent>()) {
+      if (const std::string problem = values.problem_of(event); !problem.empty())
+        throw Refusal(422, "invalid", "recent: " + problem);
+      if (const RecentEntry entry = entry_of(event); entry.value) entries.push_back(entry);
+    }
+    recent_[place] = blend_recent(catalog_, subjects_of(view_, side_, {&request, 1}).factors, hidden,
+                                  std::move(entries), view_.fold_in(backend_), backend_);
+    recent_[place].apply_to(request);
+  }
+
+  void fold_in(RowIndex place, ListRequest& request) {
+    const Ask& ask = query_.asks[place];
+    const std::span<const HistoryEntry> history = ask.history ? *ask.history : std::span<const HistoryEntry>();
+    require_time(deadline_);
+    const bool is_implicit = catalog_.model().objective.is_implicit();
+    if (!is_implicit && !std::ranges::all_of(history, [](const HistoryEntry& one) { return one.value.has_value(); })) {
+      throw Refusal(422, "invalid",
+                    R"(this model requires ratings; POST a history whose elements are {"item": ID, "value": NUMBER})");
+    }
+    const FoldIn& solve = view_.fold_in(backend_);
+    const FoldIn own =
+        ask.features ? with_user_features(solve, catalog_.model(), *ask.features) : FoldIn(std::cref(solve));
+    folded_[place] = fold_in_one(catalog_, history, own, backend_);
+    request.folded = &folded_[place].factors;
+    request.history = folded_[place].items;
+  }
+
+  [[nodiscard]] Refusal refusal_for(Lack lack, const Ask& ask) const {
+    if (lack == Lack::kNoInteractions && ask.history) {
+      return {422, "no_entries",
+              "the history has no interactions that the model can use, and it replaces the stored user; pass new "
+              "clicks of a known user as recent, or pass fallback=popular"};
+    }
+    if (lack == Lack::kNoInteractions) {
+      return {422, "no_entries",
+              "this user has no interactions that the model can use; pass fallback=popular to recommend popular items"};
+    }
+    const char* const remedy = side_ == Side::kUsers && query_.kind != Query::Kind::kHistory
+                                   ? "; pass the user's history, or fallback=popular to recommend popular items"
+                                   : "";
+    return {404, fmt::format("unknown_{}", noun()), fmt::format("the model does not know this {}{}", noun(), remedy)};
+  }
+
+  [[nodiscard]] std::string elements_of(const ItemList& list) const {
+    std::string text;
+    for (std::size_t k = 0; k < list.items.size(); ++k) {
+      const std::string name = query_.kind == Query::Kind::kAudience
+                                   ? R"("user":)" + id_text(catalog_.ids(Side::kUsers).text(list.items[k]))
+                                   : item_members(catalog_, list.items[k]);
+      add_element(text, fmt::format(R"({{{},"score":{}}})", name,
+                                    number_text(static_cast<float>(list.scores[k] + list.offset))));
+    }
+    return text;
+  }
+
+  [[nodiscard]] std::string scores_of(RowIndex place) {
+    require_time(deadline_);
+    const double offset = catalog_.model().objective.mean + subjects_.factors.bias(place);
+    const Ids& ids = query_.asks[place].items;
+    const std::vector<RowIndex>& rows = look_up(ids).rows;
+    const FactorTable items = view_.factors(Side::kItems, rows);
+    const std::span<const float> user = subjects_.factors.row(place);
+    std::optional<Reasons> reasons;
+    if (query_.kind == Query::Kind::kExplain)
+      reasons.emplace(view_, requests[place].row, folded_[place].row, recent_[place], backend_);
+    std::string text;
+    for (const std::string& id : *ids) {
+      std::string score = "null";
+      const std::optional<RowIndex> row = catalog_.find(Side::kItems, id);
+      if (row) {
+        const auto at = static_cast<RowIndex>(std::ranges::lower_bound(rows, *row) - rows.begin());
+        double sum = offset + items.bias(at);
+        for (std::size_t k = 0; k < user.size(); ++k) sum += static_cast<double>(user[k]) * items.row(at)[k];
+        score = number_text(static_cast<float>(sum));
+        if (reasons) score += reasons->member_for(*row, query_.asks[place].top, deadline_);
+      }
+      add_element(text, fmt::format(R"({{{},"score":{}}})", item_members(catalog_, row.value_or(kNoRow), &id), score));
+    }
+    return text;
+  }
+
+  Answer& counts_;
+  const Query& query_;
+  const LiveUsers& live_;
+  const View& view_;
+  const Catalog& catalog_;
+  Backend& backend_;
+  Deadline deadline_;
+  Side side_;
+  std::map<const void*, FoundItems> found_;
+  std::vector<FoldedUser> folded_;  ///< by ask, like the next two
+  std::vector<RecentUser> recent_;
+  Subjects subjects_;  ///< for scores
+  std::vector<std::vector<RowIndex>> absent_;
+};
+
+std::string factors_member(const Reading& reading, Side side, const std::vector<std::string>& ids) {
+  const View& view = *reading.view;
+  const auto find = [&](const std::string& id) {
+    return side == Side::kUsers && reading.live.erased.contains(id) ? std::nullopt : view.catalog().find(side, id);
+  };
+  std::vector<RowIndex> rows;
+  for (const std::string& id : ids) {
+    if (const auto row = find(id)) rows.push_back(*row);
+  }
+  const FactorTable table = view.factors(side, rows);
+  const char* const word = side == Side::kUsers ? "user" : "item";
+  std::string elements;
+  RowIndex next = 0;
+  for (const std::string& id : ids) {
+    std::string rest = R"("factors":null,"bias":null)";
+    if (find(id)) {
+      std::string values;
+      for (const float value : table.row(next)) add_element(values, number_text(value));
+      rest = fmt::format(R"("factors":[{}],"bias":{})", values, number_text(table.bias(next++)));
+    }
+    add_element(elements, fmt::format(R"({{"{}":{},{}}})", word, id_text(id), rest));
+  }
+  return fmt::format(R"("{}s":[{}])", word, elements);
+}
+
+/// Returns an empty string for a query that needs an Answerer.
+std::string plain_members(const Query& query, const Reading& reading) {
+  if (query.kind == Query::Kind::kModel) return model_members(reading);
+  if (query.kind == Query::Kind::kItems)
+    return found_items(reading.view->catalog(), query.search, query.asks.front().top);
+  if (query.kind != Query::Kind::kFactors) return {};
+  return fmt::format(R"({},{},"mean":{})", factors_member(reading, Side::kUsers, query.users),
+                     factors_member(reading, Side::kItems, query.items),
+                     reading.view->catalog().model().objective.mean);
+}
+
+/// If this fails, each answerer ranks alone and gets its own error.
+void rank_for_all(const View& view, Side side, std::span<Answerer* const> answerers, Deadline deadline) try {
+  std::vector<ListRequest> requests;
+  for (const Answerer* one : answerers) requests.insert(requests.end(), one->requests.begin(), one->requests.end());
+  std::vector<ItemList> lists = make_lists(view, side, requests, [deadline] { require_time(deadline); });
+  auto next = std::make_move_iterator(lists.begin());
+  for (Answerer* one : answerers) {
+    one->lists.assign(next, next + std::ssize(one->requests));
+    next += std::ssize(one->requests);
+  }
+} catch (const std::exception&) {
+  for (Answerer* one : answerers) one->lists.clear();
+}
+
+}  // namespace
+
+std::string error_member(const std::string& code, const std::string& message) {
+  return fmt::format(R"("error":{{"code":"{}","message":{}}})", code, json_quote(message));
+}
+
+std::vector<Answer> answer(std::span<const Question> questions, Backend& backend) {
+  std::vector<Answer> answers(questions.size());
+  std::vector<std::optional<Answerer>> answerers(questions.size());
+  const auto for_each_open = [&](const auto& step) {
+    for (std::size_t k = 0; k < questions.size(); ++k) {
+      try {
+        if (!answers[k].error) step(questions[k], answerers[k], answers[k]);
+      } catch (const std::exception&) {
+        answers[k].error = std::current_exception();
+      }
+    }
+  };
+  std::map<std::pair<const View*, Side>, std::vector<Answerer*>> groups;
+  Deadline last{};
+  for_each_open([&](const Question& question, std::optional<Answerer>& answerer, Answer& made) {
+    made.body = plain_members(question.query, question.reading);
+    if (!made.body.empty()) return;
+    answerer.emplace(question, backend, made);
+    if (lists_items(question.query)) groups[{question.reading.view.get(), question.query.side()}].push_back(&*answerer);
+    last = std::max(last, question.deadline);
+  });
+  for (const auto& [key, group] : groups) {
+    if (group.size() > 1) rank_for_all(*key.first, key.second, group, last);
+  }
+  for_each_open([](const Question& question, std::optional<Answerer>& answerer, Answer& made) {
+    const Reading& reading = question.reading;
+    made.body = fmt::format(R"({{{},"level":"{}","version":{},"lag":{},"age_seconds":{:.3f}}})",
+                            answerer ? answerer->members() : made.body, to_string(question.query.level),
+                            id_text(reading.version), reading.lag, reading.age_seconds) +
+                '\n';
+  });
+  return answers;
+}
+
+}  // namespace concerto::serve

@@ -1,0 +1,140 @@
+// See browsing.hpp.
+#include "serve/answers/browsing.hpp"
+
+#include <numeric>
+
+#include "data/features/cells.hpp"
+#include "data/timeline/timeline.hpp"
+#include "model/adjustments.hpp"
+#include "model/losses.hpp"
+#include "recommend/explained_score.hpp"
+#include "recommend/histories.hpp"
+#include "serve/answers/json_parts.hpp"
+
+namespace concerto::serve {
+namespace {
+
+/// Rows are in random order, so the first ones are a sample.
+std::string example_ids(const IdMap& ids, const std::set<std::string>& erased) {
+  constexpr std::size_t kExamples = 8;
+  std::vector<std::string> examples;
+  for (RowIndex row = 0; row < ids.size() && examples.size() < kExamples; ++row) {
+    if (ids.is_used(row) && !erased.contains(ids.text(row))) examples.push_back(id_text(ids.text(row)));
+  }
+  return fmt::format("[{}]", fmt::join(examples, ","));
+}
+
+}  // namespace
+
+std::string model_members(const Reading& reading) {
+  constexpr std::size_t kMostShownValues = 200;
+  constexpr std::size_t kMostShownColumns = 20;
+  const Catalog& catalog = reading.view->catalog();
+  const Model& model = catalog.model();
+  std::vector<std::string> columns = catalog.table() ? catalog.table()->category_columns() : std::vector<std::string>();
+  columns.resize(std::min<std::size_t>(columns.size(), kMostShownColumns));
+  std::string categories;
+  for (const std::string& column : columns) {
+    const std::vector<std::string>& texts = catalog.table()->values(column).texts;
+    if (texts.size() > kMostShownValues) continue;
+    std::string values;
+    for (const std::string& text : texts) add_element(values, id_text(text));
+    add_element(categories, fmt::format("{}:[{}]", id_text(column), values));
+  }
+  return fmt::format(
+      R"("users":{},"items":{},"factors":{},"loss":"{}","highest_rating":{},"overlap":{:.4g},"example_users":{},"example_items":{},"categories":{{{}}})",
+      model.user_ids.used(), model.item_ids.used(), catalog.shape(0).rank, loss_of(model.objective).name,
+      model.objective.is_implicit() ? "null" : number_text(model.highest_value), reading.view->overlap,
+      example_ids(model.user_ids, reading.live.erased), example_ids(model.item_ids, {}), categories);
+}
+
+std::string found_items(const Catalog& catalog, const std::string& search, std::uint32_t top) {
+  const IdMap& ids = catalog.ids(Side::kItems);
+  std::string scratch;
+  const std::string lowered(category_token(search.substr(0, 200), scratch));
+  CellSplitter splitter;
+  const data::Fields& words = splitter.split(lowered, ' ');
+  const RowIndex named = catalog.find(Side::kItems, search).value_or(kNoRow);
+  std::vector<RowIndex> found = ids.used_rows();
+  std::erase_if(found, [&](RowIndex item) {
+    if (search.empty() || item == named) return false;
+    const std::string name = catalog.title(item).empty() ? ids.text(item) : std::string(catalog.title(item));
+    const std::string_view text = category_token(name, scratch);
+    return std::ranges::any_of(words,
+                               [text](std::string_view word) { return text.find(word) == std::string_view::npos; });
+  });
+  const std::vector<std::uint32_t>& counts = catalog.model().item_counts;
+  std::vector<RowIndex> best(std::min<std::size_t>(top, found.size()));
+  const auto merit = [&](RowIndex item) { return std::tuple(item == named, counts.empty() ? 0 : counts[item], item); };
+  std::ranges::partial_sort_copy(found, best, std::greater(), merit, merit);
+  std::string text;
+  for (const RowIndex item : best) add_element(text, '{' + item_members(catalog, item) + '}');
+  return fmt::format(R"("items":[{}],"count":{})", text, found.size());
+}
+
+std::string history_members(const View& view, RowIndex user, std::span<const StoredEvent> events, std::uint32_t top) {
+  const Catalog& catalog = view.catalog();
+  std::string text;
+  for (auto event = events.rbegin(); event != events.rend() && top > 0; ++event, --top) {
+    std::string members = item_members(catalog, catalog.find(Side::kItems, event->item).value_or(kNoRow), &event->item);
+    if (!event->type.empty()) members += R"(,"type":)" + id_text(event->type);
+    if (event->value) members += R"(,"value":)" + number_text(*event->value);
+    add_element(text,
+                fmt::format(R"({{{},"time":{},"recent":true}})", members, static_cast<double>(event->time) / 1e6));
+  }
+  const Model& model = view.with_histories();
+  const CompressedRows all = model.seen && user != kNoRow ? model.seen->trained.rows : CompressedRows();
+  std::vector<EntryIndex> entries(all.rows > 0 ? all.count(user) : 0);
+  if (!entries.empty()) std::iota(entries.begin(), entries.end(), all.offsets[user]);
+  const auto time_of = [&seconds = adjustments_of(model).seconds](EntryIndex e) {
+    return seconds ? (*seconds)[e] : data::kUndated;
+  };
+  std::ranges::stable_sort(entries, std::greater(), [&](EntryIndex e) { return std::pair(time_of(e), all.value(e)); });
+  for (const EntryIndex e : std::span(entries).first(std::min<std::size_t>(top, entries.size()))) {
+    std::string members = item_members(catalog, all.columns[e]);
+    if (!model.values_ignored) members += R"(,"value":)" + number_text(all.value(e));
+    if (time_of(e) > data::kUndated) members += fmt::format(R"(,"time":{})", time_of(e));
+    add_element(text, '{' + members + '}');
+  }
+  return fmt::format(R"("items":[{}],"count":{},"is_complete":{})", text, events.size() + entries.size(),
+                     model.seen != nullptr);
+}
+
+Reasons::Reasons(const View& view, RowIndex user, const CompressedMatrix& history, const RecentUser& recent,
+                 Backend& backend)
+    : view_(view), backend_(backend) {
+  const auto add = [&](const CompressedMatrix& row, float weight) {
+    if (!row.columns.empty()) parts_.push_back({row, weight, view.fold_in(backend)(backend, row.view(), nullptr)});
+  };
+  const bool is_stored = history.rows == 0 && user != kNoRow;
+  if (is_stored && !view.with_histories().seen)
+    throw Refusal(
+        422, "invalid",
+        "the model does not store the interactions of its users; pass a history, or train with output.keep_seen");
+  add(is_stored ? stored_history(view.with_histories(), user) : history, recent.of_earlier);
+  add(recent.user.row, recent.of_recent);
+}
+
+std::string Reasons::member_for(RowIndex item, std::uint32_t top, Deadline deadline) const {
+  require_time(deadline);
+  const bool adds_up = loss_of(view_.catalog().model().objective).explanations_add_up;
+  std::map<RowIndex, double> by_item;
+  for (const auto& [row, weight, user] : parts_) {
+    const std::vector<double> parts =
+        explain_entries(view_, row.view(), user.row(0), item, [this] { return view_.gram(backend_); });
+    for (std::size_t k = 0; k < parts.size(); ++k) {
+      double& sum = by_item[row.columns[k]];
+      sum = adds_up ? sum + weight * parts[k] : parts[k];
+    }
+  }
+  std::vector<std::pair<RowIndex, double>> best(by_item.begin(), by_item.end());
+  std::ranges::stable_sort(best, std::greater(), &std::pair<RowIndex, double>::second);
+  best.resize(std::min<std::size_t>(best.size(), top));
+  std::string text;
+  for (const auto& [other, part] : best)
+    add_element(text, fmt::format(R"({{{},"{}":{}}})", item_members(view_.catalog(), other),
+                                  adds_up ? "adds" : "cosine", number_text(static_cast<float>(part))));
+  return fmt::format(R"(,"because":[{}])", text);
+}
+
+}  // namespace concerto::serve

@@ -1,0 +1,38 @@
+// The pieces of which answers are written.
+#pragma once
+
+#include <algorithm>
+#include <cmath>
+
+#include <fmt/format.h>
+
+#include "recommend/catalog.hpp"
+#include "setup/json_text.hpp"
+
+namespace concerto::serve {
+
+/// With the fewest digits that give this float again.
+inline std::string number_text(float value) {
+  return std::isfinite(value) ? fmt::format("{}", value) : "null";
+}
+
+/// Most ids need no escaping.
+inline std::string id_text(const std::string& id) {
+  const auto is_plain = [](char letter) { return letter >= ' ' && letter <= '~' && letter != '"' && letter != '\\'; };
+  return std::ranges::all_of(id, is_plain) ? '"' + id + '"' : json_quote(id);
+}
+
+inline void add_element(std::string& list, const std::string& element) {
+  if (!list.empty()) list += ',';
+  list += element;
+}
+
+/// Returns the id of an item, and its title if it has one. `id` replaces the model's, and the item may then be kNoRow.
+inline std::string item_members(const Catalog& catalog, RowIndex item, const std::string* id = nullptr) {
+  std::string text = R"("item":)" + id_text(id != nullptr ? *id : catalog.ids(Side::kItems).text(item));
+  if (item != kNoRow && !catalog.title(item).empty())
+    text += R"(,"title":)" + id_text(std::string(catalog.title(item)));
+  return text;
+}
+
+}  // namespace concerto::serve

@@ -1,0 +1,107 @@
+// The page that shows a model. All of its data comes from routes that check the token.
+let model = null;
+let clicks = [];
+let previous = null;  // The items of the last list of this user, to mark the new ones.
+const latestLoads = new Map();
+
+const nameOf = item => item.title ?? item.item;
+const remark = text => element("li", {class: "soft small"}, text);
+
+// Shows the rows of the latest call for a list, whichever answer arrives last.
+async function load(list, makeRows) {
+  latestLoads.set(list, makeRows);
+  const rows = await makeRows().catch(error => [remark(error.message)]);
+  if (latestLoads.get(list) === makeRows) byId(list).replaceChildren(...(rows.length ? rows : [remark("No items.")]));
+}
+
+function row(item, note = "", kind = "") {
+  return element("li", {class: kind},
+    element("button", {class: "name", title: `Item ${item.item}`, click: () => toggleClick(item)}, nameOf(item)),
+    element("button", {class: "small", "aria-label": `Similar to ${nameOf(item)}`, click: () => showSimilar(item)}, "similar"),
+    note && element("span", {class: "note soft"}, note));
+}
+
+function toggleClick(item) {
+  const others = clicks.filter(one => one.item !== item.item);
+  clicks = others.length < clicks.length ? others : [...clicks, item];
+  showRecommendations();
+}
+
+function showRecommendations() {
+  const note = model.highest_rating === null ? "Just clicked" : `Just rated ${model.highest_rating}`;
+  byId("clicks").replaceChildren(...clicks.map(item => row(item, `${note}. Click again to undo.`, "clicked")).reverse());
+  const who = {user: byId("user").value || null, recent: clicks.map(({item}) => ({item, value: model.highest_rating}))};
+  const where = Object.fromEntries([...byId("filters").children].filter(one => one.value).map(one => [one.name, one.value]));
+  load("recommendations", async () => {
+    const list = await ask("/recommend", {...who, where, fallback: "popular"});
+    const items = list.items.map(one => one.item);
+    const before = previous ?? items;
+    previous = items;
+    // A model that does not store its interactions has no explanations.
+    const reasons = list.fallback ? null : await ask("/explain", {...who, items, top: 2}).catch(() => null);
+    return list.items.map((item, k) => {
+      const because = (reasons?.items[k].because ?? []).filter(one => (one.adds ?? one.cosine) > 0).map(nameOf).join(" and ");
+      const why = list.fallback ? "Popular" : `${item.score.toFixed(2)}${because && `, because of ${because}`}`;
+      return row(item, why, before.includes(item.item) ? "" : "new");
+    });
+  });
+}
+
+function showUser(user) {
+  byId("user").value = user;
+  clicks = [];
+  previous = null;
+  showRecommendations();
+  load("history", async () => {
+    if (!user) return [remark("A new visitor has no earlier interactions.")];
+    const {items, count, is_complete: isComplete} = await ask("/history", {user, top: 100});
+    const noteOf = ({type, value, time}) =>
+      [type, value !== undefined && `value ${Number(value.toPrecision(3))}`, time && new Date(1000 * time).toLocaleString()];
+    const rows = items.map(item => row(item, noteOf(item).filter(Boolean).join(", ")));
+    if (count > items.length) rows.push(remark(`and ${count - items.length} more`));
+    return isComplete ? rows : [...rows, remark("This model does not store its training interactions.")];
+  });
+}
+
+function showSimilar(item) {
+  byId("browsing").textContent = `Similar to ${nameOf(item)}`;
+  byId("browsing").scrollIntoView({block: "nearest"});
+  load("items", async () => (await ask("/similar", {item: item.item})).items.map(one => row(one, `cosine ${one.score.toFixed(2)}`)));
+}
+
+function showSearch() {
+  byId("browsing").textContent = "Items";
+  load("items", async () => (await ask("/items", {search: byId("search").value, top: 15})).items.map(item => row(item)));
+}
+
+async function start() {
+  try {
+    model = await ask("/model");
+  } catch (error) {
+    byId("access").hidden = error.status !== 401 && error.status !== 403;
+    byId("problem").textContent = error.status === 401 && !byId("token").value ? "This server requires a token." : error.message;
+    if (error.status === 503) setTimeout(start, 1000);
+    return;
+  }
+  byId("problem").textContent = "";
+  byId("access").hidden = true;
+  byId("model").hidden = false;
+  byId("about").textContent = `${model.users.toLocaleString("en")} users, ${model.items.toLocaleString("en")} items, ` +
+    `${model.factors} factors, ${model.loss} loss, version ${model.version}`;
+  byId("users").replaceChildren(...[...model.example_users, ""].flatMap(user =>
+    [element("button", {click: () => showUser(user)}, user || "New visitor"), " "]));
+  byId("filters").replaceChildren(...Object.entries(model.categories).map(([name, values]) =>
+    element("select", {name, "aria-label": name, change: showRecommendations},
+      element("option", {value: ""}, `Any ${name}`), ...values.sort().map(value => element("option", {value}, value)))));
+  showUser(model.example_users[0] ?? "");
+  showSearch();
+}
+
+let typing;
+byId("search").addEventListener("input", () => {
+  clearTimeout(typing);
+  typing = setTimeout(showSearch, 150);
+});
+byId("user").addEventListener("change", () => showUser(byId("user").value.trim()));
+byId("token").addEventListener("change", start);
+start();

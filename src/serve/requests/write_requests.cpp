@@ -1,0 +1,121 @@
+// See write_requests.hpp.
+#include "serve/requests/write_requests.hpp"
+
+#include <fmt/format.h>
+
+#include "data/event_store/interactions.hpp"
+#include "data/text/ids.hpp"
+#include "serve/requests/json_fields.hpp"
+
+namespace concerto::serve {
+namespace {
+
+/// A text that the database rejects would hold up all writes behind it.
+std::string storable(std::string text, const char* name) {
+  constexpr std::size_t kLongestText = 512;
+  const auto json = [&text](Json::error_handler_t for_invalid) { return Json(text).dump(-1, ' ', false, for_invalid); };
+  const bool is_ascii = std::ranges::all_of(text, [](unsigned char letter) { return letter < 0x80; });
+  const bool is_utf8 = is_ascii || json(Json::error_handler_t::replace) == json(Json::error_handler_t::ignore);
+  if (is_utf8 && !text.empty() && text.size() <= kLongestText && !data::has_control_character(text)) return text;
+  throw unfit(fmt::format("{} must be 1 to {} bytes of UTF-8 without control characters", name, kLongestText));
+}
+
+std::string checked_id(const Catalog& catalog, Side side, const std::string& given) {
+  const char* const name = side == Side::kUsers ? "user" : "item";
+  std::string id = storable(stored_id(catalog.ids(side), storable(given, name)), name);
+  const IdType type = side == Side::kUsers ? catalog.model().user_id_type : catalog.model().item_id_type;
+  if (type == IdType::kInteger && !integer_of_id(id))
+    throw unfit(fmt::format("the model's {} ids are integers, but {} is not", name, shown(id)));
+  if (is_missing_feature(id) && !catalog.ids(side).find(id))
+    throw unfit(fmt::format("the {} {} stands for a missing value; pass an id", name, shown(id)));
+  return id;
+}
+
+void require_usable_value(const Catalog& catalog, float value) {
+  const Model& model = catalog.model();
+  if (!catalog.entry_rules().use_values || !catalog.entry_rules().accepts(value)) return;
+  const float width = model.highest_value - model.lowest_value;
+  if (model.objective.is_implicit() && value < 0.0F)
+    throw unfit("value must not be negative; for a dislike, use an event type with the weight 0");
+  if (!model.objective.is_implicit() && width > 0.0F &&
+      (value > model.highest_value + width || value < model.lowest_value - width))
+    throw unfit(fmt::format("the value {} lies far outside the model's ratings of {} to {}", value, model.lowest_value,
+                            model.highest_value));
+}
+
+StoredEvent checked_event(const Json& json, const Catalog& catalog, const EventValues& values, std::int64_t now) {
+  constexpr std::int64_t kDay = 86'400'000'000;
+  if (!json.is_object()) throw unfit(R"(an event must be an object such as {"user": ID, "item": ID})");
+  require_names(json, {"user", "item", "type", "value", "time", "key"});
+  if (member(json, "user") == nullptr) throw unfit("user is required");
+  StoredEvent event = event_of(json);
+  event.user = checked_id(catalog, Side::kUsers, id_of(json["user"], "user"));
+  event.item = checked_id(catalog, Side::kItems, event.item);
+  if (!event.type.empty()) event.type = storable(event.type, "type");
+  if (const Json* key = member(json, "key")) event.key = storable(id_of(*key, "key"), "key");
+  if (event.time == 0) event.time = now;
+  if (event.time > now + kDay) throw unfit("time is more than a day in the future");
+  if (const std::string problem = values.problem_of(event); !problem.empty()) throw unfit(problem);
+  if (event.value) require_usable_value(catalog, *event.value);
+  return event;
+}
+
+bool is_strong_write(const Json& object, bool otherwise) {
+  const Json* const level = member(object, "level");
+  if (level != nullptr && *level != "strong" && *level != "eventual")
+    throw unfit("the level of a write must be strong or eventual");
+  return level != nullptr ? *level == "strong" : otherwise;
+}
+
+bool is_strong_in_url(std::string_view parameters) {
+  const Json object = object_of_parameters(parameters);
+  require_names(object, {"level"});
+  return is_strong_write(object, true);
+}
+
+}  // namespace
+
+std::string stored_id(const IdMap& ids, std::string_view id) {
+  if (const std::optional<RowIndex> row = ids.find(id)) return ids.text(*row);
+  std::string scratch;
+  const std::string_view token = feature_token(id, scratch);
+  const std::optional<std::uint64_t> number = ids.kind() == IdKind::kLabel ? std::nullopt : data::number_of_id(token);
+  return number ? std::to_string(*number) : std::string(token);
+}
+
+WriteRequest parse_interactions(std::string_view parameters, std::string_view body, std::size_t most_events,
+                                const Catalog& catalog, std::int64_t now) {
+  Json object = object_of_body(body, "events");
+  WriteRequest request{{}, is_strong_write(object, is_strong_in_url(parameters))};
+  object.erase("level");
+  const EventValues values(catalog.entry_rules(), !catalog.model().objective.is_implicit());
+  std::vector<StoredEvent>& events = request.write.events;
+  if (object.contains("user") || object.contains("item")) {
+    events.push_back(checked_event(object, catalog, values, now));
+    return request;
+  }
+  require_names(object, {"events", "key", "level"});
+  const Json* const batch = member(object, "events");
+  if (batch == nullptr || !batch->is_array() || batch->empty())
+    throw unfit(R"(the body must be an event such as {"user": ID, "item": ID}, or a list of events)");
+  if (batch->size() > most_events)
+    throw Refusal(422, "list_too_long",
+                  fmt::format("a write can have at most {} events; send smaller batches", most_events));
+  const std::string key = member(object, "key") != nullptr ? storable(id_of(object["key"], "key"), "key") : "";
+  for (const Json& json : *batch) {
+    try {
+      StoredEvent& event = events.emplace_back(checked_event(json, catalog, values, now));
+      if (event.key.empty() && !key.empty()) event.key = fmt::format("{}\x1f{}", key, events.size());
+    } catch (const Refusal& refusal) {
+      throw unfit(fmt::format("events[{}]: {}", events.size(), refusal.what()));
+    }
+  }
+  return request;
+}
+
+WriteRequest parse_erasure(std::string_view user, std::string_view parameters, const Catalog& catalog) {
+  if (!is_strong_in_url(parameters)) throw unfit("an erasure is always a strong write");
+  return {{{}, checked_id(catalog, Side::kUsers, percent_decoded(user, '+'))}};
+}
+
+}  // namespace concerto::serve

@@ -1,0 +1,39 @@
+// See view.hpp.
+#include "serve/views/view.hpp"
+
+#include "model/adjustments.hpp"
+
+namespace concerto::serve {
+
+const std::vector<double>& View::gram(Backend& backend) const {
+  const std::scoped_lock lock(summing_);
+  if (!gram_.empty()) return gram_;
+  const std::span<const RowIndex> cold_items = catalog().model().features_of(Side::kItems).cold_rows;
+  if (const auto& trained = adjustments_of(catalog().model()).trained_items)
+    return gram_ = gram_without(*trained, cold_items, backend);
+  std::vector<double> sum(SystemLayout{catalog().shape(0).rank}.gram_floats());
+  for_each_segment([&](const Segment& segment) {
+    const std::vector<double>& part = segment.gram(backend, cold_items);
+    for (std::size_t k = 0; k < part.size(); ++k) sum[k] += part[k];
+  });
+  return gram_ = std::move(sum);
+}
+
+const FoldIn& View::fold_in(Backend& backend) const {
+  constexpr std::uint64_t kFoldedBytes = std::uint64_t{32} << 20U;
+  const std::scoped_lock lock(preparing_);
+  if (fold_in_) return fold_in_;
+  using History = std::pair<std::vector<RowIndex>, std::vector<float>>;
+  const auto cache = std::make_shared<LruCache<History, FactorTable>>(kFoldedBytes);
+  const FoldIn solve = prepare_fold_in(*this, backend, [&](std::span<const RowIndex>) { return gram(backend); });
+  return fold_in_ = [solve, cache](Backend& own, const CompressedRows& row, const FactorTable* prior) {
+    if (prior != nullptr || row.rows != 1) return solve(own, row, prior);
+    const History history{{row.columns.begin(), row.columns.end()}, {row.values.begin(), row.values.end()}};
+    if (std::optional<FactorTable> user = cache->find(history)) return *std::move(user);
+    FactorTable user = solve(own, row, nullptr);
+    cache->put(history, user, 2 * row.columns.size_bytes() + FactorTable::bytes(user.shape()));
+    return user;
+  };
+}
+
+}  // namespace concerto::serve

@@ -1,0 +1,10 @@
+// The page without its data. cmake/embed.cmake generates the definition.
+#pragma once
+
+#include <string_view>
+
+namespace concerto::bench {
+
+[[nodiscard]] std::string_view page_skeleton();
+
+}  // namespace concerto::bench
