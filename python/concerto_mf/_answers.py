@@ -10,11 +10,20 @@ import numpy.typing as npt
 
 from . import _engine, _trained
 from ._entries import Reading, labels_of, pairs_of, read_entries
+from ._features import feature_files
 from ._fitted import FittedModel
 from ._frames import library_of, recommendation_frame
 from ._metrics import Metrics, metrics_of
 from ._settings import KEYS, column_settings, columns_among, engine_settings, layout_of
 from ._trained import as_id, id_type, list_length, listed
+
+
+def _column_texts(columns: Mapping[str, Any] | None, name: str) -> list[str]:
+    """Returns COLUMN=VALUE for each value. A column without values gets an empty one, which no item has."""
+    if columns is not None and not isinstance(columns, Mapping):
+        raise ValueError(f"{name} must be a dict whose keys are columns of the catalog")
+    return [f"{column}={value}" for column, values in (columns or {}).items()
+            for value in np.ravel(np.asarray(listed(values), dtype=object)).tolist() or [""]]
 
 
 class Answers(FittedModel):
@@ -26,7 +35,9 @@ class Answers(FittedModel):
 
     def recommend(self, users: Any, n: int = 10, *, exclude: Any = True, items: Any = None,
                   include_seen: bool = False, min_count: int = 1,
-                  fallback: str | None = None) -> tuple[npt.NDArray[Any], npt.NDArray[np.float32]]:
+                  fallback: str | None = None, recent: Any = None,
+                  where: Mapping[str, Any] | None = None, cap: Mapping[str, int] | None = None,
+                  overlap: float = 1.0) -> tuple[npt.NDArray[Any], npt.NDArray[np.float32]]:
         """Recommend the top items to one user or a batch of users. A batch is much faster than a loop.
 
         Parameters
@@ -46,6 +57,15 @@ class Answers(FittedModel):
             Leaves out items with fewer training interactions than this.
         fallback : {"popular"} or None, default=None
             With "popular", unknown users get the most popular items.
+        recent : interactions or None, default=None
+            Interactions that are newer than the model, oldest first. They are blended with their users, whom the model
+            need not know, and are not recommended. For a single user, this may be a list of item ids.
+        where : dict or None, default=None
+            Maps columns of the catalog to the value that items must have, or to a list of alternatives.
+        cap : dict or None, default=None
+            Maps columns of the catalog to the most items with one value, such as {"brand": 2}.
+        overlap : float, default=1.0
+            Below 1, the search is approximate, and finds about this fraction of each exact list.
 
         Returns
         -------
@@ -76,15 +96,21 @@ class Answers(FittedModel):
             raise ValueError(f"fallback must be \"popular\" or None, not {fallback!r}")
         if min_count != int(min_count) or not 1 <= min_count < 2**32:
             raise ValueError(f"min_count must be a positive integer, not {min_count}")
-        rows, other_ids = _trained.user_rows(model, [users] if is_one else users, fallback == "popular")
+        clicks = self._recent_entries(recent, users)
+        rows, other_ids = _trained.user_rows(model, [users] if is_one else users,
+                                             fallback == "popular" or clicks is not None)
         is_all = exclude is None or isinstance(exclude, bool) or (isinstance(exclude, list) and not exclude)
         met = None if is_all else self._entries(exclude, None, "exclude", only_pairs=True)
         places, scores = model.recommend(rows, other_ids, list_length(n), bool(include_seen) or exclude is False, met,
-                                         _trained.candidate_rows(model, items), int(min_count), fallback == "popular")
+                                         _trained.candidate_rows(model, items), int(min_count), fallback == "popular",
+                                         clicks, _column_texts(where, "where"), _column_texts(cap, "cap"),
+                                         float(overlap))
         return _trained.ids_in_lists(self.item_ids_, places, scores, is_one)
 
     def recommend_frame(self, users: Any = None, n: int = 10, *, exclude: Any = True, items: Any = None,
-                        include_seen: bool = False, min_count: int = 1, fallback: str | None = None) -> Any:
+                        include_seen: bool = False, min_count: int = 1, fallback: str | None = None,
+                        recent: Any = None, where: Mapping[str, Any] | None = None,
+                        cap: Mapping[str, int] | None = None, overlap: float = 1.0) -> Any:
         """Recommend the top items to many users, as a data frame.
 
         Parameters
@@ -103,12 +129,22 @@ class Answers(FittedModel):
             Leaves out items with fewer training interactions than this.
         fallback : {"popular"} or None, default=None
             With "popular", unknown users get the most popular items.
+        recent : interactions or None, default=None
+            Interactions that are newer than the model, oldest first. They are blended with their users, whom the model
+            need not know, and are not recommended. For a single user, this may be a list of item ids.
+        where : dict or None, default=None
+            Maps columns of the catalog to the value that items must have, or to a list of alternatives.
+        cap : dict or None, default=None
+            Maps columns of the catalog to the most items with one value, such as {"brand": 2}.
+        overlap : float, default=1.0
+            Below 1, the search is approximate, and finds about this fraction of each exact list.
 
         Returns
         -------
         frame : data frame
             The columns are "user", "item", "score" and "rank", which starts at 1. It is a pandas or a polars frame,
             like `users` or else like the data given to `fit`. For other input it is pandas, if that is installed.
+            With a catalog, the last column is "title".
         """
         library = library_of(users) or self._frame_library
         if users is None:
@@ -118,8 +154,60 @@ class Answers(FittedModel):
             raise ValueError(f"users must be a column of ids, but its shape is {users.shape}")
         users = _trained.in_own_type(self._fitted(), self.user_ids_, users)
         ids, scores = self.recommend(users, n, exclude=exclude, items=items, include_seen=include_seen,
-                                     min_count=min_count, fallback=fallback)
-        return recommendation_frame(library, users, ids, scores)
+                                     min_count=min_count, fallback=fallback, recent=recent, where=where, cap=cap,
+                                     overlap=overlap)
+        return recommendation_frame(library, users, ids, scores, self.titles if self._fitted().has_catalog() else None)
+
+    def set_catalog(self, catalog: Any) -> None:
+        """Read a table of the items, for `titles` and for the arguments `where` and `cap`.
+
+        Updates keep the catalog. `fit` drops it, and it is neither saved nor pickled.
+
+        Parameters
+        ----------
+        catalog : path, data frame or dict
+            The ids of the items and their other columns, as for `item_features`.
+        """
+        with feature_files(None, None, catalog=catalog) as files:
+            self._fitted().set_catalog(files.get("data.catalog", ""))
+
+    def titles(self, items: Any) -> list[str]:
+        """Look up the titles of items in the catalog.
+
+        Parameters
+        ----------
+        items : id or array-like of shape (n_items,)
+            The item ids.
+
+        Returns
+        -------
+        titles : list of str
+            The title of each item, or an empty string if the model does not know the item or its title.
+        """
+        if not self._fitted().has_catalog():
+            raise ValueError("the model has no catalog; call set_catalog first")
+        return self._fitted().titles([str(one) for one in np.ravel(listed(items)).tolist()])
+
+    def audience(self, item: Any, n: int = 10, *, include_seen: bool = False) -> list[tuple[Any, float]]:
+        """Find the users who score highest for an item.
+
+        Parameters
+        ----------
+        item : str or int
+            The item id. An unknown item raises `ValueError`.
+        n : int, default=10
+            The maximum number of users.
+        include_seen : bool, default=False
+            Whether to include the users who have interacted with the item.
+
+        Returns
+        -------
+        users : list of tuple
+            `(user, score)` pairs, best first.
+        """
+        kind = id_type(self.user_ids_)
+        best = self._fitted().audience(str(item), list_length(n), bool(include_seen))
+        return [(as_id(kind, name), score) for name, score in best]
 
     def knows(self, users: Any) -> npt.NDArray[np.bool_]:
         """Check which users the model knows.
@@ -165,7 +253,8 @@ class Answers(FittedModel):
         user, item = (id_type(ids) for ids in (self.user_ids_, self.item_ids_))
         return {as_id(user, name): [(as_id(item, one), score) for one, score in best] for name, best in lists}
 
-    def similar(self, item: Any, n: int = 10) -> list[tuple[Any, float]]:
+    def similar(self, item: Any, n: int = 10, *, where: Mapping[str, Any] | None = None,
+                cap: Mapping[str, int] | None = None) -> list[tuple[Any, float]]:
         """Find the items with the highest cosine similarity to an item.
 
         Parameters
@@ -174,6 +263,10 @@ class Answers(FittedModel):
             The item id. An unknown item raises `ValueError`.
         n : int, default=10
             The maximum number of items.
+        where : dict or None, default=None
+            Maps columns of the catalog to the value that items must have, or to a list of alternatives.
+        cap : dict or None, default=None
+            Maps columns of the catalog to the most items with one value, such as {"brand": 2}.
 
         Returns
         -------
@@ -183,7 +276,9 @@ class Answers(FittedModel):
         if np.ndim(listed(item)) != 0:
             raise ValueError("item must be a single id")
         kind = id_type(self.item_ids_)
-        return [(as_id(kind, name), cosine) for name, cosine in self._fitted().similar(str(item), list_length(n))]
+        best = self._fitted().similar(str(item), list_length(n), _column_texts(where, "where"),
+                                      _column_texts(cap, "cap"))
+        return [(as_id(kind, name), cosine) for name, cosine in best]
 
     def explain(self, user: Any, item: Any, entries: Any = None) -> list[tuple[Any, float]]:
         """Compute how much each interaction of a user contributes to the score of an item.
@@ -319,6 +414,16 @@ class Answers(FittedModel):
         if settings.keys() & {"solver.stop_after", "solver.refit", "data.split.by"}:
             settings.setdefault("data.validation", 1e-6)  # These keys need one, which may be an argument of `fit`.
         return _engine.used_columns(list(settings.items()))
+
+    def _recent_entries(self, recent: Any, users: Any) -> _engine.Ratings | None:
+        is_sequence = isinstance(recent, (list, tuple, np.ndarray)) or getattr(recent, "ndim", None) == 1
+        if recent is None or ((is_sequence or hasattr(recent, "iloc")) and len(recent) == 0):
+            return None
+        if is_sequence and all(np.isscalar(item) for item in recent):
+            if np.size(users) != 1:
+                raise ValueError("recent must have (user, item) rows, because there are several users")
+            recent = [(np.ravel(users).tolist()[0], item) for item in recent]
+        return self._entries(recent, None, "recent")
 
     def _other_lists(self, lists: Any) -> _engine.Ratings:
         labels = labels_of(lists)

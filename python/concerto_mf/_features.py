@@ -19,10 +19,10 @@ _FORMS = "a path, a data frame, a dict, a sparse matrix, a 2-D array, or a tuple
 
 
 @contextlib.contextmanager
-def feature_files(item_features: Any, user_features: Any) -> Iterator[dict[str, str]]:
+def feature_files(item_features: Any, user_features: Any, **others: Any) -> Iterator[dict[str, str]]:
     """Yields the settings that name a file for each argument that is not None. Errors name the arguments."""
-    given = {name: features for name, features in (("item_features", item_features), ("user_features", user_features))
-             if features is not None}
+    tables = {"item_features": item_features, "user_features": user_features, **others}
+    given = {name: features for name, features in tables.items() if features is not None}
     with contextlib.ExitStack() as stack:
         files = {name: os.fsdecode(features) for name, features in given.items()
                  if isinstance(features, (str, bytes, os.PathLike)) and not _parquet.is_parquet(features)}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import importlib
 import importlib.util
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 import numpy as np
@@ -72,7 +72,7 @@ def library_of(data: Any) -> str | None:
 
 
 def recommendation_frame(library: str | None, users: npt.NDArray[Any], items: npt.NDArray[Any],
-                         scores: npt.NDArray[np.float32]) -> Any:
+                         scores: npt.NDArray[np.float32], titles: Callable[[Any], list[str]] | None = None) -> Any:
     """Converts padded lists to a frame with a row for each recommendation."""
     library = library or next((name for name in _LIBRARIES if importlib.util.find_spec(name)), None)
     if library is None:
@@ -80,6 +80,8 @@ def recommendation_frame(library: str | None, users: npt.NDArray[Any], items: np
     rows, places = np.nonzero(~np.isnan(scores))
     columns: dict[str, Any] = {"user": users[rows], "item": items[rows, places], "score": scores[rows, places],
                                "rank": places + 1}
+    if titles is not None:
+        columns["title"] = titles(columns["item"])
     module = importlib.import_module(library)
     if library == "polars":
         columns |= {name: module.Series(columns[name].tolist(), dtype=None if len(rows) else module.String)

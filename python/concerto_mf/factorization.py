@@ -348,7 +348,8 @@ class Factorization(Answers, FittedModel):
         self._warn_of_defaults()
         return self
 
-    def partial_fit(self, X: Any, y: Any = None, *, history: Any = None) -> Factorization:  # noqa: N803
+    def partial_fit(self, X: Any = None, y: Any = None, *, history: Any = None,  # noqa: N803
+                    event_store: Any = None) -> Factorization:
         """Add new interactions, users and items to the model. Without a fitted model, this is `fit`.
 
         Only the users and items in `X` are computed again, each from all of its interactions, with the hyperparameters
@@ -356,12 +357,14 @@ class Factorization(Answers, FittedModel):
 
         Parameters
         ----------
-        X : path, data frame, sparse matrix, array-like or tuple
-            The new interactions, as in `fit`.
+        X : path, data frame, sparse matrix, array-like or tuple, default=None
+            The new interactions, as in `fit`. They are required without an `event_store`.
         y : array-like of shape (n_interactions,), default=None
             The values, as in `fit`.
         history : interactions or None, default=None
             All earlier interactions. Required for the first update of a model that was saved with `keep_seen=False`.
+        event_store : path, URL or None, default=None
+            The event store of a server. Its new events are learned too, and its erased users are removed.
 
         Returns
         -------
@@ -376,12 +379,14 @@ class Factorization(Answers, FittedModel):
         ['bancha']
         """
         if not self.__sklearn_is_fitted__():
-            if history is not None:
-                raise ValueError("history needs a fitted model; call fit or open first")
+            if history is not None or event_store is not None:
+                name = "event_store" if history is None else "history"
+                raise ValueError(f"{name} needs a fitted model; call fit or open first")
             return self.fit(X, y)
         self._warn_of_ignored_values(X, y)
         earlier = None if history is None else self._entries(history, None, "history")
-        self._model = self._fitted().updated(self._entries(X, y, "X"), earlier)
+        added = _engine.Ratings() if X is None and event_store else self._entries(X, y, "X")
+        self._model = self._fitted().updated(added, earlier, os.fsdecode(event_store or ""))
         self._known_ids, self._metrics = {}, None
         return self
 

@@ -29,7 +29,7 @@ nb::object ids_by_row(const IdMap& ids) {
   if (ids.kind() == IdKind::kLabel) {
     nb::list texts;
     for (RowIndex row = 0; row < ids.size(); ++row) texts.append(ids.text(row));
-    return std::move(texts);
+    return texts;
   }
   Output<std::int64_t, 1> numbers(ids.size());
   for (RowIndex row = 0; row < ids.size(); ++row) numbers.data()[row] = static_cast<std::int64_t>(*ids.number(row));
@@ -112,13 +112,22 @@ Recommender recommender_of(const FactorArray& user_factors, const std::optional<
 nb::tuple recommend_rows(const Recommender& model, const Input<std::uint32_t, 1>& users,
                          const std::vector<std::string>& other_ids, std::size_t count, bool include_seen,
                          const std::optional<const Ratings*>& exclude, const Input<std::uint32_t, 1>& among,
-                         std::uint32_t min_count, bool falls_back) {
+                         std::uint32_t min_count, bool falls_back, const std::optional<const Ratings*>& recent,
+                         const std::vector<std::string>& where, const std::vector<std::string>& cap, double overlap) {
   const std::span<const RowIndex> user_rows(users.data(), users.shape(0));
   const RowLists lists = with_messages([&](const Log& log) {
-    return model.recommend_rows_with(
-        user_rows,
-        {count, include_seen, exclude.value_or(nullptr), {among.data(), among.shape(0)}, min_count, falls_back, log},
-        other_ids);
+    return model.recommend_rows_with(user_rows,
+                                     {count,
+                                      include_seen,
+                                      exclude.value_or(nullptr),
+                                      {among.data(), among.shape(0)},
+                                      min_count,
+                                      falls_back,
+                                      log,
+                                      recent.value_or(nullptr),
+                                      {where, cap},
+                                      overlap},
+                                     other_ids);
   });
   return arrays_of(lists, user_rows.size());
 }
@@ -188,7 +197,20 @@ nb::tuple evaluate_ratings(const Recommender& self, const Ratings& held_out,
 void bind_answers(nb::class_<Recommender>& model) {
   model
       .def("recommend", &recommend_rows, "users"_a, "other_ids"_a, "count"_a, "include_seen"_a, "exclude"_a.none(),
-           "among"_a, "min_count"_a, "falls_back"_a)
+           "among"_a, "min_count"_a, "falls_back"_a, "recent"_a.none(), "where"_a, "cap"_a, "overlap"_a)
+      .def("audience",
+           [](const Recommender& self, const std::string& item, std::size_t count, bool include_seen) {
+             return pairs_of(unlocked([&] { return self.audience(item, count, include_seen); }));
+           })
+      .def("set_catalog",
+           [](Recommender& self, const std::string& path) {
+             Messages messages;
+             unlocked([&] { self.set_catalog(path, messages.log()); });
+             messages.tell();
+           })
+      .def("has_catalog", [](const Recommender& self) { return unlocked([&] { return self.has_catalog(); }); })
+      .def("titles", [](const Recommender& self,
+                        const std::vector<std::string>& items) { return unlocked([&] { return self.titles(items); }); })
       .def(
           "recommend_from",
           [](const Recommender& self, const Ratings& histories, std::size_t count) {
@@ -201,10 +223,11 @@ void bind_answers(nb::class_<Recommender>& model) {
           "histories"_a, "count"_a)
       .def(
           "similar",
-          [](const Recommender& self, const std::string& item, std::size_t count) {
-            return pairs_of(unlocked([&] { return self.similar(item, count); }));
+          [](const Recommender& self, const std::string& item, std::size_t count, const std::vector<std::string>& where,
+             const std::vector<std::string>& cap) {
+            return pairs_of(unlocked([&] { return self.similar_with(item, count, {where, cap}); }));
           },
-          "item"_a, "count"_a)
+          "item"_a, "count"_a, "where"_a, "cap"_a)
       .def(
           "similar_rows",
           [](const Recommender& self, bool of_users, const Input<std::uint32_t, 1>& rows, std::size_t count) {
@@ -215,10 +238,13 @@ void bind_answers(nb::class_<Recommender>& model) {
           "of_users"_a, "rows"_a, "count"_a)
       .def(
           "updated",
-          [](const Recommender& self, const Ratings& added, const std::optional<const Ratings*>& history) {
-            return with_messages([&](const Log& log) { return self.updated(added, {history.value_or(nullptr), log}); });
+          [](const Recommender& self, const Ratings& added, const std::optional<const Ratings*>& history,
+             const std::string& store) {
+            return with_messages([&](const Log& log) {
+              return self.updated(added, {history.value_or(nullptr), log, store});
+            });
           },
-          "added"_a, "history"_a.none())
+          "added"_a, "history"_a.none(), "event_store"_a)
       .def(
           "with_added",
           [](const Recommender& self, const std::string& items, const std::string& users) {
