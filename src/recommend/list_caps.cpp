@@ -20,6 +20,7 @@ void sort_by_score(ItemList& list) {
 std::vector<ItemList> capped_lists(const Catalog& catalog, std::span<const ListRequest> requests,
                                    const MakeLists& rank) {
   constexpr std::uint64_t kDepth = 6;
+  constexpr std::uint32_t kSecondDepth = 4000;
   const RowIndex items = catalog.ids(Side::kItems).size();
   const auto is_capped = [&](const ListRequest& request) { return !catalog.caps().empty() || !request.caps.empty(); };
   std::vector<ListRequest> deeper(requests.begin(), requests.end());
@@ -42,11 +43,14 @@ std::vector<ItemList> capped_lists(const Catalog& catalog, std::span<const ListR
       std::vector<bool> is_excluded(items);
       for (const RowIndex item : requests[k].exclude) is_excluded[item] = true;
       for (const RowIndex item : list.items) is_excluded[item] = true;
+      const std::vector<std::uint8_t> is_full = counter.full_rows();
       std::vector<RowIndex> excluded;
       for (RowIndex item = 0; item < items; ++item) {
-        if (is_excluded[item] || counter.is_full(item)) excluded.push_back(item);
+        const RowIndex row = catalog.table_row(item);
+        if (is_excluded[item] || (row != kNoRow && is_full[row] != 0)) excluded.push_back(item);
       }
       if (excluded.size() == items) break;
+      deeper[k].top = std::max(deeper[k].top, kSecondDepth);
       deeper[k].exclude = excluded;
       ranked = std::move(rank({&deeper[k], 1}).front());
     }

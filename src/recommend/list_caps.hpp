@@ -17,15 +17,23 @@ class CapCounter {
     }
   }
 
-  [[nodiscard]] bool is_full(RowIndex item) {
-    bool has_no_room = false;
-    for_each_room(item, [&](std::uint32_t room) { has_no_room = has_no_room || room == 0; });
-    return has_no_room;
+  /// Returns for each row of the table whether one of its values is full.
+  [[nodiscard]] std::vector<std::uint8_t> full_rows() const {
+    std::vector<std::uint8_t> is_full(columns_.front().values.rows);
+    for (const auto& [values, room] : columns_) {
+      for (RowIndex row = 0; row < values.rows; ++row) {
+        for (const RowIndex value : values.row_columns(row))
+          is_full[row] |= static_cast<std::uint8_t>(room[value] == 0);
+      }
+    }
+    return is_full;
   }
 
   /// Counts an item unless one of its values is full.
   [[nodiscard]] bool take(RowIndex item) {
-    if (is_full(item)) return false;
+    bool is_full = false;
+    for_each_room(item, [&](std::uint32_t room) { is_full = is_full || room == 0; });
+    if (is_full) return false;
     for_each_room(item, [](std::uint32_t& room) { --room; });
     return true;
   }
@@ -37,7 +45,7 @@ class CapCounter {
   };
 
   void for_each_room(RowIndex item, const auto& visit) {
-    if (catalog_.table_row(item) == kNoRow) return;
+    if (columns_.empty() || catalog_.table_row(item) == kNoRow) return;
     for (Column& column : columns_) {
       for (const RowIndex value : column.values.row_columns(catalog_.table_row(item))) visit(column.room[value]);
     }

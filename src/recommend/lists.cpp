@@ -2,7 +2,6 @@
 #include "recommend/lists.hpp"
 
 #include <algorithm>
-#include <bit>
 #include <map>
 #include <numeric>
 #include <optional>
@@ -34,7 +33,7 @@ class ListMaker {
         trained_(side == Side::kItems ? adjustments_of(catalog_.model()).trained_items.get() : nullptr) {}
 
   std::vector<ItemList> make() && {
-    // Lists of about one length go together, so that one long list does not slow down all others.
+    // Lists of one length go together. A longer one would slow down the others, and change approximate results.
     std::map<std::tuple<const void*, ItemFilter, unsigned>, std::vector<RowIndex>> groups;
     for (RowIndex place = 0; place < requests_.size(); ++place) {
       const ListRequest& request = requests_[place];
@@ -42,7 +41,7 @@ class ListMaker {
       if (lists_[place].lack == Lack::kNone) {
         if (side_ == Side::kUsers)
           lists_[place].offset = catalog_.model().objective.mean + subjects_.factors.bias(place);
-        if (request.top > 0) groups[{request.allow, filter_of(request), std::bit_width(request.top)}].push_back(place);
+        if (request.top > 0) groups[{request.allow, filter_of(request), request.top}].push_back(place);
       } else if (request.falls_back) {
         fall_back(place);
       }

@@ -123,7 +123,7 @@ double Segment::approximate(const FactorSource& source, double overlap, std::uin
     return 1.0;
   }
   if (clusters_ == 0) {
-    clusters_ = static_cast<RowIndex>(std::sqrt(size()));
+    clusters_ = static_cast<RowIndex>(1.5 * std::sqrt(size()));
     log.info(fmt::format("dividing {} items into {} clusters for approximate search", size(), clusters_));
     rankings_.front().queries = 0;
     prepare(pool, false);

@@ -111,7 +111,7 @@ HWY_INLINE hn::Vec<Words> multiply_pairs(hn::Vec<Bytes> raised, hn::Vec<Bytes> b
 }
 
 /// totals = products of kRows queries with a block, which has `quads` rows after its first.
-template <std::size_t kRows>
+template <std::size_t kRows, bool kPrefetches>
 HWY_INLINE void multiply_block(const std::int8_t* queries, std::size_t stride, const std::int8_t* block,
                                std::size_t quads, hn::Vec<Sums> (&totals)[kRows][kVectors]) {
   const Bytes d;
@@ -125,6 +125,10 @@ HWY_INLINE void multiply_block(const std::int8_t* queries, std::size_t stride, c
   }
   for (std::size_t k = 0; k < quads; ++k) {
     block += kQuad * kWidth;
+    if constexpr (kPrefetches) {
+      for (std::size_t line = 0; line < kQuad * kWidth; line += 64)
+        __builtin_prefetch(block + kPrefetchedBytes + line, 0, 2);
+    }
     const auto first = hn::Load(d, block);
     const auto second = hn::Load(d, block + hn::Lanes(d));
 #pragma GCC unroll 8
@@ -148,11 +152,11 @@ HWY_INLINE void multiply_block(const std::int8_t* queries, std::size_t stride, c
 }
 
 /// totals = products of kRows queries with the strip.
-template <std::size_t kRows>
+template <std::size_t kRows, bool kPrefetches>
 HWY_INLINE void multiply(const std::int8_t* queries, std::size_t stride, const std::int8_t* strip,
                          hn::Vec<Sums> (&totals)[kRows][kVectors]) {
   const Sums d;
-  multiply_block(queries, stride, strip, std::min(stride, kBlock) / kQuad, totals);
+  multiply_block<kRows, kPrefetches>(queries, stride, strip, std::min(stride, kBlock) / kQuad, totals);
   for (std::size_t k = kBlock; k < stride; k += kBlock) {
     HWY_ALIGN std::int32_t before[kRows * kWidth];
 #pragma GCC unroll 8
@@ -161,7 +165,7 @@ HWY_INLINE void multiply(const std::int8_t* queries, std::size_t stride, const s
       for (std::size_t v = 0; v < kVectors; ++v) hn::Store(totals[u][v], d, before + u * kWidth + v * kLanes);
     }
     strip += (kBlock / kQuad + 1) * kQuad * kWidth;
-    multiply_block(queries + k, stride, strip, std::min(stride - k, kBlock) / kQuad, totals);
+    multiply_block<kRows, kPrefetches>(queries + k, stride, strip, std::min(stride - k, kBlock) / kQuad, totals);
 #pragma GCC unroll 8
     for (std::size_t u = 0; u < kRows; ++u) {
 #pragma GCC unroll 2
@@ -179,12 +183,12 @@ HWY_INLINE std::uint32_t bits_of(hn::Mask<Tag> mask) {
 }
 
 /// find_hits for kRows queries, the first of which is `query`.
-template <std::size_t kRows>
+template <std::size_t kRows, bool kPrefetches>
 HWY_INLINE ScreenHit* find_of_tile(const std::int8_t* bytes, std::size_t stride, const float* scales,
                                    const float* bounds, std::size_t query, const ScreenStrip& strip, ScreenHit* hit) {
   const Tag d;
   hn::Vec<Sums> totals[kRows][kVectors];
-  multiply(bytes, stride, strip.bytes, totals);
+  multiply<kRows, kPrefetches>(bytes, stride, strip.bytes, totals);
 #pragma GCC unroll 8
   for (std::size_t u = 0; u < kRows; ++u) {
     const Vec scale = hn::Set(d, scales[u]);
@@ -209,7 +213,7 @@ HWY_INLINE ScreenHit* find_of_tile(const std::int8_t* bytes, std::size_t stride,
 
 inline constexpr std::size_t kWidth = 16;
 
-template <std::size_t kRows>
+template <std::size_t kRows, bool kPrefetches>
 HWY_INLINE ScreenHit* find_of_tile(const std::int8_t* bytes, std::size_t stride, const float* scales,
                                    const float* bounds, std::size_t query, const ScreenStrip& strip, ScreenHit* hit) {
   for (std::size_t u = 0; u < kRows; ++u) {
@@ -256,14 +260,16 @@ std::size_t find(const ScreenQueries& queries, const ScreenStrip& strip, ScreenH
     }
     if (const std::size_t left = queries.count - group; left <= kMostAlone) {
       for (std::size_t i = 0; i < left; ++i) {
-        hit = find_of_tile<1>(queries.bytes + (group + i) * queries.stride, queries.stride, scales + i, bounds + i,
-                              group + i, strip, hit);
+        hit = find_of_tile<1, true>(queries.bytes + (group + i) * queries.stride, queries.stride, scales + i,
+                                    bounds + i, group + i, strip, hit);
       }
       break;
     }
     for (std::size_t i = 0; i < kQueryGroup; i += kTileRows) {
-      hit = find_of_tile<kTileRows>(queries.bytes + (group + i) * queries.stride, queries.stride, scales + i,
-                                    bounds + i, group + i, strip, hit);
+      const std::int8_t* const bytes = queries.bytes + (group + i) * queries.stride;
+      hit = group + i == 0
+                ? find_of_tile<kTileRows, true>(bytes, queries.stride, scales, bounds, 0, strip, hit)
+                : find_of_tile<kTileRows, false>(bytes, queries.stride, scales + i, bounds + i, group + i, strip, hit);
     }
   }
   return static_cast<std::size_t>(hit - hits);

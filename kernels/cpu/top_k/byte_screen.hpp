@@ -11,6 +11,8 @@ namespace concerto::cpu {
 
 /// Queries come in groups of so many; those that are missing have a threshold of infinity.
 inline constexpr std::size_t kQueryGroup = 8;
+/// find_hits prefetches so far ahead, so the memory of the strips must go on for as long.
+inline constexpr std::size_t kPrefetchedBytes = 4096;
 
 /// Of vectors whose values are about scale * byte. Both lengths are upper bounds.
 struct ByteRange {

@@ -84,7 +84,7 @@ CandidateClusters::CandidateClusters(const FactorTable& candidates, RowIndex cou
   }
 }
 
-void CandidateClusters::estimate(const float* query, float slack, std::span<float> scores) const {
+RowIndex CandidateClusters::estimate(const float* query, float slack, std::span<float> scores) const {
   const CandidateRows centers(centers_);
   alignas(kCacheLine) float products[kScoredTogether];
   std::uint32_t above = 0;
@@ -93,6 +93,9 @@ void CandidateClusters::estimate(const float* query, float slack, std::span<floa
     for (std::size_t k = 0; k < rows.size(); ++k)
       scores[rows.begin + k] = products[k] + slack * lengths_[rows.begin + k];
   });
+  float highest = kLowest;
+  for (const float score : scores) highest = std::max(highest, score);
+  return static_cast<RowIndex>(std::ranges::find(scores, highest) - scores.begin()) % size();  // They may all be NaN.
 }
 
 }  // namespace concerto::cpu

@@ -18,7 +18,8 @@ class CandidateClusters {
   [[nodiscard]] std::span<const RowIndex> by_candidate() const noexcept { return by_candidate_; }
   /// Estimates the best score in each cluster, if its members' cosine to the query exceeds that of its center by at
   /// most a margin. `slack` is that margin times the length of the query.
-  void estimate(const float* query, float slack, std::span<float> scores) const;
+  /// Returns the cluster with the highest estimate.
+  [[nodiscard]] RowIndex estimate(const float* query, float slack, std::span<float> scores) const;
 
  private:
   std::vector<RowIndex> by_candidate_;

@@ -5,6 +5,8 @@
 #include <cmath>
 #include <limits>
 
+#include "concerto/base/large_array.hpp"
+
 namespace concerto::cpu {
 namespace {
 
@@ -51,8 +53,10 @@ CandidateStrips::CandidateStrips(const CandidateRows& candidates, const Candidat
   const std::size_t count = first_rows_.size();
   first_strips_.push_back(static_cast<RowIndex>(count));
   first_rows_.push_back(candidates.rows());
-  bytes_.resize(count * strip_bytes(candidates.width()));
-  shifts_.resize(count * width);
+  bytes_.reserve(count * strip_bytes(candidates.width()) + kPrefetchedBytes);
+  prefer_large_pages(bytes_.data(), bytes_.capacity());
+  bytes_.resize(bytes_.capacity());
+  shifts_.resize(terms.shifts.empty() ? width : count * width);  // Strips without shifts share their zeros.
   strips_.resize(count);
   highest_shifts_.resize(count);
   pool.parallel_for(count, kRowsAtATime / width, [&](std::size_t begin, std::size_t end, unsigned) {
@@ -71,11 +75,20 @@ CandidateStrips::CandidateStrips(const CandidateRows& candidates, const Candidat
       }
       std::int8_t* const packed = bytes_.data() + strip * strip_bytes(candidates.width());
       pack_strip(bytes.data(), candidates.width(), packed);
-      strips_[strip] = {packed, shifts_.data() + strip * width, 0.0F, range};
+      strips_[strip] = {packed, shifts_.data() + strip * width % shifts_.size(), 0.0F, range};
     }
   });
   for (RowIndex cluster = 0; !terms.shifts.empty() && cluster + 1 < first_strips_.size(); ++cluster)
     take_shifts(terms.shifts, of_cluster(cluster));
+}
+
+void CandidateStrips::prefetch(RowIndex cluster) const noexcept {
+  const RowRange strips = of_cluster(cluster);
+  for (RowIndex strip = strips.begin; strip < std::min(strips.end, strips.begin + 32); strip += 2) {
+    __builtin_prefetch(&strips_[strip]);
+    __builtin_prefetch(&first_rows_[strip]);
+    __builtin_prefetch(&highest_shifts_[strip]);
+  }
 }
 
 void CandidateStrips::take_shifts(std::span<const float> shifts, RowRange strips) {

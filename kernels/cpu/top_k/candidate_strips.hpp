@@ -25,6 +25,8 @@ class CandidateStrips {
   [[nodiscard]] RowRange of_cluster(RowIndex cluster) const noexcept {
     return {first_strips_[cluster], first_strips_[cluster + 1]};
   }
+  /// Prefetches what a scan of the cluster reads first.
+  void prefetch(RowIndex cluster) const noexcept;
   /// Up to screen_width() of them.
   [[nodiscard]] std::span<const RowIndex> rows(std::size_t strip) const noexcept {
     return {rows_.data() + first_rows_[strip], rows_.data() + first_rows_[strip + 1]};

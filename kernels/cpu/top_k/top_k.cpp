@@ -32,7 +32,7 @@ constexpr std::size_t kFewestQueries = 64;
 constexpr std::size_t kRowsOfTask = 2048;
 /// Strips after which it is seen whether queries are done.
 constexpr std::size_t kStripsBetween = 8;
-constexpr std::size_t kFirstProbes = 6;
+constexpr std::ptrdiff_t kFirstProbes = 4;
 /// Places in the lists of a batch, 8 bytes each.
 constexpr std::size_t kMostPlaces = std::size_t{1} << 21;
 
@@ -224,36 +224,35 @@ class BatchRanker {
   /// round reads a cluster once for all queries. Choices are made only between rounds, so a list does not depend on its
   /// batch.
   void probe_clusters(const CandidateClusters& clusters, std::span<const std::size_t> places) {
-    estimates_.resize(batch_size_ * clusters.size());
-    const auto estimates_of = [&](std::size_t place) {
-      return std::span(estimates_).subspan(place * clusters.size(), clusters.size());
-    };
-    Probes probes;
+    std::vector<std::vector<Scored>> open(batch_size_);
+    std::vector<float> estimates(clusters.size());
     for (const std::size_t place : places) {
-      const std::span<float> estimates = estimates_of(place);
-      clusters.estimate(&values_[place * queries_.stride()], margin_ * ranges_[place].length, estimates);
-      const auto best = std::ranges::max_element(estimates);
-      probes.emplace_back(best - estimates.begin(), place);
-      *best = kLowest;
+      const RowIndex best =
+          clusters.estimate(&values_[place * queries_.stride()], margin_ * ranges_[place].length, estimates);
+      take_slot(place);
+      screen_cluster(best);
+      score_waiting(place);
+      const float threshold = lists_[place].threshold();
+      RowIndex cluster = 0;
+      for (const float estimate : estimates) {
+        if (estimate > threshold && cluster != best) open[place].push_back({estimate, cluster});
+        ++cluster;
+      }
     }
-    std::vector<Scored> open;
-    for (std::size_t most = kFirstProbes; !probes.empty(); most *= kFirstProbes) {
-      screen_probes(std::exchange(probes, {}));
+    for (std::ptrdiff_t most = kFirstProbes;; most *= kFirstProbes) {
+      Probes probes;
       for (const std::size_t place : places) {
         score_waiting(place);
-        const std::span<float> estimates = estimates_of(place);
-        const float threshold = lists_[place].threshold();
-        open.clear();
-        for (RowIndex cluster = 0; cluster < estimates.size(); ++cluster) {
-          if (estimates[cluster] > threshold) open.push_back({estimates[cluster], cluster});
-        }
-        const std::size_t taken = std::min(most, open.size());
-        std::ranges::nth_element(open, open.begin() + static_cast<std::ptrdiff_t>(taken), Better());
-        for (const Scored& cluster : std::span(open).first(taken)) {
-          probes.emplace_back(cluster.row, place);
-          estimates[cluster.row] = kLowest;
-        }
+        std::vector<Scored>& own = open[place];
+        std::erase_if(own,
+                      [threshold = lists_[place].threshold()](const Scored& one) { return one.score <= threshold; });
+        const auto rest = own.begin() + std::min(most, std::ssize(own));
+        std::ranges::nth_element(own, rest, std::greater(), &Scored::score);
+        for (const Scored& cluster : std::span(own.begin(), rest)) probes.emplace_back(cluster.row, place);
+        own.erase(own.begin(), rest);
       }
+      if (probes.empty()) return;
+      screen_probes(std::move(probes));
     }
   }
 
@@ -261,7 +260,9 @@ class BatchRanker {
     std::ranges::sort(probes);
     for (std::size_t k = 0; k < probes.size(); ++k) {
       take_slot(probes[k].second);
-      if (k + 1 == probes.size() || probes[k + 1].first != probes[k].first) screen_cluster(probes[k].first);
+      if (k + 1 < probes.size() && probes[k + 1].first == probes[k].first) continue;
+      if (k + 1 < probes.size()) screen_->strips.prefetch(probes[k + 1].first);
+      screen_cluster(probes[k].first);
     }
   }
 
@@ -353,7 +354,6 @@ class BatchRanker {
   std::vector<BestList> lists_;
   std::vector<RowIndex> waiting_;  ///< to be scored, kScoredTogether of each
   std::vector<std::size_t> waiting_counts_;
-  std::vector<float> estimates_;  ///< one for each cluster
   // By slot:
   std::size_t slots_ = 0;
   AlignedVector<std::int8_t> bytes_;

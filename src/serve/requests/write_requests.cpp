@@ -5,6 +5,7 @@
 
 #include "data/event_store/interactions.hpp"
 #include "data/text/ids.hpp"
+#include "data/text/missing.hpp"
 #include "serve/requests/json_fields.hpp"
 
 namespace concerto::serve {
@@ -26,7 +27,7 @@ std::string checked_id(const Catalog& catalog, Side side, const std::string& giv
   const IdType type = side == Side::kUsers ? catalog.model().user_id_type : catalog.model().item_id_type;
   if (type == IdType::kInteger && !integer_of_id(id))
     throw unfit(fmt::format("the model's {} ids are integers, but {} is not", name, shown(id)));
-  if (is_missing_feature(id) && !catalog.ids(side).find(id))
+  if (data::cell_kind(id) == data::CellKind::kMissing && !catalog.ids(side).find(id))
     throw unfit(fmt::format("the {} {} stands for a missing value; pass an id", name, shown(id)));
   return id;
 }

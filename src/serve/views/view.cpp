@@ -1,6 +1,8 @@
 // See view.hpp.
 #include "serve/views/view.hpp"
 
+#include "concerto/base/check.hpp"
+
 #include "model/adjustments.hpp"
 
 namespace concerto::serve {
@@ -26,12 +28,17 @@ const FoldIn& View::fold_in(Backend& backend) const {
   using History = std::pair<std::vector<RowIndex>, std::vector<float>>;
   const auto cache = std::make_shared<LruCache<History, FactorTable>>(kFoldedBytes);
   const FoldIn solve = prepare_fold_in(*this, backend, [&](std::span<const RowIndex>) { return gram(backend); });
-  return fold_in_ = [solve, cache](Backend& own, const CompressedRows& row, const FactorTable* prior) {
-    if (prior != nullptr || row.rows != 1) return solve(own, row, prior);
-    const History history{{row.columns.begin(), row.columns.end()}, {row.values.begin(), row.values.end()}};
+  return fold_in_ = [solve, cache](Backend& own, const CompressedRows& row, const FactorTable* center) {
+    History history{{row.columns.begin(), row.columns.end()}, {row.values.begin(), row.values.end()}};
+    CONCERTO_CHECK(row.rows == 1, "a view folds in one user at a time");
+    if (center != nullptr) {  // For example, the stored user of recent ratings.
+      history.first.push_back(kNoRow);
+      std::ranges::copy(center->row(0), std::back_inserter(history.second));
+      history.second.push_back(center->bias(0));
+    }
     if (std::optional<FactorTable> user = cache->find(history)) return *std::move(user);
-    FactorTable user = solve(own, row, nullptr);
-    cache->put(history, user, 2 * row.columns.size_bytes() + FactorTable::bytes(user.shape()));
+    FactorTable user = solve(own, row, center);
+    cache->put(history, user, 2 * row.columns.size_bytes() + 2 * FactorTable::bytes(user.shape()));
     return user;
   };
 }
