@@ -59,6 +59,7 @@ endif()
 # workers, a second thousand seeds, a minute of kills, the files in configs/, and the benchmark scripts.
 set_property(TEST conformance conformance_cuda_on_host conformance_cuda_on_host_more APPEND PROPERTY ENVIRONMENT
   CONCERTO_SHORT_TESTS=1)
+set_property(TEST write_history_test APPEND PROPERTY ENVIRONMENT CONCERTO_KILLS=12)
 concerto_cases(conformance_communicator SKIP Groups/*8)
 set_tests_properties(bench_test configs_test gpu_check_test sim_more stress_test PROPERTIES DISABLED ON)
 
@@ -93,6 +94,7 @@ if(is_short_sanitizer_run)
   concerto_leave_out(app cluster_control cluster_sync compatibility_headers conformance_channel conformance_communicator
     conformance_store kernels_cpu launcher train)
   concerto_cases(model SKIP *EveryFlippedBit*)
+  concerto_cases(data SKIP Grouping.InPlace*)
   list(REMOVE_ITEM script_tests bad_input_test hot_rows_test ids_test launcher_test lists_test pipeline_test rebuilding_test
     sentinel_test spreadsheet_test values_test versions_test)
   set_target_properties(concerto-sim PROPERTIES EXCLUDE_FROM_ALL ON)

@@ -6,6 +6,7 @@
 
 #include "http/http_parser.hpp"
 #include "serve/requests/requests.hpp"
+#include "serve/requests/write_requests.hpp"
 
 namespace {
 
@@ -24,9 +25,20 @@ void check_query(Query::Kind kind, std::string_view parameters, std::string_view
   must(kind == Query::Kind::kFactors || query.is_batch || query.asks.size() == 1);
   must(to_string(query.level).find('/') == std::string::npos);  // a version is no path
   for (const Ask& ask : query.asks) {
-    must(ask.top >= 1 && (ask.id || ask.history) && (kind != Query::Kind::kScore || ask.items));
+    must(ask.top >= 1 && (ask.id || ask.history || ask.recent || ask.features) &&
+         (kind != Query::Kind::kScore || ask.items));
     for (const Ids& ids : {ask.allow, ask.exclude, ask.items}) must(!ids || ids->size() <= kMostList);
   }
+} catch (const Refusal& refusal) {
+  must(refusal.status() == 400 || refusal.status() == 422);
+}
+
+void check_write(std::string_view body) try {
+  static const concerto::Catalog catalog({}, 1);
+  for (const concerto::StoredEvent& event :
+       parse_interactions("", body, kMostList, catalog, 1'800'000'000'000'000).write.events)
+    must(!event.user.empty() && !event.item.empty() && event.time > 0 &&
+         (event.user + event.item + event.type + event.key).find('\0') == std::string::npos);
 } catch (const Refusal& refusal) {
   must(refusal.status() == 400 || refusal.status() == 422);
 }
@@ -34,7 +46,8 @@ void check_query(Query::Kind kind, std::string_view parameters, std::string_view
 void check_request(const HttpRequest& request) {
   must(request.body.size() <= kMostBody && request.target.size() <= HttpParser::kMostHeaderBytes);
   const std::string_view parameters = std::string_view(request.target).substr(request.target.find('?') + 1);
-  for (const auto kind : {Query::Kind::kRecommend, Query::Kind::kSimilar, Query::Kind::kScore, Query::Kind::kFactors})
+  for (const auto kind : {Query::Kind::kRecommend, Query::Kind::kSimilar, Query::Kind::kScore, Query::Kind::kFactors,
+                          Query::Kind::kAudience, Query::Kind::kExplain, Query::Kind::kHistory})
     check_query(kind, parameters, request.body);
 }
 
@@ -45,6 +58,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   const std::string_view bytes(reinterpret_cast<const char*>(data + 1), size - 1);
   // A body is seldom as long as a header that was mutated apart from it says.
   if (bytes.starts_with('{') || bytes.starts_with('[')) check_query(static_cast<Query::Kind>(data[0] % 4), "", bytes);
+  check_write(bytes);
   HttpParser parser(kMostBody);
   const std::size_t piece = 1 + data[0];
   for (std::size_t at = 0; at < bytes.size(); at += piece) {

@@ -9,7 +9,7 @@ PRODUCT = ("src/", "include/", "launcher/", "python/concerto_mf/", "python/engin
 SOLVERS = ("src/train/solvers/", "src/compute/", "include/concerto/compute/")
 SOFTMAX = re.compile(r'is_softmax|k(Implicit)?Softmax|[=!]= "(implicit_)?softmax"|"softmax"[)}]')
 # This code exists only for side features.
-OF_FEATURES = re.compile(r"feature|/cold_")
+OF_FEATURES = re.compile(r"feature|/cold_|/item_table")  # A catalog is read as a file of features.
 FEATURES = re.compile(r"(\b(if|for|while)\b|&&|\|\||\bbool\b.*=).*(feature|prior(?!it))"
                       r"|(feature|prior(?!it)).*( \? |&&|\|\|)")
 ROW_KERNELS = re.compile(r"(?<!_engine)(\.|->)(solve_rows|solve_slices|solve_ranges|softmax_step|draw_negatives)\(")

@@ -9,6 +9,7 @@ import unittest
 
 from catalogs import group_of, write_catalog
 from program import PROGRAM, SECONDS, SOURCE, ProgramTest
+from serving import Server
 
 sys.path.insert(0, str(SOURCE / "scripts/lib"))
 import solver_support
@@ -178,6 +179,36 @@ class CombinationsTest(ProgramTest):
                 self.assertEqual(self.lines("recommend", "m", "--users", user, "--top", 5), before[1:])
                 self.run_well("update", "m", "new.csv", "--out", "m")
                 self.assert_sound(kind)
+
+    def test_every_kind_serves_writes_and_learns_them_once(self):
+        events = [{"user": user, "item": f"i{item}", "value": 5, "time": "2026-02-01"}
+                  for user in ("u0", "u9005") for item in (5, 17, 29)]
+        self.write("recent.csv", "\n".join(["user,item,rating,date",
+                                            *(",".join(map(str, one.values())) for one in events)]))
+        for number, (name, kind) in enumerate(KINDS.items()):
+            with self.subTest(name):
+                self.train(*kind)
+                rules, store = ("--catalog", "items.csv", "--cap", "genre=3"), f"{number}.db"
+                server = Server(self, "m", *rules, "--events", store)
+                reasons = server.answer("/explain?user=u2&items=i14&top=3")["items"][0]["because"]
+                for one, line in zip(reasons, self.lines("explain", "m", "--user=u2", "--item=i14", "--top=3"),
+                                     strict=True):
+                    self.assertAlmostEqual(one.get("adds", one.get("cosine")), float(line[1]), delta=1e-3)
+                before = server.answer("/score?user=u0&items=i5")["items"][0]["score"]
+                server.answer("/interactions", events)
+                server.answer("/users/u1", method="DELETE")
+                self.assertGreater(server.answer("/score?user=u0&items=i5")["items"][0]["score"], before)
+                served = [one["item"] for result in server.answer("/recommend?users=u0,u9005")["results"]
+                          for one in result["items"]]
+                self.assertEqual(served, [line[1] for line in
+                                          self.lines("recommend", "m", *rules, "--recent", "recent.csv")])
+                if number % 2 == 0:
+                    self.train(*kind, f"data.event_store={store}", *JOBS[list(JOBS)[number // 2 % 4]])
+                self.run_well("update", "m", "--events", store, "--out", "m")
+                history = server.answer("/history?user=u9005&strong")["items"]
+                self.assertEqual(["recent" in one for one in history], [False] * 3)
+                self.assertEqual(self.call("recommend", "m", "--users", "u1").returncode, 2)
+                server.stop()
 
     def test_prepared_data_gives_the_model_of_its_file(self):
         self.run_well("prepare", "ratings.csv", "--implicit", "--out", "prepared")

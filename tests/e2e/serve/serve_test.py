@@ -291,11 +291,12 @@ class ServeTest(ProgramTest):
     def test_the_description_has_every_path_and_the_metrics_pass_promtool(self):
         self.train()
         server = Server(self, "m")
-        self.assertIn("openapi.json", server.answer("/"))
+        self.assertIn("openapi.json", server.answer("/docs"))
         paths = server.answer("/openapi.json")["paths"]
-        self.assertEqual(set(paths), {"/health", "/livez", "/readyz", "/metrics",
+        self.assertEqual(set(paths), {"/health", "/livez", "/readyz", "/metrics", "/audience", "/explain", "/history",
+                                      "/items", "/model", "/interactions", "/users/{id}",
                                       *(query.partition("?")[0] for query in QUERIES)})
-        self.assertEqual({server.ask(path).status for path in paths}, {200, 422})
+        self.assertEqual({server.ask(path).status for path in paths}, {200, 404, 422})
         metrics = server.answer("/metrics")
         self.assertIn('concerto_requests_total{path="/score",code="422"} 1\n', metrics)
         promtool = shutil.which("promtool", path=f"{SOURCE}/build/promtool:{os.environ['PATH']}")

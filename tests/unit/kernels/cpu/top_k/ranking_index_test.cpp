@@ -24,6 +24,26 @@ FactorTable drawn_table(const TableShape& shape, std::uint32_t levels, Random& r
   return table;
 }
 
+TEST(RankingIndex, ClustersGiveExactListsAtTheWidestMarginAndFullListsAtAny) {
+  ThreadPool pool(2);
+  for (std::uint32_t seed = 0; seed < 16; ++seed) {
+    SCOPED_TRACE(seed);
+    Random random(seed);
+    const std::uint32_t rank = (seed & 1) != 0 ? 3 : 70, levels = (seed & 2) != 0 ? 3 : 1000,
+                        k = (seed & 4) != 0 ? 5 : 90;
+    const FactorTable items = drawn_table({1500, rank, (seed & 8) != 0}, levels, random);
+    const FactorTable users = drawn_table({40, rank, false}, levels, random);
+    std::vector<std::uint8_t> is_listed(items.rows());
+    for (std::uint8_t& one : is_listed) one = random.below(2);
+    const RankingIndex index({&items, {}, is_listed, false, 37}, &pool);
+    EXPECT_EQ(index.top_k(users, nullptr, k).candidates,
+              RankingIndex({&items, {}, is_listed}, nullptr).top_k(users, nullptr, k).candidates);
+    const TopKResult rough = index.search(users, {.k = k, .margin = -0.2F});
+    for (const RowIndex item : rough.candidates) ASSERT_TRUE(item != kNoRow && is_listed[item] != 0);
+    EXPECT_EQ(rough.candidates, index.search(users, {.k = k, .margin = -0.2F, .pool = &pool}).candidates);
+  }
+}
+
 TEST(RankingIndex, EqualsTheBackendToTheBit) {
   ThreadPool pool(2);
   const auto backend = make_cpu_backend(pool);
