@@ -67,6 +67,7 @@ nav:
       - docs/recommending.md
       - docs/updating.md
       - docs/serving.md
+      - docs/writes.md
       - docs/python.md
       - docs/python-training.md
       - docs/library.md
