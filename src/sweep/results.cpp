@@ -7,6 +7,8 @@
 
 #include "concerto/base/error.hpp"
 
+#include "base/storage/passwords.hpp"
+
 namespace concerto::bench {
 namespace {
 
@@ -81,10 +83,12 @@ Json table_json(const ReplicationConfig& run, const TableReplicationConfig& tabl
 
 Json level_json(const LevelRecord& level, bool with_decisions) {
   Json json;
+  std::vector<std::string> settings;
   json["name"] = level.level.name;
   json["level"] = level.consistency;
   json["max_lag"] = or_null(level.max_lag);
-  json["settings"] = level.level.settings;
+  std::ranges::transform(level.level.settings, std::back_inserter(settings), without_passwords);
+  json["settings"] = settings;
   if (with_decisions) {
     json["control"] = level.replication.control;
     json["placement"] = level.replication.placement;

@@ -95,20 +95,21 @@ function inShort(results, looks) {
   const rows = results.cases.flatMap((one, index) => {
     const dots = drawn(one).map((level, k) => {
       const {median: middle, low, high} = ratioOf(level);
-      const y = 11 + 7 * k;
+      const y = 11 + 12 * k;
       return shape(
           "g", {color: `var(--${looks.variable(level.name)})`}, shape("title", {}, `${level.name}: ${ratioText(middle)}`),
           shape("line", {x1: x(low), x2: x(high), y1: y, y2: y, stroke: "currentColor"}),
-          shape("circle", {cx: x(middle), cy: y, r: 4, fill: "currentColor"}));
+          shape("circle", {cx: x(middle), cy: y, r: 4, fill: "currentColor"}),
+          shape("text", {x: x(low), y: y + 4, dx: -8, "text-anchor": "end"}, level.name));
     });
     const baseline = shape("line", {x1: x(1), x2: x(1), y2: "100%", stroke: "var(--soft)"});
     return [
       element("a", {href: `#${anchor(index)}`}, titleOf(one)),
-      shape("svg", {style: `height: ${16 + 7 * dots.length}px`}, baseline, ...dots)
+      shape("svg", {style: `height: ${10 + 12 * dots.length}px`}, baseline, ...dots)
     ];
   });
   const ticks = [0, 0.5, 1, end].map((ratio) => shape("text", {x: x(ratio), y: 14, "text-anchor": "middle"}, ratioText(ratio)));
-  const legend = [...new Set(levels.map(({name}) => name))].flatMap((name) => [swatch(looks, name), `${name}\u2003`]);
+
   return element(
       "section", {}, element("h2", {}, "Time to reach the baseline's quality"), limitsLine(results.cases),
       element(
@@ -116,7 +117,6 @@ function inShort(results, looks) {
           "A ratio of 0.50 means half the baseline's time. Dots are medians of the repeats, and lines are their range. " +
               "A level that never reached the target has no dot. Terms such as auto are explained in the ",
           element("a", {href: "#glossary"}, "glossary"), "."),
-      element("div", {class: "small"}, ...legend),
       element("div", {class: "overview"}, element("span", {}), shape("svg", {style: "height: 20px"}, ...ticks), ...rows));
 }
 
