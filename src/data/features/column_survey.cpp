@@ -334,7 +334,20 @@ std::vector<ColumnEncoding> survey_columns(FeatureTable& table, const std::vecto
 char list_separator(const FeatureColumn& column, RowIndex rows) {
   const char mark = ColumnSurvey(column, std::vector<bool>(rows, true)).separator(false);
   if (mark == ' ' && !column.name.ends_with(":token_seq")) return '|';
-  return mark == '>' ? kPathSeparators : mark;
+  if (mark != ',') return mark;
+  // In lists, some element is first in one cell and later in another. That is not so in "Acme, Inc." or "Smith, Ann".
+  std::array<Vocabulary, 2> first_and_later;
+  CellSplitter splitter;
+  std::string scratch;
+  for (std::uint32_t text = 0; text < column.texts.size(); ++text) {
+    std::size_t side = 0;
+    for (const std::string_view element : splitter.split(column.texts[text], mark)) {
+      const std::string_view token = category_token(element, scratch);
+      if (first_and_later[1 - side].find(token)) return mark;
+      first_and_later[std::exchange(side, 1)].add(token);
+    }
+  }
+  return '|';
 }
 
 }  // namespace concerto

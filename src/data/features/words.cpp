@@ -3,10 +3,13 @@
 
 #include <algorithm>
 #include <array>
+#include <cstdlib>
+#include <memory>
 #include <utility>
 
 #include <utf8proc.h>
 
+#include "data/features/cells.hpp"
 #include "data/text/ids.hpp"
 
 namespace concerto {
@@ -54,6 +57,15 @@ std::vector<std::string> words_in_text(std::string_view text) {
     is_in_word = unspaced.empty();
   }
   return words;
+}
+
+std::string caseless_token(std::string_view text) {
+  std::string scratch;
+  std::string token(category_token(text, scratch));
+  if (std::ranges::all_of(token, [](unsigned char letter) { return letter < 0x80; })) return token;
+  const std::unique_ptr<utf8proc_uint8_t, void (*)(void*)> folded(
+      utf8proc_NFKC_Casefold(reinterpret_cast<const utf8proc_uint8_t*>(token.c_str())), std::free);
+  return folded ? reinterpret_cast<const char*>(folded.get()) : token;
 }
 
 }  // namespace concerto

@@ -11,4 +11,7 @@ namespace concerto {
 /// spaces give each pair of adjacent characters.
 [[nodiscard]] std::vector<std::string> words_in_text(std::string_view text);
 
+/// Like category_token, but it ignores the case of all letters, not only those of ASCII.
+[[nodiscard]] std::string caseless_token(std::string_view text);
+
 }  // namespace concerto

@@ -12,6 +12,7 @@
 #include "data/features/cells.hpp"
 #include "data/features/column_survey.hpp"
 #include "data/features/long_rows.hpp"
+#include "data/features/words.hpp"
 #include "model/feature_map.hpp"
 #include "setup/data/training_features.hpp"
 #include "setup/json_text.hpp"
@@ -20,14 +21,9 @@
 namespace concerto {
 namespace {
 
-std::string token_of(std::string_view text) {
-  std::string scratch;
-  return std::string(category_token(text, scratch));
-}
-
 /// Returns how likely a column holds the titles, or 0.
 int title_likelihood(const FeatureColumn& column) {
-  const std::string name = token_of(column.name);
+  const std::string name = caseless_token(column.name);
   if (column.cells.empty()) return 0;
   if (name == "title" || name == "name") return name == "title" ? 4 : 3;
   if (2 * std::size_t{column.texts.size()} <= column.cells.size()) return 0;
@@ -44,12 +40,13 @@ ItemTable::Values values_of_column(const FeatureColumn& column, RowIndex rows) {
   ItemTable::Values values;
   const char separator = list_separator(column, rows);
   CellSplitter splitter;
+  std::string scratch;
   std::vector<std::vector<RowIndex>> of_text(column.texts.size());
   for (std::uint32_t text = 0; text < of_text.size(); ++text) {
     for (const std::string_view element : splitter.split(column.texts[text], separator)) {
-      const std::string token = token_of(element);
+      const std::string token = caseless_token(element);
       if (!token.empty() && of_text[text].emplace_back(values.tokens.add(token)) == values.texts.size())
-        values.texts.emplace_back(element);
+        values.texts.emplace_back(feature_token(element, scratch));
     }
   }
   std::vector<std::pair<RowIndex, RowIndex>> pairs;
@@ -77,7 +74,7 @@ ItemFilter parse_filter(std::span<const std::string> texts) {
     if (equals == 0 || equals == std::string::npos)
       throw Error(ErrorCode::kBadInput, "must be COLUMN=VALUE, such as genre=Horror, not " + quoted_name(text),
                   "where");
-    const std::string column = token_of(text.substr(0, equals));
+    const std::string column = caseless_token(text.substr(0, equals));
     auto condition = std::ranges::find(filter, column, &ItemCondition::column);
     if (condition == filter.end()) condition = filter.insert(condition, {column, {}});
     condition->values.push_back(text.substr(equals + 1));
@@ -144,11 +141,13 @@ std::vector<std::string> ItemTable::category_columns() const {
 }
 
 std::size_t ItemTable::position_of(const std::string& column) const {
-  const std::string wanted = token_of(column);
-  std::vector<std::string_view> names;
+  const std::string wanted = caseless_token(column);
+  std::vector<std::string> names;
   for (const FeatureColumn& one : table_.columns) {
-    if (token_of(one.name) == wanted) return names.size();
-    names.push_back(one.name);
+    if (caseless_token(one.name) == wanted) return names.size();
+    names.push_back(table_.has_header || one.cells.empty()
+                        ? one.name
+                        : fmt::format("{} (such as {})", one.name, quoted_name(one.texts[0])));
   }
   throw Error(ErrorCode::kBadInput, fmt::format("the catalog has no column {}; its columns are {:.500}",
                                                 quoted_name(column), fmt::to_string(fmt::join(names, ", "))));
@@ -165,10 +164,10 @@ std::vector<bool> ItemTable::passing(const ItemFilter& filter) const {
   std::vector<bool> passes(table_.ids.size(), true);
   for (const ItemCondition& condition : filter) {
     Vocabulary wanted;
-    for (const std::string& value : condition.values) wanted.add(token_of(value));
+    for (const std::string& value : condition.values) wanted.add(caseless_token(value));
     const auto wanted_among = [&wanted](const Vocabulary& texts) {
       std::vector<bool> is_wanted(texts.size());
-      for (std::uint32_t k = 0; k < texts.size(); ++k) is_wanted[k] = wanted.find(token_of(texts[k])).has_value();
+      for (std::uint32_t k = 0; k < texts.size(); ++k) is_wanted[k] = wanted.find(caseless_token(texts[k])).has_value();
       return is_wanted;
     };
     // A whole cell matches too, so a value with a comma is found even if the column was taken for lists.

@@ -41,7 +41,7 @@ class ItemTable {
  public:
   /// The distinct values of a column. A cell with a list has each of its elements.
   struct Values {
-    Vocabulary tokens;               ///< See category_token.
+    Vocabulary tokens;               ///< See caseless_token.
     std::vector<std::string> texts;  ///< The first spelling of each token.
     CompressedMatrix by_row;
   };

@@ -60,6 +60,14 @@ class CatalogTest(ProgramTest):
         self.assertIn("The story of",
                       self.run_well("explain", "m", "--user", "u1", "--item", "i1", "--catalog", "items.csv"))
 
+    def test_a_comma_in_a_name_makes_no_list_and_case_never_matters(self):
+        self.write("brands.csv", 'item,brand,rooms\ni2,"Acme, Inc.","K\u00fcche, Bad"\ni3,"Beta, Inc.",Bad\n'
+                                 'i4,"Gamma, Inc.","Bad, Flur"\n')
+        server = Server(self, "m", "--catalog", "brands.csv")
+        for room, expected in (("bad", ["i2", "i3", "i4"]), ("K\u00dcCHE", ["i2"])):
+            answer = server.answer("/similar?item=i1&cap=brand=1", {"where": {"rooms": room}})
+            self.assertCountEqual(items(answer), expected)
+
     def test_a_new_catalog_does_not_load_the_model(self):
         self.write("stock.csv", "item,name,stock\ni2,Two,yes\ni3,Three,no\n")
         server = Server(self, "m", "--catalog", "stock.csv", "--where", "stock=yes")
