@@ -4,6 +4,7 @@
 #include <numeric>
 
 #include "data/features/cells.hpp"
+#include "data/features/words.hpp"
 #include "data/timeline/timeline.hpp"
 #include "model/adjustments.hpp"
 #include "model/losses.hpp"
@@ -36,22 +37,25 @@ std::string model_members(const Reading& reading) {
   std::string categories;
   for (const std::string& column : columns) {
     const std::vector<std::string>& texts = catalog.table()->values(column).texts;
-    if (texts.size() > kMostShownValues) continue;
+    const auto is_amount = [](const std::string& text) {
+      return text.find('.') != std::string::npos && number_in_cell(text);
+    };
+    if (texts.size() > kMostShownValues || 2 * std::ranges::count_if(texts, is_amount) > std::ssize(texts)) continue;
     std::string values;
     for (const std::string& text : texts) add_element(values, id_text(text));
     add_element(categories, fmt::format("{}:[{}]", id_text(column), values));
   }
   return fmt::format(
-      R"("users":{},"items":{},"factors":{},"loss":"{}","highest_rating":{},"overlap":{:.4g},"example_users":{},"example_items":{},"categories":{{{}}})",
+      R"("users":{},"items":{},"factors":{},"loss":"{}","highest_rating":{},"event_weights":{},"overlap":{:.4g},"example_users":{},"example_items":{},"categories":{{{}}})",
       model.user_ids.used(), model.item_ids.used(), catalog.shape(0).rank, loss_of(model.objective).name,
-      model.objective.is_implicit() ? "null" : number_text(model.highest_value), reading.view->overlap,
-      example_ids(model.user_ids, reading.live.erased), example_ids(model.item_ids, {}), categories);
+      model.objective.is_implicit() ? "null" : number_text(model.highest_value), id_text(catalog.entry_rules().events),
+      reading.view->overlap, example_ids(model.user_ids, reading.live.erased), example_ids(model.item_ids, {}),
+      categories);
 }
 
 std::string found_items(const Catalog& catalog, const std::string& search, std::uint32_t top) {
   const IdMap& ids = catalog.ids(Side::kItems);
-  std::string scratch;
-  const std::string lowered(category_token(search.substr(0, 200), scratch));
+  const std::string lowered = caseless_token(search.substr(0, 200));
   CellSplitter splitter;
   const data::Fields& words = splitter.split(lowered, ' ');
   const RowIndex named = catalog.find(Side::kItems, search).value_or(kNoRow);
@@ -59,9 +63,9 @@ std::string found_items(const Catalog& catalog, const std::string& search, std::
   std::erase_if(found, [&](RowIndex item) {
     if (search.empty() || item == named) return false;
     const std::string name = catalog.title(item).empty() ? ids.text(item) : std::string(catalog.title(item));
-    const std::string_view text = category_token(name, scratch);
+    const std::string text = caseless_token(name);
     return std::ranges::any_of(words,
-                               [text](std::string_view word) { return text.find(word) == std::string_view::npos; });
+                               [&text](std::string_view word) { return text.find(word) == std::string_view::npos; });
   });
   const std::vector<std::uint32_t>& counts = catalog.model().item_counts;
   std::vector<RowIndex> best(std::min<std::size_t>(top, found.size()));

@@ -40,7 +40,8 @@ function showRecommendations() {
     // A model that does not store its interactions has no explanations.
     const reasons = list.fallback ? null : await ask("/explain", {...who, items, top: 2}).catch(() => null);
     return list.items.map((item, k) => {
-      const because = (reasons?.items[k].because ?? []).filter(one => (one.adds ?? one.cosine) > 0).map(nameOf).join(" and ");
+      const parts = reasons?.items[k].because ?? [], size = one => one.adds ?? one.cosine;
+      const because = parts.filter(one => size(one) > Math.abs(size(parts[0])) / 3).map(nameOf).join(" and ");
       const why = list.fallback ? "Popular" : `${item.score.toFixed(2)}${because && `, because of ${because}`}`;
       return row(item, why, before.includes(item.item) ? "" : "new");
     });
@@ -55,8 +56,9 @@ function showUser(user) {
   load("history", async () => {
     if (!user) return [remark("A new visitor has no earlier interactions.")];
     const {items, count, is_complete: isComplete} = await ask("/history", {user, top: 100});
+    const unit = model.highest_rating === null ? "weight" : "rating";
     const noteOf = ({type, value, time}) =>
-      [type, value !== undefined && `value ${Number(value.toPrecision(3))}`, time && new Date(1000 * time).toLocaleString()];
+      [type, value !== undefined && `${unit} ${Number(value.toPrecision(3))}`, time && new Date(1000 * time).toLocaleString()];
     const rows = items.map(item => row(item, noteOf(item).filter(Boolean).join(", ")));
     if (count > items.length) rows.push(remark(`and ${count - items.length} more`));
     return isComplete ? rows : [...rows, remark("This model does not store its training interactions.")];
@@ -92,7 +94,7 @@ async function start() {
     [element("button", {click: () => showUser(user)}, user || "New visitor"), " "]));
   byId("filters").replaceChildren(...Object.entries(model.categories).map(([name, values]) =>
     element("select", {name, "aria-label": name, change: showRecommendations},
-      element("option", {value: ""}, `Any ${name}`), ...values.sort().map(value => element("option", {value}, value)))));
+      element("option", {value: ""}, isNaN(name) ? `Any ${name}` : "Any category"), ...values.sort().map(value => element("option", {value}, value)))));
   showUser(model.example_users[0] ?? "");
   showSearch();
 }
