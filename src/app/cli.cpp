@@ -19,7 +19,6 @@
 #include "app/commands/snapshot.hpp"
 #include "app/output/wrapping.hpp"
 #include "app/process/log.hpp"
-#include "data/event_store/address.hpp"
 
 namespace concerto {
 namespace {
@@ -207,12 +206,8 @@ int parse_and_run(const std::vector<std::string>& words, std::ostream& out, std:
   } catch (const CLI::ParseError& error) {
     if (error.get_exit_code() == 0) return program.exit(error, out, err);
     const std::string unknown = unknown_word(program, words);
-    std::string problem = unknown.empty() ? error.what() : unknown;
-    for (const std::string& word : words) {
-      const std::size_t at = word.find("://") != std::string::npos ? problem.find(word) : std::string::npos;
-      if (at != std::string::npos) problem.replace(at, word.size(), public_address(word));
-    }
-    throw Error(ErrorCode::kBadInput, problem + " (see --help)", "command line");
+    throw Error(ErrorCode::kBadInput, (unknown.empty() ? std::string(error.what()) : unknown) + " (see --help)",
+                "command line");
   }
   const Log log = log_to(err, is_quiet);
   Console console{out, err, log, !is_quiet && !events::is_json() && &err == &std::cerr && isatty(STDERR_FILENO) == 1,

@@ -165,7 +165,7 @@ void add_overlap(CLI::App& command, double& overlap) {
       .add_option(
           "--overlap", overlap,
           "Search approximately, so that recommendations share this fraction, such as 0.95, with the exact ones")
-      ->check(real([](double value) { return value > 0.0 && value <= 1.0; }, "above 0 and at most 1"));
+      ->check(real([](double value) { return value > 0.0 && value <= 1.0; }, " above 0 and at most 1"));
 }
 
 std::vector<std::string> with_event_store_named(std::vector<std::string> words) {

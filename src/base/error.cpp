@@ -5,13 +5,15 @@
 #include <cstring>
 #include <utility>
 
+#include "base/storage/passwords.hpp"
+
 namespace concerto {
 namespace {
 
 std::string compose(const std::string& message, const std::string& where, const std::string& cause) {
   std::string text = where.empty() ? message : where + ": " + message;
   if (!cause.empty()) text += " (" + cause + ")";
-  return text;
+  return without_passwords(std::move(text));
 }
 
 }  // namespace
@@ -19,8 +21,8 @@ std::string compose(const std::string& message, const std::string& where, const 
 Error::Error(ErrorCode code, std::string message, std::string where, std::string cause)
     : std::runtime_error(compose(message, where, cause)),
       code_(code),
-      message_(std::move(message)),
-      where_(std::move(where)),
+      message_(without_passwords(std::move(message))),
+      where_(without_passwords(std::move(where))),
       cause_(std::move(cause)) {}
 
 int exit_status(ErrorCode code) noexcept {

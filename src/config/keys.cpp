@@ -148,7 +148,7 @@ const std::vector<KeyRule>& rules() {
        "is listed. With this key, model.objective defaults to \"implicit\" and model.values to \"weight\"."},
       {"data.event_store", TextKey{at<&Config::data, &DataConfig::event_store>},
        "The event store of a server: the path of an SQLite file, or a postgresql:// URL. Its events are added to "
-       "data.train, and its erased users are left out. It requires output.keep_seen."},
+       "data.train, and its erased users are left out. It turns on output.keep_seen."},
       {"data.event_position", LongCountKey{at<&Config::data, &DataConfig::event_position>, std::uint64_t{1} << 53U},
        "Reads data.event_store only up to the position that an earlier model has recorded, to repeat that run. If 0, "
        "all events are read."},

@@ -99,15 +99,13 @@ std::string time_of_training(const std::string& provenance) {
 }
 
 EventMark event_mark_of(const std::string& provenance) {
-  return {json_text(provenance, "/event_store").value_or(""),
-          static_cast<EventPosition>(json_number(provenance, "/event_position").value_or(0.0))};
+  return nlohmann::ordered_json::parse(json_object(provenance, "/event_positions")).get<EventMark>();
 }
 
 std::string with_event_mark(const std::string& provenance, const EventMark& mark) {
-  if (mark.store.empty()) return provenance;
+  if (mark.empty()) return provenance;
   auto json = nlohmann::ordered_json::parse(json_object(provenance, ""));
-  json["event_store"] = mark.store;
-  json["event_position"] = mark.position;
+  for (const auto& [store, position] : mark) json["event_positions"][store] = position;
   return json.dump();
 }
 

@@ -12,6 +12,7 @@
 
 #include "app/commands/commands.hpp"
 #include "app/process/signals.hpp"
+#include "base/storage/passwords.hpp"
 #include "cluster/rendezvous/job_store.hpp"
 #include "sweep/runner.hpp"
 
@@ -72,7 +73,7 @@ std::string command_of(const BenchArguments& arguments) {
   for (const std::string& name : arguments.levels) command += " --level " + name;
   if (arguments.repeats) command += fmt::format(" --repeats {}", *arguments.repeats);
   for (const std::string& setting : arguments.overrides) command += " --set " + setting;
-  return command;
+  return without_passwords(command);
 }
 
 std::string spread_text(const std::optional<Spread>& spread, int digits) {

@@ -11,8 +11,9 @@
 
 #include "app/commands/commands.hpp"
 #include "base/storage/storage.hpp"
-#include "data/event_store/event_store.hpp"
+#include "data/event_store/interactions.hpp"
 #include "data/text/times.hpp"
+#include "recommend/histories.hpp"
 #include "setup/json_text.hpp"
 #include "setup/provenance.hpp"
 
@@ -50,15 +51,20 @@ void run_prune(const PruneArguments& arguments, Console& console) {
   }
   const auto [learned, model] = oldest_learner(store, arguments.models);
   const EventPosition last = store.received_by(std::time(nullptr) - static_cast<std::int64_t>(age), learned);
+  Model settings;
+  settings.config_json = json_object(read_manifest(model), "/config");
+  const EventValues values(entry_rules(settings, std::nullopt), false);
+  const auto erased = store.read(0, 0, 0, {}).erasures;
   std::uint64_t count = 0;
   std::string lines = "user,item,event,value,time\n";
   const EventState state = store.read(EventStore::kEnd, 0, last, [&](const StoredEvent& event) {
     constexpr std::size_t kBufferBytes = 1U << 20U;
+    if (erased.contains(event.user)) return;
     ++count;
     if (!archive) return;
-    lines +=
-        fmt::format("{},{},{},{},{}\n", delimited_field(event.user, ','), delimited_field(event.item, ','),
-                    delimited_field(event.type, ','), event.value.value_or(1.0F), event.time / data::kTicksPerSecond);
+    lines += fmt::format("{},{},{},{},{}\n", delimited_field(event.user, ','), delimited_field(event.item, ','),
+                         delimited_field(event.type, ','), event.value.value_or(values.value_of(event).value_or(1.0F)),
+                         event.time / data::kTicksPerSecond);
     if (lines.size() > kBufferBytes) archive->write(std::string_view(std::exchange(lines, {})));
   });
   if (archive && count > 0) {
@@ -72,6 +78,8 @@ void run_prune(const PruneArguments& arguments, Console& console) {
   if (last < state.head)
     console.out << (last < learned ? "; the others are newer than " + arguments.older_than
                                    : "; " + model + " has not learned the others");
+  if (last == learned && last < state.head)
+    console.out << " from this store; update it, or delete old versions with `concerto versions MODEL remove`";
   console.out << '\n';
 }
 

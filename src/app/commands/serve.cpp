@@ -26,6 +26,7 @@
 #include "serve/service.hpp"
 #include "serve/sources/job_source.hpp"
 #include "serve/sources/model_source.hpp"
+#include "setup/json_text.hpp"
 #include "setup/paths.hpp"
 
 namespace concerto {
@@ -151,6 +152,18 @@ class ListWatch {
   Identities last_;
 };
 
+void start_writes(serve::LiveEvents& events, const serve::View& view) {
+  for (const std::string key : {"duplicates", "outliers"}) {
+    if (json_text(view.catalog().model().config_json, "/data/" + key) != "error") continue;
+    throw Error(
+        ErrorCode::kBadInput,
+        fmt::format(R"(with data.{} = "error", one event could block all updates; train the model with another value)",
+                    key),
+        "--events");
+  }
+  events.start(view.mark);
+}
+
 std::vector<std::string> host_names(const std::vector<std::string>& given) {
   std::vector<std::string> names;
   for (const std::string& host : given) {
@@ -210,7 +223,7 @@ void run_serve(const ServeArguments& arguments, Console& console) {
   });
   ListWatch lists(arguments);
   std::unique_ptr<serve::Source> loaded = source_of(arguments, threads, log, audit, end);
-  if (live) live->start(loaded->at_once({}).value().view->mark);
+  if (live) start_writes(*live, *loaded->at_once({}).value().view);
   source.set(std::move(loaded));
   const std::jthread chores = serve::each_second([&] {
     const bool is_asked = signals.take_hangup();

@@ -21,6 +21,7 @@
 #include "app/output/summary.hpp"
 #include "app/process/signals.hpp"
 #include "base/shell_word.hpp"
+#include "base/storage/passwords.hpp"
 #include "base/storage/storage.hpp"
 #include "library/setting_search.hpp"
 #include "setup/data/reading_rules.hpp"
@@ -142,7 +143,7 @@ class TrialTable {
 /// The settings as `train` takes them.
 std::string tuned_toml(const Config& config, const Metric& metric, double score) {
   return fmt::format("{}{} {:.5g} on the validation set.\n\n{}", kFirstWords, metric.name, score,
-                     config_to_toml(config));
+                     without_passwords(config_to_toml(config)));
 }
 
 }  // namespace

@@ -7,6 +7,7 @@
 #include "app/commands/commands.hpp"
 #include "app/commands/derived_model.hpp"
 #include "app/output/lists.hpp"
+#include "recommend/histories.hpp"
 #include "recommend/id_files.hpp"
 #include "setup/paths.hpp"
 
@@ -55,6 +56,11 @@ void run_update(const UpdateArguments& arguments, Console& console) {
   repeat_while_superseded(arguments.model, console.log, [&] {
     check_model_target(target);
     Recommender model = Recommender::open(arguments.model, compute);
+    if (!arguments.event_store.empty() && !arguments.files.events.empty() &&
+        EventWeights(arguments.files.events) != EventWeights(entry_rules(model.model(), std::nullopt).events))
+      throw Error(ErrorCode::kBadInput,
+                  "stored events get the weights of the model; leave out these weights, or train again with them",
+                  "--events");
     if (learns) {
       std::optional<Ratings> history;
       const auto read = [&](const std::string& file) {

@@ -117,6 +117,7 @@ void require_fit(const Snapshot& snapshot, const std::string& data, const Config
   std::vector<std::string> found = differing_settings(snapshot, config);
   if (snapshot.head.data != data) {
     found.insert(found.begin(), fmt::format("the data was ({}) and is now ({})", snapshot.head.data, data));
+    if (!config.data.event_store.empty()) found.front() += ", perhaps because events were erased or pruned";
   }
   if (!found.empty()) {
     throw Error(ErrorCode::kBadInput,

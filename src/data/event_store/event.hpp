@@ -12,11 +12,8 @@ namespace concerto {
 /// Events and erasures are numbered in the order of their commits. There may be gaps, and 0 comes before all.
 using EventPosition = std::uint64_t;
 
-/// How far a model has learned from a store.
-struct EventMark {
-  std::string store{};  ///< The random name of the store, or empty.
-  EventPosition position = 0;
-};
+/// How far a model has learned from each store, by the random name of the store.
+using EventMark = std::map<std::string, EventPosition>;
 
 struct StoredEvent {
   std::string user;

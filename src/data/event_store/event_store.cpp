@@ -22,6 +22,8 @@ namespace {
 
 using Intent = Database::Intent;
 constexpr EventPosition kEventsAtATime = 10'000;
+constexpr const char* kIsOfErasedUser =
+    "EXISTS (SELECT 1 FROM concerto_erasures e WHERE e.user_key = concerto_events.user_key)";
 constexpr std::array kEventTables = {
     "TABLE IF NOT EXISTS concerto_store (format INTEGER PRIMARY KEY, name TEXT NOT NULL, secret TEXT, head BIGINT NOT "
     "NULL, pruned BIGINT NOT NULL)",
@@ -73,10 +75,10 @@ EventStore::EventStore(const std::string& address, bool may_create, const Shared
   name_ = rows[0][0];
   cipher_ = IdCipher(rows[0][1], address_);
   if (key && cipher_.is_plain())
-    throw Error(
-        ErrorCode::kBadInput,
-        "the event store was created without encryption at rest; update the model from it, and then use a new store",
-        address_);
+    throw Error(ErrorCode::kBadInput,
+                "the event store was created without encryption at rest; update the model from it, then use a new "
+                "store, and repeat the erasures there",
+                address_);
 }
 
 void EventStore::create(const SharedKey& key) {
@@ -133,17 +135,20 @@ EventState EventStore::read(EventPosition known, EventPosition after, EventPosit
       state.erasures[cipher_.unsealed(row[0])] = {std::stoull(row[1]), std::stoull(row[2])};
     for (const auto& row : database_->run("SELECT writer, sequence FROM concerto_writers WHERE position > $1", since))
       state.sequences[row[0]] = std::stoull(row[1]);
-    for (after = std::max(after, state.pruned); after < std::min(last, state.head); after += kEventsAtATime) {
-      for (const auto& row :
-           database_->run("SELECT user_id, item_id, type, value, time, position FROM concerto_events WHERE position > "
-                          "$1 AND position <= $2 ORDER BY position",
-                          {std::to_string(after), std::to_string(std::min(last, after + kEventsAtATime))})) {
+    const auto visit_range = [&](EventPosition begin, EventPosition end, const std::string& condition) {
+      for (const auto& row : database_->run("SELECT user_id, item_id, type, value, time, position FROM concerto_events "
+                                            "WHERE position > $1 AND position <= $2" +
+                                                condition + " ORDER BY position",
+                                            {std::to_string(begin), std::to_string(std::min(last, end))})) {
         std::optional<float> value;
         if (!row[3].empty()) std::from_chars(row[3].data(), row[3].data() + row[3].size(), value.emplace());
         visit({cipher_.unsealed(row[0]), cipher_.unsealed(row[1]), row[2], value, std::stoll(row[4]), "",
                std::stoull(row[5])});
       }
-    }
+    };
+    if (after < state.pruned) visit_range(after, state.pruned, std::string(" AND ") + kIsOfErasedUser);
+    for (after = std::max(after, state.pruned); after < std::min(last, state.head); after += kEventsAtATime)
+      visit_range(after, after + kEventsAtATime, "");
     result = std::move(state);
   });
   return result;
@@ -215,6 +220,16 @@ std::vector<std::size_t> EventStore::append(const std::string& writer,
   return dropped;
 }
 
+void EventStore::warn_of_gaps(const EventMark& mark, const Log& log) {
+  if (mark.contains(name_)) return;
+  if (!mark.empty())
+    log.warn(address_ +
+             ": the model has learned from another event store, whose later events and erasures do not apply here; "
+             "check the address");
+  if (bounds().pruned > 0)
+    log.warn(address_ + ": older events were pruned, so the model has them only if you add their archive");
+}
+
 void EventStore::skip_to(EventPosition position) {
   transact(Intent::kWrite, [position](EventState& state) { state.head = std::max(state.head, position); });
 }
@@ -237,11 +252,14 @@ void EventStore::prune(EventPosition last) {
   for (bool has_more = true; has_more;) {
     transact(Intent::kWrite, [&](EventState& state) {
       state.pruned = std::max(state.pruned, last);
-      const std::string first = database_->run("SELECT MIN(position) FROM concerto_events", {})[0][0];
-      has_more = !first.empty() && std::stoull(first) <= state.pruned;
+      const std::string prunable = std::string("FROM concerto_events WHERE position <= $1 AND NOT ") + kIsOfErasedUser;
+      const auto first =
+          database_->run("SELECT position " + prunable + " ORDER BY position LIMIT 1", {std::to_string(state.pruned)});
+      has_more = !first.empty();
       if (has_more)
-        database_->run("DELETE FROM concerto_events WHERE position <= $1",
-                       {std::to_string(std::min<EventPosition>(state.pruned, std::stoull(first) + kEventsAtATime))});
+        database_->run(
+            "DELETE " + prunable,
+            {std::to_string(std::min<EventPosition>(state.pruned, std::stoull(first[0][0]) + kEventsAtATime))});
     });
     std::this_thread::sleep_for(
         std::chrono::milliseconds(has_more ? 30 : 0));  // SQLite does not queue the writers that wait.

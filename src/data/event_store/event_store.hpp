@@ -5,6 +5,8 @@
 #include <limits>
 #include <span>
 
+#include "concerto/base/log.hpp"
+
 #include "data/event_store/database.hpp"
 #include "data/event_store/event.hpp"
 #include "data/event_store/id_cipher.hpp"
@@ -30,9 +32,11 @@ class EventStore {
   [[nodiscard]] const std::string& address() const noexcept { return address_; }
   [[nodiscard]] const std::string& name() const noexcept { return name_; }
   /// A model that has not learned from this store is at 0.
-  [[nodiscard]] EventPosition position_of(const EventMark& mark) const noexcept {
-    return mark.store == name_ ? mark.position : 0;
+  [[nodiscard]] EventPosition position_of(const EventMark& mark) const {
+    return mark.contains(name_) ? mark.at(name_) : 0;
   }
+  /// Warns if the model has learned only from other stores, or may lack events that were pruned.
+  void warn_of_gaps(const EventMark& mark, const Log& log);
 
   /// Returns only `head` and `pruned`.
   [[nodiscard]] EventState bounds();
@@ -46,7 +50,8 @@ class EventStore {
   void skip_to(EventPosition position);
   /// Returns the last position up to `last` before which all events were received by `time`, in seconds since 1970.
   [[nodiscard]] EventPosition received_by(std::int64_t time, EventPosition last);
-  /// Deletes the events up to `last`, in short transactions.
+  /// Deletes the events up to `last`, in short transactions. Those of users who were erased before stay, because
+  /// training ignores these users in files.
   void prune(EventPosition last);
   void change_key(const AtRestKey& key);
 

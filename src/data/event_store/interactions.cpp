@@ -107,7 +107,8 @@ void align_times(std::vector<std::int64_t>& times, std::vector<std::int64_t>& mi
 }  // namespace
 
 EventValues::EventValues(const DatasetOptions& rules, bool needs_ratings)
-    : weights_(rules.events),
+    : listed_(rules.events),
+      weights_(rules.events),
       needs_ratings_(needs_ratings),
       usual_value_(static_cast<float>(rules.accepts(1.0F)      ? 1.0
                                       : rules.is_too_low(1.0F) ? *rules.min_value
@@ -118,7 +119,7 @@ std::string EventValues::problem_of(const StoredEvent& event) const {
     return needs_ratings_ && !event.value ? "a rating model needs a value" : "";
   return weights_.weight_of(event.type)
              ? ""
-             : fmt::format(R"(the model has no weight for the type "{}" in data.events)", event.type);
+             : fmt::format(R"(the model has no weight for the type "{}", only for {})", event.type, listed_);
 }
 
 std::optional<float> EventValues::value_of(const StoredEvent& event) const {
@@ -147,14 +148,14 @@ StoredInteractions read_interactions(EventStore& store, EventPosition after, Eve
     raw.values.push_back(*value);
     raw.times.push_back(event.time);
   });
+  // A run that is resumed must get the same data. Servers and the next update apply the later erasures.
+  std::erase_if(stored.state.erasures, [last](const auto& one) { return one.second.position > last; });
   raw.users = std::move(users).column();
   raw.items = std::move(items).column();
   raw.lines = raw.size();
   log.info(fmt::format("{}: read {} events; {} users have been erased", store.address(), raw.size(),
                        stored.state.erasures.size()));
-  if (after == 0 && stored.state.pruned > 0)
-    log.warn(store.address() +
-             ": older events were pruned, so the model has them only if they are in its training data");
+
   return stored;
 }
 

@@ -19,6 +19,7 @@ class EventValues {
   [[nodiscard]] std::optional<float> value_of(const StoredEvent& event) const;
 
  private:
+  std::string listed_;
   EventWeights weights_;
   bool needs_ratings_;
   float usual_value_;

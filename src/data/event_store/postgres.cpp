@@ -95,10 +95,10 @@ class Postgres final : public Database {
         options != nullptr && (at == std::string::npos || url.find_first_of("@/?", url.find("//") + 2) == at);
     library_.PQconninfoFree(options);
     if (is_valid) return;
-    throw Error(
-        ErrorCode::kBadInput,
-        "the URL must be postgresql://USER:PASSWORD@HOST:PORT/DATABASE, with special characters percent-encoded",
-        "event store");
+    throw Error(ErrorCode::kBadInput,
+                "the URL must be postgresql://USER@HOST:PORT/DATABASE, with special characters percent-encoded, also "
+                "in a password",
+                "event store");
   }
 
   void await(short events) {

@@ -1,9 +1,13 @@
 // See from_events.hpp.
 #include "recommend/update/from_events.hpp"
 
+#include <ctime>
+
 #include "concerto/base/error.hpp"
 
 #include "data/event_store/interactions.hpp"
+#include "data/timeline/timeline.hpp"
+#include "model/adjustments.hpp"
 #include "model/lineage.hpp"
 #include "recommend/histories.hpp"
 #include "recommend/update/removal.hpp"
@@ -16,8 +20,14 @@ Model updated_from_events(const Model& old, const std::string& address, const Up
   EventStore store(address);
   const EventMark mark = event_mark_of(old.trained_json);
   const EventPosition position = store.position_of(mark);
-  if (position == 0 && !mark.store.empty())
-    log.warn("the model has learned from another event store, and now follows " + store.address() + " from its start");
+  store.warn_of_gaps(mark, log);
+  const auto& seconds = adjustments_of(old).seconds;
+  if ((seconds ? data::newest_time(*seconds) : old.reference_time.value_or(0.0)) >
+      static_cast<double>(std::time(nullptr)) + 3650 * data::kDayInSeconds)
+    throw Error(ErrorCode::kBadInput,
+                "the model's times cannot be compared with those of the events; train it on dates or Unix times "
+                "instead of day numbers",
+                store.address());
   StoredInteractions stored = read_interactions(store, position, EventStore::kEnd,
                                                 {entry_rules(old, std::nullopt), !old.objective.is_implicit()}, log);
   const EventState state = stored.state;
@@ -50,7 +60,7 @@ Model updated_from_events(const Model& old, const std::string& address, const Up
         pool, log);
   }
   if (!model) model.emplace(old).lineage = Lineage::derived_from(old.lineage);
-  model->trained_json = with_event_mark(provenance_of_change(model->trained_json), {store.name(), state.head});
+  model->trained_json = with_event_mark(provenance_of_change(model->trained_json), {{store.name(), state.head}});
   return *std::move(model);
 }
 

@@ -34,7 +34,7 @@ std::string checked_id(const Catalog& catalog, Side side, const std::string& giv
 
 void require_usable_value(const Catalog& catalog, float value) {
   const Model& model = catalog.model();
-  if (!catalog.entry_rules().use_values || !catalog.entry_rules().accepts(value)) return;
+  if (!catalog.entry_rules().accepts(value)) return;
   const float width = model.highest_value - model.lowest_value;
   if (model.objective.is_implicit() && value < 0.0F)
     throw unfit("value must not be negative; for a dislike, use an event type with the weight 0");
@@ -54,6 +54,8 @@ StoredEvent checked_event(const Json& json, const Catalog& catalog, const EventV
   event.item = checked_id(catalog, Side::kItems, event.item);
   if (!event.type.empty()) event.type = storable(event.type, "type");
   if (const Json* key = member(json, "key")) event.key = storable(id_of(*key, "key"), "key");
+  if (const std::string& weights = catalog.entry_rules().events; event.type.empty() && !weights.empty())
+    throw unfit("type is required, because the model has the weights " + weights);
   if (event.time == 0) event.time = now;
   if (event.time > now + kDay) throw unfit("time is more than a day in the future");
   if (const std::string problem = values.problem_of(event); !problem.empty()) throw unfit(problem);
@@ -91,7 +93,7 @@ WriteRequest parse_interactions(std::string_view parameters, std::string_view bo
   object.erase("level");
   const EventValues values(catalog.entry_rules(), !catalog.model().objective.is_implicit());
   std::vector<StoredEvent>& events = request.write.events;
-  if (object.contains("user") || object.contains("item")) {
+  if (!object.empty() && !object.contains("events")) {
     events.push_back(checked_event(object, catalog, values, now));
     return request;
   }
@@ -116,7 +118,8 @@ WriteRequest parse_interactions(std::string_view parameters, std::string_view bo
 
 WriteRequest parse_erasure(std::string_view user, std::string_view parameters, const Catalog& catalog) {
   if (!is_strong_in_url(parameters)) throw unfit("an erasure is always a strong write");
-  return {{{}, checked_id(catalog, Side::kUsers, percent_decoded(user, '+'))}};
+  const std::string id = checked_id(catalog, Side::kUsers, percent_decoded(user, '+'));
+  return {{{}, id}, true, catalog.find(Side::kUsers, id).has_value()};
 }
 
 }  // namespace concerto::serve

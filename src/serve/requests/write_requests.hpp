@@ -8,6 +8,7 @@ namespace concerto::serve {
 struct WriteRequest {
   EventWrite write;
   bool is_strong = true;
+  bool is_of_known_user = false;  ///< whether the model has the user of an erasure
 };
 
 /// Returns the spelling under which an id is stored, which is the model's if it knows the id.

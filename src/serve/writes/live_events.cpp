@@ -63,8 +63,9 @@ void LiveEvents::start(const EventMark& model) {
   if (store_.position_of(model) > store_.bounds().head) {
     log_.warn(store_.address() +
               ": the store is older than the model, so the events and erasures between them are missing from it");
-    store_.skip_to(model.position);
+    store_.skip_to(store_.position_of(model));
   }
+  store_.warn_of_gaps(model, log_);
   follow(model);
   std::unique_lock lock(mutex_);
   Ledger::Round round = ledger_.begin(seconds_at());
@@ -143,6 +144,7 @@ void LiveEvents::flush(std::chrono::milliseconds patience) {
 void LiveEvents::write(WriteRequest request, Deadline deadline, Done done) {
   const std::size_t count = request.write.events.size();
   std::unique_lock lock(mutex_);
+  const bool was_known = request.is_of_known_user || ledger_.events().contains(request.write.erased_user);
   const std::optional<Ledger::Ticket> ticket =
       ledger_.submit(std::move(request.write), request.is_strong ? std::optional(seconds_at(deadline)) : std::nullopt);
   if (!ticket && request.is_strong && ledger_.is_down()) throw refusal_of_verdict(Verdict::kUnavailable, true);
@@ -157,9 +159,9 @@ void LiveEvents::write(WriteRequest request, Deadline deadline, Done done) {
     lock.unlock();
     return done(nullptr, fmt::format(R"({{"queued":{},{})", count, end));
   }
-  waiters_[*ticket] = [tell = std::move(done), count, end](const Ledger::Outcome& outcome) {
+  waiters_[*ticket] = [tell = std::move(done), count, end, was_known](const Ledger::Outcome& outcome) {
     const std::string start =
-        count == 0 ? R"({"erased":true,)"
+        count == 0 ? fmt::format(R"({{"erased":true,"was_known":{},)", was_known)
                    : fmt::format(R"({{"recorded":{},"duplicates":{},)", count - outcome.duplicates, outcome.duplicates);
     return notice_of(tell, outcome.verdict, true, start + end);
   };

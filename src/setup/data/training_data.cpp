@@ -98,6 +98,7 @@ void end_if_stopped(const std::stop_token& stop) {
 
 StoredInteractions stored_interactions(const DataConfig& data, const ReadingRules& rules, const Log& log) {
   EventStore store(data.event_store);
+  store.warn_of_gaps({}, log);
   return read_interactions(store, 0, data.event_position > 0 ? data.event_position : EventStore::kEnd,
                            {dataset_options(data, rules), !rules.is_implicit}, log);
 }

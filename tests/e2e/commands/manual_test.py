@@ -101,6 +101,7 @@ class ManualTest(ProgramTest):
         self.assertIn('"items":[{"item":"assam"', outputs[-1])
         self.follow("docs/recommending.md")  # Many of its scores are tied, so their order is arbitrary.
         self.follow("docs/updating.md")
+        self.assertIn('"erased":true', self.follow("docs/writes.md")[0])
 
     def test_shop_tutorial(self):
         outputs = self.follow("docs/shop.md", has_shape_of)

@@ -189,7 +189,7 @@ class ServeTest(ProgramTest):
         self.assert_refused(server.ask("/recommend?user=1&top=21"), 422, "--max-list")
         self.assert_refused(server.ask("/recommend", b"{"), 400, "not valid JSON")
         self.assert_refused(server.ask("/nothing"), 404, "/recommend")
-        self.assert_refused(server.ask("/recommend", method="DELETE"), 405, "GET or POST")
+        self.assert_refused(server.ask("/recommend", method="DELETE"), 405, "GET, HEAD, POST")
         self.assert_refused(server.ask("/recommend?user=1", Host="site.example"), 403, "localhost")
         slow = Server(self, "m", "--rate", 1)
         refused = next(reply for _ in range(1000) if (reply := slow.ask("/recommend?history=")).status == 429)

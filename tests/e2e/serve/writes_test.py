@@ -62,9 +62,11 @@ class WritesTest(ProgramTest):
         self.write("log.csv", "user,item,event\n" + "".join(f"u{k % 7},i{k % 11},view\n" for k in range(40)))
         self.train("--events", "view=1,buy=5,hide=0,search=skip", data="log.csv")
         server = Server(self, "m", *EVENTS)
+        good = {"user": "new", "item": "i2", "type": "view"}
         for bad in ({"user": ""}, {"user": "a\0b"}, {"item": "x" * 600}, {"user": "NULL"}, {"type": "wave"},
-                    {"time": "2199-01-01"}, {"time": "soon"}, {"value": -1}, {"value": "1"}, {"itme": 1}):
-            reply = server.ask("/interactions", [*clicks("new", "i1"), {"user": "new", "item": "i2", **bad}])
+                    {"time": "2199-01-01"}, {"time": "soon"}, {"value": -1}, {"value": "1"}, {"itme": 1},
+                    {"type": None}):
+            reply = server.ask("/interactions", [good, good | bad])
             self.assertEqual(reply.status, 422, bad)
             self.assertIn("events[1]", reply.body["error"]["message"])
         self.assertEqual(server.ask("/users/%ff", method="DELETE").status, 422)
@@ -122,6 +124,7 @@ class WritesTest(ProgramTest):
                  "--set", "output.snapshot_every=1")
         for item, more in (("i1", ("--epochs", 2)), ("i2", ("--epochs", 4, "--resume"))):
             server.answer("/interactions", clicks("new", item))
+            server.answer(f"/users/u{item[1:]}", method="DELETE")
             self.run_well(*words, *more)
         history = server.answer("/history?user=new&strong")["items"]
         self.assertEqual([(one["item"], "recent" in one) for one in history], [("i2", True), ("i1", False)])
@@ -143,6 +146,26 @@ class WritesTest(ProgramTest):
         self.assert_fails("were pruned", "update", "copy@b", *EVENTS, "--out", "other")
         self.assertEqual(Server(self, "copy@b", *EVENTS).ask("/history?user=new&strong").status, 503)
         self.assertEqual(Server(self, "m", *EVENTS).answer("/history?user=new&strong")["count"], 2)
+
+    def test_retraining_after_pruning_and_another_store_count_each_event_once(self):
+        settings = (*EVENTS, "--min-value", 4, "--set", "model.values=weight")
+        self.train(*settings[2:], data="ratings.csv")
+        server = Server(self, "m", *EVENTS)
+        self.assertEqual([server.answer(f"/users/{user}", method="DELETE")["was_known"] for user in ("u1", "typo")],
+                         [True, False])
+        server.answer("/interactions", clicks("u1", "i2") + clicks("new", "i2"))
+        self.update()
+        self.assertIn("another event store", Server(self, "m", "--events", "typo.db").said())
+        self.run_well("update", "m", "--events", "typo.db", "--out", "m")
+        self.update()
+        histories = server.answer("/history?users=u1,new&strong")["results"]
+        self.assertEqual([one["items"] for one in histories], [[{"item": "i2", "value": 4}]] * 2)
+        self.run_well("prune", "events.db", "m", "--older-than", 0, "--out", "old.csv")
+        self.train(*settings, data="ratings.csv")
+        self.update("old.csv")
+        self.assertEqual(server.answer("/history?users=u1,new&strong")["results"], histories)
+        self.train("--set", "data.duplicates=error")
+        self.assert_fails("block all updates", "serve", "m", *EVENTS, "--listen", "127.0.0.1:0")
 
     def test_roles_the_audit_log_and_encryption(self):
         self.train()
@@ -201,7 +224,12 @@ class WritesTest(ProgramTest):
         self.assertCountEqual(items(other.await_reply(f"/history?user=new&after={token}")),
                               ["i1", "i1", "late", "early"])
 
-        said = one.said()
+        self.run_well("update", "m", "--events", database.url, "--out", "m")
+        self.run_well("prune", database.url, "m", "--older-than", 0)
+        self.assertEqual(database.query("SELECT COUNT(*) FROM concerto_events"), [("0",)])
+        self.run_well("tune", "train.csv", "--events", database.url, "--budget", "5 epochs", "--factors", 4)
+        said = one.said() + self.call("update", "m", database.url, "--out", "m").stderr
+        said += self.stored_bytes("*.toml").decode()
         for url in (database.url, database.url + "x", database.url.replace("shop:", "shop:a@"), "my" + database.url,
                     database.url.replace("shop:", "shop:%zz")):
             done = self.call("train", "train.csv", "--events", url, "--out", "m", "--report", "m.json")

@@ -97,6 +97,8 @@ int run_train(const TrainArguments& arguments, Console& console) {
   if (arguments.refit) overrides.emplace_back("solver.refit=true");
   auto [config, config_file, note] = config::load_run_config(settings, ConfigUse::kTraining, kind_of_values);
   const SharedKey key = AtRestKey::read(config.security.at_rest_key);  // held for all that the run reads and writes
+  if (!config.data.event_store.empty() && std::ranges::count(config.named, "output.keep_seen") == 0)
+    config.output.keep_seen = true;
   const std::optional<JobEnvironment> job = job_of_this_process();
   const bool joins = job && job->joins;
   const bool is_automatic = arguments.auto_resume && !arguments.resume && !config.output.snapshots.empty();

@@ -110,7 +110,7 @@ class Simulation {
     if (!tokens_.empty() && random_.below(2) == 0)
       std::tie(need.write, required) = tokens_.back();
     else
-      need.since = now_ - 0.05 * random_.below(3);
+      need.since = now_ - 0.05 * double(random_.below(3));
     if (server.ledger.judge(need) == Verdict::kDone) return check(server, need, required);
     server.on_success[server.ledger.await(need, now_ + 0.5)] = [this, &server, need, required] {
       check(server, need, required);

@@ -34,7 +34,7 @@ TEST(RankingIndex, ClustersGiveExactListsAtTheWidestMarginAndFullListsAtAny) {
     const FactorTable items = drawn_table({1500, rank, (seed & 8) != 0}, levels, random);
     const FactorTable users = drawn_table({40, rank, false}, levels, random);
     std::vector<std::uint8_t> is_listed(items.rows());
-    for (std::uint8_t& one : is_listed) one = random.below(2);
+    for (std::uint8_t& one : is_listed) one = random.below(2) == 0 ? 1 : 0;
     const RankingIndex index({&items, {}, is_listed, false, 37}, &pool);
     EXPECT_EQ(index.top_k(users, nullptr, k).candidates,
               RankingIndex({&items, {}, is_listed}, nullptr).top_k(users, nullptr, k).candidates);
