@@ -43,7 +43,7 @@ class LruCache {
   struct Entry {
     Value value;
     std::uint64_t bytes;
-    typename std::list<const Key*>::iterator place;
+    std::list<const Key*>::iterator place;
   };
 
   void erase(const Key& key) {

@@ -38,15 +38,19 @@ std::string percent_decoded(std::string_view text, char plus) {
   return decoded;
 }
 
+namespace {
+
 /// Calls `visit` with what stands between the marks, unless that is empty.
 template <class Visit>
-static void for_each_part(std::string_view text, char mark, const Visit& visit) {
+void for_each_part(std::string_view text, char mark, const Visit& visit) {
   for (std::size_t at = 0; at < text.size();) {
     const std::string_view part = text.substr(at, text.find(mark, at) - at);
     if (!part.empty()) visit(part);
     at += part.size() + 1;
   }
 }
+
+}  // namespace
 
 Json object_of_parameters(std::string_view parameters) {
   const Names lists = {"users", "items", "allow", "exclude", "history", "recent"};

@@ -63,7 +63,7 @@ class WholeView final : public FileView {
     overlap = items_.approximate(*this, wanted_overlap, kUsualTop, pool, log);
     items_.prepare(pool, false);
     const bool is_adjusted = adjustments_of(catalog_->model()).trained_items != nullptr;
-    (is_adjusted ? static_cast<const Segment&>(trained_part()) : items_).prepare(pool, true);
+    (is_adjusted ? dynamic_cast<const Segment&>(trained_part()) : items_).prepare(pool, true);
   }
 
   [[nodiscard]] bool copies(std::size_t items) const noexcept override { return files_ && 2 * items < items_.size(); }

@@ -132,7 +132,7 @@ class Simulation {
     ++checked_;
   }
 
-  void advance(Server& server) {
+  void advance(Server& server) const {
     if (!server.round) {
       if (server.ledger.next_round() <= now_) server.round = server.ledger.begin(now_);
     } else if (!std::exchange(server.has_performed, !server.has_performed)) {
