@@ -163,6 +163,7 @@ TEST_F(Roles, EveryCellOfTheTableHoldsAndEveryRefusalIsReported) {
   for (const auto& [privilege, roles, words] : kPermissions) {
     // These two are of `concerto serve`, and tried in tests/unit/serve.
     if (privilege == Privilege::kQuery || privilege == Privilege::kReadMetrics) continue;
+    if (privilege == Privilege::kWriteEvents) continue;  // It applies only to HTTP, where writes_test checks it.
     for (std::size_t column = 0; column < kRoles.size(); ++column) {
       const Identity who = holder(kRoles[column]);
       SCOPED_TRACE(to_string(who) + ": " + std::string(words));
