@@ -71,15 +71,15 @@ class Roles : public testing::Test {
     std::vector<Probe> all;
     const auto reading = [&](const std::vector<std::string>& keys) {
       for (const std::string& key : keys) {
-        all.push_back([key](Store& store) { return outcome_of(store.get(key + "a")); });
-        all.push_back([key](Store& store) { return outcome_of(store.list(key)); });
+        all.emplace_back([key](Store& store) { return outcome_of(store.get(key + "a")); });
+        all.emplace_back([key](Store& store) { return outcome_of(store.list(key)); });
       }
     };
     const auto writing = [&](const std::vector<std::string>& keys, bool may_erase = true) {
       for (const std::string& key : keys) {
-        all.push_back([key](Store& store) { return outcome_of(store.put(key, "a")); });
-        all.push_back([key](Store& store) { return outcome_of(store.compare_and_swap(key, 0, "b")); });
-        if (may_erase) all.push_back([key](Store& store) { return outcome_of(store.erase(key)); });
+        all.emplace_back([key](Store& store) { return outcome_of(store.put(key, "a")); });
+        all.emplace_back([key](Store& store) { return outcome_of(store.compare_and_swap(key, 0, "b")); });
+        if (may_erase) all.emplace_back([key](Store& store) { return outcome_of(store.erase(key)); });
       }
     };
     const std::string name = name_in_keys(who);
@@ -111,11 +111,11 @@ class Roles : public testing::Test {
         break;
       case Privilege::kWriteAnyKey:
         writing({"job/a", "ranks/33/a", "run/readers/" + name + "3", "audit/events/" + name + "3/a", "audit/head"});
-        all.push_back([](Store& store) { return outcome_of(store.erase("run/revoked/reader/9")); });
+        all.emplace_back([](Store& store) { return outcome_of(store.erase("run/revoked/reader/9")); });
         break;
       case Privilege::kHoldLeases:
-        all.push_back([](Store& store) { return outcome_of(store.grant_lease(kLongEnough)); });
-        all.push_back([](Store& store) { return outcome_of(store.revoke(12'345)); });
+        all.emplace_back([](Store& store) { return outcome_of(store.grant_lease(kLongEnough)); });
+        all.emplace_back([](Store& store) { return outcome_of(store.revoke(12'345)); });
         break;
       default:
         break;
