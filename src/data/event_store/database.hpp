@@ -1,6 +1,7 @@
 // A connection to SQLite or PostgreSQL. Their libraries are loaded on demand.
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <memory>
 #include <string>
@@ -21,6 +22,10 @@ class Database {
   /// Runs one statement, whose parameters are written as $1, $2 and so on.
   virtual std::vector<Row> run(const std::string& sql, const Row& parameters) = 0;
   [[nodiscard]] virtual bool has_table(const std::string& name) = 0;
+  /// Returns the time in seconds on the one clock that all clients of the database share.
+  [[nodiscard]] virtual double now() {
+    return std::chrono::duration<double>(std::chrono::system_clock::now().time_since_epoch()).count();
+  }
   /// Removes the copies of deleted rows from the database's log, if that is possible now.
   virtual void forget_deleted() {}
 };

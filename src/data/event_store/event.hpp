@@ -15,6 +15,11 @@ using EventPosition = std::uint64_t;
 /// How far a model has learned from each store, by the random name of the store.
 using EventMark = std::map<std::string, EventPosition>;
 
+/// Such an id is text, as in a file, so it must never be taken for an integer id: "007" is not 7.
+[[nodiscard]] inline bool has_leading_zero(const std::string& id) noexcept {
+  return id.size() > 1 && id[0] == '0' && id[1] >= '0' && id[1] <= '9';
+}
+
 struct StoredEvent {
   std::string user;
   std::string item;
@@ -39,6 +44,8 @@ struct EventWrite {
   std::vector<StoredEvent> events{};
   std::string erased_user{};
   std::uint64_t sequence = 0;  ///< Each writer numbers its writes in ascending order.
+  double accepted = 0.0;       ///< When the writer accepted it, in seconds on the writer's clock.
+  EventPosition known = 0;     ///< How far the writer had read the store by then.
 };
 
 /// Names a write. It is known before the write has a position.

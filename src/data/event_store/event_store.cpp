@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <array>
 #include <charconv>
+#include <cmath>
 #include <ctime>
 #include <filesystem>
 #include <fstream>
@@ -31,7 +32,7 @@ constexpr std::array kEventTables = {
     "item_id TEXT NOT NULL, type TEXT, value DOUBLE PRECISION, time BIGINT NOT NULL, received BIGINT NOT NULL, key "
     "TEXT, UNIQUE (user_key, key))",
     "TABLE IF NOT EXISTS concerto_erasures (user_key TEXT PRIMARY KEY, user_id TEXT NOT NULL, position BIGINT NOT NULL "
-    "UNIQUE, returned BIGINT NOT NULL)",
+    "UNIQUE, returned BIGINT NOT NULL, time BIGINT NOT NULL)",
     "INDEX IF NOT EXISTS concerto_returns ON concerto_erasures (returned)",
     "TABLE IF NOT EXISTS concerto_writers (writer TEXT PRIMARY KEY, sequence BIGINT NOT NULL, position BIGINT NOT "
     "NULL)"};
@@ -154,7 +155,21 @@ EventState EventStore::read(EventPosition known, EventPosition after, EventPosit
   return result;
 }
 
-std::vector<Database::Row> EventStore::insert(const std::vector<Database::Row>& rows, EventPosition head) {
+std::map<std::string, std::pair<EventPosition, double>> EventStore::erasures_after(EventPosition known,
+                                                                                   const Clock& clock) {
+  const auto rows = database_->run("SELECT user_id, position, time FROM concerto_erasures WHERE position > $1",
+                                   {std::to_string(known)});
+  if (rows.empty()) return {};
+  // The writer's clock is read first, so a delay makes an erasure seem earlier, and no later write is lost.
+  const double own_time = clock();
+  const double offset = own_time - database_->now();
+  std::map<std::string, std::pair<EventPosition, double>> erasures;
+  for (const auto& row : rows)
+    erasures[cipher_.unsealed(row[0])] = {std::stoull(row[1]), 1e-6 * std::stod(row[2]) + offset};
+  return erasures;
+}
+
+std::vector<Database::Row> EventStore::insert(const std::vector<Database::Row>& rows) {
   constexpr std::size_t kRowsOfStatement = 100;
   if (rows.empty()) return {};
   for (std::size_t first = 0; first < rows.size(); first += kRowsOfStatement) {
@@ -169,7 +184,7 @@ std::vector<Database::Row> EventStore::insert(const std::vector<Database::Row>& 
     }
     database_->run(sql + ") ON CONFLICT (user_key, key) DO NOTHING", values);
   }
-  const Database::Row range{std::to_string(head - rows.size() + 1), std::to_string(head)};
+  const Database::Row range{rows.front()[0], rows.back()[0]};
   // The plus sign keeps the database from walking through all erased users.
   database_->run(
       "UPDATE concerto_erasures SET returned = $2 WHERE +returned = 0 AND user_key IN (SELECT user_key FROM "
@@ -179,35 +194,46 @@ std::vector<Database::Row> EventStore::insert(const std::vector<Database::Row>& 
 }
 
 std::vector<std::size_t> EventStore::append(const std::string& writer,
-                                            std::span<const std::shared_ptr<const EventWrite>> writes) {
+                                            std::span<const std::shared_ptr<const EventWrite>> writes,
+                                            const Clock& clock) {
   std::vector<std::size_t> dropped(writes.size());
   transact(Intent::kWrite, [&](EventState& state) {
     const auto known = database_->run("SELECT sequence FROM concerto_writers WHERE writer = $1", {writer});
     const std::uint64_t committed = known.empty() ? 0 : std::stoull(known[0][0]);
     const std::string now = std::to_string(std::time(nullptr));
+    const auto erasures = erasures_after(writes.front()->known, clock);
+    const auto is_erased = [&](const EventWrite& write, const std::string& user) {
+      if (!erasures.contains(user)) return false;
+      const auto& [position, time] = erasures.at(user);
+      return write.known < position && write.accepted < time;
+    };
     std::vector<Database::Row> rows;
     std::map<EventPosition, std::size_t> write_ending_at;
     const auto flush = [&] {
-      for (const auto& row : insert(std::exchange(rows, {}), state.head))
+      for (const auto& row : insert(std::exchange(rows, {})))
         --dropped[write_ending_at.lower_bound(std::stoull(row[0]))->second];
     };
     for (std::size_t k = 0; k < writes.size(); ++k) {
-      const auto& [events, erased, sequence] = *writes[k];
-      if (sequence <= committed) continue;
-      for (const StoredEvent& event : events) {
-        rows.push_back({std::to_string(++state.head), cipher_.hashed(event.user), cipher_.sealed(event.user),
+      const EventWrite& write = *writes[k];
+      const std::string& erased = write.erased_user;
+      if (write.sequence <= committed) continue;
+      for (const StoredEvent& event : write.events) {
+        ++state.head;  // Followers look for the token of a write only when the head has moved.
+        if (is_erased(write, event.user)) continue;
+        ++dropped[k];
+        rows.push_back({std::to_string(state.head), cipher_.hashed(event.user), cipher_.sealed(event.user),
                         cipher_.sealed(event.item), event.type, event.value ? fmt::to_string(*event.value) : "",
                         std::to_string(event.time), now, cipher_.hashed(event.key)});
       }
-      dropped[k] = events.size();
       write_ending_at.emplace(state.head, k);
       if (erased.empty()) continue;
       flush();
       database_->run("DELETE FROM concerto_events WHERE user_key = $1", {cipher_.hashed(erased)});
       database_->run(
-          "INSERT INTO concerto_erasures VALUES ($1, $2, $3, 0) ON CONFLICT (user_key) DO UPDATE SET position = $3, "
-          "returned = 0",
-          {cipher_.hashed(erased), cipher_.sealed(erased), std::to_string(++state.head)});
+          "INSERT INTO concerto_erasures VALUES ($1, $2, $3, 0, $4) ON CONFLICT (user_key) DO UPDATE "
+          "SET position = $3, returned = 0, time = $4",
+          {cipher_.hashed(erased), cipher_.sealed(erased), std::to_string(++state.head),
+           std::to_string(std::llround(1e6 * database_->now()))});
     }
     flush();
     database_->run(

@@ -23,6 +23,7 @@ class EventStore {
  public:
   static constexpr EventPosition kEnd = std::numeric_limits<std::int64_t>::max();
   using Connect = std::function<std::unique_ptr<Database>()>;
+  using Clock = std::function<double()>;
 
   /// Only a server `may_create` a store. If it has a `key`, the store must be encrypted. Tests may replace `connect`.
   explicit EventStore(const std::string& address, bool may_create = false, const SharedKey& key = nullptr,
@@ -44,8 +45,10 @@ class EventStore {
   EventState read(EventPosition known, EventPosition after, EventPosition last,
                   const std::function<void(StoredEvent)>& visit);
   /// Commits the writes at once, except those that an earlier call has committed although it failed. Returns the number
-  /// of events of each that were dropped for their keys.
-  std::vector<std::size_t> append(const std::string& writer, std::span<const std::shared_ptr<const EventWrite>> writes);
+  /// of events of each that were dropped for their keys. Events that were accepted before their user was erased are
+  /// left out.
+  std::vector<std::size_t> append(const std::string& writer, std::span<const std::shared_ptr<const EventWrite>> writes,
+                                  const Clock& clock);
   /// Gives all later events higher positions. A store that was restored from a backup may be behind a model.
   void skip_to(EventPosition position);
   /// Returns the last position up to `last` before which all events were received by `time`, in seconds since 1970.
@@ -60,8 +63,11 @@ class EventStore {
   void transact(Database::Intent intent, const std::function<void(EventState&)>& work);
   [[nodiscard]] EventState read_bounds();
   void create(const SharedKey& key);
-  /// The rows end at `head`. Returns the positions of those that were stored.
-  [[nodiscard]] std::vector<Database::Row> insert(const std::vector<Database::Row>& rows, EventPosition head);
+  /// Returns the position and the time on `clock` of each erasure after `known`, by user.
+  [[nodiscard]] std::map<std::string, std::pair<EventPosition, double>> erasures_after(EventPosition known,
+                                                                                       const Clock& clock);
+  /// Returns the positions of the rows that were stored.
+  [[nodiscard]] std::vector<Database::Row> insert(const std::vector<Database::Row>& rows);
 
   std::string address_;
   Connect connect_;

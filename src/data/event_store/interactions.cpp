@@ -44,6 +44,7 @@ std::optional<std::uint32_t> value_in_column(const IdColumn& column, const std::
     if (found == column.labels.end() || *found != id) return std::nullopt;
     return static_cast<std::uint32_t>(found - column.labels.begin());
   }
+  if (has_leading_zero(id)) return std::nullopt;
   const std::uint64_t value = data::number_of_id(id).value_or(EventStore::kEnd) - column.first_index.value_or(0);
   return value < kNoRow ? std::optional(static_cast<std::uint32_t>(value)) : std::nullopt;
 }

@@ -82,6 +82,10 @@ class Postgres final : public Database {
     }
   }
 
+  double now() override {
+    return 1e-6 * std::stod(run("SELECT (extract(epoch FROM clock_timestamp()) * 1000000)::bigint", {})[0][0]);
+  }
+
   bool has_table(const std::string& name) override {
     return !run("SELECT 1 WHERE to_regclass($1) IS NOT NULL", {name}).empty();
   }

@@ -1,6 +1,7 @@
 // See from_events.hpp.
 #include "recommend/update/from_events.hpp"
 
+#include <algorithm>
 #include <ctime>
 
 #include "concerto/base/error.hpp"
@@ -14,6 +15,20 @@
 #include "setup/provenance.hpp"
 
 namespace concerto {
+namespace {
+
+/// A server accepts such ids while a version with text ids is current.
+void require_distinct_ids(const IdMap& known, const IdColumn& stored, const std::string& address) {
+  const auto id = std::ranges::find_if(stored.labels, has_leading_zero);
+  if (known.kind() == IdKind::kLabel || id == stored.labels.end()) return;
+  throw Error(ErrorCode::kBadInput,
+              "an event has the id " + *id +
+                  ", whose leading zeros this model's integer ids cannot keep; update a newer version, or train again "
+                  "with --events",
+              address);
+}
+
+}  // namespace
 
 Model updated_from_events(const Model& old, const std::string& address, const UpdateData& data, ThreadPool& pool,
                           const Log& log) {
@@ -39,8 +54,12 @@ Model updated_from_events(const Model& old, const std::string& address, const Up
                 "the store is older than the model; if it was restored from a backup, start a server on both first",
                 store.address());
 
+  require_distinct_ids(old.user_ids, stored.interactions.users, store.address());
+  require_distinct_ids(old.item_ids, stored.interactions.items, store.address());
+
   std::vector<std::string> erased;
   for (const auto& [user, erasure] : state.erasures) {
+    if (old.user_ids.kind() != IdKind::kLabel && has_leading_zero(user)) continue;
     const std::optional<RowIndex> row = old.user_ids.find(user);
     const bool is_known = row ? old.user_ids.is_used(*row) || erasure.position > position
                               : old.seen && old.seen->untrained.other_users.find(user);

@@ -17,6 +17,7 @@ std::optional<Ledger::Ticket> Ledger::submit(EventWrite write, std::optional<dou
   if (queued_events_ + size_of_write(write) > kMostQueuedEvents) return std::nullopt;
   queued_events_ += size_of_write(write);
   write.sequence = ++last_ticket_;
+  write.known = state_.head;
   queue_.push_back({std::make_shared<const EventWrite>(std::move(write)), deadline.has_value()});
   if (deadline) waiting_.emplace(last_ticket_, Waiting{*deadline});
   return last_ticket_;

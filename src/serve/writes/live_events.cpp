@@ -12,8 +12,12 @@ namespace {
 
 using Verdict = Ledger::Verdict;
 
-double seconds_at(Deadline time = std::chrono::steady_clock::now()) {
+double seconds_at(Deadline time) {
   return std::chrono::duration<double>(time.time_since_epoch()).count();
+}
+
+double seconds_now() {
+  return seconds_at(std::chrono::steady_clock::now());
 }
 
 Refusal refusal_of_verdict(Verdict verdict, bool is_write) {
@@ -37,10 +41,11 @@ std::function<void()> notice_of(LiveEvents::Done done, Verdict verdict, bool is_
 
 }  // namespace
 
-std::string perform_round(EventStore& store, const std::string& writer, Ledger::Round& round) {
+std::string perform_round(EventStore& store, const std::string& writer, Ledger::Round& round,
+                          const EventStore::Clock& clock) {
   std::string trouble;
   try {
-    round.duplicates = round.writes.empty() ? std::vector<std::size_t>() : store.append(writer, round.writes);
+    round.duplicates = round.writes.empty() ? std::vector<std::size_t>() : store.append(writer, round.writes, clock);
   } catch (const std::exception& error) {
     trouble = error.what();  // A full database can still be read.
   }
@@ -68,9 +73,9 @@ void LiveEvents::start(const EventMark& model) {
   store_.warn_of_gaps(model, log_);
   follow(model);
   std::unique_lock lock(mutex_);
-  Ledger::Round round = ledger_.begin(seconds_at());
+  Ledger::Round round = ledger_.begin(seconds_now());
   lock.unlock();
-  if (const std::string trouble = perform_round(store_, writer_, round); !trouble.empty())
+  if (const std::string trouble = perform_round(store_, writer_, round, seconds_now); !trouble.empty())
     throw Error(ErrorCode::kIo, trouble);
   log_.info(fmt::format("{}: {} events are newer than the model", store_.address(), round.events.size()));
   lock.lock();
@@ -79,7 +84,7 @@ void LiveEvents::start(const EventMark& model) {
   expiring_ = std::jthread([this](const std::stop_token& stop) {
     while (sleep_unless_stopped(std::chrono::milliseconds(100), stop)) {
       std::unique_lock own(mutex_);
-      deliver(ledger_.expire(seconds_at()), own);
+      deliver(ledger_.expire(seconds_now()), own);
     }
   });
 }
@@ -93,14 +98,14 @@ void LiveEvents::follow(const EventMark& model) {
 void LiveEvents::run_rounds(const std::stop_token& stop) {
   bool was_down = false;
   for (std::unique_lock lock(mutex_); !stop.stop_requested();) {
-    if (const double due = ledger_.next_round(); due > seconds_at()) {
-      changed_.wait_for(lock, stop, std::chrono::duration<double>(due - seconds_at()),
+    if (const double due = ledger_.next_round(); due > seconds_now()) {
+      changed_.wait_for(lock, stop, std::chrono::duration<double>(due - seconds_now()),
                         [&] { return ledger_.next_round() < due; });
       continue;
     }
-    Ledger::Round round = ledger_.begin(seconds_at());
+    Ledger::Round round = ledger_.begin(seconds_now());
     lock.unlock();
-    const std::string trouble = perform_round(store_, writer_, round);
+    const std::string trouble = perform_round(store_, writer_, round, seconds_now);
     if (std::exchange(was_down, !trouble.empty()) == trouble.empty())
       was_down ? log_.warn("the event store has failed, so strong requests get status 503: " + trouble)
                : log_.info("the event store answers again");
@@ -143,6 +148,7 @@ void LiveEvents::flush(std::chrono::milliseconds patience) {
 
 void LiveEvents::write(WriteRequest request, Deadline deadline, Done done) {
   const std::size_t count = request.write.events.size();
+  request.write.accepted = seconds_now();
   std::unique_lock lock(mutex_);
   const bool was_known = request.is_of_known_user || ledger_.events().contains(request.write.erased_user);
   const std::optional<Ledger::Ticket> ticket =
@@ -182,7 +188,7 @@ bool LiveEvents::complete(const Query& query, Reading& reading, Deadline began, 
   }
   double until = seconds_at(deadline);
   if (need.write || !need.is_strict())
-    until = std::min(until, seconds_at() + (need.write ? kTokenWait : kEventualWait));
+    until = std::min(until, seconds_now() + (need.write ? kTokenWait : kEventualWait));
   waiters_[ledger_.await(std::move(need), until)] = [this, &query, &reading,
                                                      tell = std::move(done)](const Ledger::Outcome& outcome) {
     if (outcome.verdict == Verdict::kDone) reading.live = gather(query, *reading.view, true);
@@ -232,7 +238,7 @@ LiveUsers LiveEvents::gather(const Query& query, const View& view, bool wants_ev
 bool LiveEvents::is_stale() const {
   constexpr double kLongestSilence = 5.0;
   const std::scoped_lock lock(mutex_);
-  return ledger_.is_down() || seconds_at() - ledger_.fresh_at() > kLongestSilence;
+  return ledger_.is_down() || seconds_now() - ledger_.fresh_at() > kLongestSilence;
 }
 
 void LiveEvents::add_metrics(PrometheusText& text) const {
@@ -245,7 +251,7 @@ void LiveEvents::add_metrics(PrometheusText& text) const {
   text.family("event_commits_total", "Number of transactions that held these writes.").add(counts_.commits);
   text.family("events_queued", "Number of events that await their commit.").add(ledger_.queued_events());
   text.family("event_staleness_seconds", "Time since this server last read the event store.")
-      .add(seconds_at() - ledger_.fresh_at());
+      .add(seconds_now() - ledger_.fresh_at());
   text.family("events_behind", "Number of positions in the event store that the served model has not learned.")
       .add(std::max(ledger_.state().head, served_) -
            std::max<EventPosition>(served_, std::min<EventPosition>(ledger_.state().head, 1)));

@@ -13,7 +13,8 @@
 namespace concerto::serve {
 
 /// Does the work of a round, and returns the first error, or an empty string.
-[[nodiscard]] std::string perform_round(EventStore& store, const std::string& writer, Ledger::Round& round);
+[[nodiscard]] std::string perform_round(EventStore& store, const std::string& writer, Ledger::Round& round,
+                                        const EventStore::Clock& clock);
 
 /// Thread-safe. Functions that are passed in may be called on any thread, and must not throw or wait.
 class LiveEvents {

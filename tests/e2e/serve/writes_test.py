@@ -113,9 +113,42 @@ class WritesTest(ProgramTest):
             server = Server(self, "m", "--events", f"{unit}.db")
             server.answer("/interactions", [dict(zip(("user", "item", "time"), one, strict=True))
                                             for one in lines[700:]])
-            server.answer("/users/005", method="DELETE")
+            server.answer("/users/5", method="DELETE")
             self.train(*settings, "--events", f"{unit}.db", data="early.csv")
             self.assertEqual(self.digests("m"), expected)
+
+    def test_an_id_with_leading_zeros_is_never_taken_for_an_integer(self):
+        self.write("numbers.csv", "user,item\n" + "".join(f"{k % 9},{k % 11}\n" for k in range(40)))
+        self.train("--set", "output.tag=integers", data="numbers.csv")
+        server = Server(self, "m", *EVENTS)
+        expected = items(server.answer("/history?user=7"))
+        for reply in (server.ask("/interactions", clicks(1, "007")), server.ask("/users/007", method="DELETE")):
+            self.assertIn("no leading zeros", reply.body["error"]["message"])
+        server.answer("/interactions", clicks("guest", 1))
+        self.update("--tag", "labels")
+        server.answer("/history?user=guest&strong")
+        self.assertFalse(server.answer("/users/007", method="DELETE")["was_known"])
+        server.answer("/users/guest", method="DELETE")
+        self.run_well("update", "m@integers", *EVENTS, "--out", "updated")
+        self.assertCountEqual(items(Server(self, "updated").answer("/history?user=7")), expected)
+        server.answer("/interactions", clicks("007", 10))
+        self.assert_fails("leading zeros", "update", "m@integers", *EVENTS, "--out", "updated")
+        self.train(*EVENTS, "--set", "output.tag=trained", data="numbers.csv")
+        self.assertCountEqual(items(server.answer("/history?user=7&strong")), expected)
+
+    @unittest.skipUnless(postgres.PROGRAMS, "PostgreSQL is not installed")
+    def test_an_erasure_covers_the_writes_that_wait_on_another_server(self):
+        self.train()
+        database = self.enterContext(postgres.Postgres())
+        one, other = (Server(self, "m", "--events", database.url) for _ in range(2))
+        database.query("ALTER TABLE concerto_events ADD CONSTRAINT blocked CHECK (item_id <> 'i1')")
+        one.ask("/interactions?eventual", clicks("u0", "i1") + clicks("new", "i1"))
+        time.sleep(1)
+        other.answer("/users/u0", method="DELETE")
+        token = one.ask("/interactions?eventual", clicks("u0", "i2")).body["token"]
+        database.query("ALTER TABLE concerto_events DROP CONSTRAINT blocked")
+        histories = other.await_reply(f"/history?users=u0,new&after={token}")["results"]
+        self.assertEqual([items(history) for history in histories], [["i2"], ["i1"]])
 
     def test_a_resumed_run_reads_the_events_that_it_began_with(self):
         self.train()

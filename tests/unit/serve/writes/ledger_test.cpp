@@ -18,11 +18,12 @@ using Verdict = Ledger::Verdict;
 
 class FailingDatabase final : public Database {
  public:
-  FailingDatabase(const std::string& path, std::function<bool()> fails)
-      : real_(open_sqlite(path, true)), fails_(std::move(fails)) {
+  FailingDatabase(const std::string& path, const double& now, std::function<bool()> fails)
+      : real_(open_sqlite(path, true)), now_(now), fails_(std::move(fails)) {
     real_->run("PRAGMA synchronous = OFF", {});
   }
   void begin(Intent intent) override { real_->begin(intent); }
+  double now() override { return now_ + 1e6; }  // Its clock differs from those of the servers.
   bool has_table(const std::string& name) override { return real_->has_table(name); }
   std::vector<Row> run(const std::string& sql, const Row& parameters) override {
     if (fails_()) throw Error(ErrorCode::kIo, "the statement was lost");
@@ -33,6 +34,7 @@ class FailingDatabase final : public Database {
 
  private:
   std::unique_ptr<Database> real_;
+  const double& now_;
   std::function<bool()> fails_;
 };
 
@@ -47,7 +49,9 @@ class Simulation {
       now_ += random_.below(40) == 0 ? 61.0 : 0.01;
       Server& server = servers_[random_.below(2)];
       const auto action = random_.below(100);
-      if (action < 25)
+      if (action < 2)
+        erase(server);
+      else if (action < 25)
         write(server);
       else if (action < 45)
         read(server);
@@ -69,6 +73,7 @@ class Simulation {
       }
     }
     check(servers_[0], {EventStore::kEnd, now_ + 1.0}, "");
+    check_erasure();
     return checked_;
   }
 
@@ -87,7 +92,7 @@ class Simulation {
     server.name = std::to_string(++names_);
     has_faults_ = false;
     server.store.emplace(path_, false, nullptr, [this] {
-      return std::make_unique<FailingDatabase>(path_, [this] { return has_faults_ && random_.below(60) == 0; });
+      return std::make_unique<FailingDatabase>(path_, now_, [this] { return has_faults_ && random_.below(60) == 0; });
     });
     has_faults_ = true;
     (void)server.ledger.judge({models_.back()});
@@ -95,13 +100,38 @@ class Simulation {
 
   void write(Server& server) {
     const std::string item = std::to_string(++names_);
+    accepted_[item] = now_;
     const bool is_strong = random_.below(2) == 0;
-    const Ledger::Ticket ticket =
-        server.ledger.submit({{{"user", item}}}, is_strong ? std::optional(now_ + 0.3) : std::nullopt).value();
+    const Ledger::Ticket ticket = server.ledger
+                                      .submit({.events = {{"user", item}, {"erasable", item}}, .accepted = now_},
+                                              is_strong ? std::optional(now_ + 0.3) : std::nullopt)
+                                      .value();
     if (is_strong)
       server.on_success[ticket] = [this, item] { committed_[item] = now_; };
     else
       tokens_.emplace_back(WriteToken{server.name, ticket}, item);
+  }
+
+  void erase(Server& server) {
+    server.on_success[server.ledger.submit({.erased_user = "erasable", .accepted = now_}, now_ + 0.3).value()] =
+        [this, time = now_] { erasure_requested_ = std::max(erasure_requested_, time); };
+  }
+
+  /// Each write has an event of both users. That of the erased one stays only if it is newer than the erasure.
+  void check_erasure() {
+    std::map<std::string, int> counts;
+    truth_.read(0, 0, EventStore::kEnd, [&](const StoredEvent& event) { ++counts[event.item]; });
+    for (const auto& [item, count] : counts) {
+      ASSERT_TRUE(accepted_[item] >= erasure_requested_ || count == 1) << item;
+      ASSERT_TRUE(accepted_[item] <= erasure_committed_ || count == 2) << item;
+    }
+  }
+
+  void perform(Server& server) {
+    const auto last_erasure = [this] { return truth_.read(0, 0, 0, {}).erasures["erasable"].position; };
+    const EventPosition before = last_erasure();
+    (void)perform_round(*server.store, server.name, *server.round, [this] { return now_; });
+    if (last_erasure() != before) erasure_committed_ = now_;
   }
 
   void read(Server& server) {
@@ -120,10 +150,12 @@ class Simulation {
   /// The model and the ledger together must have each promised event once.
   void check(const Server& server, const Ledger::Need& need, const std::string& required) {
     std::multiset<std::string> seen;
-    truth_.read(0, 0, need.model, [&](const StoredEvent& event) { seen.insert(event.item); });
+    truth_.read(0, 0, need.model, [&](const StoredEvent& event) {
+      if (event.user == "user") seen.insert(event.item);
+    });
     for (const auto& [user, events] : server.ledger.events()) {
       for (const StoredEvent& event : events) {
-        if (event.position > need.model) seen.insert(event.item);
+        if (user == "user" && event.position > need.model) seen.insert(event.item);
       }
     }
     ASSERT_EQ(std::ranges::adjacent_find(seen), seen.end());
@@ -132,11 +164,11 @@ class Simulation {
     ++checked_;
   }
 
-  void advance(Server& server) const {
+  void advance(Server& server) {
     if (!server.round) {
       if (server.ledger.next_round() <= now_) server.round = server.ledger.begin(now_);
     } else if (!std::exchange(server.has_performed, !server.has_performed)) {
-      (void)perform_round(*server.store, server.name, *server.round);
+      perform(server);
     } else {
       settle(server, server.ledger.finish(*std::exchange(server.round, std::nullopt)));
     }
@@ -156,6 +188,9 @@ class Simulation {
   std::array<Server, 2> servers_;
   std::vector<EventPosition> models_{0};
   std::map<std::string, double> committed_;
+  std::map<std::string, double> accepted_;
+  double erasure_requested_ = 0.0;  // of the latest one that was acknowledged
+  double erasure_committed_ = 0.0;
   std::vector<std::pair<WriteToken, std::string>> tokens_;
   double now_ = 0.0;
   int names_ = 0;
