@@ -22,6 +22,8 @@ struct HttpRequest {
   /// Returns whether the client has closed the connection. It may be called by one thread at a time, until the
   /// response.
   std::function<bool()> is_abandoned = [] { return false; };
+  /// Runs a function on the server's thread, after the requests that have already arrived were handed over.
+  std::function<void(std::function<void()>)> defer = [](const std::function<void()>& step) { step(); };
 };
 
 struct HttpResponse {

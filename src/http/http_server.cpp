@@ -10,6 +10,7 @@
 #include <utility>
 #include <variant>
 
+#include <boost/asio/dispatch.hpp>
 #include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
@@ -95,10 +96,19 @@ class Session : public std::enable_shared_from_this<Session> {
  private:
   void move_to(Sessions& list) { list.splice(list.end(), *std::exchange(list_, &list), place_); }
 
+  /// Setting the timer takes a system call, so it is left alone when the deadline only becomes later.
   void allow(std::chrono::milliseconds time) {
-    timer_.expires_after(time);
+    const auto now = std::chrono::steady_clock::now();
+    deadline_ = now + time;
+    if (timer_.expiry() <= now || timer_.expiry() > *deadline_) set_timer(*deadline_);
+  }
+
+  void set_timer(std::chrono::steady_clock::time_point time) {
+    timer_.expires_at(time);
     timer_.async_wait([self = shared_from_this(), turn = ++turn_](const SocketError& error) {
-      if (!error && turn == self->turn_) self->time_is_over();
+      const auto deadline = self->deadline_;
+      if (error || turn != self->turn_ || !deadline || self->list_ == nullptr) return;
+      *deadline > self->timer_.expiry() ? self->set_timer(*deadline) : self->time_is_over();
     });
   }
 
@@ -132,14 +142,14 @@ class Session : public std::enable_shared_from_this<Session> {
   }
 
   void hand_over(HttpRequest request) {
-    ++turn_;
-    timer_.cancel();
+    deadline_.reset();
     move_to(hall_.served);
     request.client = client_;
     request.is_abandoned = [this] { return has_client_left(); };  // `respond` keeps the session and its socket.
+    request.defer = [&io = hall_.io](std::function<void()> step) { asio::post(io, std::move(step)); };
     auto respond = [self = shared_from_this(), keeps_alive = request.keeps_alive, has_body = request.method != "HEAD",
                     work = std::make_shared<Work>(hall_.io.get_executor())](HttpResponse response) {
-      asio::post(self->hall_.io, [self, keeps_alive, has_body, made = std::move(response)] {
+      asio::dispatch(self->hall_.io, [self, keeps_alive, has_body, made = std::move(response)] {
         self->send(made, keeps_alive, has_body);
       });
       work->reset();
@@ -148,8 +158,7 @@ class Session : public std::enable_shared_from_this<Session> {
   }
 
   /// A client that has only finished sending still awaits its response. Without TLS, the first byte of that response
-  /// tells
-  /// the two apart, because a closed socket on this machine rejects it at once.
+  /// tells the two apart, because a closed socket on this machine rejects it at once.
   bool has_client_left() {
     pollfd state{socket_.native_handle(), POLLRDHUP, 0};
     if (::poll(&state, 1, 0) <= 0) return false;
@@ -233,6 +242,7 @@ class Session : public std::enable_shared_from_this<Session> {
   std::shared_ptr<asio::ssl::context> context_;
   std::optional<asio::ssl::stream<tcp::socket&>> tls_;
   asio::steady_timer timer_;
+  std::optional<std::chrono::steady_clock::time_point> deadline_;  ///< A request that is being answered has none.
   std::uint64_t turn_ = 0;  ///< of the timer: one that has run out cannot be cancelled
   HttpParser parser_;
   std::string client_;

@@ -195,6 +195,20 @@ class ServeTest(ProgramTest):
         refused = next(reply for _ in range(1000) if (reply := slow.ask("/recommend?history=")).status == 429)
         self.assertEqual(refused.headers["Retry-After"], "1")
 
+    def test_one_connection_gets_the_lists_of_a_batch_and_may_pause_only_between_requests(self):
+        self.train()
+        server = Server(self, "m", "--time-limit", "3s", "--rate", 0)
+        expected = server.answer("/recommend", {"users": self.users})["results"]
+        connection = http.client.HTTPConnection("127.0.0.1", server.port, timeout=SECONDS)
+        self.addCleanup(connection.close)
+        for pause in (0, 3.5):
+            time.sleep(pause)
+            for result in expected:
+                connection.request("GET", f"/recommend?user={result['user']}")
+                self.assertEqual(pairs(json.load(connection.getresponse())), pairs(result))
+        connection.sock.sendall(b"GET /reco")
+        self.assertIn(b" 408 ", connection.sock.recv(100))
+
     def test_slow_and_silent_clients_keep_nobody_waiting(self):
         self.train()
 
