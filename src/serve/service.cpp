@@ -18,6 +18,7 @@
 #include "serve/answers/answers.hpp"
 #include "serve/metrics.hpp"
 #include "serve/pages.hpp"
+#include "serve/requests/request_cost.hpp"
 #include "serve/requests/requests.hpp"
 #include "serve/workers.hpp"
 #include "setup/json_text.hpp"
@@ -33,16 +34,6 @@ constexpr std::size_t kInFlightOfThread = 256;
 constexpr std::size_t kRankedTogether = 64;
 /// Of the URL and the body of a small request.
 constexpr std::size_t kMostSmallBytes = std::size_t{16} << 10U;
-
-/// Such requests have threads of their own, so that no small one waits for them.
-bool is_large(const Query& query) {
-  constexpr std::size_t kMostSmallAsks = 4;
-  constexpr std::size_t kMostSmallIds = 1'000;
-  std::size_t ids = query.users.size() + query.items.size();
-  const auto size_of = [](const auto& given) { return given ? given->size() : 0; };
-  for (const Ask& ask : query.asks) ids += ask.top + size_of(ask.items) + size_of(ask.allow) + size_of(ask.history);
-  return query.kind >= Query::Kind::kAudience || query.asks.size() > kMostSmallAsks || ids > kMostSmallIds;
-}
 
 struct Route {
   std::string_view path;
@@ -116,6 +107,8 @@ class Service final : public HttpHandler {
       take_place(*call);
       const bool is_small = call->request.target.size() + call->request.body.size() <= kMostSmallBytes;
       if (is_small && !call->route->kind) return write(call);  // It waits for nothing here.
+      if (is_small && in_flight_ == 1 && plain_time_.is_short() && !is_audited(*call))
+        return call->request.defer([this, call] { answer_here_if_alone(call); });
       (is_small ? small_ : large_).workers.push(call->client, call);
     });
   }
@@ -132,6 +125,7 @@ class Service final : public HttpHandler {
     std::string audited_as{};  ///< an operator
     std::string challenge{};   ///< of a denial
     Query query{};
+    bool is_parsed = false;
     std::optional<Reading> reading{};  ///< Once it is set, the call is queued only to be computed.
 
     [[nodiscard]] std::string_view path() const {
@@ -253,19 +247,37 @@ class Service final : public HttpHandler {
     return !call->respond;
   }
 
+  /// Waking a worker and being woken by it takes longer than a quick list. Under load, the workers take over again.
+  void answer_here_if_alone(const SharedCall& call) {
+    attempt(*call, [&] {
+      // The other levels look at files, for which the server's thread must not wait.
+      if (in_flight_ > 1 || query_of(*call).level.kind != ReadLevel::Kind::kEventual)
+        return small_.workers.push(call->client, call);
+      if (begin(call)) is_plain_list(call->query, *call->reading) ? compute({call.get()}, own_engine_) : queue(call);
+    });
+  }
+
   void work(Lane* lane, const std::vector<SharedCall>& calls, unsigned worker) {
     std::vector<Call*> ready;
-    std::vector<Question> questions;
     for (const SharedCall& call : calls) {
       attempt(*call, [&] {
         if (!call->route->kind) return write(call);
         if (!call->reading && !begin(call)) return;
         if (lane == &small_ && is_large(call->query)) return queue(call);
         ready.push_back(call.get());
-        questions.push_back({call->query, *call->reading, call->deadline});
       });
     }
-    std::vector<Answer> answers = answer(questions, *lane->engines[worker].backend);
+    compute(ready, lane->engines[worker]);
+  }
+
+  void compute(const std::vector<Call*>& ready, Engine& engine) {
+    std::vector<Question> questions;
+    questions.reserve(ready.size());
+    for (const Call* call : ready) questions.push_back({call->query, *call->reading, call->deadline});
+    const ServiceClock::time_point began = ServiceClock::now();
+    std::vector<Answer> answers = answer(questions, *engine.backend);
+    if (questions.size() == 1 && is_plain_list(questions[0].query, questions[0].reading))
+      plain_time_.add(ServiceClock::now() - began);
     for (std::size_t k = 0; k < answers.size(); ++k) {
       attempt(*ready[k], [&] {
         if (answers[k].error) std::rethrow_exception(answers[k].error);
@@ -275,15 +287,22 @@ class Service final : public HttpHandler {
     }
   }
 
+  [[nodiscard]] bool is_audited(const Call& call) const { return options_.audit && !call.audited_as.empty(); }
+
+  const Query& query_of(Call& call) const {
+    if (!std::exchange(call.is_parsed, true))
+      call.query = parse_query(*call.route->kind, call.parameters(), call.request.body, options_.most_list);
+    return call.query;
+  }
+
   // The next two return whether the call can be computed now. Otherwise it is queued again later.
 
   bool begin(const SharedCall& call) {
-    const Query& query = call->query =
-        parse_query(*call->route->kind, call->parameters(), call->request.body, options_.most_list);
+    const Query& query = query_of(*call);
     if (options_.events == nullptr && (query.after || query.max_staleness))
       throw Refusal(422, "invalid",
                     "after and max_staleness need an event store; start the server with --events STORE");
-    if (options_.audit && !call->audited_as.empty())
+    if (is_audited(*call))
       options_.audit({"read", call->audited_as,
                       fmt::format("{} from {}: {}", call->route->path, call->request.client, words_for(query))});
     if (std::optional<Reading> reading = source_.at_once(query)) return add_events(call, *std::move(reading));
@@ -369,6 +388,8 @@ class Service final : public HttpHandler {
   std::atomic<std::size_t> in_flight_{0};
   std::mutex placing_;
   std::map<std::string, std::size_t> places_;  ///< requests in flight, by client
+  PlainListTime plain_time_;
+  Engine own_engine_;  ///< for the server's thread
   Lane small_;
   Lane large_;
   Queue::Handlers waiting_{std::bind_front(&Service::drop_if_late, this),

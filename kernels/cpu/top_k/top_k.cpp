@@ -29,6 +29,8 @@ constexpr std::size_t kFewestScreened = 128;
 /// A strip is read once for a batch.
 constexpr std::size_t kMostQueries = 512;
 constexpr std::size_t kFewestQueries = 64;
+/// Only a few queries of a batch probe the same cluster.
+constexpr std::size_t kMostApproximateQueries = 1024;
 constexpr std::size_t kRowsOfTask = 2048;
 /// Strips after which it is seen whether queries are done.
 constexpr std::size_t kStripsBetween = 8;
@@ -63,13 +65,6 @@ CandidateTerms candidate_terms(const CandidateRows& candidates, bool cosine, Thr
   return terms;
 }
 
-/// So many that threads have work to share, and lists fit.
-std::size_t queries_of_batch(const TopKQuery& query, unsigned threads) {
-  const std::size_t shared = query.rows.size() / (std::size_t{2} * threads) + 1;
-  const std::size_t fitting = std::max<std::size_t>(kMostPlaces / (2 * std::size_t{query.k} + 64), kQueryGroup);
-  return std::min(std::clamp(shared, kFewestQueries, kMostQueries), fitting);
-}
-
 /// What is prepared once for all queries.
 struct Screen {
   Screen(const CandidateRows& candidates, bool cosine, ThreadPool& pool,
@@ -92,6 +87,15 @@ struct Ranking {
   const Screen* screen = nullptr;  ///< Without it, all candidates are scored.
   float margin = RankingIndex::kExact;
 };
+
+/// So many that threads have work to share, and lists fit.
+std::size_t queries_of_batch(const Ranking& ranking, unsigned threads) {
+  const TopKQuery& query = ranking.query;
+  const std::size_t fitting = std::max<std::size_t>(kMostPlaces / (2 * std::size_t{query.k} + 64), kQueryGroup);
+  if (ranking.margin != RankingIndex::kExact) return std::min(kMostApproximateQueries, fitting);
+  const std::size_t shared = query.rows.size() / (std::size_t{2} * threads) + 1;
+  return std::min(std::clamp(shared, kFewestQueries, kMostQueries), fitting);
+}
 
 /// One thread's memory for a batch. Queries have a place in it; those that the screen still works for, a slot.
 class BatchRanker {
@@ -369,7 +373,7 @@ class BatchRanker {
 void rank_few(ThreadPool& pool, const Ranking& ranking, TopKResult& result) {
   const std::size_t count = ranking.query.rows.size();
   const std::size_t rows = ranking.candidates.rows();
-  const std::size_t size = std::min(count, queries_of_batch(ranking.query, 1));
+  const std::size_t size = std::min(count, queries_of_batch(ranking, 1));
   for (std::size_t first = 0; first < count; first += size) {
     std::vector<std::unique_ptr<BatchRanker>> rankers(pool.size());
     const auto rank_rows = [&](std::size_t begin, std::size_t end, unsigned worker) {
@@ -397,7 +401,7 @@ void rank_many(ThreadPool& pool, Ranking ranking, TopKResult& result) {
   if (ranking.screen == nullptr) ranking.screen = &screen.emplace(ranking.candidates, ranking.query.cosine, pool);
   std::vector<std::unique_ptr<BatchRanker>> rankers(pool.size());
   const std::size_t count = ranking.query.rows.size();
-  const std::size_t size = std::min(queries_of_batch(ranking.query, pool.size()), (count - 1) / pool.size() + 1);
+  const std::size_t size = std::min(queries_of_batch(ranking, pool.size()), (count - 1) / pool.size() + 1);
   pool.parallel_for(count, size, [&](std::size_t begin, std::size_t end, unsigned worker) {
     if (!rankers[worker]) rankers[worker] = std::make_unique<BatchRanker>(ranking, size);
     rankers[worker]->rank(begin, end, result);
@@ -473,7 +477,7 @@ TopKResult RankingIndex::search(const FactorTable& queries, const Search& how) c
   TopKResult result{std::vector<RowIndex>(rows.size() * how.k, kNoRow),
                     std::vector<float>(rows.size() * how.k, cpu::kLowest)};
   if (result.scores.empty() || candidate_rows.rows() == 0) return result;
-  const std::size_t size = std::min(rows.size(), cpu::queries_of_batch(query, 1));
+  const std::size_t size = std::min(rows.size(), cpu::queries_of_batch(ranking, 1));
   cpu::BatchRanker ranker(ranking, size);
   for (std::size_t begin = 0; begin < rows.size(); begin += size)
     ranker.rank(begin, std::min(begin + size, rows.size()), result);

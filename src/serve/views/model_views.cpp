@@ -67,6 +67,7 @@ class WholeView final : public FileView {
   }
 
   [[nodiscard]] bool copies(std::size_t items) const noexcept override { return files_ && 2 * items < items_.size(); }
+  [[nodiscard]] bool is_prepared() const noexcept override { return files_ != nullptr; }
 
   [[nodiscard]] FactorTable factors(Side side, std::span<const RowIndex> rows) const override {
     return gather_factors(side == Side::kUsers ? users_ : items_.factors(), rows);
@@ -184,7 +185,7 @@ class PagedView final : public FileView {
 class RuledView final : public View {
  public:
   RuledView(std::shared_ptr<const View> model, const ListRules& rules, const Log& log, const Catalog* before)
-      : View(bytes_for_subsets(model->catalog().shape(model->copies(0) ? model->catalog().listed_count() : 0))),
+      : View(bytes_for_subsets(model->catalog().shape(model->is_prepared() ? model->catalog().listed_count() : 0))),
         model_(std::move(model)),
         catalog_(model_->catalog().model(), model_->catalog().shape(0).rank, rules, log, before) {
     overlap = model_->overlap;
@@ -201,6 +202,7 @@ class RuledView final : public View {
   }
   void check_files() const override { model_->check_files(); }
   [[nodiscard]] bool copies(std::size_t items) const noexcept override { return model_->copies(items); }
+  [[nodiscard]] bool is_prepared() const noexcept override { return model_->is_prepared(); }
   [[nodiscard]] const Candidates& trained_part() const override { return model_->trained_part(); }
   [[nodiscard]] const FoldIn& fold_in(Backend& backend) const override { return model_->fold_in(backend); }
   [[nodiscard]] const std::vector<double>& gram(Backend& backend) const override { return model_->gram(backend); }

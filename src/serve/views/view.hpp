@@ -34,10 +34,13 @@ class View : public FactorSource {
   [[nodiscard]] std::unique_ptr<const Candidates> part_of(std::vector<RowIndex> items, FactorTable table) const final {
     return std::make_unique<const Segment>(std::move(items), std::move(table), catalog());
   }
-  /// The time limit of a request is checked between batches.
-  [[nodiscard]] std::size_t batch_size() const noexcept final { return 256; }
+  /// The time limit of a request is checked between batches. Approximate lists share fewer reads, so they need more.
+  [[nodiscard]] std::size_t batch_size() const noexcept final { return overlap < 1.0 ? 1024 : 256; }
 
   [[nodiscard]] bool copies(std::size_t /*items*/) const noexcept override { return false; }
+
+  /// Whether all factors are in memory, with their screens.
+  [[nodiscard]] virtual bool is_prepared() const noexcept { return false; }
 
   // The first call of each of these makes its result.
 
