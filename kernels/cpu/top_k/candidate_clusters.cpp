@@ -8,8 +8,6 @@
 #include "concerto/compute/ranking_index.hpp"
 
 #include "core/row_kernel.hpp"
-#include "top_k/best_list.hpp"
-#include "top_k/candidate_rows.hpp"
 
 namespace concerto::cpu {
 namespace {
@@ -59,43 +57,20 @@ std::vector<RowIndex> assign_clusters(const FactorTable& table, FactorTable cent
   return clusters;
 }
 
-}  // namespace
-
-CandidateClusters::CandidateClusters(const FactorTable& candidates, RowIndex count, ThreadPool& pool) {
+std::vector<RowIndex> find_clusters(const FactorTable& candidates, RowIndex count, ThreadPool& pool) {
   constexpr RowIndex kSampledPerCluster = 64;
   constexpr int kIterations = 8;
   const FactorTable sample = sample_by_length(candidates, kSampledPerCluster * count);
   std::vector<RowIndex> clusters(count);
   std::iota(clusters.begin(), clusters.end(), RowIndex{0});
   for (int k = 0; k < kIterations; ++k) clusters = assign_clusters(sample, cluster_means(sample, clusters), pool);
-  by_candidate_ = assign_clusters(candidates, cluster_means(sample, clusters), pool);
-
-  centers_ = cluster_means(candidates, by_candidate_);
-  lengths_.resize(size());
-  std::ranges::fill(centers_.biases(), kLowest);
-  for (RowIndex row = 0; row < candidates.rows(); ++row) {
-    const RowIndex cluster = by_candidate_[row];
-    lengths_[cluster] = std::max(lengths_[cluster], std::sqrt(squared_length(candidates, row)));
-    centers_.biases()[cluster] = std::max(centers_.bias(cluster), candidates.bias(row));
-  }
-  for (RowIndex cluster = 0; cluster < size(); ++cluster) {
-    const float length = std::sqrt(squared_length(centers_, cluster));
-    for (float& value : centers_.row(cluster)) value = length > 0.0F ? value / length * lengths_[cluster] : 0.0F;
-  }
+  return assign_clusters(candidates, cluster_means(sample, clusters), pool);
 }
 
-RowIndex CandidateClusters::estimate(const float* query, float slack, std::span<float> scores) const {
-  const CandidateRows centers(centers_);
-  alignas(kCacheLine) float products[kScoredTogether];
-  std::uint32_t above = 0;
-  for_each_group(0, size(), [&](RowRange rows) {
-    centers.scan(rows, {query, {&kLowest, 1}, false, products, &above});
-    for (std::size_t k = 0; k < rows.size(); ++k)
-      scores[rows.begin + k] = products[k] + slack * lengths_[rows.begin + k];
-  });
-  float highest = kLowest;
-  for (const float score : scores) highest = std::max(highest, score);
-  return static_cast<RowIndex>(std::ranges::find(scores, highest) - scores.begin()) % size();  // They may all be NaN.
-}
+}  // namespace
+
+CandidateClusters::CandidateClusters(const FactorTable& candidates, RowIndex count, ThreadPool& pool)
+    : by_candidate(find_clusters(candidates, count, pool)),
+      centers(cluster_means(candidates, by_candidate), candidates, by_candidate) {}
 
 }  // namespace concerto::cpu

@@ -71,7 +71,7 @@ struct Screen {
          std::optional<CandidateClusters> its_clusters = {})
       : terms(candidate_terms(candidates, cosine, pool)),
         clusters(std::move(its_clusters)),
-        strips(candidates, terms, pool, clusters ? clusters->by_candidate() : std::span<const RowIndex>()) {}
+        strips(candidates, terms, pool, clusters ? clusters->by_candidate : std::span<const RowIndex>()) {}
 
   CandidateTerms terms;
   std::optional<CandidateClusters> clusters;
@@ -218,7 +218,7 @@ class BatchRanker {
       const bool are_equal = range.length == 0.0F && screen_->terms.shifts.empty() && query_.tie_order.empty();
       are_equal ? rank_equal(place) : places.push_back(place);
     }
-    if (screen_->clusters) return probe_clusters(*screen_->clusters, places);
+    if (screen_->clusters) return probe_clusters(screen_->clusters->centers, places);
     for (const std::size_t place : places) take_slot(place);
     screen_cluster(0);
     for (const std::size_t place : places) score_waiting(place);
@@ -227,21 +227,24 @@ class BatchRanker {
   /// Each query takes its most promising clusters in rounds of growing size, until no estimate exceeds its threshold. A
   /// round reads a cluster once for all queries. Choices are made only between rounds, so a list does not depend on its
   /// batch.
-  void probe_clusters(const CandidateClusters& clusters, std::span<const std::size_t> places) {
+  void probe_clusters(const ClusterCenters& centers, std::span<const std::size_t> places) {
     std::vector<std::vector<Scored>> open(batch_size_);
-    std::vector<float> estimates(clusters.size());
+    std::vector<float> estimates;
+    std::vector<Scored> promising(centers.count);
     for (const std::size_t place : places) {
       const RowIndex best =
-          clusters.estimate(&values_[place * queries_.stride()], margin_ * ranges_[place].length, estimates);
+          centers.estimate(&values_[place * queries_.stride()], margin_ * ranges_[place].length, estimates);
       take_slot(place);
       screen_cluster(best);
       score_waiting(place);
       const float threshold = lists_[place].threshold();
-      RowIndex cluster = 0;
-      for (const float estimate : estimates) {
-        if (estimate > threshold && cluster != best) open[place].push_back({estimate, cluster});
-        ++cluster;
+      estimates[best] = kLowest;
+      auto end = promising.begin();
+      for (RowIndex cluster = 0; const float estimate : estimates) {
+        *end = {estimate, cluster++};
+        end += static_cast<std::ptrdiff_t>(estimate > threshold);
       }
+      open[place].assign(promising.begin(), end);
     }
     for (std::ptrdiff_t most = kFirstProbes;; most *= kFirstProbes) {
       Probes probes;

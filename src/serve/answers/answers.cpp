@@ -233,8 +233,8 @@ class Answerer {
       const std::string name = query_.kind == Query::Kind::kAudience
                                    ? R"("user":)" + id_text(catalog_.ids(Side::kUsers).text(list.items[k]))
                                    : item_members(catalog_, list.items[k]);
-      add_element(text, fmt::format(R"({{{},"score":{}}})", name,
-                                    number_text(static_cast<float>(list.scores[k] + list.offset))));
+      text.append(k == 0 ? "{" : ",{").append(name).append(R"(,"score":)");
+      text.append(number_text(static_cast<float>(list.scores[k] + list.offset))).append("}");
     }
     return text;
   }

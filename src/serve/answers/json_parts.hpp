@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <cmath>
 
+#include <fmt/compile.h>
 #include <fmt/format.h>
 
 #include "recommend/catalog.hpp"
@@ -13,7 +14,7 @@ namespace concerto::serve {
 
 /// With the fewest digits that give this float again.
 inline std::string number_text(float value) {
-  return std::isfinite(value) ? fmt::format("{}", value) : "null";
+  return std::isfinite(value) ? fmt::format(FMT_COMPILE("{}"), value) : "null";
 }
 
 /// Most ids need no escaping.
