@@ -32,7 +32,7 @@ constexpr std::array kEventTables = {
     "item_id TEXT NOT NULL, type TEXT, value DOUBLE PRECISION, time BIGINT NOT NULL, received BIGINT NOT NULL, key "
     "TEXT, UNIQUE (user_key, key))",
     "TABLE IF NOT EXISTS concerto_erasures (user_key TEXT PRIMARY KEY, user_id TEXT NOT NULL, position BIGINT NOT NULL "
-    "UNIQUE, returned BIGINT NOT NULL, time BIGINT NOT NULL)",
+    "UNIQUE, returned BIGINT NOT NULL)",
     "INDEX IF NOT EXISTS concerto_returns ON concerto_erasures (returned)",
     "TABLE IF NOT EXISTS concerto_writers (writer TEXT PRIMARY KEY, sequence BIGINT NOT NULL, position BIGINT NOT "
     "NULL)"};
@@ -64,12 +64,10 @@ EventStore::EventStore(const std::string& address, bool may_create, const Shared
       connect_(std::move(connect)),
       database_(connect_ ? connect_() : open_database(address, may_create)) {
   if (!connect_) connect_ = [address] { return open_database(address, false); };
-  if (!database_->has_table("concerto_store")) {
-    if (!may_create)
-      throw Error(ErrorCode::kBadInput, "the database has no event store; `concerto serve --events` creates one",
-                  address_);
-    create(key);
-  }
+  if (may_create && !database_->has_table("concerto_erasure_times")) create(key);
+  if (!database_->has_table("concerto_store"))
+    throw Error(ErrorCode::kBadInput, "the database has no event store; `concerto serve --events` creates one",
+                address_);
   const auto rows = database_->run("SELECT name, secret FROM concerto_store WHERE format = 1", {});
   if (rows.empty())
     throw Error(ErrorCode::kUnsupported, "the event store has an unknown format; upgrade Concerto", address_);
@@ -90,6 +88,8 @@ void EventStore::create(const SharedKey& key) {
     database_->run("INSERT INTO concerto_store VALUES (1, $1, $2, 1, 0) ON CONFLICT DO NOTHING",
                    {draw_event_name(), key ? IdCipher::drawn().wrapped(*key) : ""});
   }
+  database_->run(
+      "CREATE TABLE IF NOT EXISTS concerto_erasure_times (position BIGINT PRIMARY KEY, time BIGINT NOT NULL)", {});
   database_->run("COMMIT", {});
 }
 
@@ -157,12 +157,17 @@ EventState EventStore::read(EventPosition known, EventPosition after, EventPosit
 
 std::map<std::string, std::pair<EventPosition, double>> EventStore::erasures_after(EventPosition known,
                                                                                    const Clock& clock) {
-  const auto rows = database_->run("SELECT user_id, position, time FROM concerto_erasures WHERE position > $1",
-                                   {std::to_string(known)});
+  const auto rows = database_->run(
+      "SELECT user_id, position, time FROM concerto_erasures JOIN concerto_erasure_times USING (position) WHERE "
+      "position > $1",
+      {std::to_string(known)});
   if (rows.empty()) return {};
   // The writer's clock is read first, so a delay makes an erasure seem earlier, and no later write is lost.
-  const double own_time = clock();
-  const double offset = own_time - database_->now();
+  const auto sample = [&] {
+    const double own_time = clock();
+    return own_time - database_->now();
+  };
+  const double offset = std::max({sample(), sample(), sample()});
   std::map<std::string, std::pair<EventPosition, double>> erasures;
   for (const auto& row : rows)
     erasures[cipher_.unsealed(row[0])] = {std::stoull(row[1]), 1e-6 * std::stod(row[2]) + offset};
@@ -230,10 +235,11 @@ std::vector<std::size_t> EventStore::append(const std::string& writer,
       flush();
       database_->run("DELETE FROM concerto_events WHERE user_key = $1", {cipher_.hashed(erased)});
       database_->run(
-          "INSERT INTO concerto_erasures VALUES ($1, $2, $3, 0, $4) ON CONFLICT (user_key) DO UPDATE "
-          "SET position = $3, returned = 0, time = $4",
-          {cipher_.hashed(erased), cipher_.sealed(erased), std::to_string(++state.head),
-           std::to_string(std::llround(1e6 * database_->now()))});
+          "INSERT INTO concerto_erasures VALUES ($1, $2, $3, 0) ON CONFLICT (user_key) DO UPDATE "
+          "SET position = $3, returned = 0",
+          {cipher_.hashed(erased), cipher_.sealed(erased), std::to_string(++state.head)});
+      database_->run("INSERT INTO concerto_erasure_times VALUES ($1, $2)",
+                     {std::to_string(state.head), std::to_string(std::llround(1e6 * database_->now()))});
     }
     flush();
     database_->run(
