@@ -250,9 +250,7 @@ class Service final : public HttpHandler {
   /// Waking a worker and being woken by it takes longer than a quick list. Under load, the workers take over again.
   void answer_here_if_alone(const SharedCall& call) {
     attempt(*call, [&] {
-      // The other levels look at files, for which the server's thread must not wait.
-      if (in_flight_ > 1 || query_of(*call).level.kind != ReadLevel::Kind::kEventual)
-        return small_.workers.push(call->client, call);
+      if (in_flight_ > 1 || !is_plain_query(query_of(*call))) return small_.workers.push(call->client, call);
       if (begin(call)) is_plain_list(call->query, *call->reading) ? compute({call.get()}, own_engine_) : queue(call);
     });
   }

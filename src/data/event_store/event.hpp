@@ -5,6 +5,7 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 namespace concerto {
@@ -16,7 +17,7 @@ using EventPosition = std::uint64_t;
 using EventMark = std::map<std::string, EventPosition>;
 
 /// Such an id is text, as in a file, so it must never be taken for an integer id: "007" is not 7.
-[[nodiscard]] inline bool has_leading_zero(const std::string& id) noexcept {
+[[nodiscard]] inline bool has_leading_zero(std::string_view id) noexcept {
   return id.size() > 1 && id[0] == '0' && id[1] >= '0' && id[1] <= '9';
 }
 

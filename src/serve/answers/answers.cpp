@@ -154,9 +154,7 @@ class Answerer {
 
   [[nodiscard]] std::span<const RowIndex> absent_users(const Ask& ask) {
     std::vector<RowIndex>& rows = absent_.emplace_back();
-    const auto add = [&](const std::string& user) {
-      rows.push_back(catalog_.find(Side::kUsers, user).value_or(kNoRow));
-    };
+    const auto add = [&](const std::string& user) { rows.push_back(view_.row_of_stored(Side::kUsers, user)); };
     std::ranges::for_each(live_.erased, add);
     const EventValues values = event_values();
     for (const StoredEvent& event : events_of(ask)) {
@@ -179,7 +177,7 @@ class Answerer {
     std::vector<RowIndex> hidden(request.history.begin(), request.history.end());
     for (const StoredEvent& event : events_of(ask)) {
       RecentEntry entry = entry_of(event);
-      if (entry.item == kNoRow || !entry.value) continue;
+      if (view_.row_of_stored(Side::kItems, event.item) == kNoRow || !entry.value) continue;
       if (is_seen(ask, entry.value)) hidden.push_back(entry.item);
       entry.may_hide = false;
       if (!ask.history) entries.push_back(entry);

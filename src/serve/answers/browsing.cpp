@@ -80,7 +80,7 @@ std::string history_members(const View& view, RowIndex user, std::span<const Sto
   const Catalog& catalog = view.catalog();
   std::string text;
   for (auto event = events.rbegin(); event != events.rend() && top > 0; ++event, --top) {
-    std::string members = item_members(catalog, catalog.find(Side::kItems, event->item).value_or(kNoRow), &event->item);
+    std::string members = item_members(catalog, view.row_of_stored(Side::kItems, event->item), &event->item);
     if (!event->type.empty()) members += R"(,"type":)" + id_text(event->type);
     if (event->value) members += R"(,"value":)" + number_text(*event->value);
     add_element(text,

@@ -5,6 +5,7 @@
 #include <atomic>
 #include <chrono>
 
+#include "recommend/cold_rows.hpp"
 #include "serve/views/query.hpp"
 #include "serve/views/view.hpp"
 
@@ -20,29 +21,40 @@ namespace concerto::serve {
   return query.kind >= Query::Kind::kAudience || query.asks.size() > kMostSmallAsks || ids > kMostSmallIds;
 }
 
-/// Whether this asks for one short list of a stored user from a model in memory. Nothing is read, solved or prepared
-/// for such a list, so the last ones predict its time.
-[[nodiscard]] inline bool is_plain_list(const Query& query, const Reading& reading) {
+/// Whether this asks for one short list without filters. Levels other than eventual look at files.
+[[nodiscard]] inline bool is_plain_query(const Query& query) {
   constexpr std::uint32_t kLongest = 100;
-  if (query.kind != Query::Kind::kRecommend || query.asks.size() != 1) return false;
+  if (query.kind != Query::Kind::kRecommend || query.level.kind != ReadLevel::Kind::kEventual || query.asks.size() != 1)
+    return false;
   const Ask& ask = query.asks.front();
-  if (ask.history || ask.features || ask.recent || ask.allow || ask.where || !ask.caps.empty()) return false;
+  return ask.top <= kLongest && !ask.history && !ask.recent && !ask.allow && !ask.where && ask.caps.empty();
+}
+
+/// Whether a plain query is for a trained user of a model in memory. Nothing is read, solved or prepared for such a
+/// list, so the last ones predict its time.
+[[nodiscard]] inline bool is_plain_list(const Query& query, const Reading& reading) {
+  if (!is_plain_query(query)) return false;
+  const Ask& ask = query.asks.front();
   const Catalog& catalog = reading.view->catalog();
   if (!reading.view->is_prepared() || !catalog.caps().empty() || !reading.live.erased.empty()) return false;
-  return ask.top <= kLongest && ask.id && catalog.find(Side::kUsers, *ask.id) &&
+  return ask.id && is_warm(catalog.model(), Side::kUsers, catalog.find(Side::kUsers, *ask.id).value_or(kNoRow)) &&
          std::ranges::all_of(reading.live.events, [](const auto& user) { return user.second.empty(); });
 }
 
 /// A moving average of the time of plain lists. Thread-safe; one of two simultaneous samples may be lost.
 class PlainListTime {
  public:
-  void add(std::chrono::duration<double> time) { seconds_ = 0.9 * seconds_ + 0.1 * time.count(); }
+  /// The first list finds the processor's caches empty, so its time is not counted.
+  void add(std::chrono::duration<double> time) {
+    if (has_begun_.exchange(true)) seconds_ = 0.9 * seconds_ + 0.1 * time.count();
+  }
   /// Whether a list takes little longer than passing it to another thread and back.
-  [[nodiscard]] bool is_short() const { return seconds_ < kShortSeconds; }
+  [[nodiscard]] bool is_short() const { return has_begun_ && seconds_ < kShortSeconds; }
 
  private:
   static constexpr double kShortSeconds = 300e-6;
-  std::atomic<double> seconds_{kShortSeconds};
+  std::atomic<double> seconds_{0.0};
+  std::atomic<bool> has_begun_{false};
 };
 
 }  // namespace concerto::serve

@@ -24,7 +24,7 @@ std::string storable(std::string text, const char* name) {
 std::string checked_id(const Catalog& catalog, Side side, const std::string& given) {
   const char* const name = side == Side::kUsers ? "user" : "item";
   std::string id = storable(stored_id(catalog.ids(side), storable(given, name)), name);
-  if (has_leading_zero(given) && !has_leading_zero(id))
+  if (std::string scratch; has_leading_zero(data::tidy_id(given, scratch)) && !has_leading_zero(id))
     throw unfit(fmt::format("the model's {} ids have no leading zeros; write {} as {}", name, shown(given), id));
   const IdType type = side == Side::kUsers ? catalog.model().user_id_type : catalog.model().item_id_type;
   if (type == IdType::kInteger && !integer_of_id(id))

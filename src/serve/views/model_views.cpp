@@ -190,7 +190,7 @@ class RuledView final : public View {
         catalog_(model_->catalog().model(), model_->catalog().shape(0).rank, rules, log, before) {
     overlap = model_->overlap;
     mark = event_mark_of(catalog_.model().trained_json);
-    if (before == nullptr && !catalog_.model().item_counts.empty()) (void)catalog_.popular();
+    if (!catalog_.model().item_counts.empty()) (void)catalog_.popular();
   }
 
   [[nodiscard]] const Catalog& catalog() const noexcept override { return catalog_; }

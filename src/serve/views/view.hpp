@@ -42,6 +42,12 @@ class View : public FactorSource {
   /// Whether all factors are in memory, with their screens.
   [[nodiscard]] virtual bool is_prepared() const noexcept { return false; }
 
+  /// Returns the row of an id from the event store, or kNoRow.
+  [[nodiscard]] RowIndex row_of_stored(Side side, const std::string& id) const {
+    if (catalog().ids(side).kind() != IdKind::kLabel && has_leading_zero(id)) return kNoRow;
+    return catalog().find(side, id).value_or(kNoRow);
+  }
+
   // The first call of each of these makes its result.
 
   /// It remembers the factors of the latest histories.

@@ -122,12 +122,14 @@ class WritesTest(ProgramTest):
         self.train("--set", "output.tag=integers", data="numbers.csv")
         server = Server(self, "m", *EVENTS)
         expected = items(server.answer("/history?user=7"))
-        for reply in (server.ask("/interactions", clicks(1, "007")), server.ask("/users/007", method="DELETE")):
+        for reply in (server.ask("/interactions", clicks(1, "007")), server.ask("/users/%20007", method="DELETE")):
             self.assertIn("no leading zeros", reply.body["error"]["message"])
         server.answer("/interactions", clicks("guest", 1))
         self.update("--tag", "labels")
         server.answer("/history?user=guest&strong")
         self.assertFalse(server.answer("/users/007", method="DELETE")["was_known"])
+        audience = server.answer("/audience?item=1&include_seen=true&at=integers")["users"]
+        self.assertIn("7", [one["user"] for one in audience])
         server.answer("/users/guest", method="DELETE")
         self.run_well("update", "m@integers", *EVENTS, "--out", "updated")
         self.assertCountEqual(items(Server(self, "updated").answer("/history?user=7")), expected)
@@ -140,6 +142,8 @@ class WritesTest(ProgramTest):
     def test_an_erasure_covers_the_writes_that_wait_on_another_server(self):
         self.train()
         database = self.enterContext(postgres.Postgres())
+        Server(self, "m", "--events", database.url).stop()
+        database.query("DROP TABLE concerto_erasure_times")  # The next server adds it to such a store.
         one, other = (Server(self, "m", "--events", database.url) for _ in range(2))
         database.query("ALTER TABLE concerto_events ADD CONSTRAINT blocked CHECK (item_id <> 'i1')")
         one.ask("/interactions?eventual", clicks("u0", "i1") + clicks("new", "i1"))
