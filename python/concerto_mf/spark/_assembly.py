@@ -2,28 +2,32 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import uuid
 from typing import Any
 
+from pyspark.errors import IllegalArgumentException
 from pyspark.ml.recommendation import ALSModel
 from pyspark.sql import DataFrame, functions
 
 from .._messages import exception, warn
 from ._model import ConcertoALSModel
 from ._params import EstimatorParams
+from ._pieces import pinned
 from ._saving import read_factors, write_factors, write_spark_metadata
 
 
 def model_in_session(results: DataFrame, params: EstimatorParams) -> Any:
     """Evaluates a frame of `ResultRows`, and returns a model whose factors the executors keep."""
-    results = _pinned(results.repartition(params.getNumUserBlocks(), "user", "item"))
+    results = pinned(results.repartition(params.getNumUserBlocks(), "user", "item"))
     users, items, fits_spark = _factors_of(results)
-    items = _pinned(items.repartition(params.getNumItemBlocks(), "id"))
+    items = pinned(items.repartition(params.getNumItemBlocks(), "id"))
     if not fits_spark:
         return ConcertoALSModel(params.getRank(), users, items)
     java_class = results.sparkSession._jvm.org.apache.spark.ml.recommendation.ALSModel
-    return ALSModel(java_class(params.uid, params.getRank(), users._jdf, items._jdf))
+    model = java_class(params.uid, params.getRank(), users._jdf, items._jdf)
+    return ALSModel(model.setParent(_java_estimator(results.sparkSession, params)))
 
 
 def model_in_folder(results: DataFrame, params: EstimatorParams) -> Any:
@@ -41,14 +45,14 @@ def model_in_folder(results: DataFrame, params: EstimatorParams) -> Any:
     return ALSModel.load(path)
 
 
-def _pinned(shuffled: DataFrame) -> DataFrame:
-    """Returns a frame that reuses the files of its shuffle in every query.
-
-    Unlike a cached frame, it is released when nothing refers to it. Unlike a local checkpoint, it can be computed again
-    if an executor is lost.
-    """
-    spark = shuffled.sparkSession
-    return DataFrame(spark._jsparkSession.createDataFrame(shuffled._jdf.rdd(), shuffled._jdf.schema()), spark)
+def _java_estimator(spark: Any, params: EstimatorParams) -> Any:
+    """Returns Spark's estimator with the same parameters, which programs read through `model._java_obj.parent()`."""
+    estimator = spark._jvm.org.apache.spark.ml.recommendation.ALS(params.uid)
+    for param, value in params.extractParamMap().items():
+        if estimator.hasParam(param.name):
+            with contextlib.suppress(IllegalArgumentException):  # Spark also checks those that have no effect here.
+                estimator.set(estimator.getParam(param.name).w(value))
+    return estimator
 
 
 def _factors_of(results: DataFrame) -> tuple[DataFrame, DataFrame, bool]:

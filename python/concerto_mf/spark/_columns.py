@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any, NamedTuple
 
 import pyarrow.compute as pc
@@ -18,22 +19,24 @@ class Interactions(NamedTuple):
     names: tuple[str, str, str]
 
 
-def ids_of(dataset: DataFrame, name: str, parameter: str) -> Column:
-    """Returns a column of ids as strings or integers. A number that is not a 64-bit integer becomes null."""
-    kind, column = _type_of(dataset, name, parameter), functions.col(name)
+def _ids_of(dataset: DataFrame, name: str, parameter: str) -> str:
+    """Returns SQL for a column of ids as strings or integers. A number that is not a 64-bit integer becomes null."""
+    kind = _type_of(dataset, name, parameter)
+    # Spark 3.5 has `try_cast` only in SQL, where each part of a nested name must be quoted.
+    column = re.sub(r"((?:`[^`]*`)+)|[^.]+", lambda part: part[1] or f"`{part[0]}`", name)
     if isinstance(kind, types.StringType):
-        return column.cast("string")
+        return f"cast({column} as string)"
     if isinstance(kind, types.IntegralType):
-        return column.cast("bigint" if isinstance(kind, types.LongType) else "int")
+        return f"cast({column} as {'bigint' if isinstance(kind, types.LongType) else 'int'})"
     if isinstance(kind, types.NumericType):
-        return functions.when(column == column.try_cast("bigint"), column.try_cast("bigint"))
+        return f"if({column} = try_cast({column} as bigint), try_cast({column} as bigint), null)"
     raise ValueError(f"{parameter}: the column {name!r} has the type {kind.simpleString()}; cast it to integers or "
                      "strings")
 
 
 def ids_like(factors: DataFrame, dataset: DataFrame, name: str, parameter: str) -> Column:
     """Returns a column of ids in the type of a model's ids. An id that has no such form becomes null."""
-    return ids_of(dataset, name, parameter).try_cast(factors.schema["id"].dataType)
+    return functions.expr(f"try_cast({_ids_of(dataset, name, parameter)} as {dict(factors.dtypes)['id']})")
 
 
 def interactions_of(dataset: DataFrame, params: EstimatorParams) -> Interactions:
@@ -42,8 +45,8 @@ def interactions_of(dataset: DataFrame, params: EstimatorParams) -> Interactions
     if rating and not isinstance(kind := _type_of(dataset, rating, "ratingCol"), types.NumericType):
         raise ValueError(f"ratingCol: the column {rating!r} has the type {kind.simpleString()}; cast it to numbers")
     value = functions.col(rating) if rating else functions.lit(1)
-    frame = dataset.select(ids_of(dataset, user, "userCol").alias("user"),
-                           ids_of(dataset, item, "itemCol").alias("item"), value.cast("float").alias("value"))
+    users, items = map(functions.expr, (_ids_of(dataset, user, "userCol"), _ids_of(dataset, item, "itemCol")))
+    frame = dataset.select(users.alias("user"), items.alias("item"), value.cast("float").alias("value"))
     if params.getLoss() == "softmax":  # It has no use for dislikes. Nulls stay, so that they are reported.
         frame = frame.where("value > 0 or value is null")
     return Interactions(frame, (user, item, rating))

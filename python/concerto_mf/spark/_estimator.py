@@ -6,7 +6,8 @@ from typing import Any
 
 from pyspark.ml import Estimator
 from pyspark.ml.util import DefaultParamsReadable, MLWritable
-from pyspark.sql import DataFrame, is_remote
+from pyspark.sql import DataFrame
+from pyspark.sql.utils import is_remote
 
 from ._assembly import model_in_folder, model_in_session
 from ._columns import interactions_of
@@ -28,11 +29,11 @@ class ALS(Estimator, EstimatorParams, DefaultParamsReadable, MLWritable):
     loss : {"squared", "softmax"}, default="squared"
         The softmax loss usually gives better recommendations on sparse data. It needs `implicitPrefs=True`.
     numWorkers : int, default=1
-        The number of tasks that train together. Each holds a share of the users. More than 1 needs `stagingPath`.
+        The number of tasks that train together. Each holds a share of the users.
     numThreads : int, default=0
-        The number of threads of each worker. 0 uses the cores that Spark assigns to a task (`spark.task.cpus`).
+        The number of threads of each worker. 0 uses all cores that Spark lets the worker's task reserve.
     stagingPath : str, default=""
-        A folder that the driver and all executors share. Required with several workers and under Spark Connect.
+        A folder in which Spark keeps the factors. Required under Spark Connect, and optional with several workers.
     joinLimit : float, default=300.0
         The number of seconds to wait until all workers have a task slot.
     settings : dict, default={}
@@ -62,10 +63,10 @@ class ALS(Estimator, EstimatorParams, DefaultParamsReadable, MLWritable):
         settings, workers = training_settings(self), self.getNumWorkers()
         if is_remote() and workers > 1:
             raise ValueError("numWorkers must be 1 under Spark Connect; for several workers, use spark-submit")
-        if (is_remote() or workers > 1) and not self.getStagingPath():
-            when = "under Spark Connect" if is_remote() else "with numWorkers > 1"
-            raise ValueError(f"stagingPath is required {when}; set it to a folder that the driver and all executors "
-                             "share")
+        if is_remote() and dataset.sparkSession.version.startswith("3."):
+            raise ValueError("Spark Connect supports these models only from Spark 4 on; upgrade, or use spark-submit")
+        if is_remote() and not self.getStagingPath():
+            raise ValueError("stagingPath is required under Spark Connect; set it to a folder that Spark can write")
         data = interactions_of(dataset, self)
         if workers > 1:
             results = train_with_workers(data, settings, self)

@@ -95,13 +95,17 @@ def top_lists(queries: Side, candidates: Side, count: int, subset: DataFrame | N
     if exclude is not None:
         pairs = exclude.select(queries.ids_in(exclude).alias("id"), candidates.ids_in(exclude).alias("seen"))
         rows = rows.join(pairs.groupBy("id").agg(functions.collect_list("seen").alias("seen")), "id", "left")
-    table = candidates.factors.toArrow().sort_by("id")  # Of equal scores, the engine prefers the earlier row.
+    table = _collected(candidates.factors).sort_by("id")  # Of equal scores, the engine prefers the earlier row.
     entry = types.StructType().add(candidates.column, candidates.factors.schema["id"].dataType).add("rating", "float")
     schema = types.StructType().add(queries.column, queries.factors.schema["id"].dataType).add(
         "recommendations", types.ArrayType(entry))
     rank = partial(_rank, table["id"].combine_chunks(), _matrix(table["features"]), min(count, len(table)),
                    queries.column, candidates.column)
     return rows.mapInArrow(rank, schema)
+
+
+def _collected(frame: DataFrame) -> pa.Table:
+    return frame.toArrow() if hasattr(frame, "toArrow") else pa.Table.from_batches(frame._collect_as_arrow())
 
 
 def _matrix(features: Any) -> npt.NDArray[np.float32]:

@@ -11,7 +11,7 @@ from pyspark.sql import DataFrame, functions
 
 from ._lists import sides_of, top_lists
 from ._params import ModelParams
-from ._saving import ParamsWriter, read_factors, write_factors
+from ._saving import ParamsWriter, metadata_context, read_factors, write_factors
 
 _CLASS = "concerto_mf.spark.ConcertoALSModel"
 
@@ -87,13 +87,13 @@ class ConcertoALSModel(Model, ModelParams, MLReadable, MLWritable):
 class _Writer(ParamsWriter):
     def saveImpl(self, path: str) -> None:
         model = self.instance
-        DefaultParamsWriter.saveMetadata(model, path, self.sparkSession, extraMetadata={"rank": model.rank})
+        DefaultParamsWriter.saveMetadata(model, path, metadata_context(self.sparkSession), {"rank": model.rank})
         write_factors(path, model.userFactors, model.itemFactors)
 
 
 class _Reader(MLReader):
     def load(self, path: str) -> Any:
-        metadata = DefaultParamsReader.loadMetadata(path, self.sparkSession)
+        metadata = DefaultParamsReader.loadMetadata(path, metadata_context(self.sparkSession))
         if metadata["class"] != _CLASS:
             name = metadata["class"].rpartition(".")[2]
             raise ValueError(f"{path} was not saved by ConcertoALSModel; load it with {name}.load")

@@ -17,37 +17,30 @@ from pyspark.sql import DataFrame
 from .._job import Workspace
 from ..factorization import ConcertoWarning, Factorization
 from ._columns import Interactions, check_values
-from ._resources import task_gpu, task_threads
+from ._pieces import Piece, gathered, map_pieces
+from ._resources import request_cores, task_gpu, task_threads
 from ._results import ResultRows
 
 
 def train_in_one_task(data: Interactions, settings: dict[str, Any], threads: int) -> DataFrame:
     """Returns a frame of `ResultRows`, whose evaluation trains the model."""
     rows = ResultRows(data.frame)
-    # Spark shuffles whole Arrow batches much faster than single interactions.
-    batches = data.frame.mapInArrow(_pack, "batch binary").repartition(1)
-    return batches.mapInArrow(partial(_train, data.names, settings, threads, rows), rows.spark_schema)
-
-
-def _pack(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-    for batch in batches:
-        packed = pa.BufferOutputStream()
-        with pa.ipc.new_stream(packed, batch.schema) as stream:
-            stream.write_batch(batch)
-        yield pa.record_batch({"batch": [packed.getvalue().to_pybytes()]})
+    threads, profile = request_cores(data.frame.sparkSession, 1, threads)
+    train = partial(_train, data.names, settings, threads, rows)
+    return map_pieces(gathered(data.frame), train, profile, rows.spark_schema)
 
 
 def _train(names: tuple[str, str, str], settings: dict[str, Any], threads: int, rows: ResultRows,
-           batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-    tables = [pa.ipc.open_stream(packed.as_buffer()).read_all() for batch in batches for packed in batch["batch"]]
-    if not sum(map(len, tables)):
+           pieces: Iterable[Piece]) -> Iterator[pa.RecordBatch]:
+    batches = [piece.batch() for piece in pieces]
+    if not batches:
         return
-    table = pa.concat_tables(tables)
+    table = pa.Table.from_batches(batches)
     try:
         check_values(table, names)
         (users, user_names), (items, item_names) = _numbered(table["user"]), _numbered(table["item"])
         columns = users, items, table["value"].to_numpy()
-        del table, tables
+        del table, batches
         with warnings.catch_warnings(record=True) as caught:
             warnings.simplefilter("always", ConcertoWarning)
             model = _fit(columns, settings, task_threads(threads))

@@ -53,9 +53,9 @@ class EstimatorParams(_ALSParams, ModelParams):
 
     loss = Param(Params._dummy(), "loss", "\"squared\", or \"softmax\" for implicit feedback", TypeConverters.toString)
     numWorkers = Param(Params._dummy(), "numWorkers", "the number of tasks that train together", TypeConverters.toInt)
-    numThreads = Param(Params._dummy(), "numThreads", "the threads of each worker; 0 is spark.task.cpus",
+    numThreads = Param(Params._dummy(), "numThreads", "the threads of each worker; 0 is all cores of its task",
                        TypeConverters.toInt)
-    stagingPath = Param(Params._dummy(), "stagingPath", "a folder that the driver and all executors share",
+    stagingPath = Param(Params._dummy(), "stagingPath", "a folder in which Spark keeps the factors",
                         TypeConverters.toString)
     joinLimit = Param(Params._dummy(), "joinLimit", "the seconds to wait until all workers have a task slot",
                       TypeConverters.toFloat)

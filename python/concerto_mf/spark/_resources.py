@@ -1,14 +1,43 @@
-"""The cores and the GPU that Spark has assigned to the current task."""
+"""The cores and the GPU of the tasks that train."""
 
 from __future__ import annotations
 
+import math
 import os
+import re
+from typing import Any
 
 from pyspark import TaskContext
+from pyspark.resource import ResourceProfileBuilder, TaskResourceRequests
+from pyspark.sql.utils import is_remote
+
+
+def request_cores(spark: Any, workers: int, wanted: int) -> tuple[int, Any]:
+    """Returns the argument of `task_threads` for each worker, and a `ResourceProfile` that reserves cores, or None.
+
+    Nothing is reserved under dynamic allocation, where a profile waits for new executors that may never come.
+    """
+    if is_remote():
+        return wanted, None
+    context = spark.sparkContext
+    conf = dict(context.getConf().getAll())
+    if float(conf.get("spark.task.cpus", 1)) != 1 or any(key.startswith("spark.task.resource.") for key in conf):
+        return wanted, None
+    if local := re.match(r"local\[(\d+|\*)", context.master):
+        cores = spark._jvm.Runtime.getRuntime().availableProcessors()
+        return wanted or (cores if local[1] == "*" else min(cores, int(local[1]))) // workers, None
+    has_profiles = context.master.startswith(("spark:", "local-cluster")) or (
+        context.master.startswith(("yarn", "k8s:")) and not spark.version.startswith("3.5.0"))
+    if not has_profiles or conf.get("spark.dynamicAllocation.enabled", "").lower() == "true":
+        return wanted, None
+    executors = max(1, len(context._jsc.sc().statusTracker().getExecutorInfos()) - 1)  # The driver is listed too.
+    share = int(conf.get("spark.executor.cores", 1)) // math.ceil(workers / executors)
+    cores = min(wanted or share, share)
+    return wanted, ResourceProfileBuilder().require(TaskResourceRequests().cpus(cores)).build if cores > 1 else None
 
 
 def task_threads(wanted: int) -> int:
-    """Returns the number of threads to compute with. `wanted` is the parameter numThreads."""
+    """Returns the number of threads to compute with. If `wanted` is 0, these are the cores of the current task."""
     return wanted or max(1, int(TaskContext.get().cpus()))
 
 

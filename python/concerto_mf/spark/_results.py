@@ -14,7 +14,7 @@ import pyarrow as pa
 from pyspark.sql import DataFrame, types
 
 _ARROW_TYPES = {"int": pa.int32(), "bigint": pa.int64(), "string": pa.string()}
-_BATCH_FLOATS = 1 << 22
+_BATCH_FLOATS = 1 << 18
 
 
 class ResultRows:

@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import json
+import os
+import re
 import time
 from typing import Any
 
 from pyspark.ml.util import DefaultParamsWriter
-from pyspark.sql import DataFrame, functions, is_remote
+from pyspark.sql import DataFrame, functions
+from pyspark.sql.utils import is_remote
 
+from .._messages import warn
 from ._params import EstimatorParams
 
 
@@ -21,6 +25,30 @@ class ParamsWriter(DefaultParamsWriter):
             RemoteMLWriter.handleOverwrite(path, True)
         else:
             super()._handleOverwrite(path)
+
+
+def metadata_context(spark: Any) -> Any:
+    """Returns what `saveMetadata` and `loadMetadata` take in this version of Spark."""
+    return spark.sparkContext if spark.version.startswith("3.") else spark
+
+
+def staged(results: DataFrame, folder: str, name: str) -> DataFrame:
+    """Returns a copy of a frame that lasts until the driver exits. If that fails, warns and returns the frame."""
+    spark = results.sparkSession
+    path = os.path.join(folder if re.match(r"\w+:/", folder) else f"file:{os.path.abspath(folder)}", name)
+    try:
+        results.write.parquet(path)
+        place = spark._jvm.org.apache.hadoop.fs.Path(path)
+        place.getFileSystem(spark._jsparkSession.sessionState().newHadoopConf()).deleteOnExit(place)
+        copy = spark.read.schema(results.schema).parquet(path)
+        if copy.count() == results.count():
+            return copy
+        cause = "the machines do not share it"
+    except Exception as error:  # Each file system has its own errors, and none of them should cost the trained model.
+        cause = str(getattr(error, "java_exception", error)).partition("\n")[0]
+    warn(f"stagingPath: Spark cannot write to {folder} ({cause}), so only the executors keep the factors; choose "
+         "another folder, or save the model")
+    return results
 
 
 def write_factors(path: str, users: DataFrame, items: DataFrame) -> None:

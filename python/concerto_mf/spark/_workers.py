@@ -2,38 +2,46 @@
 
 The driver runs launcher 0, which has no worker and decides how the job ends. If Spark repeats a task, its new launcher
 takes the place of the lost one. Barrier mode is not used, because Spark rejects it under dynamic allocation.
+
+No disk is shared. Spark gives each task a copy of the prepared data, and the task that has the model returns it.
 """
 
 from __future__ import annotations
 
-import atexit
 import collections
 import contextlib
 import json
 import os
+import pickle
+import socket
 import subprocess
 import sys
 import threading
-from collections.abc import Iterator
+import uuid
+from collections.abc import Iterable, Iterator
 from datetime import datetime
-from functools import partial
+from functools import partial, reduce
 from typing import Any, NamedTuple
 
 import pyarrow as pa
 from pyspark import TaskContext
 from pyspark.sql import DataFrame
 
-from .._job import error_of, event_of, text_of
+from .._job import Workspace, error_of, event_of, text_of
 from .._messages import tell, warn
 from .._programs import environment, path_of
 from ._columns import Interactions
+from ._files import PREPARING_OPTIONS, export, prepare, receive, with_encoded_ids
 from ._params import EstimatorParams
-from ._resources import task_gpu, task_threads
-from ._staging import PREPARING_OPTIONS, Staging
+from ._pieces import Piece, gathered, map_pieces, pack, release, replicated
+from ._resources import request_cores, task_gpu, task_threads
+from ._results import ResultRows
+from ._saving import staged
 
 _KEPT_LINES = 200
 _BAD_INPUT = 2
 _TASK_PATIENCE_SECONDS = 3.0
+_RESERVATION = threading.Lock()  # Concurrent fits could otherwise each reserve some executors and wait for the rest.
 
 
 class _Job(NamedTuple):
@@ -45,40 +53,49 @@ class _Job(NamedTuple):
     join_limit: float
     token: str
     arguments: list[str]  # of `concerto train`
+    rows: ResultRows
 
 
 def train_with_workers(data: Interactions, settings: dict[str, Any], params: EstimatorParams) -> DataFrame:
-    """Trains a model, and returns a frame of `ResultRows` that reads it from the staging path."""
-    spark, staging = data.frame.sparkSession, Staging(params.getStagingPath())
-    keys = {"replication.layout": "partitioned", **settings, "output.model": staging.path("model"),
-            "output.keep_seen": False}
-    arguments = [staging.path("prepared"), *(f"--set={key}={json.dumps(value)}" for key, value in keys.items()
-                                             if key not in PREPARING_OPTIONS)]
+    """Trains a model, and returns a frame of its `ResultRows`."""
+    spark, workers = data.frame.sparkSession, params.getNumWorkers()
+    keys = {"replication.layout": "partitioned", **settings, "output.keep_seen": False}
+    arguments = [f"--set={key}={json.dumps(value)}" for key, value in keys.items() if key not in PREPARING_OPTIONS]
     token = subprocess.run([path_of("concerto-launch"), "--new-join-token"], capture_output=True, text=True, check=True)
-    job = _Job(staging.name, params.getNumWorkers(), params.getNumThreads(), params.getJoinLimit(),
-               token.stdout.strip(), arguments)
-    atexit.register(staging.remove)  # Until then, Spark reads the model again if it loses an executor.
+    threads, profile = request_cores(spark, 1, params.getNumThreads())
+    preparing = map_pieces(gathered(with_encoded_ids(data.frame)), partial(prepare, data.names, settings, threads),
+                           profile)
     try:
-        staging.write(data)
-        staging.prepare(spark, settings, job.threads)
-        staging.remove("text")
-        _coordinate(spark, job)
-        staging.remove("prepared")
-    except BaseException:
-        staging.remove()
-        raise
-    return staging.results(data)
+        prepared = replicated(preparing, workers)  # Spark starts tasks where their input is, so this spreads them.
+        if (first := prepared.first()).name == "error":
+            raise pickle.loads(first.data)
+        threads, profile = request_cores(spark, workers, params.getNumThreads())
+        job = _Job(f"concerto-{uuid.uuid4().hex}", workers, threads, params.getJoinLimit(), token.stdout.strip(),
+                   arguments, ResultRows(data.frame))
+        with _RESERVATION if profile else contextlib.nullcontext():
+            outputs = _coordinate(reduce(type(prepared).union, [prepared] * workers), job, profile)
+    finally:
+        release(preparing)
+    batches = outputs.where("name = 'batch'")
+    if (writer := batches.select("position").first()) is None:
+        raise RuntimeError("the task that held the trained model failed before it returned the factors; look for the "
+                           "cause in the executors' logs, and fit again")
+    factors = batches.where(batches.position == writer.position)  # After a failure, two tasks may have the model.
+    results = map_pieces(factors, lambda pieces: map(Piece.batch, pieces), schema=job.rows.spark_schema)
+    return staged(results, params.getStagingPath(), job.name) if params.getStagingPath() else results
 
 
 @contextlib.contextmanager
-def _launcher(job: _Job, node: int, address: str, gpu: str | None = None,
+def _launcher(job: _Job, node: int, address: str, folder: str = "", gpu: str | None = None,
               threads: int = 1) -> Iterator[tuple[subprocess.Popen[str], Iterator[str]]]:
     """Runs a launcher that outlives neither this block nor this process. Yields it and the lines of its log."""
+    # All workers must be given the same paths, so each reaches its own folder through the same file descriptor.
+    train = ["/bin/sh", "-c", 'exec "$@" 9<"$0"', folder, path_of("concerto"), "train", "/proc/self/fd/9/prepared",
+             "--out", f"/proc/self/fd/9/{job.name}.model"]
     command = [path_of("concerto-launch"), "--coordinator", "--die-with-parent", "--job", job.name,
                "--nnodes", str(job.workers + 1), "--node-rank", str(node), "--nproc-per-node", "1",
                "--rendezvous", address, "--join-limit", str(job.join_limit), "--devices", gpu or "none",
-               "--fail-on-sigterm", "--", path_of("concerto"), "train",
-               f"--set=compute.backend=\"{'cuda' if gpu else 'cpu'}\"",
+               "--fail-on-sigterm", "--", *train, f"--set=compute.backend=\"{'cuda' if gpu else 'cpu'}\"",
                f"--set=compute.threads={threads}", *job.arguments]
     # The launcher holds both ends of its log. If this process is killed, SIGPIPE would otherwise end the whole job.
     reading, writing = os.pipe()
@@ -96,9 +113,9 @@ def _launcher(job: _Job, node: int, address: str, gpu: str | None = None,
             process.wait()
 
 
-def _coordinate(spark: Any, job: _Job) -> None:
-    """Runs launcher 0 and the tasks, and ends each of them if the other has ended."""
-    context = spark.sparkContext
+def _coordinate(copies: DataFrame, job: _Job, profile: Any) -> DataFrame:
+    """Runs launcher 0 and the tasks, and ends each of them if the other has failed. Returns what the tasks yield."""
+    context = copies.sparkSession.sparkContext
     host = context.getConf().get("spark.driver.host")
     log: collections.deque[str] = collections.deque(maxlen=_KEPT_LINES)
     tasks_ended = threading.Event()
@@ -115,18 +132,17 @@ def _coordinate(spark: Any, job: _Job) -> None:
                 for line in lines:
                     log.append(line)
                     tell(False, text_of(event_of(line)).encode())
-            launcher.wait()
-            while not tasks_ended.wait(_TASK_PATIENCE_SECONDS):  # Some tasks may still be waiting for a slot.
+            while launcher.wait() != 0 and not tasks_ended.wait(_TASK_PATIENCE_SECONDS):  # Tasks may await a slot.
                 context.cancelJobsWithTag(job.name)
 
         follower = threading.Thread(target=follow, daemon=True)
         follower.start()
         context.addJobTag(job.name)
         try:
-            reports = spark.range(0, job.workers, 1, job.workers).mapInArrow(
-                partial(_work, job, address), "error string, warning string").collect()
+            outputs = replicated(map_pieces(copies, partial(_work, job, address), profile), 2)
+            reports = outputs.where("name != 'batch'").collect()
         except Exception:
-            if launcher.poll() is None:
+            if not launcher.poll():
                 raise
             reports = []
         except BaseException:
@@ -135,7 +151,7 @@ def _coordinate(spark: Any, job: _Job) -> None:
         finally:
             tasks_ended.set()
             context.removeJobTag(job.name)
-        if errors := [report.error for report in reports if report.error]:
+        if errors := [report.data.decode() for report in reports if report.name == "error"]:
             follower.join(_TASK_PATIENCE_SECONDS)
             if launcher.poll() != 0:  # A repeated task also fails if the others have finished without it.
                 raise error_of(errors, _BAD_INPUT)
@@ -147,15 +163,32 @@ def _coordinate(spark: Any, job: _Job) -> None:
                           f"{job.workers} tasks at once, and they must be able to reach the driver; lower numWorkers, "
                           "add executors, or raise joinLimit",)
         raise error
-    for warning in dict.fromkeys(report.warning for report in reports if report.warning):
+    for warning in dict.fromkeys(report.data.decode() for report in reports if report.name == "warning"):
         warn(warning)
+    return outputs
 
 
-def _work(job: _Job, address: str, _: Any) -> Iterator[pa.RecordBatch]:
-    """Runs the launcher of one task. Its log goes to that of the executor."""
+def _work(job: _Job, address: str, prepared: Iterable[Piece]) -> Iterator[pa.RecordBatch]:
+    with Workspace() as space:
+        receive(space, prepared)
+        if not _has_ended(address):  # Spark may repeat a task after the others have finished without it.
+            yield from _train(job, address, space)
+
+
+def _has_ended(address: str) -> bool:
+    host, _, port = address.rpartition(":")
+    try:
+        socket.create_connection((host.strip("[]"), int(port)), _TASK_PATIENCE_SECONDS).close()
+    except OSError as error:
+        return isinstance(error, ConnectionRefusedError)
+    return False
+
+
+def _train(job: _Job, address: str, space: Workspace) -> Iterator[pa.RecordBatch]:
+    """Runs the launcher of one task, and yields the pieces "error", "warning" and "batch". It logs to the executor."""
     log: collections.deque[str] = collections.deque(maxlen=_KEPT_LINES)
-    warnings = []
-    with _launcher(job, TaskContext.get().partitionId() + 1, address, task_gpu(),
+    warnings, has_model = [], False
+    with _launcher(job, TaskContext.get().partitionId() + 1, address, space.path(""), task_gpu(),
                    task_threads(job.threads)) as (launcher, lines):
         for line in lines:
             event = event_of(line)
@@ -164,11 +197,14 @@ def _work(job: _Job, address: str, _: Any) -> Iterator[pa.RecordBatch]:
                 prefix += f"{datetime.now().astimezone():%Y-%m-%dT%H:%M:%S%z} "
             print(prefix + text_of(event), file=sys.stderr, flush=True)
             log.append(line)
-            if event["level"] == "warning":
+            has_model |= event["event"] == "summary"
+            # It does not matter to the caller which task's folder has the model.
+            if event["level"] == "warning" and f"/{job.name}.model" not in event["message"]:
                 warnings.append(event["message"])
         status = launcher.wait()
     if status not in (0, _BAD_INPUT):
         raise error_of(log, status)  # Spark then repeats the task.
-    rows = [(line, None) for line in log] if status else [(None, warning) for warning in warnings]
-    yield pa.record_batch([pa.array([row[column] for row in rows], pa.string()) for column in (0, 1)],
-                          ["error", "warning"])
+    for text in log if status else warnings:
+        yield Piece("error" if status else "warning", 0, text.encode()).row()
+    if has_model and not status:
+        yield from pack(export(space, f"{job.name}.model", job.rows))

@@ -65,7 +65,7 @@ def test_negative_and_floating_point_ids_give_sparks_model(numbers, tmp_path):
 
 
 def test_lists_reject_frames_that_cannot_match(spark):
-    model = small_als().fit(frame_of(spark, ratings()))
+    model = small_als(checkpointInterval=0, seed=2**40).fit(frame_of(spark, ratings()))
     with pytest.raises(ValueError, match="exclude: the column 'user' has text"):
         recommend(model, 3, exclude=spark.createDataFrame([("u1", 1)], "user string, item int"))
     with pytest.raises(ValueError, match="exclude needs a column 'item'"):
@@ -130,6 +130,7 @@ def test_cross_validator_finds_the_better_penalty(numbers, tmp_path):
     found = CrossValidator(estimator=als, estimatorParamMaps=grid, evaluator=RegressionEvaluator(labelCol="rating"),
                            numFolds=2, parallelism=2, seed=1).fit(numbers[0])
     assert found.avgMetrics[1] < 0.5 < found.avgMetrics[0]
+    assert found.bestModel._java_obj.parent().getRegParam() == 0.01
     found.save(str(tmp_path / "found"))
     assert type(CrossValidatorModel.load(str(tmp_path / "found")).bestModel) is ALSModel
 
@@ -151,8 +152,6 @@ def test_softmax_recommends_within_a_users_group(spark):
     ({"loss": "softmax"}, "needs implicitPrefs=True"),
     ({"userCol": "customer"}, "userCol: 'customer' does not name one column"),
     ({"ratingCol": "user"}, "ratingCol: .* cast it to numbers"),
-    ({"numWorkers": 2}, "stagingPath is required"),
-    ({"numWorkers": 2, "stagingPath": "hdfs://name/folder"}, "stagingPath must be a mounted folder"),
     ({"settings": {"model.rank": 3}}, "use that parameter"),
     ({"settings": {"model.biases": True}}, "cannot be changed in Spark"),
     ({"settings": {"solver.iner": "cg"}}, "solver.inner")])
@@ -165,8 +164,11 @@ def test_invalid_parameters(strings, params, words):
     ([], "no interactions"),
     ([(1.0, None, 1.0)], "'item' has ids that are null"),
     ([(1.5, 1, 1.0)], "'user' has ids .* not 64-bit integers"),
+    ([(1e30, 1, 1.0)], "'user' has ids .* not 64-bit integers"),
     ([(1.0, 1, float("nan"))], "'rating' has ratings that are null, NaN")])
-def test_invalid_data(spark, rows, words):
+@pytest.mark.parametrize("is_ansi", [False, True])
+def test_invalid_data(spark, configure, is_ansi, rows, words):
+    configure("spark.sql.ansi.enabled", is_ansi)
     with pytest.raises(ValueError, match=words):
         small_als().fit(spark.createDataFrame(rows, "user double, item int, rating double").coalesce(1))
 
@@ -180,9 +182,9 @@ def test_gpu_of_a_task(monkeypatch, addresses, visible, gpu):
     assert _resources.task_gpu() == gpu
 
 
-def test_examples_of_the_manual(spark, tmp_path, capsys):
+def test_examples_of_the_manual(spark, capsys):
     page = pathlib.Path(os.environ["CONCERTO_MANUAL"], "docs/spark.md").read_text(encoding="utf-8")
     names = {"spark": spark}
-    for program in re.findall(r"```python\n(.*?)```", page.replace("/mnt/shared", str(tmp_path)), re.DOTALL):
+    for program in re.findall(r"```python\n(.*?)```", page, re.DOTALL):
         exec(program, names)
         assert capsys.readouterr().out.splitlines() == re.findall(r"^print\(.*\) +# (.*)$", program, re.MULTILINE)

@@ -6,7 +6,7 @@ from spark_parity import compare
 @pytest.mark.parametrize("workers", [1, 2])
 @pytest.mark.parametrize("is_implicit", [False, True])
 def test_an_epoch_equals_sparks_iteration(spark, tmp_path, is_implicit, workers):
-    found = compare(spark, tmp_path, is_implicit, False, numWorkers=workers, stagingPath=str(tmp_path))
+    found = compare(spark, tmp_path, is_implicit, False, numWorkers=workers)
     assert found["difference"] < 1e-4
 
 

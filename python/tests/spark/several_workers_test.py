@@ -1,11 +1,16 @@
 """Training in several tasks."""
 import json
+import os
+import signal
 
 import numpy as np
 import pytest
+from concerto_mf import ConcertoWarning
 from concerto_mf.spark import ConcertoALSModel
-from spark_faults import EPOCHS, await_result, cancel_the_job, kill_a_task, processes_of
+from spark_faults import EPOCHS, await_result, cancel_the_job, executor_of, kill_a_task, processes_of
 from spark_samples import awkward_ratings, factors_of, frame_of, ratings, rmse, small_als
+
+pytestmark = pytest.mark.filterwarnings("error:stagingPath")
 
 
 def test_users_are_partitioned_and_ids_are_kept_exactly(spark, tmp_path):
@@ -18,56 +23,71 @@ def test_users_are_partitioned_and_ids_are_kept_exactly(spark, tmp_path):
     assert set(factors_of(model.itemFactors)) == set(rows["item"])
     assert rmse(model, frame) < 0.05
     assert json.loads((tmp_path / "report.json").read_text())["replication"]["layout"] == "partitioned"
-    assert [path.name for path in tmp_path.glob("new/*/*") if path.is_dir()] == ["model"]
+    assert list(tmp_path.glob("new/concerto-*/*.parquet"))
 
 
-def test_staging_on_s3(spark, bucket):
-    if not bucket:
-        pytest.skip("SKIPPED: MinIO is not installed; run scripts/test")
-    frame = frame_of(spark, awkward_ratings())
-    assert rmse(small_als(numWorkers=2, stagingPath=f"{bucket}/staging").fit(frame), frame) < 0.05
+def test_staging_on_a_file_system_that_only_spark_knows(spark, tmp_path):
+    spark.sparkContext._jsc.hadoopConfiguration().set("fs.viewfs.mounttable.default.link./shop", tmp_path.as_uri())
+    frame = frame_of(spark, ratings())
+    assert rmse(small_als(numWorkers=2, stagingPath="viewfs:///shop/staging").fit(frame), frame) < 0.05
+    assert list(tmp_path.glob("staging/concerto-*/*.parquet"))
+
+
+def test_a_staging_path_without_a_connector_does_not_cost_the_model(spark):
+    frame = frame_of(spark, ratings())
+    with pytest.warns(ConcertoWarning, match="stagingPath: Spark cannot write to s3://shop .*No FileSystem"):
+        assert rmse(small_als(numWorkers=2, stagingPath="s3://shop").fit(frame), frame) < 0.05
 
 
 @pytest.mark.parametrize("params", [{"loss": "softmax", "implicitPrefs": True}, {"nonnegative": True}], ids=str)
-def test_other_objectives(spark, tmp_path, params):
-    model = small_als(numWorkers=2, stagingPath=str(tmp_path), **params).fit(frame_of(spark, ratings()))
+def test_other_objectives(spark, params):
+    model = small_als(numWorkers=2, **params).fit(frame_of(spark, ratings()))
     factors = np.array(list(factors_of(model.userFactors).values()))
     assert factors.shape == (40, 3) and np.isfinite(factors).all()
     assert (factors.min() >= 0) == ("nonnegative" in params)
 
 
-def test_a_killed_task_loses_no_epoch(spark, tmp_path):
-    frame, model, report = kill_a_task(spark, tmp_path)
+@pytest.mark.parametrize("with_executor", [False, True])
+def test_a_killed_task_loses_no_epoch(spark, tmp_path, recwarn, with_executor):
+    frame, model, report = kill_a_task(spark, tmp_path, with_executor)
     assert [epoch["epoch"] for epoch in report["epochs"]] == list(range(1, EPOCHS + 1))
     assert report["membership"]["ranks_lost"] == 1 and report["membership"]["ranks_joined"] >= 1
     assert rmse(model, frame) < 0.05
+    assert not [warning for warning in recwarn if ".model" in str(warning.message)]
 
 
-def test_a_cancelled_job_leaves_nothing(spark, tmp_path):
+def test_the_model_survives_the_loss_of_an_executor(spark):
+    frame = frame_of(spark, ratings())
+    model = small_als(numWorkers=2).fit(frame)
+    os.kill(executor_of(model.userFactors.rdd.map(lambda _: os.getppid()).first()), signal.SIGKILL)
+    assert rmse(model, frame) < 0.05
+
+
+def test_a_cancelled_job_leaves_no_process(spark, tmp_path):
     error, _ = cancel_the_job(spark, tmp_path)
     assert "cancelled" in str(error)
-    assert not list(tmp_path.glob("concerto-*"))
 
 
 def test_too_few_task_slots(spark, tmp_path):
-    with pytest.raises(RuntimeError, match=r"not all 4 workers started within 5 s.* lower numWorkers"):
-        small_als(numWorkers=4, stagingPath=str(tmp_path), joinLimit=5).fit(frame_of(spark, ratings()))
+    with pytest.raises(RuntimeError, match=r"not all 7 workers started within 5 s.* lower numWorkers"):
+        small_als(numWorkers=7, joinLimit=5, settings={"output.report": str(tmp_path / "report.json")}).fit(
+            frame_of(spark, ratings()))
     await_result(lambda: not processes_of(tmp_path), "the end of all processes")
-    assert not list(tmp_path.iterdir())
 
 
 @pytest.mark.parametrize("workers", [1, 2])
-def test_the_reason_of_an_error_reaches_the_driver(spark, tmp_path, workers):
-    als = small_als(numWorkers=workers, stagingPath=str(tmp_path))
+def test_the_reason_of_an_error_reaches_the_driver(spark, workers):
+    als = small_als(numWorkers=workers)
     with pytest.raises(ValueError, match="diverged") as caught:
         als.setSettings({"solver.kind": "sgd", "solver.learning_rate": 1e6}).fit(frame_of(spark, ratings()))
     assert caught.value.reason == "diverged"
 
 
 def test_errors_reach_the_driver(spark, tmp_path):
-    als = small_als(numWorkers=2, stagingPath=str(tmp_path))
+    als = small_als(numWorkers=2)
     with pytest.raises(ValueError, match="'item' has ids that are null"):
         als.fit(spark.createDataFrame([(1, None, 1.0)], "user int, item int, rating double"))
+    with pytest.raises(ValueError, match="no interactions"):
+        als.fit(frame_of(spark, ratings()).where("rating < 0"))
     with pytest.raises(ValueError, match="absent"):
         als.setSettings({"model.warm_start": str(tmp_path / "absent")}).fit(frame_of(spark, ratings()))
-    assert not list(tmp_path.iterdir())

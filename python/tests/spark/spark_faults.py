@@ -24,11 +24,11 @@ def await_result(look, what):
 
 
 def processes_of(folder):
-    """The launchers and workers of the jobs that use this staging path."""
+    """The launchers and workers of the jobs that write their report to this folder."""
     found = []
     for entry in pathlib.Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
-            if f"{folder}/concerto-".encode() in (entry / "cmdline").read_bytes():
+            if f"{folder}/report.json".encode() in (entry / "cmdline").read_bytes():
                 found.append(int(entry.name))
     return found
 
@@ -38,8 +38,12 @@ def parent_of(process):
 
 
 def ask_job(folder, *words):
-    """Runs `concerto job` for the job of this staging path, which has the name of its folder."""
-    name = next((path.name for path in folder.glob("concerto-*")), "none")
+    """Runs `concerto job` for the job that writes its report to this folder."""
+    name = "none"
+    for process in processes_of(folder):
+        with contextlib.suppress(OSError, ValueError):
+            arguments = pathlib.Path(f"/proc/{process}/cmdline").read_text().split("\0")
+            name = arguments[arguments.index("--job") + 1]
     return subprocess.run([path_of("concerto"), "job", words[0], name, *words[1:]], capture_output=True, text=True,
                           check=False).stdout
 
@@ -56,7 +60,7 @@ def members_in_training(folder, fit, after=0):
 @contextlib.contextmanager
 def running_fit(spark, folder, epochs):
     frame = frame_of(spark, ratings(users=3000, items=200))
-    als = small_als(rank=32, maxIter=epochs, numWorkers=3, stagingPath=str(folder),
+    als = small_als(rank=32, maxIter=epochs, numWorkers=3, numThreads=1,
                     settings={"output.report": str(folder / "report.json")})
 
     def fit():
@@ -70,7 +74,13 @@ def running_fit(spark, folder, epochs):
             spark.sparkContext.cancelJobGroup(str(folder))
 
 
-def kill_a_task(spark, folder):
+def executor_of(process):
+    while b"CoarseGrainedExecutorBackend" not in pathlib.Path(f"/proc/{process}/cmdline").read_bytes():
+        process = parent_of(process)
+    return process
+
+
+def kill_a_task(spark, folder, with_executor=False):
     """Returns the data, the model and the report of a fit whose task with rank 0 was killed."""
     with running_fit(spark, folder, EPOCHS) as (frame, fit):
         victim = members_in_training(folder, fit, after=5)[0]
@@ -79,6 +89,8 @@ def kill_a_task(spark, folder):
         while task in own:  # The task's Python process is the parent of the launcher.
             task = parent_of(task)
         assert b"pyspark" in pathlib.Path(f"/proc/{task}/cmdline").read_bytes()
+        if with_executor:
+            os.kill(executor_of(task), signal.SIGKILL)
         os.kill(task, signal.SIGKILL)
         model = fit.result(PATIENCE_SECONDS)
     return frame, model, json.loads((folder / "report.json").read_text())
