@@ -5,10 +5,8 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/error.hpp"
-
 #include "base/storage/storage.hpp"
-#include "data/text/text_fields.hpp"
+#include "data/parquet/parquet_table.hpp"
 
 namespace concerto::data {
 namespace {
@@ -54,10 +52,7 @@ ParquetPart::ParquetPart(const std::vector<storage::ParquetColumn>& columns, con
     } else if (partition != file.partitions.end()) {
       constants_[column] = Cells(partition->value);
     } else if (all_rows_ > 0) {
-      throw Error(ErrorCode::kBadInput,
-                  fmt::format("the column {} of the first part file is missing; write all parts with the same columns",
-                              quote(name)),
-                  file.path.string());
+      reject_part_without(name, file);
     }
   }
   batch_rows_ = static_cast<std::size_t>(reader_->set_batch_rows(positions_, static_cast<std::int64_t>(batch_rows_)));

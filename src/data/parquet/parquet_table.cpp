@@ -9,9 +9,11 @@
 #include <fmt/format.h>
 
 #include "concerto/base/delimited.hpp"
+#include "concerto/base/error.hpp"
 
 #include "data/bytes/input_file.hpp"
 #include "data/parquet/parquet_part.hpp"
+#include "data/text/text_fields.hpp"
 
 namespace concerto::data {
 namespace {
@@ -75,6 +77,13 @@ bool are_parquet(const std::vector<PartFile>& files) {
   const std::string_view start(head.data(), file.read_at(0, head.data(), head.size()));
   const auto is_binary = [](unsigned char byte) { return byte < '\t' || (byte > '\r' && byte < ' '); };
   return has_mark(0) && (std::ranges::any_of(start, is_binary) || (file.size() > 8 && has_mark(file.size() - 4)));
+}
+
+void reject_part_without(std::string_view column, const PartFile& part) {
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("the column {} is missing, but other parts have it; write all parts with the same columns",
+                          quote(column)),
+              part.path.string());
 }
 
 ParquetTable::ParquetTable(std::vector<PartFile> files, storage::ParquetTypes types)

@@ -7,6 +7,7 @@
 #include <mutex>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -22,6 +23,9 @@ namespace concerto::data {
 /// Whether the first part that is not empty begins like a Parquet file. Needs no module.
 [[nodiscard]] bool are_parquet(const std::vector<PartFile>& files);
 
+/// Throws the Error{kBadInput} for a part, in any format, that lacks a column.
+[[noreturn]] void reject_part_without(std::string_view column, const PartFile& part);
+
 class ParquetPart;
 
 class ParquetTable {
@@ -30,6 +34,8 @@ class ParquetTable {
 
   /// The columns of the first part, and then the partition columns that it lacks.
   [[nodiscard]] const std::vector<storage::ParquetColumn>& columns() const noexcept { return columns_; }
+  /// Appends a column that only later parts have. Reading it fails at the first part that has rows but lacks it.
+  void add_column(storage::ParquetColumn column) { columns_.push_back(std::move(column)); }
   [[nodiscard]] const std::vector<PartFile>& files() const noexcept { return files_; }
   [[nodiscard]] storage::ParquetTypes types() const noexcept { return types_; }
   /// The index of the first part.

@@ -2,13 +2,16 @@
 #include "data/parser/chunk_input.hpp"
 
 #include <algorithm>
+#include <map>
 #include <optional>
 #include <utility>
 
 #include "concerto/base/error.hpp"
 
+#include "data/parquet/parquet_part.hpp"
 #include "data/parquet/parquet_table.hpp"
 #include "data/parser/input_layout.hpp"
+#include "data/parser/part_columns.hpp"
 #include "data/text/events.hpp"
 #include "data/text/header.hpp"
 
@@ -17,13 +20,18 @@ namespace {
 
 class TextChunks final : public ChunkInput {
  public:
-  explicit TextChunks(TextInput& text) : text_(text) {}
+  TextChunks(TextInput& text, const std::vector<PartFile>& files) : text_(text), files_(files) {}
 
   TextLayout layout(const ReadOptions& options, bool may_have_size) override {
-    return layout_of(text_, options, may_have_size);
+    return layout_of(text_, files_, options, may_have_size);
   }
   void begin(const TextLayout& layout, const ReadOptions& options, unsigned /*groups_ahead*/, Share share) override {
     chunks_.reset();
+    const ColumnNames& names = layout.read_as.columns;
+    names_ = {{layout.places.user, names.user},
+              {layout.places.item, names.item},
+              {layout.places.value, layout.places.has_events ? names.event : names.value},
+              {layout.places.time, names.time}};
     const bool are_lines_independent = !layout.has_line_breaks && layout.mirror_sign == 0;
     text_.set_share(share, are_lines_independent ? layout.skip_bytes : UINT64_MAX);
     chunks_.emplace(text_.open(), file(), options.chunk_bytes, share.index == 0 ? layout.skip_bytes : 0,
@@ -34,7 +42,8 @@ class TextChunks final : public ChunkInput {
 
   [[nodiscard]] std::string file() const override { return text_.file().string(); }
   [[nodiscard]] std::string place_of(std::uint64_t line, std::uint64_t field) const override {
-    return text_.place_of(line, field);
+    const bool has_name = text_.is_json() && files_.size() > 1 && names_.contains(field - 1);
+    return has_name ? text_.place_of(line, 0) + ": column " + quote(names_.at(field - 1)) : text_.place_of(line, field);
   }
   [[nodiscard]] std::uint64_t bytes() const override { return chunks_->bytes(); }
   [[nodiscard]] FileFormat format(const TextLayout& layout) const override {
@@ -43,6 +52,8 @@ class TextChunks final : public ChunkInput {
 
  private:
   TextInput& text_;
+  const std::vector<PartFile>& files_;
+  std::map<std::uint64_t, std::string> names_;  // of the columns in use, by position
   std::optional<LineChunks> chunks_;
 };
 
@@ -54,6 +65,7 @@ class ParquetChunks final : public ChunkInput {
     std::vector<JsonField> fields;
     for (const storage::ParquetColumn& column : table_.columns())
       fields.push_back({column.name, true, column.content == Content::kList});
+    add_later_columns(fields, options);
     const std::vector<std::vector<std::string>> sample = first_rows(options);
     if (sample.empty()) throw Error(ErrorCode::kBadInput, "file contains no interactions", file());
     const auto rows_of = [&](const std::vector<JsonField>& chosen) { return lines_of(sample, positions_of(chosen)); };
@@ -104,6 +116,17 @@ class ParquetChunks final : public ChunkInput {
  private:
   using Content = storage::ParquetColumn::Content;
 
+  void add_later_columns(std::vector<JsonField>& fields, const ReadOptions& options) {
+    for (const PartFile& file : later_parts(table_.files())) {
+      const auto part = open_parquet(file, table_.types());
+      for (const storage::ParquetColumn& column : part->columns()) {
+        if (!takes_open_role(column.name, fields, options) || part->rows() == 0) continue;
+        table_.add_column(column);
+        fields.push_back({column.name, true, column.content == Content::kList});
+      }
+    }
+  }
+
   [[nodiscard]] std::vector<std::size_t> positions_of(const std::vector<JsonField>& fields) const {
     std::vector<std::size_t> positions;
     for (const JsonField& field : fields) {
@@ -132,8 +155,8 @@ class ParquetChunks final : public ChunkInput {
              column.name.find('.') == std::string::npos;
     };
     std::vector<std::size_t> sampled;
-    for (std::size_t k = 0; k < columns.size(); ++k) {
-      const bool is_partition = k + table_.files().front().partitions.size() >= columns.size();
+    for (std::size_t k = 0; k < first_columns_; ++k) {
+      const bool is_partition = k + table_.files().front().partitions.size() >= first_columns_;
       const bool may_be_events = !options.events.empty() || is_name_of_events(columns[k].name);
       if (!are_named || is_partition || may_be_events || !is_plain_text(columns[k], std::to_string(k + 1)))
         sampled.push_back(k);
@@ -169,14 +192,15 @@ class ParquetChunks final : public ChunkInput {
   }
 
   ParquetTable table_;
-  std::vector<std::size_t> positions_;  // in the table, of the layout's fields
+  std::size_t first_columns_ = table_.columns().size();  // Only later parts have the others.
+  std::vector<std::size_t> positions_;                   // in the table, of the layout's fields
   std::optional<ParquetRows> rows_;
 };
 
 }  // namespace
 
-std::unique_ptr<ChunkInput> text_chunks(TextInput& text) {
-  return std::make_unique<TextChunks>(text);
+std::unique_ptr<ChunkInput> text_chunks(TextInput& text, const std::vector<PartFile>& files) {
+  return std::make_unique<TextChunks>(text, files);
 }
 
 std::unique_ptr<ChunkInput> parquet_chunks(std::vector<PartFile> files) {

@@ -33,8 +33,8 @@ class ChunkInput {
   [[nodiscard]] virtual FileFormat format(const TextLayout& layout) const = 0;
 };
 
-/// `text` must outlive the result.
-[[nodiscard]] std::unique_ptr<ChunkInput> text_chunks(TextInput& text);
+/// `text` and its `files` must outlive the result.
+[[nodiscard]] std::unique_ptr<ChunkInput> text_chunks(TextInput& text, const std::vector<PartFile>& files);
 [[nodiscard]] std::unique_ptr<ChunkInput> parquet_chunks(std::vector<PartFile> files);
 
 }  // namespace concerto::data

@@ -14,6 +14,7 @@
 
 #include "data/bytes/json_lines.hpp"
 #include "data/parser/list_columns.hpp"
+#include "data/parser/part_columns.hpp"
 #include "data/text/header.hpp"
 #include "data/text/sample.hpp"
 #include "data/text/text_fields.hpp"
@@ -98,7 +99,8 @@ TextLayout layout_of_fields(const NamedSample& sample, std::vector<JsonField>& f
   return std::move(*plain);
 }
 
-TextLayout json_layout(TextInput& input, const TextSample& sample, const ReadOptions& options) {
+TextLayout json_layout(TextInput& input, const std::vector<PartFile>& files, const TextSample& sample,
+                       const ReadOptions& options) {
   std::vector<JsonField> fields = json_fields(sample.text);
   if (fields.empty() || json_rows(sample.text, fields).find_first_not_of('\n') == std::string::npos) {
     input.set_json_fields({{}});
@@ -109,6 +111,7 @@ TextLayout json_layout(TextInput& input, const TextSample& sample, const ReadOpt
                        : "the JSON objects contain no strings or numbers in their first four levels of nesting",
                 input.file().string());
   }
+  if (!sample.is_whole) add_later_fields(fields, files, options);
   const auto rows = [&](const std::vector<JsonField>& chosen) { return json_rows(sample.text, chosen); };
   const std::string file = input.file().string();
   TextLayout layout = layout_of_named_fields(
@@ -153,7 +156,8 @@ TextLayout layout_of_named_fields(std::vector<JsonField>& fields, const NamedSam
   return layout;
 }
 
-TextLayout layout_of(TextInput& input, const ReadOptions& options, bool may_have_size) {
+TextLayout layout_of(TextInput& input, const std::vector<PartFile>& files, const ReadOptions& options,
+                     bool may_have_size) {
   input.set_json_fields({});
   const TextSample sample = first_records(input);
   const bool may_be_json = options.format == FileFormat::kAuto || options.format == FileFormat::kJsonLines;
@@ -161,7 +165,7 @@ TextLayout layout_of(TextInput& input, const ReadOptions& options, bool may_have
   if (options.format == FileFormat::kJsonLines && !is_json) {
     throw Error(ErrorCode::kBadInput, "file is not in JSON lines format (one object per line)", input.file().string());
   }
-  TextLayout layout = is_json ? json_layout(input, sample, options)
+  TextLayout layout = is_json ? json_layout(input, files, sample, options)
                               : detect_layout(sample.text, sample.is_whole, input.file(), options, may_have_size,
                                               input.partition_names());
   layout.read_as.encoding = input.encoding();

@@ -14,7 +14,8 @@ namespace concerto::data {
 
 /// Looks at the beginning of `input` as `detect_layout` does, and tells it what must be known to read on: the lines
 /// above the entries, and the fields of JSON that are columns. Throws what opening and `detect_layout` throw.
-[[nodiscard]] TextLayout layout_of(TextInput& input, const ReadOptions& options, bool may_have_size = true);
+[[nodiscard]] TextLayout layout_of(TextInput& input, const std::vector<PartFile>& files, const ReadOptions& options,
+                                   bool may_have_size = true);
 
 /// The first records of a file whose fields have names, as in JSON and Parquet.
 struct NamedSample {

@@ -26,6 +26,7 @@
 #include "data/parquet/parquet_table.hpp"
 #include "data/parser/chunk_input.hpp"
 #include "data/parser/line_chunks.hpp"
+#include "data/parser/part_columns.hpp"
 #include "data/parser/text_layout.hpp"
 #include "data/parser/text_parser.hpp"
 
@@ -370,13 +371,16 @@ auto in_one_encoding(const std::filesystem::path& path, const ReadOptions& optio
   if (options.format == FileFormat::kParquet)
     throw Error(ErrorCode::kBadInput, "not a Parquet file; remove the format setting to detect the format",
                 path.string());
-  TextInput input(path, std::move(files), options);
+  TextInput input(path, files, options);
   try {
-    return read(*text_chunks(input));
+    return read(*text_chunks(input, files));
   } catch (const NotUtf8&) {
     input.is_not_utf8();
+  } catch (const Error& error) {  // Different headers cause various errors, none of which names the column.
+    if (error.code() == ErrorCode::kBadInput && files.size() > 1) require_same_columns(files, options);
+    throw;
   }
-  return read(*text_chunks(input));
+  return read(*text_chunks(input, files));
 }
 
 }  // namespace

@@ -3,6 +3,7 @@
 import csv
 import datetime
 import decimal
+import itertools
 import json
 import random
 import unittest
@@ -202,6 +203,32 @@ class ParquetTest(ProgramTest):
         self.write_csv("days/1.csv", interactions(300))
         self.assert_rejected("would overwrite the input", "train", "days/*.csv", "--report", "days/1.csv")
 
+    def write_json(self, name, columns):
+        (self.scratch / name).parent.mkdir(parents=True, exist_ok=True)
+        rows = (dict(zip(columns, row, strict=True)) for row in zip(*columns.values(), strict=True))
+        (self.scratch / name).write_text("".join(json.dumps(row, default=str) + "\n" for row in rows))
+
+    def test_a_part_that_lacks_a_column_in_use_is_named(self):
+        commands = {"rating": [("train",), ("train", "--auto"), ("prepare",)], "item": [("train",)],
+                    "timestamp": [("train", "--split", 0.1, "--split-by", "time")]}
+        writers = {"parquet": self.write_parquet, "csv": self.write_csv, "json": self.write_json}
+        for kind, rows, column, odd in itertools.product(writers, map(interactions, (50, 6000)), commands, range(2)):
+            for part in range(3):
+                writers[kind](f"{kind}/part-{part}", {name: cells for name, cells in rows.items()
+                                                      if part != odd or name != column})
+            for command in commands[column]:
+                with self.subTest(kind=kind, rows=len(rows["user"]), column=column, odd=odd, command=command):
+                    finished = self.call(*command, kind, "--out", "rejected")
+                    self.assertEqual(finished.returncode, 2, finished.stderr)
+                    self.assertRegex(finished.stderr, f'part-{odd}:.*column "{column}"')
+
+    def test_parts_may_differ_in_unused_columns(self):
+        rows = interactions()
+        for kind, write in {"parquet": self.write_parquet, "json": self.write_json}.items():
+            write(f"{kind}/part-0", rows)
+            write(f"{kind}/part-1", rows | {"shelf": rows["item"], "score": rows["item"]})
+        self.assertEqual(self.model_of("parquet"), self.model_of("json"))
+
     def test_bad_files_and_folders(self):
         rows = interactions(600)
         whole = (self.scratch / self.write_parquet("data/part-0.parquet", rows)).read_bytes()
@@ -210,7 +237,7 @@ class ParquetTest(ProgramTest):
         self.write_parquet("empty.parquet", {name: cells[:0] for name, cells in rows.items()})
         self.assert_rejected("contains no interactions", "train", "empty.parquet")
         self.write_parquet("data/part-1.parquet", {"user": [1], "item": [1]})
-        self.assert_rejected('part-1.parquet: the column "rating" of the first part file is missing', "train", "data")
+        self.assert_rejected('part-1.parquet: the column "rating" is missing', "train", "data")
         (self.scratch / "data/_delta_log").mkdir()
         self.write_parquet("data/day=1/part-0.parquet", rows)
         for path in ("data", "data/day=1", "data/day=*", "data/day=1/*.parquet"):
@@ -285,7 +312,7 @@ class WithoutTheModuleTest(ProgramTest):
         with unittest.mock.patch.dict("os.environ", CONCERTO_ARROW_MODULE="none.so"):
             finished = self.call("inspect", "data.parquet")
         self.assertEqual(finished.returncode, 2)
-        self.assertIn('pip install "concerto-mf[parquet]"', finished.stderr)
+        self.assertIn("Arrow module", finished.stderr)
 
 
 if __name__ == "__main__":

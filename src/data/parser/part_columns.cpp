@@ -1,0 +1,89 @@
+// See part_columns.hpp.
+#include "data/parser/part_columns.hpp"
+
+#include <algorithm>
+
+#include "concerto/base/error.hpp"
+
+#include "base/storage/storage.hpp"
+#include "data/bytes/encoding.hpp"
+#include "data/bytes/text_input.hpp"
+#include "data/parquet/parquet_table.hpp"
+#include "data/text/events.hpp"
+#include "data/text/header.hpp"
+
+namespace concerto::data {
+namespace {
+
+/// Returns nothing for a part that cannot be read. The reader reports that when it gets there.
+std::string beginning_of_part(const PartFile& file, const ReadOptions& options) {
+  constexpr std::size_t kBytes = 1U << 14U;
+  try {
+    return TextInput(file.path, {{file.path, file.size}}, options).sample(kBytes).text;
+  } catch (const NotUtf8&) {
+    return {};
+  } catch (const Error&) {
+    return {};
+  }
+}
+
+}  // namespace
+
+std::vector<PartFile> later_parts(std::vector<PartFile> files) {
+  std::erase_if(files, [](const PartFile& file) { return file.size == 0; });
+  if (files.size() < 2) return {};
+  const std::size_t count = storage::is_remote(files.front().path) ? 1 : std::min<std::size_t>(files.size() - 1, 64);
+  std::vector<PartFile> chosen;
+  for (std::size_t k = 1; k <= count; ++k) chosen.push_back(files[k * (files.size() - 1) / count]);
+  return chosen;
+}
+
+bool takes_open_role(const std::string& name, const std::vector<JsonField>& fields, const ReadOptions& options) {
+  const auto takes = [&](const std::string& setting, const auto& is_known) {
+    const auto fits = [&](const std::string& one) {
+      return setting.empty() ? is_known(one) : name_key(one) == name_key(setting);
+    };
+    return fits(name) && std::ranges::none_of(fields, fits, &JsonField::name);
+  };
+  const auto known_as = [](ColumnRole role) {
+    return [role](const std::string& one) { return std::ranges::count(known_names(role), name_key(one)) > 0; };
+  };
+  const ColumnNames& given = options.columns;
+  return takes(given.user, known_as(ColumnRole::kUser)) || takes(given.item, known_as(ColumnRole::kItem)) ||
+         takes(given.value, known_as(ColumnRole::kValue)) || takes(given.time, known_as(ColumnRole::kTime)) ||
+         (!options.events.empty() && takes(given.event, is_name_of_events));
+}
+
+void add_later_fields(std::vector<JsonField>& fields, const std::vector<PartFile>& files, const ReadOptions& options) {
+  for (const PartFile& file : later_parts(files)) {
+    for (const JsonField& field : json_fields(beginning_of_part(file, options))) {
+      if (takes_open_role(field.name, fields, options)) fields.push_back(field);
+    }
+  }
+}
+
+void require_same_columns(const std::vector<PartFile>& files, const ReadOptions& options) {
+  std::vector<std::string> first_names;
+  const PartFile* first = nullptr;
+  for (const PartFile& file : files) {
+    const std::string text = beginning_of_part(file, options);
+    if (text.empty()) continue;
+    const PartStyle style = style_of_part(text, options.separator, options.header);
+    if (!style.delimiter || style.header.empty()) return;
+    Fields names;
+    split_fields(style.header, *style.delimiter, names);
+    if (first == nullptr) {
+      first = &file;
+      first_names.assign(names.begin(), names.end());
+    }
+    if (std::ranges::find_first_of(names, first_names) == names.end()) return;  // This line is no header.
+    for (const std::string& name : first_names) {
+      if (std::ranges::count(names, name) == 0) reject_part_without(name, file);
+    }
+    for (const std::string_view name : names) {
+      if (std::ranges::count(first_names, name) == 0) reject_part_without(name, *first);
+    }
+  }
+}
+
+}  // namespace concerto::data
