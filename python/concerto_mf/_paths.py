@@ -1,11 +1,13 @@
 """Paths that may be local files, globs or S3 addresses."""
 
 import os
+import re
 from typing import Any
 
 
 def is_remote(path: Any) -> bool:
-    return os.fsdecode(path).startswith(("s3://", "s3a://"))
+    """Whether this is an address such as SCHEME://NAME. The engine rejects the schemes that it does not support."""
+    return bool(re.match(r"[A-Za-z][A-Za-z0-9+.-]*://", os.fsdecode(path)))
 
 
 def has_wildcard(path: Any) -> bool:
