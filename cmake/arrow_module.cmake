@@ -6,7 +6,7 @@ if(NOT CONCERTO_ARROW)
   return()
 endif()
 
-if(CONCERTO_PYTHON)  # The wheel's module uses the user's pyarrow, which the extra `parquet` pins to the same release.
+if(CONCERTO_PYTHON)  # pyproject.toml requires a pyarrow for the build.
   find_package(Python 3.10 REQUIRED COMPONENTS Interpreter)
   execute_process(COMMAND ${Python_EXECUTABLE} -c "from importlib.util import find_spec; print(find_spec('pyarrow').origin)"
     OUTPUT_VARIABLE origin OUTPUT_STRIP_TRAILING_WHITESPACE ERROR_QUIET)
@@ -38,10 +38,12 @@ add_library(concerto_arrow MODULE ${module_sources} $<TARGET_OBJECTS:concerto_ar
 add_library(concerto_arrow_errors OBJECT src/base/error.cpp)  # The module throws the engine's errors.
 set_target_properties(concerto_arrow_errors PROPERTIES EXPORT_COMPILE_COMMANDS OFF)
 target_link_libraries(concerto_arrow_errors PRIVATE concerto_flags)
-target_link_libraries(concerto_arrow PRIVATE concerto_flags ${arrow_libraries})
+find_package(CURL REQUIRED)
+find_package(OpenSSL 3 REQUIRED)
+target_link_libraries(concerto_arrow PRIVATE concerto_flags ${arrow_libraries} CURL::libcurl OpenSSL::Crypto)
 target_compile_options(concerto_arrow PRIVATE $<$<CONFIG:Release>:$<IF:$<BOOL:${CONCERTO_QUICK_BUILD}>,-O0,-O1>>)
 set_target_properties(concerto_arrow PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/lib/concerto
-  INSTALL_RPATH "$ORIGIN;$ORIGIN/../../pyarrow" INSTALL_RPATH_USE_LINK_PATH ON)
+  INSTALL_RPATH "$ORIGIN" INSTALL_RPATH_USE_LINK_PATH ON)
 if(bundled)
   target_include_directories(concerto_arrow SYSTEM PRIVATE ${CONCERTO_PYARROW}/include)
   set_target_properties(concerto_arrow PROPERTIES INSTALL_RPATH_USE_LINK_PATH OFF)
@@ -49,6 +51,11 @@ endif()
 
 if(CONCERTO_PYTHON)
   install(TARGETS concerto_arrow LIBRARY DESTINATION concerto_mf/lib COMPONENT python)
+  find_program(patchelf patchelf REQUIRED NO_CACHE)
+  install(CODE "set(libraries \"${bundled}\")\nset(patchelf \"${patchelf}\")" COMPONENT python)
+  install(SCRIPT ${PROJECT_SOURCE_DIR}/cmake/private_arrow.cmake COMPONENT python)
+  file(GLOB licenses ${CONCERTO_PYARROW}-*.dist-info/licenses/*.txt)
+  install(FILES ${licenses} DESTINATION ${SKBUILD_METADATA_DIR}/licenses/bundled/arrow COMPONENT python)
 elseif(PROJECT_IS_TOP_LEVEL)
   include(GNUInstallDirs)
   install(TARGETS concerto_arrow LIBRARY DESTINATION lib/concerto)

@@ -1,10 +1,11 @@
 """Bundles a wheel's shared libraries with auditwheel, and adds the licenses of all code from other projects.
 
-It needs auditwheel, patchelf and wheel on the PATH. Licenses come from the system's packages (dpkg or rpm), and from
-the folder --notices for libraries that were built from source.
+It needs auditwheel, patchelf and wheel on the PATH. Licenses come from the system's packages (dpkg or rpm), or from
+the --toolchain with which scripts/build-wheel has built the wheel.
 """
 import argparse
 import os
+import platform
 import re
 import shutil
 import subprocess
@@ -12,11 +13,10 @@ import sys
 import tempfile
 from pathlib import Path
 
-MOST_BYTES = {True: 80_000_000, False: 30_000_000}  # With and without the CUDA backend.
+MOST_BYTES = {True: 100_000_000, False: 50_000_000}  # With and without the CUDA backend.
 # Debian's packages of the code that is compiled into the engine.
 COMPILED_IN = ("libboost-dev", "libcli11-dev", "libfmt-dev", "libhwy-dev", "libjs-chart.js", "libspdlog-dev",
                "nlohmann-json3-dev")
-FROM_PYARROW = ("libarrow.so.*", "libarrow_s3.so.*", "libparquet.so.*")  # The extra `parquet` installs these.
 
 
 def output_of(*command: str | Path) -> str:
@@ -27,13 +27,15 @@ def output_of(*command: str | Path) -> str:
     return done.stdout if done.returncode == 0 else ""
 
 
+def common_licenses(notice: Path) -> dict[str, Path]:
+    """Returns the standard licenses to which a copyright file of Debian refers."""
+    common = re.findall(r"/usr/share/common-licenses/[\w.-]*\w", notice.read_text(errors="replace"))
+    return {f"common/{Path(path).name}": Path(path) for path in common if Path(path).is_file()}
+
+
 def debian_licenses(package: str) -> dict[str, Path]:
-    copyright_file = Path("/usr/share/doc", package, "copyright")
-    if not copyright_file.exists():
-        return {}
-    common = re.findall(r"/usr/share/common-licenses/[\w.-]*\w", copyright_file.read_text(errors="replace"))
-    return {f"{package}.txt": copyright_file} | {f"common/{Path(path).name}": Path(path) for path in common
-                                                 if Path(path).is_file()}
+    notice = Path("/usr/share/doc", package, "copyright")
+    return {f"{package}.txt": notice} | common_licenses(notice) if notice.exists() else {}
 
 
 def licenses_of(library: Path) -> dict[str, Path]:
@@ -64,15 +66,22 @@ def cuda_license() -> dict[str, Path]:
     return {"cuda-runtime.txt": found[0]}
 
 
-def all_licenses(root: Path, plain_engine: Path, notices: Path | None) -> dict[str, Path]:
+def toolchain_licenses(toolchain: Path) -> dict[str, Path]:
+    found = {}
+    for notice in filter(Path.is_file, toolchain.glob("licenses/**/*")):
+        found |= {str(notice.relative_to(toolchain / "licenses")): notice} | common_licenses(notice)
+    return found
+
+
+def system_licenses(root: Path, plain_libraries: Path) -> dict[str, Path]:
     found = {name: path for package in COMPILED_IN for name, path in debian_licenses(package).items()}
-    found |= {str(path.relative_to(notices)): path for path in notices.rglob("*") if path.is_file()} if notices else {}
-    originals = [Path(path).resolve() for path in re.findall(r"=> (/\S+)", output_of("ldd", plain_engine))]
+    needed = output_of("ldd", *plain_libraries.glob("libconcerto_*.so"))
+    originals = [Path(path).resolve() for path in re.findall(r"=> (/\S+)", needed)]
     for bundled in root.glob("*.libs/*"):
         name = re.sub(r"-[0-9a-f]{8}(?=\.)", "", bundled.name)
         original = next((path for path in originals if path.name == name), None)
         own = licenses_of(original) if original else {}
-        if not own and not (notices and original and original.is_relative_to(notices.parents[1])):
+        if not own:
             sys.exit(f"the wheel bundles {name}, but its license was not found")
         found |= own
     return found
@@ -87,18 +96,21 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("wheel", type=Path)
     parser.add_argument("destination", type=Path)
-    parser.add_argument("--notices", type=Path, help="PREFIX/share/licenses of the libraries built from source")
+    parser.add_argument("--toolchain", type=Path, help="the folder that make-toolchain has created")
     arguments = parser.parse_args()
     with tempfile.TemporaryDirectory() as name:
         scratch = Path(name)
         engine = unpack(arguments.wheel, scratch / "plain") / "concerto_mf/lib/libconcerto_engine.so"
         has_cuda = ".nv_fatbin" in output_of("readelf", "--sections", "--wide", engine)
-        subprocess.run(["auditwheel", "repair", *(f"--exclude={name}" for name in FROM_PYARROW), "--wheel-dir",
-                        scratch / "repaired", arguments.wheel], check=True)
+        command = ["auditwheel", "repair", "--wheel-dir", scratch / "repaired", arguments.wheel]
+        if toolchain := arguments.toolchain:  # auditwheel fails if the wheel needs more than this platform has.
+            command += ["--plat", f"manylinux_2_28_{platform.machine()}", "--only-plat"]
+            os.environ["AUDITWHEEL_LD_LIBRARY_PATH"] = str(toolchain / "usr/lib")
+        subprocess.run(command, check=True)
         root = unpack(next((scratch / "repaired").iterdir()), scratch / "unpacked")
         target = next(root.glob("*.dist-info")) / "licenses/bundled"
-        for relative, path in (all_licenses(root, engine, arguments.notices)
-                               | (cuda_license() if has_cuda else {})).items():
+        licenses = toolchain_licenses(toolchain) if toolchain else system_licenses(root, engine.parent)
+        for relative, path in (licenses | (cuda_license() if has_cuda else {})).items():
             (target / relative).parent.mkdir(parents=True, exist_ok=True)
             shutil.copyfile(path, target / relative)
         (scratch / "done").mkdir()
