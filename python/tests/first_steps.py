@@ -26,6 +26,8 @@ def first_steps():
     assert run(sys.executable, "-m", "concerto_mf", "--version") == run(concerto, "--version")
     run(concerto, "synth", "--users", 500, "--items", 200, "--entries", 10000, "--out", "data")
     run(concerto, "train", "data/train.txt", "--out", "alone.model")
+    run(concerto, "recommend", "alone.model", "--users", "all", "--out", "top.parquet")
+    run(concerto, "inspect", "top.parquet")
     run(SCRIPTS / "concerto-launch", "--nproc-per-node", 2, "--", "concerto", "train", "data/train.txt", "--out",
         "my.model", "--set", "output.keep_seen=true", "--report", "report.json")
     assert json.loads(pathlib.Path("report.json").read_text())["replication"]["ranks"] == 2

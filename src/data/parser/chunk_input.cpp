@@ -30,7 +30,7 @@ class TextChunks final : public ChunkInput {
     const ColumnNames& names = layout.read_as.columns;
     names_ = {{layout.places.user, names.user},
               {layout.places.item, names.item},
-              {layout.places.value, layout.places.has_events ? names.event : names.value},
+              {layout.places.value, names.event.empty() ? names.value : names.event},
               {layout.places.time, names.time}};
     const bool are_lines_independent = !layout.has_line_breaks && layout.mirror_sign == 0;
     text_.set_share(share, are_lines_independent ? layout.skip_bytes : UINT64_MAX);
