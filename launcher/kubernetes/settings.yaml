@@ -14,7 +14,7 @@ spec:
           # Nodes cache images by tag, so give every new image a new tag.
           imagePullPolicy: IfNotPresent
           # --leave-on-sigterm lets the other pods continue when a node is drained. If they cannot, the Job retries,
-          # and --auto-resume continues from the last checkpoint. Set output.snapshots in run.toml for that.
+          # and --auto-resume continues from the last checkpoint. Set output.checkpoints in run.toml for that.
           # With --min-ranks, the other pods do not restart a lost pod's workers while waiting for its replacement.
           command: ["concerto-launch", "--nproc-per-node", "2", "--grace", "60", "--leave-on-sigterm",
                     "--", "concerto", "train", "run.toml", "--auto-resume"]

@@ -22,7 +22,7 @@
 # Only a minimum. --cpus-per-task would also be a maximum, and would conflict with --exclusive and --cpus-per-gpu.
 #SBATCH --mincpus=2
 #SBATCH --output=%x-%j.log
-# A requeued job resumes from its last checkpoint, if output.snapshots is set, and appends to the same log.
+# A requeued job resumes from its last checkpoint, if output.checkpoints is set, and appends to the same log.
 #SBATCH --open-mode=append
 # Send SIGTERM two minutes before the time limit, so that the workers can save the last complete epoch.
 #SBATCH --signal=TERM@120

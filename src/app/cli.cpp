@@ -62,7 +62,7 @@ int run_snapshot_action(const std::string& action, const SnapshotArguments& argu
   if (action == "verify") return run_snapshot_verify(arguments, console);
   if (action == "rollback" && has_name) return run_snapshot_rollback(arguments, console);
   std::string problem =
-      fmt::format("snapshot has no action {}; the actions are list, show, verify and rollback", action);
+      fmt::format("checkpoint has no action {}; the actions are list, show, verify and rollback", action);
   if (action == "list") problem = "list takes no NAME; use show for one checkpoint";
   if (action == "rollback") problem = "NAME is required: the checkpoint to roll back to";
   throw Error(ErrorCode::kBadInput, problem + " (see --help)", "command line");
@@ -71,7 +71,7 @@ int run_snapshot_action(const std::string& action, const SnapshotArguments& argu
 void add_at_rest_key(CLI::App& program, std::string& source) {
   for (const char* name :
        {"train", "tune", "evaluate", "recommend", "explain", "similar", "serve", "inspect", "export", "import",
-        "update", "add", "versions", "snapshot", "key", "prepare", "doctor", "audience", "prune"}) {
+        "update", "add", "versions", "checkpoint", "key", "prepare", "doctor", "audience", "prune"}) {
     program.get_subcommand(name)
         ->add_option("--at-rest-key", source,
                      fmt::format("Key for encryption at rest: a key file, or command:LINE for a shell command that "
@@ -116,7 +116,7 @@ int run_chosen(const CLI::App& program, AllArguments& arguments, Console& consol
   if (name == "add") run_add(arguments.add, console);
   if (name == "update") run_update(arguments.update, console);
   if (name == "versions") run_versions(arguments.versions, console);
-  if (name == "snapshot") return run_snapshot_action(arguments.snapshot_action, arguments.snapshot, console);
+  if (name == "checkpoint") return run_snapshot_action(arguments.snapshot_action, arguments.snapshot, console);
   if (name == "job") run_job_action(arguments.job, console);
   if (name == "prepare") run_prepare(arguments.prepare, console);
   if (name == "synth") run_synth(arguments.synth, console);
@@ -125,12 +125,19 @@ int run_chosen(const CLI::App& program, AllArguments& arguments, Console& consol
   return name == "doctor" ? run_doctor(arguments.doctor, console) : 0;
 }
 
-/// Wraps the descriptions of options, so that help fits 100 columns.
+/// Wraps the descriptions of options, so that help fits 100 columns. Shows only the first name of an option or a
+/// command, because the others are former names.
 class WrappingFormatter : public CLI::Formatter {
  public:
   [[nodiscard]] std::string make_option_desc(const CLI::Option* option) const override {
     constexpr std::size_t kLineWidth = 100;
     return wrapped(option->get_description(), kLineWidth - get_column_width());
+  }
+  [[nodiscard]] std::string make_option_name(const CLI::Option* option, bool is_positional) const override {
+    return option->get_lnames().size() > 1 ? option->get_name() : Formatter::make_option_name(option, is_positional);
+  }
+  [[nodiscard]] std::string make_subcommand(const CLI::App* command) const override {
+    return fmt::format("{:<{}}{}\n", "  " + command->get_name(), get_column_width(), command->get_description());
   }
 };
 
@@ -182,7 +189,7 @@ int parse_and_run(const std::vector<std::string>& words, std::ostream& out, std:
   program.footer(
       "Example:\n"
       "  concerto train ratings.csv --out my.model\n"
-      "  concerto recommend my.model --users 1 --exclude ratings.csv\n\n"
+      "  concerto recommend my.model --users 1\n\n"
       "Run concerto COMMAND --help for the options of a command, and concerto-launch --help for\n"
       "distributed training.\n\n"
       "Exit status:\n"

@@ -46,16 +46,16 @@ void add_job(CLI::App& program, JobArguments& arguments) {
   command.add_flag("--json", arguments.is_json, "For list and status: print one line of JSON");
   command.footer(
       "Actions:\n"
-      "  list                     List your jobs that were started on this machine without etcd or --control-file\n"
-      "  status NAME              Show the stage, consistency level and workers of a job, and their history\n"
-      "  level NAME LEVEL         Switch to strong, bounded or eventual; auto returns the choice to the job\n"
-      "  token NAME               Print a single-use token for concerto-launch --join\n"
-      "  leave NAME RANK          Let a worker hand over its blocks and exit\n"
-      "  rollback NAME SNAPSHOT   Continue training from a checkpoint\n"
-      "  grant NAME ROLE          Write an access file for a reader or an operator to --out\n"
-      "  access NAME              List the readers, operators and launchers that were admitted\n"
-      "  revoke NAME ROLE/NUMBER  Revoke the access of a reader, an operator or a launcher\n"
-      "  init NAME                Print the etcd users and roles that the job needs\n\n"
+      "  list                      List your jobs that were started on this machine without etcd or --control-file\n"
+      "  status NAME               Show the stage, consistency level and workers of a job, and their history\n"
+      "  level NAME LEVEL          Switch to strong, bounded or eventual; auto returns the choice to the job\n"
+      "  token NAME                Print a single-use token for concerto-launch --join\n"
+      "  leave NAME RANK           Let a worker hand over its blocks and exit\n"
+      "  rollback NAME CHECKPOINT  Continue training from a checkpoint\n"
+      "  grant NAME ROLE           Write an access file for a reader or an operator to --out\n"
+      "  access NAME               List the readers, operators and launchers that were admitted\n"
+      "  revoke NAME ROLE/NUMBER   Revoke the access of a reader, an operator or a launcher\n"
+      "  init NAME                 Print the etcd users and roles that the job needs\n\n"
       "Examples:\n"
       "  concerto job status night\n"
       "  concerto job level night bounded --max-lag 4\n\n"
@@ -101,7 +101,7 @@ void add_serve(CLI::App& program, ServeArguments& arguments) {
   add_catalog(command, arguments.catalog);
   add_overlap(command, arguments.overlap);
   add("--event-store", arguments.event_store,
-      "Accept writes, and record them in this SQLite file or at this postgresql:// URL. --events STORE is the same")
+      "Accept writes, and record them in this SQLite file or at this postgresql:// URL")
       ->type_name("STORE");
   add("--cache", arguments.cache,
       "Memory for factors, such as 1GiB; other factors are read on demand. For a running job this limits only the user "
@@ -117,7 +117,7 @@ void add_serve(CLI::App& program, ServeArguments& arguments) {
   add("--time-limit", arguments.time_limit,
       "Timeout that applies separately to receiving a request, computing the response, and sending it");
   add("--refresh", arguments.refresh, "For a running job: how often the item factors are fetched at level eventual");
-  add("--snapshots", arguments.snapshots,
+  add("--checkpoints,--snapshots", arguments.snapshots,
       "For a running job: the path of its checkpoint directory on this machine, for requests with at=");
   add_job_place(command, arguments.job);
   add_layout(command, "--input-format", arguments.files);

@@ -26,6 +26,7 @@ constexpr auto kOptionSynonyms = std::to_array<OptionSynonym>({{"n", "--top", ""
                                                                {"k", "--top", ""},
                                                                {"filter_already_liked_items", "--exclude", ""},
                                                                {"test", "--data", ""},
+                                                               {"output", "--out", ""},
                                                                {"sep", "--separator", ""},
                                                                {"implicit", "--objective", " implicit"},
                                                                {"explicit", "--objective", " explicit"}});
@@ -47,7 +48,7 @@ std::string_view closest(const std::string& word, const std::vector<std::string>
 
 std::string command_hint(const std::string& word, const std::vector<std::string>& known) {
   if (word == "fit") return question("train");
-  if (word == "checkpoint" || word == "checkpoints") return question("snapshot");
+  if (word == "snapshots") return question("checkpoint");
   const std::string_view meant = closest(word, known);
   return meant.empty() ? fmt::format("; the commands are {}", fmt::join(known, ", ")) : question(meant);
 }
@@ -78,7 +79,7 @@ std::string unknown_word(const CLI::App& program, const std::vector<std::string>
   while (named != words.end() && named->starts_with('-'))
     named += *named == "--log-format" && named + 1 != words.end() ? 2 : 1;
   if (named == words.end()) return {};
-  if (std::ranges::find(commands, *named) == commands.end()) {
+  if (program.get_subcommands([&](const CLI::App* command) { return command->check_name(*named); }).empty()) {
     return fmt::format("unknown command {}{}", *named, command_hint(*named, commands));
   }
   const CLI::App& command = *program.get_subcommand(*named);

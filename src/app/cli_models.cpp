@@ -19,7 +19,7 @@ void add_top(CLI::App& command, std::uint32_t& top, const char* help) {
 
 void add_list_output(CLI::App& command, ListArguments& list) {
   command
-      .add_option("--format", list.format,
+      .add_option("--output-format,--format", list.format,
                   "Output format: tsv, csv, json (one object per line), excel (an .xlsx workbook in which ids stay "
                   "text), or parquet")
       ->each([&list](const std::string&) { list.is_format_given = true; })
@@ -27,9 +27,10 @@ void add_list_output(CLI::App& command, ListArguments& list) {
   command.add_flag("--write-header", list.writes_header,
                    "Write the column names as the first row of tsv, csv or excel");
   command
-      .add_option("--out", list.out,
-                  "Write to this file, atomically, instead of standard output. Without --format, a name that ends in "
-                  ".parquet selects Parquet")
+      .add_option(
+          "--out", list.out,
+          "Write to this file, atomically, instead of standard output. Without --output-format, a name that ends in "
+          ".parquet selects Parquet")
       ->type_name("FILE");
 }
 
@@ -85,7 +86,7 @@ void add_recommend(CLI::App& program, RecommendArguments& arguments) {
       "Each line of the output has a user, an item and a score.\n\n"
       "Examples:\n"
       "  concerto recommend my.model --users 1,2 --top 5\n"
-      "  concerto recommend my.model --users all --format csv --write-header --out top.csv\n"
+      "  concerto recommend my.model --users all --output-format csv --write-header --out top.csv\n"
       "  concerto recommend my.model --history new-users.csv");
 }
 
@@ -167,7 +168,7 @@ void add_explain(CLI::App& program, ExplainArguments& arguments) {
 void add_export(CLI::App& program, ExportArguments& arguments) {
   CLI::App& command = *program.add_subcommand("export", "Export the user and item embeddings");
   command.add_option("MODEL", arguments.model, kModelHelp)->required();
-  command.add_option("--format", arguments.format,
+  command.add_option("--output-format,--format", arguments.format,
                      "Output format: npy, safetensors, text or parquet. Required unless --out ends in .parquet");
   command.add_option("--out", arguments.out, "Directory to write, or a file for safetensors and parquet")
       ->type_name("PATH")
@@ -176,7 +177,7 @@ void add_export(CLI::App& program, ExportArguments& arguments) {
                    "Fold the biases into the vectors, so that an inner-product index ranks as the model does");
   command.footer(
       "Example:\n"
-      "  concerto export my.model --format npy --out factors");
+      "  concerto export my.model --output-format npy --out factors");
 }
 
 void add_import(CLI::App& program, ImportArguments& arguments) {
@@ -211,7 +212,7 @@ void add_update(CLI::App& program, UpdateArguments& arguments) {
       ->type_name("FILE");
   command
       .add_option("--event-store", arguments.event_store,
-                  "Learn the new events of this store, and remove its erased users. --events STORE is the same")
+                  "Learn the new events of this store, and remove its erased users")
       ->type_name("STORE");
   const auto add_removal = [&command](const std::string& side, UpdateArguments::Ids& ids) {
     command

@@ -91,7 +91,7 @@ void add_layout(CLI::App& command, const char* format_option, DataConfig& files)
 }
 
 void add_layout(CLI::App& command, std::vector<config::KeyFlag>& flags) {
-  add_key_flag(command, "--format", "data.format", format_help(), flags)->group(kLayoutGroup);
+  add_key_flag(command, "--input-format,--format", "data.format", format_help(), flags)->group(kLayoutGroup);
   add_columns(command, [&flags](const ColumnsConfig& columns) {
     const auto set = [&flags](const char* key, const std::string& column) {
       if (!column.empty()) flags.push_back({"--columns", key, column});
@@ -109,14 +109,15 @@ void add_layout(CLI::App& command, std::vector<config::KeyFlag>& flags) {
 
 CLI::Option* add_key_flag(CLI::App& command, const char* flag, const char* key, const std::string& help,
                           std::vector<config::KeyFlag>& flags) {
-  const auto set = [&flags, flag, key](const std::string& value) { flags.push_back({flag, key, value}); };
+  const std::string name = CLI::detail::split_names(flag).front();
+  const auto set = [&flags, name, key](const std::string& value) { flags.push_back({name, key, value}); };
   return command.add_option_function<std::string>(flag, set, fmt::format("{} ({})", help, key));
 }
 
 void add_overrides(CLI::App& command, std::vector<std::string>& overrides) {
   command
       .add_option("--set", overrides,
-                  "Set a configuration key, such as model.regularization=0.05. Can be repeated. "
+                  "Set a configuration key, such as model.seed=2. Can be repeated. "
                   "concerto train --list-keys describes all keys")
       ->type_name("KEY=VALUE")
       ->allow_extra_args(false);

@@ -49,6 +49,10 @@ void add_run_settings(CLI::App& command, config::RunSettings& settings) {
       "For implicit feedback: squared, which is the default; softmax, which is often better on sparse data; or auto to "
       "compare the two");
   add("--factors", "UINT", "model.rank", "Number of factors; the default is 64");
+  add("--solver", "TEXT", "solver.kind",
+      "For the squared loss: als, subspace (iALS++) or sgd. The default is sgd for ratings, and otherwise als");
+  add("--regularization", "FLOAT", "model.regularization",
+      "L2 penalty of the squared loss; raise it if the model overfits. By default it is chosen from the data");
   add("--epochs", "UINT", "solver.epochs", "Number of passes over the data");
   auto* split = add("--split", "SET", "data.split.test", kSplitHelp);
   add("--split-by", "TEXT", "data.split.by", kSplitByHelp);
@@ -57,7 +61,7 @@ void add_run_settings(CLI::App& command, config::RunSettings& settings) {
   add("--validation", "SET", "data.validation", "The validation set: a file, or a part of the data as for --split");
   add("--item-features", "FILE", "data.item_features", "Features of the items, so that new items can be recommended");
   add("--event-store", "STORE", "data.event_store",
-      "Also train on the events that servers have recorded in this store. --events STORE is the same");
+      "Also train on the events that servers have recorded in this store");
   add("--user-features", "FILE", "data.user_features", "Features of the users, so that new users get recommendations");
   add("--min-value", "FLOAT", "data.min_value", kMinValueHelp);
   add("--max-value", "FLOAT", "data.max_value", kMaxValueHelp);
@@ -78,7 +82,7 @@ void add_inspect(CLI::App& program, InspectArguments& arguments) {
       ->required();
   command.add_flag("--json", arguments.is_json, "Print one line of JSON");
   add_threads(command, arguments.compute);
-  add_layout(command, "--format", arguments.files);
+  add_layout(command, "--input-format,--format", arguments.files);
   command.footer(
       "For a data file, this shows how it was parsed and how many users, items and interactions it has.\n"
       "For a model, it shows the configuration, the metrics, and when the model was trained.\n\n"
@@ -157,7 +161,7 @@ void add_prepare(CLI::App& program, PrepareArguments& arguments) {
       ->type_name("SIZE")
       ->transform(CLI::Validator(size_to_bytes, ""));
   add_threads(command, arguments.compute);
-  add_layout(command, "--format", arguments.data);
+  add_layout(command, "--input-format,--format", arguments.data);
   command.footer(
       "Example:\n"
       "  concerto prepare ratings.csv --split 0.1 --out ratings.prepared\n"
@@ -207,11 +211,12 @@ void add_train(CLI::App& program, TrainArguments& arguments) {
   });
   command.add_flag("--refit", arguments.refit,
                    "After early stopping, train again on the training and validation sets together (solver.refit)");
-  command.add_flag("--resume", arguments.resume, "Resume from the newest intact checkpoint in output.snapshots");
+  command.add_flag("--resume", arguments.resume, "Resume from the newest intact checkpoint in output.checkpoints");
   command
-      .add_flag("--auto-resume", arguments.auto_resume,
-                "Resume if output.snapshots has an unfinished run with the same data and settings, and otherwise start "
-                "anew. Use this where a scheduler retries the command")
+      .add_flag(
+          "--auto-resume", arguments.auto_resume,
+          "Resume if output.checkpoints has an unfinished run with the same data and settings, and otherwise start "
+          "anew. Use this where a scheduler retries the command")
       ->envname("CONCERTO_AUTO_RESUME");
   command.add_flag("--list-keys", arguments.lists_keys, "Describe all configuration keys and exit");
   command.footer(
@@ -220,7 +225,7 @@ void add_train(CLI::App& program, TrainArguments& arguments) {
       "  concerto train orders.csv --auto --item-features catalog.csv --split 14d --out my.model\n"
       "  concerto train ratings.csv --out my.model\n"
       "  concerto train clicks.csv --objective implicit --factors 128 --split 0.1 --out my.model\n"
-      "  concerto train run.toml --set solver.kind=als\n\n"
+      "  concerto train run.toml --solver als --set model.seed=2\n\n"
       "Ctrl-C stops training and saves the last complete epoch; a second Ctrl-C exits at once. SIGTERM also\n"
       "stops training, but never replaces an existing model: the epoch is then saved as MODEL.partial.\n\n"
       "The exit status is 3 if a condition of output.publish_if fails, and 4 if SIGTERM left the existing\n"
@@ -297,7 +302,7 @@ void add_evaluate(CLI::App& program, EvaluateArguments& arguments) {
   command.add_option("--report", arguments.report, "Write a JSON report to this file")->type_name("FILE");
   add_strict(command, arguments.is_strict);
   add_backend(command, arguments.compute);
-  add_layout(command, "--format", arguments.files);
+  add_layout(command, "--input-format,--format", arguments.files);
   command.footer(
       "A popularity baseline is shown too if --exclude or the model has the training set.\n\n"
       "Example:\n"
@@ -305,9 +310,10 @@ void add_evaluate(CLI::App& program, EvaluateArguments& arguments) {
 }
 
 void add_snapshot(CLI::App& program, std::string& action, SnapshotArguments& arguments) {
-  CLI::App& command = *program.add_subcommand("snapshot", "List, verify and roll back training checkpoints");
+  CLI::App& command = *program.add_subcommand("checkpoint", "List, verify and roll back training checkpoints");
+  command.alias("snapshot");
   command.add_option("ACTION", action, "One of the actions below")->required();
-  command.add_option("FOLDER", arguments.folder, "The checkpoint directory (output.snapshots)")->required();
+  command.add_option("FOLDER", arguments.folder, "The checkpoint directory (output.checkpoints)")->required();
   command.add_option("NAME", arguments.name, "Name or number of a checkpoint");
   command.add_flag("--json", arguments.is_json, "Print JSON");
   command.add_option("--audit-log", arguments.audit_log, "Record a rollback in this audit log")->type_name("FILE");
@@ -318,8 +324,8 @@ void add_snapshot(CLI::App& program, std::string& action, SnapshotArguments& arg
       "  verify FOLDER [NAME]  Verify the checksums of a checkpoint, by default of all\n"
       "  rollback FOLDER NAME  Make train --resume continue from this checkpoint\n\n"
       "Examples:\n"
-      "  concerto snapshot list my.snapshots\n"
-      "  concerto snapshot rollback my.snapshots 7\n\n"
+      "  concerto checkpoint list my.checkpoints\n"
+      "  concerto checkpoint rollback my.checkpoints 7\n\n"
       "The exit status is 2 if verify finds a corrupt checkpoint.");
 }
 
@@ -346,7 +352,7 @@ void add_doctor(CLI::App& program, DoctorArguments& arguments) {
 void add_bench(CLI::App& program, BenchArguments& arguments) {
   constexpr std::uint64_t kMostRepeats = 1000;
   CLI::App& command = *program.add_subcommand("bench", "Benchmark the consistency levels against each other");
-  command.add_option("SWEEP", arguments.sweep, "TOML file with the cases, and the levels to compare in each")
+  command.add_option("FILE", arguments.sweep, "TOML file with the cases, and the levels to compare in each")
       ->required();
   command.add_option("--out", arguments.out, "New or empty directory for the results. The default is NAME.bench")
       ->type_name("DIR");

@@ -262,11 +262,11 @@ class Checker {
     const OutputConfig& output = config_.output;
     if (output.snapshots.empty()) {
       const auto need_folder = [&](const std::string& key, bool is_usual) {
-        if (given(key) && !is_usual) fail(key, key + " needs output.snapshots, the checkpoint directory");
+        if (given(key) && !is_usual) fail(key, key + " needs output.checkpoints, the checkpoint directory");
       };
       const OutputConfig usual;
-      need_folder("output.snapshot_every", output.snapshot_every == usual.snapshot_every);
-      need_folder("output.snapshot_keep", output.snapshot_keep == usual.snapshot_keep);
+      need_folder("output.checkpoint_every", output.snapshot_every == usual.snapshot_every);
+      need_folder("output.checkpoint_keep", output.snapshot_keep == usual.snapshot_keep);
       return;
     }
     const auto lies_in = [&](const std::string& other) {
@@ -277,9 +277,11 @@ class Checker {
       return !other.empty() && normal(output.snapshots).starts_with(normal(other));
     };
     if (lies_in(output.model)) {
-      fail("output.snapshots", "output.snapshots is inside output.model, which training replaces; choose another path");
+      fail("output.checkpoints",
+           "output.checkpoints is inside output.model, which training replaces; choose another path");
     }
-    if (lies_in(output.report)) fail("output.snapshots", "output.snapshots is inside output.report, which is a file");
+    if (lies_in(output.report))
+      fail("output.checkpoints", "output.checkpoints is inside output.report, which is a file");
   }
 
   /// Held against a step's CPU time, which is that of one thread.

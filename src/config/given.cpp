@@ -85,7 +85,8 @@ void Given::add(const Entry& entry) {
   remove(entry.name);
   entries_.push_back(entry);
   const std::string* text = std::get_if<std::string>(&entry.value);
-  if (text == nullptr || !text->empty()) places_.insert_or_assign(entry.name, entry.where);
+  if (text == nullptr || !text->empty())
+    places_.insert_or_assign(std::string(documented_name(entry.name)), entry.where);
 }
 
 void Given::add_with_table(const Entry& entry) {
@@ -100,7 +101,9 @@ void Given::reset(const std::string& name, const std::string& where) {
 }
 
 void Given::remove(const std::string& name) {
-  const auto is_within = [&](const std::string& other) { return other == name || other.starts_with(name + "."); };
+  const auto is_within = [&](const std::string& other) {
+    return stored_name(other) == stored_name(name) || other.starts_with(name + ".");
+  };
   std::erase_if(entries_, [&](const Entry& entry) { return is_within(entry.name); });
   std::erase_if(places_, [&](const auto& place) { return is_within(place.first); });
 }
@@ -109,7 +112,7 @@ Config Given::config(ConfigUse use, std::string_view name) const {
   Config result;
   for (const Entry& entry : entries_) {
     assign(*find_rule(entry.name), entry, result);
-    result.named.push_back(entry.name);
+    result.named.emplace_back(stored_name(entry.name));
   }
   choose_first_level(result.replication, places_.contains("replication.level"));
   apply_events(result, places_);

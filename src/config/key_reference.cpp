@@ -39,7 +39,7 @@ std::vector<KeyDescription> describe_keys() {
     std::string values = std::visit(ValueDescriber{}, find_rule(key.name)->kind);
     if (values.starts_with("a ")) values.erase(0, 2);
     if (!key.default_text.empty()) values += "; default " + key.default_text;
-    descriptions.push_back({key.name, std::move(values), key.help});
+    descriptions.push_back({documented_name(key.name), std::move(values), key.help});
   }
   return descriptions;
 }

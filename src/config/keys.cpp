@@ -514,7 +514,7 @@ const std::vector<KeyRule>& rules() {
        "the exit status is 3."},
       {"output.versions", TextKey{at<&Config::output, &OutputConfig::versions>},
        "A directory in which each worker logs every version of its blocks with a timestamp, so that quality over time "
-       "can be computed afterwards. This key is unrelated to the named model versions of output.tag."},
+       "can be computed afterwards."},
       {"output.tag", TextKey{at<&Config::output, &OutputConfig::tag>},
        "Stores the model under this version name inside output.model, next to earlier versions. By default the model "
        "replaces the existing one."},

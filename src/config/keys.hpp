@@ -102,9 +102,14 @@ struct KeyRule {
 [[nodiscard]] std::span<const KeyRule> key_rules();
 /// The members of a phase, which stand for those of the configuration's last one.
 [[nodiscard]] std::span<const KeyRule> phase_rules();
-/// The rule of a key, or null.
+/// Some keys have been renamed. Their rules, and so models, reports and the settings that the library returns, keep the
+/// former name, which programs read. Help and messages use the documented name. Both functions accept either name, and
+/// return any other name unchanged.
+[[nodiscard]] std::string_view stored_name(std::string_view name);
+[[nodiscard]] std::string_view documented_name(std::string_view name);
+/// The rule of a key under either of its names, or null.
 [[nodiscard]] const KeyRule* find_rule(std::string_view name);
-/// The names of all keys.
+/// The documented names of all keys.
 [[nodiscard]] std::span<const std::string_view> key_names();
 /// The tables that hold keys: "data", "data.split", "model", ...
 [[nodiscard]] std::span<const std::string_view> table_names();

@@ -51,8 +51,8 @@ constexpr auto kKeySynonyms = std::to_array<KeySynonyms>({
     {"data.split.test", "the fraction of the data in the test set", "testsize testpercentage"},
     {"data.validation", "the validation set", "validationfraction evalset"},
     {"evaluate.metrics", "the list of metrics, such as recall@20,", "evalmetric scoring k"},
-    {"output.snapshots", "the checkpoint directory", "checkpoint checkpoints checkpointdir"},
-    {"output.snapshot_every", "the checkpoint interval", "checkpointinterval checkpointevery"},
+    {"output.checkpoints", "the checkpoint directory", "checkpointdir snapshot"},
+    {"output.checkpoint_every", "the checkpoint interval", "checkpointinterval"},
     {"replication.level", "the consistency level", "consistency"},
     {"replication.max_lag", "the staleness bound", "staleness maxstaleness"},
 });

@@ -161,7 +161,7 @@ class Reader {
   }
 
   [[noreturn]] void fail(const std::string& problem) const {
-    throw Error(ErrorCode::kBadInput, fmt::format("{} {}", rule_.name, problem), entry_.where);
+    throw Error(ErrorCode::kBadInput, fmt::format("{} {}", documented_name(rule_.name), problem), entry_.where);
   }
 
   [[noreturn]] void wrong_type(std::string_view wanted) const {

@@ -29,7 +29,7 @@ LoadedData load(const Config& config, Engine& engine, const Log& log, const std:
   LoadedData data = load_data(config.data, rules, {config.compute.memory_limit_bytes}, engine.pool(), log, stop);
   if (!data.test) {
     throw Error(ErrorCode::kBadInput,
-                "a sweep needs data.test or data.split, because its runs are evaluated on a test set", "data.test");
+                "a benchmark needs data.test or data.split, because its runs are evaluated on a test set", "data.test");
   }
   return data;
 }

@@ -18,6 +18,7 @@
 #include "concerto/config/config.hpp"
 #include "concerto/data/dataset.hpp"
 
+#include "base/storage/storage.hpp"
 #include "setup/machine.hpp"
 #include "setup/paths.hpp"
 #include "sweep/child.hpp"
@@ -151,6 +152,7 @@ class Runner::Impl {
  private:
   /// Nothing of others' is overwritten.
   void require_place() const {
+    storage::require_local(options_.out, "a benchmark cannot keep its results", "pass a local directory as --out");
     std::error_code error;
     if (!fs::exists(out_, error)) return require_output_parent(out_, "--out");
     if (!fs::is_directory(out_, error)) {
@@ -159,10 +161,11 @@ class Runner::Impl {
     if (fs::is_empty(out_, error)) return;
     std::optional<std::string> other;
     if (fs::exists(out_ / "results.json", error)) other = sweep_of(read_file(out_ / "results.json"));
-    throw Error(ErrorCode::kBadInput,
-                fmt::format("{} {}; choose another directory or empty this one", options_.out.string(),
-                            other ? fmt::format("already contains results of the sweep {}", *other) : "is not empty"),
-                "--out");
+    throw Error(
+        ErrorCode::kBadInput,
+        fmt::format("{} {}; choose another directory or empty this one", options_.out.string(),
+                    other ? fmt::format("already contains results of the benchmark {}", *other) : "is not empty"),
+        "--out");
   }
 
   static void create(const fs::path& folder) {
@@ -203,22 +206,24 @@ class Runner::Impl {
   [[nodiscard]] Config read_config(const SweepCase& of, const SweepLevel& level) const {
     std::vector<std::string> settings = common_settings(of, level);
     settings.push_back("output.model=" + (out_ / "model").string());
-    settings.push_back("output.versions=" + (out_ / "versions").string());
+    settings.push_back("output.factor_log=" + (out_ / "versions").string());
     try {
       Config config = load_config(sweep_.train, settings);
       require_data(config.data.train, "data.train");
       if (!config.data.test.empty()) require_data(config.data.test, "data.test");
       if (!config.output.snapshots.empty()) {
-        throw Error(ErrorCode::kBadInput, "all runs of the sweep would share this checkpoint directory; remove the key",
-                    "output.snapshots");
+        throw Error(ErrorCode::kBadInput,
+                    "all runs of the benchmark would share this checkpoint directory; remove the key",
+                    "output.checkpoints");
       }
       // Prepared data may bring their test part along; the judge finds out.
       if (config.data.test.empty() && !config.data.splits_test() && !Dataset::is_prepared(config.data.train)) {
         throw Error(ErrorCode::kBadInput,
-                    "a sweep needs data.test or data.split, because its runs are evaluated on a test set", "data.test");
+                    "a benchmark needs data.test or data.split, because its runs are evaluated on a test set",
+                    "data.test");
       }
       if (config.cluster.store != "embedded") {
-        throw Error(ErrorCode::kUnsupported, "a sweep supports only the launcher's embedded store; remove the key",
+        throw Error(ErrorCode::kUnsupported, "a benchmark supports only the launcher's embedded store; remove the key",
                     "cluster.store");
       }
       if (of.network && config.cluster.collectives != "channel") {
@@ -391,7 +396,7 @@ class Runner::Impl {
     std::vector<std::string> settings = common_settings(of, of.levels[planned.level]);
     settings.push_back("output.model=" + (folder / "model").string());
     settings.push_back("output.report=" + (folder / "report.json").string());
-    settings.push_back("output.versions=" + (folder / "versions").string());
+    settings.push_back("output.factor_log=" + (folder / "versions").string());
     // Repeats differ, and all levels of a repeat have the same slow periods.
     settings.push_back(fmt::format("emulation.seed={}", config.emulation.seed + planned.repeat));
     settings.push_back(fmt::format("emulation.pace={}", config.emulation.pace));

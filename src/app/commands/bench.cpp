@@ -33,7 +33,8 @@ void choose_cases(Sweep& sweep, const std::vector<std::string>& names) {
   for (const std::string& name : names) {
     if (std::find(known.begin(), known.end(), name) != known.end()) continue;
     throw Error(ErrorCode::kBadInput,
-                fmt::format("no such case; the cases of the sweep are {}", fmt::join(known, ", ")), "--case " + name);
+                fmt::format("no such case; the cases of the benchmark are {}", fmt::join(known, ", ")),
+                "--case " + name);
   }
   std::erase_if(sweep.cases,
                 [&](const SweepCase& one) { return std::find(names.begin(), names.end(), one.name) == names.end(); });

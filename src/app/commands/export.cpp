@@ -6,6 +6,7 @@
 
 #include "app/commands/commands.hpp"
 #include "app/output/list_output.hpp"
+#include "base/storage/storage.hpp"
 #include "model/index_vectors.hpp"
 #include "setup/model/model_files.hpp"
 #include "setup/paths.hpp"
@@ -17,12 +18,12 @@ ExportFormat export_format(const ExportArguments& arguments) {
   const std::string& name = arguments.format;
   if (name == "parquet" || (name.empty() && is_parquet_name(arguments.out))) return ExportFormat::kParquet;
   if (name.empty())
-    throw Error(ErrorCode::kBadInput, "--format is required unless --out ends in .parquet (see --help)",
+    throw Error(ErrorCode::kBadInput, "--output-format is required unless --out ends in .parquet (see --help)",
                 "command line");
   if (name == "npy") return ExportFormat::kNpy;
   if (name == "safetensors") return ExportFormat::kSafetensors;
   if (name == "text") return ExportFormat::kText;
-  throw Error(ErrorCode::kBadInput, "must be npy, safetensors, text or parquet", "--format " + name);
+  throw Error(ErrorCode::kBadInput, "must be npy, safetensors, text or parquet", "--output-format " + name);
 }
 
 }  // namespace
@@ -30,7 +31,8 @@ ExportFormat export_format(const ExportArguments& arguments) {
 void run_export(const ExportArguments& arguments, Console& console) {
   const ExportFormat format = export_format(arguments);
   require_model(arguments.model, "MODEL");
-  require_output_parent(arguments.out, "--out");
+  storage::is_remote(arguments.out) ? require_file_target(arguments.out, "--out")
+                                    : require_output_parent(arguments.out, "--out");
   require_apart({"--out", arguments.out}, {{"MODEL", arguments.model}});
   Model model = open_model(arguments.model, "MODEL", arguments.is_for_index ? 2 : 1);
   if (arguments.is_for_index) model = with_index_vectors(std::move(model));

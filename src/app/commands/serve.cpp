@@ -159,7 +159,7 @@ void start_writes(serve::LiveEvents& events, const serve::View& view) {
         ErrorCode::kBadInput,
         fmt::format(R"(with data.{} = "error", one event could block all updates; train the model with another value)",
                     key),
-        "--events");
+        "--event-store");
   }
   events.start(view.mark);
 }
@@ -197,7 +197,8 @@ void run_serve(const ServeArguments& arguments, Console& console) {
   if (!arguments.tokens.empty()) tokens.emplace(arguments.tokens, log, audit);
   const unsigned threads = arguments.compute.threads > 0 ? arguments.compute.threads : default_threads();
   if ((!arguments.event_store.empty() || arguments.overlap < 1.0) && is_of_job(arguments))
-    throw Error(ErrorCode::kBadInput, "--events and --overlap need a saved model, not a running job", "command line");
+    throw Error(ErrorCode::kBadInput, "--event-store and --overlap need a saved model, not a running job",
+                "command line");
   std::optional<serve::LiveEvents> live;
   if (!arguments.event_store.empty())
     live.emplace(arguments.event_store, AtRestKey::held_or_read(arguments.at_rest_key), log);

@@ -38,8 +38,8 @@ struct SeenSnapshot {
 std::vector<SnapshotEntry> chosen_snapshots(const SnapshotArguments& arguments) {
   const std::filesystem::path folder = arguments.folder;
   if (!storage::is_folder(folder)) {
-    throw Error(ErrorCode::kBadInput, "not a directory; pass the checkpoint directory that is set in output.snapshots",
-                arguments.folder);
+    throw Error(ErrorCode::kBadInput,
+                "not a directory; pass the checkpoint directory that is set in output.checkpoints", arguments.folder);
   }
   if (storage::is_present(storage::contents_of(folder) / "manifest.bin")) {
     throw Error(ErrorCode::kBadInput,
@@ -219,7 +219,7 @@ int run_snapshot_verify(const SnapshotArguments& arguments, Console& console) {
 
 int run_snapshot_rollback(const SnapshotArguments& arguments, Console& console) {
   if (arguments.name.empty())
-    throw Error(ErrorCode::kBadInput, "must not be empty; `concerto snapshot list` shows the names", "NAME");
+    throw Error(ErrorCode::kBadInput, "must not be empty; `concerto checkpoint list` shows the names", "NAME");
   const std::string name = chosen_snapshots(arguments).front().name;
   ThreadPool pool;
   std::optional<AuditLog> audit;

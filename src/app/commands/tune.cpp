@@ -167,7 +167,7 @@ void run_tune(const TuneArguments& arguments, Console& console) {
   }
   require_data(config.data.train, "data.train");
   if (!config.output.snapshots.empty())
-    console.log.info("output.snapshots is ignored, because trials write no checkpoints");
+    console.log.info("output.checkpoints is ignored, because trials write no checkpoints");
   Engine engine(config.compute, console.log);
 
   const DataConfig source = search_data(config);

@@ -36,10 +36,10 @@ void run_update(const UpdateArguments& arguments, Console& console) {
   const bool removes = !arguments.remove_users.empty() || !arguments.remove_items.empty();
   const bool learns = !arguments.data.empty() || !arguments.event_store.empty();
   if (!learns && !arguments.history.empty())
-    throw Error(ErrorCode::kBadInput, "--history requires DATA or --events STORE", "command line");
+    throw Error(ErrorCode::kBadInput, "--history requires DATA or --event-store STORE", "command line");
   if (!learns && !removes)
-    throw Error(ErrorCode::kBadInput, "DATA is required, unless you pass --events STORE, or users or items to remove",
-                "update");
+    throw Error(ErrorCode::kBadInput,
+                "DATA is required, unless you pass --event-store STORE, or users or items to remove", "update");
   const std::vector<NamedPath> inputs = {{"DATA", arguments.data},
                                          {"--history", arguments.history},
                                          {"--remove-users-file", arguments.remove_users.file},

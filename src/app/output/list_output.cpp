@@ -50,7 +50,7 @@ void warn_of_misleading_name(const ListArguments& arguments, const Log& log) {
   const auto* const named = std::ranges::find(kNamedFormats, extension, &NamedFormat::extension);
   const std::string_view format = named == kNamedFormats.end() ? std::string_view() : named->format;
   if (format == arguments.format) return;
-  const std::string remedy = fmt::format("pass --format {} to match the name", format);
+  const std::string remedy = fmt::format("pass --output-format {} to match the name", format);
   if (arguments.format == "excel") {  // spreadsheets choose how to open a file by its name
     log.warn(fmt::format("--out {}: the file will contain an Excel workbook; use a name that ends in .xlsx{}",
                          arguments.out, format.empty() ? "" : ", or " + remedy));
@@ -62,7 +62,7 @@ void warn_of_misleading_name(const ListArguments& arguments, const Log& log) {
                               : arguments.format == "json" ? "JSON lines"
                                                            : "Parquet";
   log.warn(fmt::format("--out {}: the file will contain {}, although its name ends in {}; {}", arguments.out, written,
-                       extension, format.empty() ? "--format can be tsv, csv, json, excel or parquet" : remedy));
+                       extension, format.empty() ? "--output-format can be tsv, csv, json, excel or parquet" : remedy));
 }
 
 /// Whether a spreadsheet that opens a CSV file takes this field for a formula. A negative number is not a formula.
@@ -181,13 +181,14 @@ ListOutput::ListOutput(const ListArguments& arguments, const std::vector<std::st
   if (format_ == ListFormat::kParquet) {
     if (arguments.out.empty() && console.is_terminal)
       throw Error(ErrorCode::kBadInput, "Parquet cannot be shown in a terminal; pass --out FILE.parquet",
-                  "--format parquet");
+                  "--output-format parquet");
     parquet_.emplace(columns, [this](std::span<const std::byte> bytes) {
       stream().write(reinterpret_cast<const char*>(bytes.data()), static_cast<std::streamsize>(bytes.size()));
     });
   } else if (arguments.writes_header) {
     if (format_ == ListFormat::kJson) {
-      throw Error(ErrorCode::kBadInput, "JSON has no header line; use --format tsv, csv or excel", "--write-header");
+      throw Error(ErrorCode::kBadInput, "JSON has no header line; use --output-format tsv, csv or excel",
+                  "--write-header");
     }
     if (format_ == ListFormat::kExcel) {
       workbook_.add_row(std::vector<std::string_view>(columns.begin(), columns.end()), std::nullopt);
@@ -198,7 +199,7 @@ ListOutput::ListOutput(const ListArguments& arguments, const std::vector<std::st
   const std::string& path = arguments.out;
   if (path.empty() && format_ == ListFormat::kExcel && console.is_terminal) {
     throw Error(ErrorCode::kBadInput, "a workbook cannot be shown in a terminal; pass --out FILE.xlsx",
-                "--format excel");
+                "--output-format excel");
   }
   if (path.empty()) return;
   require_file_target(path, "--out");
@@ -223,8 +224,8 @@ std::ostream& ListOutput::stream() {
 void ListOutput::warn_of_formula(std::string_view id) {
   if (!is_formula(id) || std::exchange(has_warned_of_formula_, true)) return;
   console_.log.warn(
-      fmt::format("--format csv: a spreadsheet would read the id {} as a formula; to open the output in a "
-                  "spreadsheet, use --format excel",
+      fmt::format("--output-format csv: a spreadsheet would read the id {} as a formula; to open the output in a "
+                  "spreadsheet, use --output-format excel",
                   json_quote(std::string(id))));
 }
 

@@ -17,7 +17,7 @@ ListFormat parse_list_format(const std::string& name) {
   if (name == "json") return ListFormat::kJson;
   if (name == "excel") return ListFormat::kExcel;
   if (name == "parquet") return ListFormat::kParquet;
-  throw Error(ErrorCode::kBadInput, "must be tsv, csv, json, excel or parquet", "--format " + name);
+  throw Error(ErrorCode::kBadInput, "must be tsv, csv, json, excel or parquet", "--output-format " + name);
 }
 
 namespace {

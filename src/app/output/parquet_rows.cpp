@@ -16,7 +16,7 @@ namespace concerto {
 using ColumnType = storage::ColumnValues::Type;
 
 ParquetRowOutput::ParquetRowOutput(const std::vector<std::string>& columns, storage::ParquetWriter::Sink sink)
-    : writer_(storage::arrow_module("--format parquet").write_parquet(std::move(sink), {})) {
+    : writer_(storage::arrow_module("--output-format parquet").write_parquet(std::move(sink), {})) {
   for (const std::string& name : columns) columns_.push_back({name});
   columns_.back().type = ColumnType::kFloat;
 }
@@ -39,9 +39,9 @@ void ParquetRowOutput::add(std::initializer_list<std::string_view> ids, double n
         throw Error(
             ErrorCode::kBadInput,
             fmt::format("the column {} has integers, but the id {} is not one; write such ids to a file of their "
-                        "own, or use --format csv",
+                        "own, or use --output-format csv",
                         column.name, json_quote(std::string(id))),
-            "--format parquet");
+            "--output-format parquet");
       }
       column.type = ColumnType::kText;
       for (const std::int64_t earlier : std::exchange(column.integers, {}))

@@ -56,7 +56,7 @@ constexpr auto kFixedParts = std::to_array<std::pair<std::string_view, std::stri
 });
 
 [[noreturn]] void refuse_workbook(const std::string& problem) {
-  throw Error(ErrorCode::kBadInput, problem, "--format excel");
+  throw Error(ErrorCode::kBadInput, problem, "--output-format excel");
 }
 
 /// Decodes the first character of `text` and returns it with its length in bytes.
@@ -73,7 +73,7 @@ std::pair<std::uint32_t, std::size_t> first_code_point(std::string_view text) {
     code = (code << 6U) | (byte & 0x3fU);
   }
   if (!is_valid || code < kLeast[length - 2] || code > 0x10ffffU || (code >= 0xd800U && code <= 0xdfffU)) {
-    refuse_workbook("an id is not valid UTF-8, which a workbook requires; use --format csv");
+    refuse_workbook("an id is not valid UTF-8, which a workbook requires; use --output-format csv");
   }
   return {code, length};
 }
@@ -97,7 +97,7 @@ void append_cell_text(std::string& xml, std::string_view text) {
   }
   if (characters > kMostCellCharacters) {
     refuse_workbook(
-        fmt::format("an id has {} characters, but a cell holds at most 32,767; use --format csv", characters));
+        fmt::format("an id has {} characters, but a cell holds at most 32,767; use --output-format csv", characters));
   }
 }
 
@@ -147,7 +147,7 @@ void Workbook::add_row(std::span<const std::string_view> texts, std::optional<do
   if (++row_count_ > kMostSheetRows || rows_.size() > kMostSheetBytes) {
     refuse_workbook(
         fmt::format("the output has more than {}, the limit of a sheet; request fewer lists, lower --top, or use "
-                    "--format csv",
+                    "--output-format csv",
                     row_count_ > kMostSheetRows ? "1,048,576 rows" : "1 GiB"));
   }
   const auto out = std::back_inserter(rows_);

@@ -225,7 +225,7 @@ TrainingState RunSnapshots::roll_back_together(const Roster& roster, RankSteps& 
   }
   steps.fail_together(Error(ErrorCode::kIo,
                             "cannot roll back because no worker can read the checkpoint any longer; run `concerto "
-                            "snapshot rollback` and restart with --resume on the machine that stores it",
+                            "checkpoint rollback` and restart with --resume on the machine that stores it",
                             "checkpoint " + roster.snapshot));
 }
 

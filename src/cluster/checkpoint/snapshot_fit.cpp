@@ -74,7 +74,7 @@ std::vector<std::string> differing_settings(const Snapshot& snapshot, const Conf
 void require_own_snapshots(const OutputConfig& output, bool resumes) {
   if (resumes && output.snapshots.empty()) {
     throw Error(ErrorCode::kBadInput,
-                "output.snapshots is not set; set it to the directory of the checkpoints to resume from", "--resume");
+                "output.checkpoints is not set; set it to the directory of the checkpoints to resume from", "--resume");
   }
   if (resumes || output.snapshots.empty() ||
       std::ranges::all_of(list_snapshots(output.snapshots), &SnapshotEntry::is_set_aside))
@@ -83,7 +83,7 @@ void require_own_snapshots(const OutputConfig& output, bool resumes) {
               output.snapshots +
                   " contains checkpoints of an earlier run; pass --resume to continue that run, or remove the "
                   "directory or choose another one to start over; --auto-resume decides this by itself",
-              "output.snapshots");
+              "output.checkpoints");
 }
 
 std::uint64_t digest_of_users(const CompressedRows& train, const HeldOut* validation, const LocalRows& numbers,
@@ -129,7 +129,7 @@ void require_fit(const Snapshot& snapshot, const std::string& data, const Config
   if (snapshot.head.epoch <= config.solver.epochs) return;
   throw Error(ErrorCode::kBadInput,
               fmt::format("the checkpoint is at epoch {}, but solver.epochs is {}; increase solver.epochs, or select "
-                          "an earlier checkpoint with `concerto snapshot rollback`",
+                          "an earlier checkpoint with `concerto checkpoint rollback`",
                           snapshot.head.epoch, config.solver.epochs),
               snapshot.path.string());
 }

@@ -301,7 +301,7 @@ void MemberDriver::check_rollbacks() {
     lock.unlock();
 
     const OperatorRequest& request = *asked;
-    std::string refusal = "this run does not write checkpoints; set output.snapshots to a directory to enable them";
+    std::string refusal = "this run does not write checkpoints; set output.checkpoints to a directory to enable them";
     try {
       if (hooks_.refuse_rollback) refusal = hooks_.refuse_rollback(request.snapshot);
     } catch (const std::exception& error) {

@@ -92,7 +92,7 @@ class Reconciler {
     if (!plan) {
       steps_.fail_together(Error(ErrorCode::kIo,
                                  "all workers that had the factors were lost before the joining workers received them; "
-                                 "if output.snapshots is set, use --resume to continue from the last checkpoint"));
+                                 "if output.checkpoints is set, use --resume to continue from the last checkpoint"));
     }
     plan_ = *std::move(plan);
     for (const TransferWave& wave : cut_into_waves(plan_, trainer_->holdings())) transfer(wave);

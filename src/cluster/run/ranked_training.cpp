@@ -174,7 +174,7 @@ void RankedTraining::watch_steps() {
 
 std::string RankedTraining::refuse_rollback(const std::string& snapshot) const {
   if (first_inputs_.snapshots == nullptr)
-    return "this run does not write checkpoints because output.snapshots is not set";
+    return "this run does not write checkpoints because output.checkpoints is not set";
 
   if (refit_epochs_of(roster()) > 0) return "the run is refitting, and a refit has no checkpoints";
   return first_inputs_.snapshots->refuse_rollback(snapshot);

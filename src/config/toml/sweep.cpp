@@ -314,7 +314,7 @@ SweepCase read_case(const TableNode& table, const Sweep& sweep, const std::vecto
 }  // namespace
 
 bool is_decided_by_runner(const std::string& setting, bool has_network) {
-  const std::string name = config::override_name(setting);
+  const std::string name(config::stored_name(config::override_name(setting)));
   const auto is_among = [&](const auto& names) { return std::find(names.begin(), names.end(), name) != names.end(); };
   return is_among(kRunners) || (has_network && is_among(kRunnersOfNetwork));
 }
@@ -330,7 +330,7 @@ Sweep parse_sweep(std::string_view text, std::string_view name) {
       fail(std::string(name), fmt::format("{} is required: {}", key, what));
     }
   };
-  require("name", "the name of the sweep");
+  require("name", "the name of the benchmark");
   reader.required_name("name", sweep.name);
   reader.text("about", sweep.about);
   reader.count("repeats", 1, kMostRepeats, sweep.repeats);
@@ -352,7 +352,7 @@ Sweep parse_sweep(std::string_view text, std::string_view name) {
 }
 
 Sweep load_sweep(const std::filesystem::path& file) {
-  return parse_sweep(config::read_document_file(file, "sweep"), file.string());
+  return parse_sweep(config::read_document_file(file, "benchmark"), file.string());
 }
 
 }  // namespace concerto

@@ -66,7 +66,7 @@ EventStore::EventStore(const std::string& address, bool may_create, const Shared
   if (!connect_) connect_ = [address] { return open_database(address, false); };
   if (may_create && !database_->has_table("concerto_erasure_times")) create(key);
   if (!database_->has_table("concerto_store"))
-    throw Error(ErrorCode::kBadInput, "the database has no event store; `concerto serve --events` creates one",
+    throw Error(ErrorCode::kBadInput, "the database has no event store; `concerto serve --event-store` creates one",
                 address_);
   const auto rows = database_->run("SELECT name, secret FROM concerto_store WHERE format = 1", {});
   if (rows.empty())

@@ -30,7 +30,7 @@ class Sqlite final : public Database {
  public:
   Sqlite(const std::string& path, bool may_create) : path_(path) {
     if (!may_create && !std::filesystem::exists(path))
-      throw Error(ErrorCode::kBadInput, "no such event store; `concerto serve --events` creates one", path);
+      throw Error(ErrorCode::kBadInput, "no such event store; `concerto serve --event-store` creates one", path);
     sqlite3* opened = nullptr;
     // An absolute path cannot have a special meaning, as :memory: does.
     const int status = library_.sqlite3_open_v2(std::filesystem::absolute(path).c_str(), &opened,

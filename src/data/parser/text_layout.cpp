@@ -116,8 +116,8 @@ void refuse_matrix(const std::vector<Fields>& lines, std::size_t columns, Delimi
       ErrorCode::kBadInput,
       fmt::format(
           "file looks like a dense matrix, with {} numbers in every line; save it as `user item value` lines, select "
-          "columns with --columns user=COLUMN,item=COLUMN, or use --format adjacency (--input-format in recommend, "
-          "explain and serve) for `user item item ...` lines",
+          "columns with --columns user=COLUMN,item=COLUMN, or use --input-format adjacency "
+          "for `user item item ...` lines",
           columns),
       where);
 }
@@ -280,8 +280,7 @@ void refuse_uneven_lines(const std::vector<Fields>& lines, const FieldCounts& co
       ErrorCode::kBadInput,
       fmt::format(
           "the number of fields varies, and most lines do not have {}; for lines of the form `user item item ...`, use "
-          "data.format = \"adjacency\" or --format adjacency (--input-format in recommend, explain and serve); if "
-          "fields contain the separator, quote them",
+          "data.format = \"adjacency\" or --input-format adjacency; if fields contain the separator, quote them",
           counted(counts.modal, "field")),
       where);
 }

@@ -65,8 +65,7 @@ std::string listed(const TableSample& table) {
   }
   if (table.may_be_lists)
     remedy +=
-        "; for lines of the form `user item item ...`, use data.format = \"adjacency\" or --format adjacency "
-        "(--input-format in recommend, explain and serve)";
+        "; for lines of the form `user item item ...`, use data.format = \"adjacency\" or --input-format adjacency";
   throw Error(ErrorCode::kBadInput, fmt::format("{}; the columns are {}; {}", problem, listed(table), remedy),
               table.where);
 }

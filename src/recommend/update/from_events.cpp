@@ -24,7 +24,7 @@ void require_distinct_ids(const IdMap& known, const IdColumn& stored, const std:
   throw Error(ErrorCode::kBadInput,
               "an event has the id " + *id +
                   ", whose leading zeros this model's integer ids cannot keep; update a newer version, or train again "
-                  "with --events",
+                  "with --event-store",
               address);
 }
 

@@ -157,7 +157,7 @@ class BenchSweepTest(ProgramTest):
         # Nothing is overwritten.
         again = self.call("bench", "sweep.toml", "--out", "out")
         self.assertEqual(again.returncode, 2)
-        self.assertIn("--out: out already contains results of the sweep tiny; choose another directory or empty this",
+        self.assertIn("--out: out already contains results of the benchmark tiny; choose another directory",
                       again.stderr)
 
     def test_over_a_slow_network(self):
@@ -216,7 +216,7 @@ class BenchSweepTest(ProgramTest):
         sweep = "bench", "sweep.toml", "--case", "alike", "--level", "strong", "--set", "data.test=", "--set"
         refused = self.call(*sweep, "data.train=bare")
         self.assertEqual(refused.returncode, 2)
-        self.assertIn("a sweep needs data.test or data.split", refused.stderr)
+        self.assertIn("a benchmark needs data.test or data.split", refused.stderr)
         self.run_well(*sweep, "data.train=whole")
         self.check_run(self.results("tiny.bench")["cases"][0]["levels"][0]["runs"][0])
 
@@ -266,14 +266,14 @@ class BenchSweepTest(ProgramTest):
             self.assertIn(message.replace("sweep.toml", "wrong.toml"), finished.stderr)
             self.assertFalse((self.scratch / "other").exists())
         finished = self.call("bench", "sweep.toml", "--case", "alke")
-        self.assertIn("--case alke: no such case; the cases of the sweep are alike, slow-network", finished.stderr)
+        self.assertIn("--case alke: no such case; the cases of the benchmark are alike, slow-network", finished.stderr)
         finished = self.call("bench", "sweep.toml", "--set", "data.test=")
-        self.assertIn("a sweep needs data.test or data.split", finished.stderr)
+        self.assertIn("a benchmark needs data.test or data.split", finished.stderr)
         for setting, message in (
             ("output.model=x", "--set output.model=x: this key cannot be overridden, because "
              "`concerto bench` sets it for case alike"),
             ("cluster.channel_port=9", "cannot be overridden, because `concerto bench` sets it for case slow-network"),
-            ("cluster.store=etcd://127.0.0.1:1", "cluster.store: a sweep supports only the launcher's embedded store"),
+            ("cluster.store=etcd://127.0.0.1:1", "cluster.store: a benchmark supports only the launcher's embedded"),
             ("model.rnak=3", "unknown key model.rnak; did you mean model.rank?"),
         ):
             finished = self.call("bench", "sweep.toml", "--set", setting)

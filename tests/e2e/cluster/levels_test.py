@@ -170,7 +170,7 @@ class LevelsTest(LaunchingTest):
                 self.assertEqual(sorted(path.name for path in (self.scratch / "versions").iterdir()),
                                  [f"rank-{rank}.versions" for rank in range(3)])
                 shutil.rmtree(self.scratch / "versions")
-        for key, option in (("emulation.pace", "emulation.pace=2"), ("output.versions", "output.versions=versions")):
+        for key, option in (("emulation.pace", "emulation.pace=2"), ("output.factor_log", "output.versions=versions")):
             alone = subprocess.run([PROGRAM, "train", "run.toml", "--set", option], cwd=self.scratch, text=True,
                                    capture_output=True, timeout=60, env=clean_environment())
             self.assertEqual(alone.returncode, 2)

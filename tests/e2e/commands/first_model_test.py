@@ -221,7 +221,9 @@ class FirstModelTest(ProgramTest):
             ("train --iterations 8", "; did you mean --epochs?"),
             ("train --output m", "; did you mean --out?"),
             ("train --factor 8", "; did you mean --factors?"),
-            ("train --lambda 1", "; did you mean --set model.regularization=VALUE?"),
+            ("train --lambda 1", "; did you mean --regularization?"),
+            ("recommend m --output x", "; did you mean --out?"),
+            ("snapshot list c --jsn", "; did you mean --json?"),
             ("train --quiet --colour", "train has no option --colour"),
             ("train --seed 1", "; did you mean --set model.seed=VALUE?"),
             ("train --test-size 0.1", "; did you mean --split?"),
@@ -235,13 +237,31 @@ class FirstModelTest(ProgramTest):
             with self.subTest(words):
                 self.assertEqual(self.error_of(*words.split()).removesuffix(" (see --help)")[-len(ending) :], ending)
 
+    def test_solver_and_regularization_have_options(self):
+        config = self.config_of("ratings.csv", "--out", "m", "--solver", "als", "--regularization", ".5")
+        self.assertEqual((config["solver"]["kind"], config["model"]["regularization"]), ("als", 0.5))
+        self.assertRegex(self.error_of("train", "ratings.csv", "--out", "m", "--solver", "ials++"),
+                         '^--solver .*"subspace"')
+
+    def test_former_names_work_but_are_not_shown(self):
+        for option, name in (("--input-format", "checkpoint"), ("--format", "snapshot")):
+            config = self.config_of("ratings.csv", "--out", "m", option, "text", "--set", f"output.{name}s={name}",
+                                    "--set", f"output.{name}_every=5")
+            self.assertEqual((config["data"]["format"], config["output"]["snapshots"]), ("text", name))
+            self.assertIn("used by --resume", self.run_well(name, "list", name))
+        lists = ("recommend", "m", "--users", "all")
+        self.assertEqual(self.run_well(*lists, "--output-format", "csv"), self.run_well(*lists, "--format", "csv"))
+        self.assertIn("output.checkpoint_every", self.run_well("inspect", "m"))
+        for words in ("--help", "train --help", "train --list-keys", "export --help", "serve --help", "snapshot -h"):
+            self.assertNotRegex(self.run_well(*words.split()), r"(?i)snapshot|--format|output\.versions")
+
     def test_a_misleading_file_name_gets_a_warning(self):
         self.run_well("train", "ratings.csv", "--out", "m")
         for name, options, warning in (
-            ("x.csv", [], "--format csv"),
-            ("X.JSON", [], "--format json"),
+            ("x.csv", [], "--output-format csv"),
+            ("X.JSON", [], "--output-format json"),
             ("x.parquet", ["--format", "tsv"], "tab-separated"),
-            ("x.tsv", ["--format", "csv"], "--format tsv"),
+            ("x.tsv", ["--format", "csv"], "--output-format tsv"),
             ("x.csv", ["--format", "csv"], None),
             ("x.tsv", [], None),
             ("x.txt", [], None),

@@ -119,7 +119,7 @@ class ResumeTest(TrainingJobsTest):
                 (0, ["--resume", "data.train=text/test.txt", "data.test="], "the data was (500 users"),
                 (0, ["--resume", "solver.epochs=1"], ", but solver.epochs is 1")):
             self.assertIn(words, self.train(ranks, *run, *more, status=2))
-        self.assertIn("--resume: output.snapshots is not set", self.train(0, "--resume", status=2))
+        self.assertIn("--resume: output.checkpoints is not set", self.train(0, "--resume", status=2))
         self.assertEqual(self.snapshots(), before)
         expected = self.factors()
         part = before[-1] / "part-0.bin"

@@ -76,7 +76,7 @@ class SpreadsheetTest(ProgramTest):
     def test_where_a_workbook_is_written(self):
         self.train(["ann", "bob"], ["mug", "cap"])
         command = ["recommend", "m", "--users", "all"]
-        self.assertIn("pass --format excel", self.call(*command, "--out", "top.xlsx").stderr)
+        self.assertIn("pass --output-format excel", self.call(*command, "--out", "top.xlsx").stderr)
         for name in ("top.csv", "top.xls", "top"):
             self.assertIn("ends in .xlsx", self.call(*command, "--format", "excel", "--out", name).stderr)
 

@@ -56,7 +56,7 @@ TEST_F(CliTest, WrongArguments) {
   expect_refused({"train", path("missing.toml")}, "missing.toml");
   expect_refused({"evaluate", path("none"), "--data", "x"}, path("none") + " does not exist");
   expect_refused({"recommend", path("none")}, "--users");
-  expect_refused({"export", path("none"), "--format", "csv", "--out", path("o")}, "--format csv");
+  expect_refused({"export", path("none"), "--format", "csv", "--out", path("o")}, "--output-format csv");
   expect_refused({"synth", "--out", path("no/such/place")}, path("no/such"));
   expect_refused({"inspect", path("nothing")}, path("nothing") + " does not exist");
   expect_refused({"inspect", scratch_.string()}, "neither a model nor prepared data");

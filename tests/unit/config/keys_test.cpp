@@ -133,15 +133,38 @@ TEST(SnapshotKeys, AnIntervalIsEpochsOrATimeAndComesBackAsItWasGiven) {
   EXPECT_EQ(parse_snapshot_interval("2m").seconds, 120.0);
 }
 
+TEST(RenamedKeys, BothNamesGiveTheSameStoredSettings) {
+  const Config former = parse("snapshots = \"7\"\nsnapshot_every = 2\nsnapshot_keep = 5\nversions = \"log\"\n");
+  for (const Config& config :
+       {parse("checkpoints = \"7\"\ncheckpoint_every = 2\ncheckpoint_keep = 5\nfactor_log = \"log\"\n"),
+        parse("", {"output.checkpoints=7", "output.checkpoint_every=2", "output.checkpoint_keep=5",
+                   "output.factor_log=log"})}) {
+    EXPECT_EQ(config_to_json(config), config_to_json(former));
+    EXPECT_EQ(config.named, former.named);
+  }
+  EXPECT_EQ(make_config({{"output.checkpoints", std::string("c")}}).output.snapshots, "c");
+}
+
+TEST(RenamedKeys, EitherNameOverridesAndResetsTheOther) {
+  EXPECT_EQ(parse("snapshots = \"a\"\n", {"output.checkpoints=b"}).output.snapshots, "b");
+  EXPECT_EQ(parse("snapshots = \"a\"\n", {"output.checkpoints="}).output.snapshots, "");
+  EXPECT_EQ(parse("checkpoints = \"a\"\n", {"output.snapshots="}).output.snapshots, "");
+}
+
+TEST(RenamedKeys, MessagesUseTheDocumentedName) {
+  EXPECT_THAT(error_of("checkpoint_keep = 0\n"), HasSubstr("run.toml:5: output.checkpoint_keep must be"));
+  EXPECT_THAT(error_of("checkpoint_kep = 1\n"), HasSubstr("did you mean output.checkpoint_keep?"));
+}
+
 TEST(SnapshotKeys, WhatCannotBeMeantIsRefused) {
   for (const std::string literal : {"0", "-1", "1.5", "true", "99999999999", "\"\"", "\"0s\"", "\"often\""}) {
     EXPECT_THAT(error_of("snapshots = \"s\"\nsnapshot_every = " + literal + "\n"),
-                HasSubstr("run.toml:6: output.snapshot_every "));
+                HasSubstr("run.toml:6: output.checkpoint_every "));
   }
   EXPECT_EQ(error_of("snapshot_every = 2\n"),
-            "run.toml:5: output.snapshot_every needs output.snapshots, the checkpoint directory");
+            "run.toml:5: output.checkpoint_every needs output.checkpoints, the checkpoint directory");
   EXPECT_EQ(error_of("snapshot_keep = 2\n"),
-            "run.toml:5: output.snapshot_keep needs output.snapshots, the checkpoint directory");
+            "run.toml:5: output.checkpoint_keep needs output.checkpoints, the checkpoint directory");
   EXPECT_THAT(error_of("snapshots = \"s\"\nsnapshot_keep = 0\n"), HasSubstr("must be from 1 to"));
   for (const std::string folder : {"out", "./out/", "out/a/b"}) {
     EXPECT_THAT(error_of("", {"output.snapshots=" + folder}), HasSubstr("is inside output.model"));

@@ -133,7 +133,7 @@ INSTANTIATE_TEST_SUITE_P(
     testing::Values(
         Case{"Key", kRequired + "repeat = 3\n" + kCase, "sweep.toml:3: unknown key repeat; did you mean repeats?"},
         Case{"Syntax", "name = \n", "sweep.toml:1:8: Error while parsing key-value pair: expected value, saw '\\n'"},
-        Case{"NoName", "train = \"x\"\n" + kCase, "sweep.toml: name is required: the name of the sweep"},
+        Case{"NoName", "train = \"x\"\n" + kCase, "sweep.toml: name is required: the name of the benchmark"},
         Case{"NoTrain", "name = \"x\"\n" + kCase, "sweep.toml: train is required: the configuration file of each run"},
         Case{"NoCase", kRequired, "sweep.toml: case is required: at least one [[case]]"},
         Case{"CaseIsNoList", kRequired + "[case]\nname = \"x\"\n",
@@ -216,7 +216,7 @@ TEST(LoadSweep, NamesAFileThatIsNotThere) {
     (void)load_sweep("no/such.toml");
     FAIL();
   } catch (const Error& error) {
-    EXPECT_STREQ(error.what(), "no/such.toml: no such sweep file");
+    EXPECT_STREQ(error.what(), "no/such.toml: no such benchmark file");
   }
 }
 

@@ -42,7 +42,7 @@ TEST_F(AdjacencyReader, IsReadAsAskedWhateverTheLinesLookLike) {
 
 TEST_F(AdjacencyReader, IsNotGuessedOfWhatMayBeSomethingElse) {
   for (const char* text : {"1 5 6 7 8\n2 6 9 10 11\n", "1,5,6,7,8\n2,6\n3,1,2\n4,5,6,7\n5,1\n6,2,3,4,5,6\n"}) {
-    EXPECT_THAT(error_of_text(text).message(), HasSubstr("--format adjacency")) << text;
+    EXPECT_THAT(error_of_text(text).message(), HasSubstr("--input-format adjacency")) << text;
   }
   EXPECT_EQ(error_of_text("To be, or not to be.\nThat is the question:\nWhether 'tis nobler\nto suffer.\n").code(),
             ErrorCode::kBadInput);

@@ -135,7 +135,7 @@ void ask_for_rollback(const JobArguments& arguments, Console& console) {
   const std::string& snapshot = arguments.words.back();
   if (snapshot.empty() || snapshot.size() > kLongestName || snapshot.find_first_of("/ \n") != std::string::npos) {
     refuse_job_words(
-        "SNAPSHOT must be a checkpoint name or number from `concerto snapshot list`, without the directory");
+        "CHECKPOINT must be a checkpoint name or number from `concerto checkpoint list`, without the directory");
   }
   const auto request = [&snapshot](const Roster&) { return "rollback " + snapshot; };
   ask_job(arguments, name, request, console);

@@ -42,7 +42,7 @@ std::vector<std::string> changed_settings(TrainingSetup fresh, const Dataset& tr
 /// An empty string if the run can continue from the checkpoint.
 std::string why_not_continue(TrainRun& run, const Dataset& train, const SharedHeldOut& validation,
                              const Snapshot& snapshot) {
-  if (!run.config.output.versions.empty()) return "output.versions must cover a whole run";
+  if (!run.config.output.versions.empty()) return "output.factor_log must cover a whole run";
   if (run.would_undo_update(snapshot.head.config)) return "the model that it started from has been updated";
   if (snapshot.head.data != data_line(train, validation, run.engine.pool())) return "the data has changed";
   return fmt::format("{}", fmt::join(changed_settings(static_cast<const TrainingSetup&>(run), train, snapshot), "; "));

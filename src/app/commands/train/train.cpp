@@ -117,14 +117,14 @@ int run_train(const TrainArguments& arguments, Console& console) {
   if (is_first) require_key_to_follow(config.output.model, key);
   if (key && !config.output.versions.empty()) {
     throw Error(ErrorCode::kUnsupported,
-                "the version log would contain unencrypted factors; remove this setting if you use encryption at rest",
-                "output.versions");
+                "the factor log would contain unencrypted factors; remove this setting if you use encryption at rest",
+                "output.factor_log");
   }
   if (!joins && !config.model.warm_start.empty()) require_model(config.model.warm_start, "model.warm_start");
   if (is_first) require_own_snapshots(config.output, arguments.resume || is_automatic);
   if (arguments.resume && !config.output.versions.empty()) {
     throw Error(ErrorCode::kUnsupported,
-                "the version log must cover a whole run; remove this setting if you pass --resume", "output.versions");
+                "the factor log must cover a whole run; remove this setting if you pass --resume", "output.factor_log");
   }
   if (arguments.resume && is_first) setup.continue_from(settings_of_checkpoint(config.output.snapshots));
   if (!config.data.event_store.empty() && !config.output.keep_seen)

@@ -10,6 +10,7 @@
 #include "concerto/model/model.hpp"
 #include "concerto/model/versions.hpp"
 
+#include "base/storage/listing_cache.hpp"
 #include "base/storage/storage.hpp"
 #include "pipeline/baselines/item_to_item.hpp"
 #include "setup/data/reading_rules.hpp"
@@ -21,7 +22,7 @@ namespace {
 
 /// What only ranks do, and what a GPU's steps have not.
 void check_emulation(const Config& config, bool is_rank, Engine& engine) {
-  const std::string key = config.emulation.pace > 0.0 ? "emulation.pace" : "output.versions";
+  const std::string key = config.emulation.pace > 0.0 ? "emulation.pace" : "output.factor_log";
   const bool is_asked = config.emulation.pace > 0.0 || !config.output.versions.empty();
   if (is_asked && !is_rank) {
     throw Error(ErrorCode::kBadInput, key + " requires a run started by concerto-launch", key);
@@ -47,6 +48,7 @@ void check_item_to_item(const Config& config, const TrainOptions& options, bool 
 }  // namespace
 
 void check_paths(const Config& config, const std::string& config_file, bool is_first) {
+  const storage::ListingCache listings;
   require_inputs(config.data);
   if (is_first) require_model_target(config.output.model, config.output.tag, "output.model");
   if (is_first && !config.output.report.empty()) require_file_target(config.output.report, "output.report");
@@ -54,8 +56,8 @@ void check_paths(const Config& config, const std::string& config_file, bool is_f
   require_apart({"output.model", config.output.model}, inputs);
   inputs.push_back({"model.warm_start", config.model.warm_start});  // which a model may replace
   require_apart({"output.report", config.output.report}, inputs);
-  require_apart({"output.versions", config.output.versions}, inputs);
-  require_apart({"output.snapshots", config.output.snapshots}, inputs);
+  require_apart({"output.factor_log", config.output.versions}, inputs);
+  require_apart({"output.checkpoints", config.output.snapshots}, inputs);
   const NamedPath audit_log{"security.audit_log", config.security.audit_log};
   if (audit_log.path.empty() || !is_first) return;
   require_file_target(audit_log.path, audit_log.what);
