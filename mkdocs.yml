@@ -44,6 +44,7 @@ nav:
   - Getting started:
       - Shop tutorial: docs/shop.md
       - MovieLens tutorial: docs/tutorial.md
+      - docs/settings.md
       - docs/concepts.md
       - docs/migrating.md
       - docs/troubleshooting.md
@@ -53,18 +54,22 @@ nav:
       - docs/files.md
       - docs/events.md
       - docs/parquet.md
+      - docs/s3.md
   - Training:
       - docs/training.md
+      - docs/evaluation.md
       - docs/auto.md
       - docs/softmax.md
       - docs/features.md
-      - docs/quality.md
+      - docs/tuning.md
       - docs/configuration.md
       - configs/README.md
-      - docs/snapshots.md
+      - docs/checkpoints.md
+      - docs/resources.md
       - docs/gpu.md
   - Using a model:
       - docs/recommending.md
+      - docs/embeddings.md
       - docs/updating.md
       - docs/serving.md
       - docs/writes.md
@@ -87,11 +92,11 @@ nav:
       - docs/failures.md
       - docs/consistency.md
       - docs/adapting.md
-      - docs/sweeps.md
+      - docs/comparing-levels.md
       - docs/guarantees.md
   - Reference:
       - docs/reference/commands.md
-      - docs/commands.md
+      - docs/exit-status.md
       - docs/reference/keys.md
       - docs/reference/solvers.md
       - docs/reference/python.md

@@ -38,7 +38,7 @@ def command_page(programs: Path) -> str:
 
     concerto = programs / "concerto"
     parts = [
-        "This page shows the `--help` text of every command. See also [Output and exit status](../commands.md).",
+        "This page shows the `--help` text of every command. See also [Output and exit status](../exit-status.md).",
         *section("## concerto", concerto),
     ]
     for group, lines in re.findall(r"^(\w+ commands):\n((?:  .*\n)+)", output_of(concerto, "--help"), re.MULTILINE):
@@ -59,7 +59,7 @@ def with_code(text: str) -> str:
 def key_page(programs: Path) -> str:
     parts = [
         "Set these keys in a [configuration file](../configuration.md), with `--set KEY=VALUE`, or with `settings` in\n"
-        "Python. `concerto train --list-keys` prints the same list."
+        "Python. `concerto train --list-keys` prints the same list. Most runs need only [a few](../settings.md)."
     ]
     for entry in output_of(programs / "concerto", "train", "--list-keys").split("\n\n"):
         first, _, description = entry.partition("\n")

@@ -100,6 +100,8 @@ class ManualTest(ProgramTest):
         outputs = self.follow("README.md", has_numbers_of)
         self.assertIn('"items":[{"item":"assam"', outputs[-1])
         self.follow("docs/recommending.md")  # Many of its scores are tied, so their order is arbitrary.
+        self.follow("docs/evaluation.md", has_numbers_of)
+        self.follow("docs/embeddings.md")
         self.follow("docs/updating.md")
         self.assertIn('"erased":true', self.follow("docs/writes.md")[0])
 
