@@ -9,7 +9,6 @@
 
 #include "concerto/base/delimited.hpp"
 
-#include "config/keys.hpp"
 #include "pipeline/cold_evaluation.hpp"
 #include "train/metrics/statistics.hpp"
 
@@ -138,7 +137,7 @@ void print_row(std::ostream& out, const std::string& name, const std::string& va
 }
 
 void print_setting(std::ostream& out, const std::string& key, const std::string& value) {
-  out << fmt::format("  {:<30}  {}\n", config::documented_name(key), value);
+  out << fmt::format("  {:<30}  {}\n", key, value);
 }
 
 }  // namespace concerto

@@ -251,7 +251,7 @@ class FirstModelTest(ProgramTest):
             self.assertIn("used by --resume", self.run_well(name, "list", name))
         lists = ("recommend", "m", "--users", "all")
         self.assertEqual(self.run_well(*lists, "--output-format", "csv"), self.run_well(*lists, "--format", "csv"))
-        self.assertIn("output.checkpoint_every", self.run_well("inspect", "m"))
+        self.assertIn("output.snapshot_every", self.run_well("inspect", "m"))  # Programs read these names.
         for words in ("--help", "train --help", "train --list-keys", "export --help", "serve --help", "snapshot -h"):
             self.assertNotRegex(self.run_well(*words.split()), r"(?i)snapshot|--format|output\.versions")
 
