@@ -1,6 +1,6 @@
 // The entry point of libconcerto_arrow.so. See base/storage/arrow_module.hpp.
 #include "arrow_module/parquet.hpp"
-#include "arrow_module/s3.hpp"
+#include "arrow_module/s3/store.hpp"
 
 namespace concerto::arrow_module {
 namespace {
@@ -21,7 +21,7 @@ class Module final : public storage::ArrowModule {
 }  // namespace
 }  // namespace concerto::arrow_module
 
-extern "C" [[gnu::visibility("default")]] concerto::storage::ArrowModule* concerto_arrow_module_2() {
+extern "C" [[gnu::visibility("default")]] concerto::storage::ArrowModule* concerto_arrow_module_3() {
   static concerto::arrow_module::Module module;
   return &module;
 }

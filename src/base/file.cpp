@@ -23,6 +23,7 @@
 
 #include "base/pages/file_pages.hpp"
 #include "base/progress/activity.hpp"
+#include "base/storage/object_writing.hpp"
 #include "base/storage/remote_directory.hpp"
 #include "base/storage/replacing.hpp"
 #include "base/storage/storage.hpp"

@@ -13,6 +13,7 @@
 #include "concerto/base/processors.hpp"
 
 #include "base/file_cipher.hpp"
+#include "base/storage/remote_object.hpp"
 #include "base/storage/storage.hpp"
 
 namespace concerto {
@@ -114,7 +115,7 @@ void StoredInput::read_at(std::uint64_t offset, std::span<std::byte> bytes) cons
     file_.read_at(from, sealed);
     return std::span<const std::byte>(sealed);
   };
-  constexpr std::size_t kRequestBytes = std::size_t{1} << 23U;
+  constexpr std::size_t kRequestBytes = storage::RemoteObject::kMostBytesOfOneRequest;
   read_at(offset, bytes, fetch, storage::is_remote(path_) ? kRequestBytes : kStreamChunkBytes);
 }
 

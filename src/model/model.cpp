@@ -14,6 +14,7 @@
 #include "concerto/model/model_reader.hpp"
 #include "concerto/model/versions.hpp"
 
+#include "base/storage/listing_cache.hpp"
 #include "base/storage/remote_directory.hpp"
 #include "base/storage/replacing.hpp"
 #include "base/storage/storage.hpp"
@@ -67,6 +68,7 @@ auto read_while_it_stands(const fs::path& path, const Read& read) {
       if (attempt == kMostAttempts) throw;
       // Where directories cannot change places in one step, nothing stands there for a moment.
       if (before == FileIdentity{}) std::this_thread::sleep_for(std::chrono::milliseconds(10));
+      storage::forget_listings();
       if (identity() == before) throw;
     }
   }
@@ -75,6 +77,7 @@ auto read_while_it_stands(const fs::path& path, const Read& read) {
 /// Likewise of the version that `path` means, which may cease to be current and be removed while it is read.
 template <class Read>
 auto read_what_is_meant(const fs::path& path, const Read& read) {
+  const storage::ListingCache listings;
   for (;;) {
     const fs::path folder = model_folder(path);
     try {
@@ -123,6 +126,7 @@ IdMap load_model_ids(const fs::path& path, Side side) {
 }
 
 bool is_model(const fs::path& path) {
+  const storage::ListingCache listings;
   if (!storage::is_present(split_reference(path).directory) && !storage::set_aside_for(path)) return false;
   try {
     if (!is_encrypted(storage::contents_of(model_folder(path)) / model::kManifestName)) (void)read_manifest(path);

@@ -16,7 +16,9 @@
 #include "concerto/base/stored_file.hpp"
 #include "concerto/base/thread_pool.hpp"
 
+#include "base/storage/listing_cache.hpp"
 #include "base/storage/remote_directory.hpp"
+#include "base/storage/requests.hpp"
 #include "base/storage/storage.hpp"
 #include "model/adjustments.hpp"
 #include "model/feature_map.hpp"
@@ -47,12 +49,14 @@ class ModelReader::Impl {
  public:
   Impl(const std::filesystem::path& folder, Arrays arrays)
       : folder_(storage::contents_of(folder)), maps_(arrays == Arrays::kMapped) {
+    const storage::ListingCache listings;
     const StoredInput file = model::open_manifest(folder_);
     const std::string text = file.text();
     key_ = file.key();
     digest_ = checksum(std::as_bytes(std::span(text)));
     manifest_ = model::parse_manifest(text, (folder_ / model::kManifestName).string());
     check_file_list();
+    open_ahead();
     for (const Side side : {Side::kUsers, Side::kItems}) open_side(side);
     open_numbers(model::kItemCounts, sizeof(std::uint32_t), manifest_.items, manifest_.items);
     open_numbers(model::kTrainedPairs, sizeof(std::uint64_t), 0, PairSample::kMost);
@@ -175,14 +179,24 @@ class ModelReader::Impl {
 
   [[nodiscard]] FactorTable rows(Side side, RowRange rows) const {
     FactorTable table = allocated({rows.size(), manifest_.rank, manifest_.objective.biases});
-    const std::uint64_t step = piece_rows(side);
-    ThreadPool pool = threads_to_move(rows.size() * row_bytes());
-    pool.parallel_for((rows.size() + step - 1) / step, 1, [&](std::size_t piece, std::size_t, unsigned) {
+    constexpr std::uint64_t kRequestBytes = std::uint64_t{8} << 20U;
+    const bool is_remote = storage::is_remote(folder_);
+    const std::uint64_t pieces_at_once = is_remote ? kRequestBytes / row_bytes() / piece_rows(side) : 1;
+    const std::uint64_t step = piece_rows(side) * std::max<std::uint64_t>(pieces_at_once, 1);
+    const auto read = [&](std::size_t piece) {
       const std::uint64_t begin = rows.begin + piece * step;
       const RowRange own{static_cast<RowIndex>(begin),
                          static_cast<RowIndex>(std::min<std::uint64_t>(begin + step, rows.end))};
       read_piece(model::names_of(side), own, own.begin - rows.begin, table);
-    });
+    };
+    const std::size_t count = (rows.size() + step - 1) / step;
+    if (is_remote) {
+      storage::concurrently(folder_, count, read);
+    } else {
+      threads_to_move(rows.size() * row_bytes()).parallel_for(count, 1, [&](std::size_t k, std::size_t, unsigned) {
+        read(k);
+      });
+    }
     return table;
   }
 
@@ -274,6 +288,14 @@ class ModelReader::Impl {
     }
     if (!expected.empty())
       corrupt(model::kManifestName, fmt::format("the manifest does not list {}", expected.front()));
+  }
+
+  void open_ahead() const {
+    std::vector<std::filesystem::path> paths;
+    for (const std::string_view name : model::kModelFiles) {
+      if (record(name) != nullptr) paths.push_back(folder_ / name);
+    }
+    storage::open_ahead(paths);
   }
 
   void open_side(Side side) {

@@ -13,6 +13,7 @@
 #include "concerto/data/partition.hpp"
 
 #include "base/storage/remote_directory.hpp"
+#include "base/storage/requests.hpp"
 #include "base/storage/storage.hpp"
 #include "model/adjustments.hpp"
 #include "model/feature_map.hpp"
@@ -311,9 +312,19 @@ void StagedModel::commit(const Model& model, const PieceChecksums& checksums) {
     const bool is_plain = target_.tag.empty();
     const LockFile turn(is_plain ? model::file_of_turn_to_replace(target_.directory)
                                  : model::file_of_turn_to_change(target_.directory));
-    if (lineage != nullptr) lineage->require_current(target_.directory);
-    if (is_plain) model::require_no_versions(target_.directory);  // which another run may have put there meanwhile
-    is_plain ? directory_.commit() : model::place_version(folder(), target_);
+    const auto check = [&] {
+      if (lineage != nullptr) lineage->require_current(target_.directory);
+      if (is_plain) model::require_no_versions(target_.directory);  // which another run may have put there meanwhile
+    };
+    check();
+    if (!is_plain) {
+      model::place_version(folder(), target_, check);
+    } else if (storage::is_remote(target_.directory)) {
+      storage::publish_directory(folder(), target_.directory, check);
+      model::require_no_versions(target_.directory);  // They would hide this model.
+    } else {
+      directory_.commit();
+    }
     if (lineage != nullptr) lineage->note(target_.directory, checksum(std::as_bytes(std::span(text))));
   } catch (const Error& error) {
     if (!storage::is_remote(target_.directory) || !storage::is_folder(folder()) ||
@@ -345,6 +356,7 @@ PieceChecksums write_all_rows(const Model& model, const fs::path& folder) {
 }
 
 void save_model(const Model& model, const ModelTarget& target) {
+  const storage::Patience patience;
   check_shapes(model);
   std::optional<StagedModel> staged;
   try {

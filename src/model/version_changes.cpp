@@ -16,7 +16,9 @@
 #include "concerto/model/model.hpp"
 #include "concerto/model/versions.hpp"
 
+#include "base/storage/listing_cache.hpp"
 #include "base/storage/remote_directory.hpp"
+#include "base/storage/requests.hpp"
 #include "base/storage/storage.hpp"
 #include "model/model_files.hpp"
 #include "model/version_files.hpp"
@@ -102,53 +104,111 @@ model::History without_removed(const fs::path& directory, model::History history
   return history;
 }
 
-void point_at_version(const fs::path& directory, const std::string& name) {
+/// Makes the first name of the history that `next` returns current. On S3, a removal may overlap with this. Each of the
+/// two looks at the other's change after making its own, so at least one of them notices and undoes it.
+std::string switch_version(const fs::path& directory, const std::function<model::History()>& next) {
+  model::History before;
+  model::History after;
+  model::change_history(directory, [&] {
+    before = history_or_none(directory);
+    return after = next();
+  });
+  if (!storage::is_remote(directory) || !without_removed(directory, {after.front()}).empty()) return after.front();
+  model::change_history(directory, [&] {
+    return history_or_none(directory) == after ? std::optional(without_removed(directory, before)) : std::nullopt;
+  });
+  throw Error(ErrorCode::kIo, fmt::format("version {} was removed in the meantime", after.front()), directory.string());
+}
+
+model::History history_with(const fs::path& directory, const std::string& name) {
   model::History history = without_removed(directory, history_or_none(directory));
   std::erase(history, name);
   history.insert(history.begin(), name);
-  model::write_history(directory, history);
+  return history;
+}
+
+/// See `switch_version`.
+void remove_remote_version(const fs::path& directory, const fs::path& folder) {
+  const fs::path contents = storage::contents_of(folder);
+  storage::remove_pointer(folder);
+  if (const model::History history = history_or_none(directory);
+      !history.empty() && history.front() == folder.filename()) {
+    if (contents != folder) storage::link_directory(contents, folder);
+    throw Error(ErrorCode::kIo, fmt::format("version {} has become current, so it was not removed", history.front()),
+                directory.string());
+  }
+  storage::remove_tree(contents);  // Another prefix may be a new version of this name that is being uploaded.
+  storage::remove_abandoned_uploads(folder);
 }
 
 /// A new version must not pass for the removed one of its name, which was current once. Removing itself writes nothing,
 /// so that it works on a full disk.
 void forget_version(const fs::path& directory, const std::string& name) {
-  model::History history = history_or_none(directory);
-  if (!history.empty() && history.front() == name) history = {name};  // and no earlier one becomes current unasked
-  if (std::erase(history, name) > 0) model::write_history(directory, history);
+  model::change_history(directory, [&]() -> std::optional<model::History> {
+    model::History history = history_or_none(directory);
+    if (!history.empty() && history.front() == name) history = {name};  // and no earlier one becomes current unasked
+    if (std::erase(history, name) == 0 || version_named_like(directory, name)) return std::nullopt;
+    return history;
+  });
 }
 
-/// Until the history is written, readers see the plain model. Afterward they see its copy. Another run may do the same
-/// at the same time, but it removes the plain model only after the history. So files listed before that are complete.
+/// Until the history is written, readers see the plain model. Afterward they see its copy. Of several runs that do this
+/// at once, the one that writes the history completes it. A writer of a plain model looks for the history after its
+/// switch, and this looks for a newer plain model after writing the history, so one of them notices the other.
 void begin_remote_versions(const fs::path& directory) {
   const auto has_history = [&] { return storage::is_file(directory / model::kPointerName); };
+  const fs::path untagged = directory / model::kVersionsFolder / kUntagged;
+  const fs::path copied = storage::contents_of(directory);
+  const auto require_first = [&] {
+    if (has_history()) throw Error(ErrorCode::kIo, "another run has added versions", directory.string());
+  };
   model::History history;
   try {
     require_replaceable(directory, model::kModelFiles);
-    if (is_model(directory)) {
-      const fs::path contents = storage::contents_of(directory);
-      std::vector<storage::Entry> files = storage::list(contents);
-      if (has_history()) return;
-      storage::publish_files(contents, std::move(files), directory / model::kVersionsFolder / kUntagged);
+    if (is_model(copied)) {
+      storage::publish_directory(copied, untagged, require_first);
       history.emplace_back(kUntagged);
     }
+    model::change_history(directory, [&] {
+      require_first();
+      return history;
+    });
   } catch (const Error&) {
     if (has_history()) return;
     throw;
   }
-  if (!has_history()) model::write_history(directory, history);
+  // A slower run may have put its copy of an older model in place of this one's, so the manifests are compared.
+  if (const fs::path latest = storage::contents_of(directory); latest != directory) {
+    const fs::path of_copy = storage::contents_of(untagged) / model::kManifestName;
+    if (!storage::is_file(of_copy) || read_file(of_copy) != read_file(latest / model::kManifestName))
+      storage::publish_directory(latest, untagged);
+  }
   storage::unpublish_directory(directory, model::kModelFiles);
 }
 
-void move_into_place(const fs::path& staged, const fs::path& version) {
+/// Returns false if another run has taken the name meanwhile, which only happens on S3.
+bool move_into_place(const fs::path& staged, const fs::path& directory, const std::string& name) {
+  const fs::path version = directory / model::kVersionsFolder / name;
   if (storage::is_remote(version)) {
-    storage::publish_directory(staged, version);
-    return storage::remove_tree(staged);
+    bool is_taken = false;
+    try {
+      storage::publish_directory(staged, version, [&] {
+        is_taken = version_named_like(directory, name).has_value();
+        if (is_taken) throw Error(ErrorCode::kBadInput, "the version exists", version.string());
+      });
+    } catch (const Error&) {
+      if (is_taken) return false;
+      throw;
+    }
+    storage::remove_tree(staged);
+    return true;
   }
   std::error_code error;
   fs::create_directory(version.parent_path(), error);
   require_done(error, "create", version.parent_path());
   fs::rename(staged, version, error);
   require_done(error, "move into place", version);
+  return true;
 }
 
 }  // namespace
@@ -206,13 +266,16 @@ fs::path model::begin_version(const ModelTarget& target) {
   return directory / kIncomingVersion;
 }
 
-void model::place_version(const fs::path& staged, const ModelTarget& target) {
+void model::place_version(const fs::path& staged, const ModelTarget& target,
+                          const std::function<void()>& require_current) {
   const fs::path& directory = target.directory;
   const fs::path versions = directory / kVersionsFolder;
   sync_directory(staged);
-  const std::string name = free_version_name(directory, target.tag);
-  forget_version(directory, name);
-  move_into_place(staged, versions / name);
+  std::string name;
+  do {
+    name = free_version_name(directory, target.tag);
+    forget_version(directory, name);
+  } while (!move_into_place(staged, directory, name));
   sync_directory(versions);
   sync_directory(directory);
   const std::string kept = "; the new model is kept as " + ModelTarget(directory, name, false).reference().string();
@@ -223,14 +286,23 @@ void model::place_version(const fs::path& staged, const ModelTarget& target) {
                 directory.string())
         .because(ErrorReason::kOutputKept);
   }
+  if (!target.becomes_current) return;
   try {
-    if (target.becomes_current) point_at_version(directory, name);
+    switch_version(directory, [&] {
+      if (storage::is_remote(directory)) require_current();
+      return history_with(directory, name);
+    });
   } catch (const Error& failed) {
+    if (failed.reason() == ErrorReason::kSuperseded) {
+      remove_remote_version(directory, versions / name);
+      throw;
+    }
     throw Error(failed.code(), failed.message() + kept, failed.where()).because(ErrorReason::kOutputKept);
   }
 }
 
 void check_model_target(const ModelTarget& target) {
+  const storage::ListingCache listings;
   const fs::path& directory = target.directory;
   if (target.tag.empty()) {
     check_model_target(directory);
@@ -240,6 +312,7 @@ void check_model_target(const ModelTarget& target) {
   try {
     check_model_target(directory);
   } catch (const std::exception&) {
+    storage::forget_listings();
     if (!has_versions(directory)) throw;  // asked second, since another run may be making it so
     (void)current_version(directory);
   }
@@ -274,25 +347,27 @@ void use_version(const fs::path& directory, const std::string& name) {
   const LockFile turn = turn_to_change(directory);
   const fs::path folder = version_folder(directory, name);
   verify_model(folder);
-  point_at_version(directory, folder.filename().string());
+  switch_version(directory, [&] { return history_with(directory, folder.filename().string()); });
 }
 
 std::string use_earlier_version(const fs::path& directory) {
   model::require_versions(directory);
   const LockFile turn = turn_to_change(directory);
-  model::History history = model::read_history(directory);
-  if (!history.empty()) history.erase(history.begin());
-  history = without_removed(directory, history);
-  if (history.empty()) {
-    throw Error(
-        ErrorCode::kBadInput,
-        fmt::format("there is no previous version to go back to; select a version with `concerto versions {} use NAME`",
-                    directory.string()),
-        directory.string());
-  }
-  verify_model(version_folder(directory, history.front()));
-  model::write_history(directory, history);
-  return history.front();
+  return switch_version(directory, [&] {
+    model::History history = model::read_history(directory);
+    if (!history.empty()) history.erase(history.begin());
+    history = without_removed(directory, history);
+    if (history.empty()) {
+      throw Error(
+          ErrorCode::kBadInput,
+          fmt::format(
+              "there is no previous version to go back to; select a version with `concerto versions {} use NAME`",
+              directory.string()),
+          directory.string());
+    }
+    verify_model(version_folder(directory, history.front()));
+    return history;
+  });
 }
 
 void remove_versions(const fs::path& directory, const std::vector<std::string>& names) {
@@ -322,7 +397,9 @@ void remove_versions(const fs::path& directory, const std::vector<std::string>& 
     if (std::ranges::count(folders, folder) == 0) folders.push_back(folder);
   }
   if (storage::is_remote(directory)) {
-    for (const fs::path& folder : folders) storage::remove_directory(folder);
+    for (const fs::path& folder : folders) {
+      remove_remote_version(directory, folder);
+    }
     return;
   }
   const fs::path removed = directory / kRemovedVersion;

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <filesystem>
+#include <functional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -22,6 +23,10 @@ using History = std::vector<std::string>;
 /// Atomic and durable. Error{kIo}.
 void write_history(const std::filesystem::path& directory, const History& history);
 
+/// Writes the result of `next`, if any. On S3, it is called again if another writer comes first. On a disk, the caller
+/// holds a lock.
+void change_history(const std::filesystem::path& directory, const std::function<std::optional<History>()>& next);
+
 /// Error{kBadInput} unless has_versions.
 void require_versions(const std::filesystem::path& directory);
 
@@ -39,6 +44,8 @@ void require_no_versions(const std::filesystem::path& path);
 [[nodiscard]] std::filesystem::path begin_version(const ModelTarget& target);
 /// Gives the whole model in `staged` its name, and makes it current if it is to be. The errors of save_model.
 /// The caller holds the lock of file_of_turn_to_change().
-void place_version(const std::filesystem::path& staged, const ModelTarget& target);
+/// On S3, which has no locks, `require_current` is called before the switch, and may throw ErrorReason::kSuperseded.
+void place_version(const std::filesystem::path& staged, const ModelTarget& target,
+                   const std::function<void()>& require_current);
 
 }  // namespace concerto::model

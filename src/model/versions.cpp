@@ -12,6 +12,8 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
 
+#include "base/storage/listing_cache.hpp"
+#include "base/storage/object_writing.hpp"
 #include "base/storage/remote_directory.hpp"
 #include "base/storage/storage.hpp"
 #include "model/manifest.hpp"
@@ -43,7 +45,8 @@ bool has_manifest(const fs::path& folder) {
 bool is_version_there(const fs::path& directory, const std::string& name) {
   if (!is_version_name(name)) return false;
   const fs::path folder = directory / model::kVersionsFolder / name;
-  return storage::is_remote(folder) ? has_manifest(folder) : storage::is_folder(folder);  // it may be half uploaded
+  if (!storage::is_remote(folder)) return storage::is_folder(folder);
+  return storage::is_published(folder) || has_manifest(folder);  // Otherwise it is still being uploaded.
 }
 
 /// "it has a, b, c"; of many, the last.
@@ -77,6 +80,13 @@ model::History model::read_history(const fs::path& directory) {
 
 void model::write_history(const fs::path& directory, const History& history) {
   write_file(directory / kPointerName, history_text(history));
+}
+
+void model::change_history(const fs::path& directory, const std::function<std::optional<History>()>& next) {
+  storage::change_file(directory / kPointerName, [&] {
+    const std::optional<History> history = next();
+    return history ? std::optional(history_text(*history)) : std::nullopt;
+  });
 }
 
 void model::require_versions(const fs::path& directory) {
@@ -130,16 +140,18 @@ ModelReference split_reference(const fs::path& path) {
 }
 
 fs::path model_folder(const fs::path& path) {
+  const storage::ListingCache listings;
   const ModelReference named = split_reference(path);
   if (!has_versions(named.directory)) return path;
   return version_folder(named.directory, named.version.empty() ? "current" : named.version);
 }
 
 std::vector<std::string> version_names(const fs::path& directory) {
+  const storage::ListingCache listings;
   std::vector<std::string> names;
   const fs::path folder = directory / model::kVersionsFolder;
   if (!storage::is_folder(folder)) return names;  // object stores keep no empty folder
-  for (storage::Entry& entry : storage::list(folder)) {
+  for (storage::Entry& entry : storage::list(folder, storage::is_remote(folder))) {  // This answers the checks too.
     if (is_version_there(directory, entry.name)) names.push_back(std::move(entry.name));
   }
   return names;
@@ -152,7 +164,8 @@ std::optional<std::string> current_version(const fs::path& directory) {
     if (history.empty()) return std::nullopt;
     if (is_version_there(directory, history.front())) return history.front();
     // Between the two looks another may have become current, and this one been removed.
-    if (model::read_history(directory) != history) continue;
+    storage::forget_listings();
+    if (model::read_history(directory) != history || is_version_there(directory, history.front())) continue;
     throw pointer_error(directory, fmt::format("the current version, {}, does not exist", history.front()));
   }
 }

@@ -63,7 +63,7 @@ FOLDERS = {
     "src/base": (["base"], ["fmt", "xxhash", "posix", "loader", "allocator", "intrinsics"], []),
     "src/base/storage": (["base"], ["fmt", "posix", "loader"], []),
     "src/base/progress": (["base"], ["fmt", "posix"], []),
-    "src/arrow_module": (["base"], ["arrow"], []),
+    "src/arrow_module": (["base"], ["arrow", "boost", "curl", "openssl", "posix"], []),
     "src/data": (["base", "data"], ["fmt", "zlib", "xxhash", "posix"],
                  ["src/base/random", "src/data/bytes", "src/data/text"]),
     "src/data/bytes": (["base", "data"], ["fmt", "iconv", "simdjson", "posix"],

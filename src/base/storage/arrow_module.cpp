@@ -41,7 +41,7 @@ ArrowModule& load_arrow_module(const std::string& where) {
     break;
   }
   throw Error(ErrorCode::kUnsupported,
-              fmt::format("Parquet and S3 need Concerto's Arrow module ({}); run pip install \"concerto-mf[parquet]\", "
+              fmt::format("Parquet and S3 need Concerto's Arrow module ({}); reinstall the package with pip install, "
                           "or in a source tree run scripts/install-dependencies and build again",
                           problem),
               where);

@@ -83,7 +83,7 @@ class ArrowModule {
 };
 
 /// The module's only exported function, which returns an ArrowModule*. Raise its number when the interface changes.
-inline constexpr const char* kArrowModuleEntry = "concerto_arrow_module_2";
+inline constexpr const char* kArrowModuleEntry = "concerto_arrow_module_3";
 
 /// Loads the module once. Throws Error{kUnsupported} at `where`, with what to install, if that fails.
 [[nodiscard]] ArrowModule& arrow_module(const std::string& where);

@@ -5,9 +5,13 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
+#include <string_view>
 #include <vector>
+
+#include "concerto/base/error.hpp"
 
 namespace concerto::storage {
 
@@ -18,6 +22,7 @@ struct Entry {
   Kind kind = Kind::kNone;
   std::uint64_t size = 0;
   std::int64_t modified_ns = 0;
+  std::string tag{};  ///< The ETag of an object, which changes with its content.
 };
 
 class Readable {
@@ -36,17 +41,47 @@ class Upload {
   virtual void finish() = 0;
 };
 
+/// A failure after which the request should be repeated. It may have taken effect all the same.
+class TemporaryError : public Error {
+ public:
+  using Error::Error;
+};
+
+struct ListingPage {
+  std::vector<Entry> entries;  ///< The name of a directory ends in a slash.
+  std::string next{};          ///< Names the next page, if there is one.
+};
+
+struct StoreLimits {
+  unsigned requests_at_once = 16;
+  std::size_t first_part_bytes = std::size_t{10} << 20U;
+  std::size_t most_parts = 10'000;
+};
+
+/// Each call is one request, without retries (see requests.hpp).
 class ObjectStore {
  public:
   virtual ~ObjectStore() = default;
-  /// An address that is the prefix of other objects counts as a directory.
-  [[nodiscard]] virtual Entry status(const std::string& address) = 0;
-  [[nodiscard]] virtual std::vector<Entry> list(const std::string& address, bool is_recursive) = 0;
-  /// Returns null if there is no such object.
-  [[nodiscard]] virtual std::shared_ptr<const Readable> open(const std::string& address) = 0;
-  [[nodiscard]] virtual std::shared_ptr<Upload> create(const std::string& address) = 0;
-  /// Removes an object, or a directory with its contents. Neither has to exist.
+  [[nodiscard]] virtual StoreLimits limits() const { return {}; }
+  /// Fills as much of `bytes` as the object has from `offset` on. The kind is kNone if there is no such object, and may
+  /// be kNone if `offset` lies beyond its end.
+  [[nodiscard]] virtual Entry get(const std::string& address, std::uint64_t offset, std::span<std::byte> bytes) = 0;
+  /// Lists what begins with `prefix`, which ends in a slash.
+  [[nodiscard]] virtual ListingPage list(const std::string& prefix, bool is_recursive, const std::string& page) = 0;
+  /// Returns false if `expected_tag` is given and the object has another. An empty tag expects no object.
+  virtual bool put(const std::string& address, std::string_view content,
+                   const std::optional<std::string>& expected_tag) = 0;
+  /// The object does not have to exist.
   virtual void remove(const std::string& address) = 0;
+
+  /// Starts an upload in parts, and returns its id.
+  [[nodiscard]] virtual std::string begin_upload(const std::string& address) = 0;
+  /// Parts are numbered from 1. Returns the part's tag.
+  virtual std::string put_part(const std::string& address, const std::string& upload, std::size_t number,
+                               std::string_view content) = 0;
+  virtual void finish_upload(const std::string& address, const std::string& upload,
+                             std::span<const std::string> tags) = 0;
+  virtual void abort_upload(const std::string& address, const std::string& upload) = 0;
 };
 
 }  // namespace concerto::storage

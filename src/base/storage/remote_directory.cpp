@@ -15,7 +15,10 @@
 #include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 
+#include "base/storage/listing_cache.hpp"
+#include "base/storage/object_writing.hpp"
 #include "base/storage/replacing.hpp"
+#include "base/storage/requests.hpp"
 #include "base/storage/storage.hpp"
 
 namespace concerto::storage {
@@ -36,6 +39,7 @@ struct Pointer {
 };
 
 std::optional<Pointer> read_pointer(const Location& directory) {
+  const ListingCache listings;
   const Location file = directory / kPointerObject;
   if (directory.empty() || !is_file(file)) return std::nullopt;
   const std::string text = read_file(file);
@@ -75,16 +79,6 @@ void upload_files(const Location& source, std::span<const Entry> files, const Lo
   }
 }
 
-/// A later writer removes what is left.
-template <class Action>
-void clean_up(const Action& action) {
-  try {
-    action();
-  } catch (const Error&) {
-    return;
-  }
-}
-
 }  // namespace
 
 Location contents_of(const Location& directory) {
@@ -102,6 +96,7 @@ FileIdentity identity_in(const Location& directory, std::string_view name) {
 }
 
 std::string why_not_replaceable(const Location& directory, std::span<const std::string_view> names) {
+  const ListingCache listings;
   if (is_file(directory)) return "it is not a directory";
   const Location contents = contents_of(directory);
   std::string lacks_first = "it contains no " + std::string(names.front());
@@ -114,29 +109,33 @@ std::string why_not_replaceable(const Location& directory, std::span<const std::
   return {};
 }
 
-void publish_directory(const Location& source, const Location& directory, const WallClock& now) {
-  publish_files(source, list(source), directory, now);
-}
-
-void publish_files(const Location& source, std::vector<Entry> files, const Location& directory, const WallClock& now) {
+void publish_directory(const Location& source, const Location& directory, const std::function<void()>& check,
+                       const WallClock& now) {
+  const Patience patience;
+  std::vector<Entry> files = list(source);
   const auto start = std::chrono::floor<std::chrono::seconds>(now());
   std::random_device random;
   const std::string prefix =
       fmt::format("{}{}-{:08x}{:08x}", kPrefixStart, start.time_since_epoch().count(), random(), random());
   std::erase_if(files, [](const Entry& entry) { return entry.kind != Kind::kFile; });
   Pointer before;
+  bool may_be_current = false;  // A write that fails may have taken effect, and then the prefix must stay.
   try {
     upload_files(source, files, directory / prefix);
-    before = read_pointer(directory).value_or(Pointer{});
-    if (now() - start > kLongestUpload)
-      throw Error(ErrorCode::kIo, "the upload took more than 12 hours, so it was discarded", directory.string());
+    change_file(directory / kPointerObject, [&] {
+      may_be_current = false;
+      before = read_pointer(directory).value_or(Pointer{});
+      if (check) check();
+      if (now() - start > kLongestUpload)
+        throw Error(ErrorCode::kIo, "the upload took more than 12 hours, so it was discarded", directory.string());
+      may_be_current = true;
+      return fmt::format("{}\n{}\n", prefix, before.current);
+    });
   } catch (const Error&) {
-    clean_up([&] { remove_tree(directory / prefix); });
+    if (!may_be_current) ignoring_errors([&] { remove_tree(directory / prefix); });
     throw;
   }
-  // If this fails, the pointer may have been replaced all the same, so the prefix must stay.
-  write_file(directory / kPointerObject, fmt::format("{}\n{}\n", prefix, before.current));
-  clean_up([&] {
+  ignoring_errors([&] {  // A later writer removes what is left.
     for (const Entry& entry : list(directory)) {
       const auto began = start_of_prefix(entry.name);
       const bool is_old = began && (entry.name == before.previous || start - *began > kAbandonedAfter);
@@ -145,6 +144,21 @@ void publish_files(const Location& source, std::vector<Entry> files, const Locat
       if ((is_old && entry.name != before.current) || is_hidden) remove_tree(directory / entry.name);
     }
   });
+}
+
+void remove_abandoned_uploads(const Location& directory) {
+  for (const Entry& entry : list(directory)) {
+    const auto began = start_of_prefix(entry.name);
+    if (began && std::chrono::system_clock::now() - *began > kAbandonedAfter) remove_tree(directory / entry.name);
+  }
+}
+
+bool is_published(const Location& directory) {
+  return is_file(directory / kPointerObject);
+}
+
+void remove_pointer(const Location& directory) {
+  remove_tree(directory / kPointerObject);
 }
 
 Location folder_to_keep(const Location& directory) {
@@ -163,7 +177,7 @@ bool is_published_name(std::string_view name) {
 }
 
 void unpublish_directory(const Location& directory, std::span<const std::string_view> names) {
-  remove_tree(directory / kPointerObject);
+  remove_pointer(directory);
   for (const Entry& entry : list(directory)) {
     if (start_of_prefix(entry.name) || std::ranges::count(names, entry.name) > 0) remove_tree(directory / entry.name);
   }
@@ -176,7 +190,7 @@ void link_directory(const Location& contents, const Location& directory) {
 void remove_directory(const Location& directory) {
   if (!is_remote(directory)) return remove_tree(directory);
   const Location contents = contents_of(directory);
-  remove_tree(directory / kPointerObject);
+  remove_pointer(directory);
   remove_tree(directory);
   if (contents != directory) remove_tree(contents);
 }

@@ -4,9 +4,9 @@
 //   DIRECTORY/data-SECONDS-RANDOM/  the files of one writer, which never change
 //
 // A writer uploads to a new prefix and then replaces the pointer, so the pointer always names complete files. Writers
-// take no lock, and the last one wins. A prefix is removed only if it can no longer become current: either a pointer
-// has named it as the previous one, or it is older than any upload is allowed to take. The previous prefix is kept for
-// readers that still have it open.
+// take no lock, but replace the pointer only if it is unchanged since their last check. A prefix is removed only if it
+// can no longer become current: either a pointer has named it as the previous one, or it is older than any upload is
+// allowed to take. The previous prefix is kept for readers that still have it open.
 #pragma once
 
 #include <chrono>
@@ -35,13 +35,16 @@ namespace concerto::storage {
                                               std::span<const std::string_view> names);
 
 using WallClock = std::function<std::chrono::system_clock::time_point()>;
-/// Makes the files of `source`, which may be remote too, the contents of the remote `directory`.
+/// Makes the files of `source`, which may be remote too, the contents of the remote `directory`. After the upload,
+/// `check` may throw an Error to call this off. No other writer comes between its last call and the switch.
 void publish_directory(const std::filesystem::path& source, const std::filesystem::path& directory,
-                       const WallClock& now = std::chrono::system_clock::now);
-
-/// The same for files of `source` that were listed before. It fails if one of them has disappeared since.
-void publish_files(const std::filesystem::path& source, std::vector<Entry> files,
-                   const std::filesystem::path& directory, const WallClock& now = std::chrono::system_clock::now);
+                       const std::function<void()>& check = {}, const WallClock& now = std::chrono::system_clock::now);
+/// Removes the prefixes of a directory without a pointer that are too old to be published.
+void remove_abandoned_uploads(const std::filesystem::path& directory);
+/// Whether the directory has a pointer.
+[[nodiscard]] bool is_published(const std::filesystem::path& directory);
+/// Removes only the pointer, which `link_directory` can restore.
+void remove_pointer(const std::filesystem::path& directory);
 
 /// Makes a new local directory for output that could not be uploaded. No later run removes it.
 [[nodiscard]] std::filesystem::path folder_to_keep(const std::filesystem::path& directory);

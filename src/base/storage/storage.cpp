@@ -2,7 +2,7 @@
 #include "base/storage/storage.hpp"
 
 #include <algorithm>
-#include <atomic>
+#include <array>
 #include <system_error>
 
 #include <fmt/format.h>
@@ -11,27 +11,21 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
 
-#include "base/storage/arrow_module.hpp"
+#include "base/storage/listing_cache.hpp"
+#include "base/storage/object_writing.hpp"
 
 namespace concerto::storage {
 namespace {
 
-std::atomic<ObjectStore*> substituted_store = nullptr;  // NOLINT(*-non-const-global-variables): set by tests only
-
-ObjectStore& store_of(const std::filesystem::path& address) {
-  const std::string_view key = std::string_view(address.native()).substr(address.native().find(':') + 3);
-  if (key.substr(0, key.find('/')).find_first_of(":@") != std::string_view::npos) {
-    throw Error(ErrorCode::kBadInput,
-                "an address cannot contain credentials or a host; write s3://BUCKET/KEY, and set AWS_ACCESS_KEY_ID, "
-                "AWS_SECRET_ACCESS_KEY and AWS_ENDPOINT_URL",
-                "s3://...");
-  }
-  ObjectStore* const substitute = substituted_store;
-  return substitute != nullptr ? *substitute : arrow_module(address.string()).s3();
-}
-
-std::string address_of(const std::filesystem::path& path) {
-  return normal(path).string();
+/// The length of "SCHEME://", or 0. Python's pathlib and Hadoop also write well-known schemes with one slash.
+std::size_t scheme_length(std::string_view path) noexcept {
+  constexpr std::string_view kLetters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789+-";
+  constexpr std::array<std::string_view, 12> kWellKnown = {"abfs", "abfss", "dbfs", "file", "gs",   "hdfs",
+                                                           "http", "https", "s3",   "s3a",  "wasb", "wasbs"};
+  const std::string_view scheme = path.substr(0, path.find_first_not_of(kLetters));
+  path.remove_prefix(scheme.size());
+  if (!scheme.empty() && path.starts_with("://")) return scheme.size() + 3;
+  return path.starts_with(":/") && std::ranges::count(kWellKnown, scheme) > 0 ? scheme.size() + 2 : 0;
 }
 
 class LocalFile final : public Readable {
@@ -57,18 +51,42 @@ std::vector<Entry> list_local(const std::filesystem::path& directory, Iterator a
 }  // namespace
 
 bool is_remote(const std::filesystem::path& path) noexcept {
-  return path.native().starts_with("s3://") || path.native().starts_with("s3a://");
+  return scheme_length(path.native()) > 0;
 }
 
 void require_local(const std::filesystem::path& path, std::string_view what, std::string_view remedy) {
-  if (is_remote(path)) throw Error(ErrorCode::kUnsupported, fmt::format("{} on S3; {}", what, remedy), path.string());
+  if (is_remote(path))
+    throw Error(ErrorCode::kUnsupported, fmt::format("{} on S3; {}", what, remedy), address_of(path));
 }
 
 std::filesystem::path normal(const std::filesystem::path& path) {
-  const std::size_t scheme = is_remote(path) ? path.native().find(':') + 3 : 0;
-  std::filesystem::path rest = std::filesystem::path(path.native().substr(scheme)).lexically_normal();
+  const std::string scheme = path.native().substr(0, scheme_length(path.native()));
+  std::filesystem::path rest = std::filesystem::path(path.native().substr(scheme.size())).lexically_normal();
   if (!rest.has_filename()) rest = rest.parent_path();
-  return (scheme == 0 ? "" : "s3://") + rest.native();
+  return (scheme == "s3a://" ? "s3://" : scheme) + rest.native();
+}
+
+std::string address_of(const std::filesystem::path& path) {
+  std::string address = normal(path).string();
+  const std::string scheme = address.substr(0, scheme_length(address));
+  const std::string bucket = address.substr(scheme.size(), address.find('/', scheme.size()) - scheme.size());
+  const bool may_have_secret = bucket.find_first_of(":@") != std::string::npos;
+  if (scheme != "s3://") {
+    throw Error(
+        ErrorCode::kUnsupported,
+        fmt::format("addresses that begin with {} are not supported; use s3://BUCKET/KEY, or the path of a local "
+                    "or mounted folder",
+                    scheme),
+        may_have_secret ? scheme + "..." : address.substr(0, address.find('?')));
+  }
+  if (may_have_secret) {
+    throw Error(ErrorCode::kBadInput,
+                "an address cannot contain credentials or a host; write s3://BUCKET/KEY, and set AWS_ACCESS_KEY_ID, "
+                "AWS_SECRET_ACCESS_KEY and AWS_ENDPOINT_URL",
+                "s3://...");
+  }
+  if (bucket.empty()) throw Error(ErrorCode::kBadInput, "no bucket is named; write s3://BUCKET/KEY", address);
+  return address;
 }
 
 std::filesystem::path folder_beside(const std::filesystem::path& path) {
@@ -81,7 +99,7 @@ std::filesystem::path folder_beside(const std::filesystem::path& path) {
 }
 
 Entry status(const std::filesystem::path& path) {
-  if (is_remote(path)) return store_of(path).status(address_of(path));
+  if (is_remote(path)) return remote_status(address_of(path));
   constexpr std::int64_t kNanoseconds = 1'000'000'000;
   struct stat facts {};
   if (::stat(path.c_str(), &facts) != 0) return {};
@@ -91,8 +109,7 @@ Entry status(const std::filesystem::path& path) {
 }
 
 bool is_file(const std::filesystem::path& path) {
-  // Opening takes one request, whereas the status of a missing object takes three.
-  return is_remote(path) ? store_of(path).open(address_of(path)) != nullptr : storage::status(path).kind == Kind::kFile;
+  return (is_remote(path) ? object_status(address_of(path)) : storage::status(path)).kind == Kind::kFile;
 }
 
 bool is_folder(const std::filesystem::path& path) {
@@ -107,7 +124,7 @@ std::vector<Entry> list(const std::filesystem::path& directory, bool is_recursiv
   std::vector<Entry> entries;
   std::error_code error;
   if (is_remote(directory)) {
-    entries = store_of(directory).list(address_of(directory), is_recursive);
+    entries = remote_entries(address_of(directory), is_recursive);
   } else if (is_recursive) {
     constexpr auto kFollow = std::filesystem::directory_options::follow_directory_symlink;
     entries = list_local(directory, std::filesystem::recursive_directory_iterator(directory, kFollow, error), error);
@@ -122,24 +139,16 @@ std::vector<Entry> list(const std::filesystem::path& directory, bool is_recursiv
 
 std::shared_ptr<const Readable> open_readable(const std::filesystem::path& path) {
   if (!is_remote(path)) return std::make_shared<LocalFile>(path);
-  std::shared_ptr<const Readable> object = store_of(path).open(address_of(path));
+  std::shared_ptr<const Readable> object = open_object(address_of(path));
   if (!object) throw Error(ErrorCode::kIo, "cannot open: no such object", path.string());
   return object;
 }
 
-std::shared_ptr<Upload> upload_to(const std::filesystem::path& address) {
-  return store_of(address).create(address_of(address));
-}
-
 void remove_tree(const std::filesystem::path& path) {
-  if (is_remote(path)) return store_of(path).remove(address_of(path));
+  if (is_remote(path)) return remove_objects(address_of(path));
   std::error_code error;
   std::filesystem::remove_all(path, error);
   if (error) throw Error(ErrorCode::kIo, "cannot remove: " + error.message(), path.string());
-}
-
-void substitute_object_store(ObjectStore* store) noexcept {
-  substituted_store = store;
 }
 
 }  // namespace concerto::storage

@@ -14,6 +14,7 @@
 
 namespace concerto::storage {
 
+/// Whether the path is an address. Any use of one whose scheme is not s3 or s3a throws Error{kUnsupported}.
 [[nodiscard]] bool is_remote(const std::filesystem::path& path) noexcept;
 /// Throws Error{kUnsupported} if the path is in an object store. `what` is the subject of the message.
 void require_local(const std::filesystem::path& path, std::string_view what, std::string_view remedy);
@@ -21,6 +22,8 @@ void require_local(const std::filesystem::path& path, std::string_view what, std
 /// Removes dots, repeated slashes and a final slash, but keeps the two slashes of "s3://". Spark's
 /// "s3a://" becomes "s3://".
 [[nodiscard]] std::filesystem::path normal(const std::filesystem::path& path);
+/// The normal form of a remote path. Throws Error unless it is a valid S3 address.
+[[nodiscard]] std::string address_of(const std::filesystem::path& path);
 /// The local directory for files that belong beside `path`: its parent, or the temporary directory if it is remote.
 [[nodiscard]] std::filesystem::path folder_beside(const std::filesystem::path& path);
 
@@ -35,12 +38,8 @@ void require_local(const std::filesystem::path& path, std::string_view what, std
 
 /// Opens a file or an object. Throws Error{kIo} if it is missing.
 [[nodiscard]] std::shared_ptr<const Readable> open_readable(const std::filesystem::path& path);
-/// Starts writing an object.
-[[nodiscard]] std::shared_ptr<Upload> upload_to(const std::filesystem::path& address);
+
 /// Removes a file or a directory with its contents, if it exists. Throws Error{kIo}.
 void remove_tree(const std::filesystem::path& path);
-
-/// Lets tests answer all s3:// addresses with their own store. Null restores S3.
-void substitute_object_store(ObjectStore* store) noexcept;
 
 }  // namespace concerto::storage

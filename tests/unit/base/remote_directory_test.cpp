@@ -1,9 +1,8 @@
 // A seeded simulation of writers that replace one remote directory, interrupt each other and die.
 #include "base/storage/remote_directory.hpp"
 
-#include <cstring>
 #include <functional>
-#include <map>
+#include <future>
 #include <random>
 #include <string>
 #include <vector>
@@ -13,85 +12,20 @@
 #include "concerto/base/error.hpp"
 
 #include "base/storage/storage.hpp"
+#include "support/memory_store.hpp"
 
 namespace concerto::storage {
 namespace {
 
-/// Calls `before_request` before each request takes effect.
-class MemoryStore final : public ObjectStore {
- public:
-  MemoryStore() { substitute_object_store(this); }
-  ~MemoryStore() override { substitute_object_store(nullptr); }
-  MemoryStore(const MemoryStore&) = delete;
-  MemoryStore& operator=(const MemoryStore&) = delete;
-
-  Entry status(const std::string& address) override {
-    if (objects.contains(address)) return {"", Kind::kFile, objects[address].size()};
-    return {"", list(address, false).empty() ? Kind::kNone : Kind::kDirectory};
-  }
-  std::vector<Entry> list(const std::string& address, bool /*is_recursive*/) override {
-    before_request();
-    std::vector<Entry> entries;
-    for (const auto& [key, content] : objects) {
-      if (!key.starts_with(address + "/")) continue;
-      const std::string rest = key.substr(address.size() + 1);
-      const std::string name = rest.substr(0, rest.find('/'));
-      if (entries.empty() || entries.back().name != name)
-        entries.push_back({name, name == rest ? Kind::kFile : Kind::kDirectory, content.size()});
-    }
-    return entries;
-  }
-  std::shared_ptr<const Readable> open(const std::string& address) override {
-    before_request();
-    return objects.contains(address) ? std::make_shared<Object>(objects[address]) : nullptr;
-  }
-  std::shared_ptr<Upload> create(const std::string& address) override { return std::make_shared<Put>(*this, address); }
-  void remove(const std::string& address) override {
-    std::vector<std::string> keys;
-    for (const auto& [key, content] : objects) {
-      if (key == address || key.starts_with(address + "/")) keys.push_back(key);
-    }
-    for (const std::string& key : keys) {
-      before_request();
-      objects.erase(key);
-    }
-  }
-
-  std::map<std::string, std::string> objects;
-  std::function<void()> before_request = [] {};
-
- private:
-  struct Object final : Readable {
-    explicit Object(std::string text) : content(std::move(text)) {}
-    [[nodiscard]] std::uint64_t size() const override { return content.size(); }
-    void read_at(std::uint64_t offset, std::span<std::byte> bytes) const override {
-      std::memcpy(bytes.data(), content.data() + offset, bytes.size());
-    }
-    std::string content;
-  };
-  struct Put final : Upload {
-    Put(MemoryStore& to, std::string key) : store(&to), address(std::move(key)) {}
-    void write(std::span<const std::byte> bytes) override {
-      content.append(reinterpret_cast<const char*>(bytes.data()), bytes.size());
-    }
-    void finish() override {
-      store->before_request();
-      store->objects[address] = content;
-    }
-    MemoryStore* store;
-    std::string address;
-    std::string content;
-  };
-};
-
 class RemoteDirectory : public testing::Test {
  protected:
-  struct Killed {};
-
   void publish(int writer) {
     const std::string source = "s3://b/source" + std::to_string(writer);
     for (const char* name : {"/a", "/b", "/c"}) store_.objects[source + name] = std::to_string(writer);
-    publish_directory(source, "s3://b/model", [this] { return now_; });
+    // Each writer has a thread, because a thread remembers listings.
+    std::async(std::launch::async, [&] {
+      publish_directory(source, "s3://b/model", {}, [this] { return now_; });
+    }).get();
   }
 
   /// The writer whose files are current, or -1 if there is none. All files must be there, and come from that writer.
@@ -116,27 +50,27 @@ TEST_F(RemoteDirectory, ThePointerAlwaysNamesOneWritersCompleteFiles) {
     std::mt19937 random(seed);
     int writers = 0;
     int depth = 0;
+    std::array<bool, 4> is_killed{};
     const auto run_writer = [&] {
-      ++depth;
+      is_killed[++depth] = false;
       try {
         publish(writers++);
-      } catch (const Killed&) {
-        (void)current_writer();
+
       } catch (const Error& error) {
         EXPECT_EQ(error.code(), ErrorCode::kIo);
       }
       --depth;
     };
-    store_.before_request = [&] {
+    store_.before_request = [&](const std::string&) {
       (void)current_writer();
       const auto event = random() % 40;
-      if (event == 0) throw Killed{};
-      if (event == 1) throw Error(ErrorCode::kIo, "the request failed");
+      if (event == 0) is_killed[depth] = true;
+      if (is_killed[depth] || event == 1) throw Error(ErrorCode::kIo, "the request failed");
       for (unsigned others = 0; event < 5 && depth < 3 && others < event; ++others) run_writer();
     };
     for (int round = 0; round < 4; ++round, now_ += std::chrono::hours(random() % 30)) run_writer();
 
-    store_.before_request = [] {};
+    store_.before_request = [](const std::string&) {};
     now_ += std::chrono::hours(25);
     publish(writers);
     EXPECT_EQ(current_writer(), writers);
@@ -147,7 +81,7 @@ TEST_F(RemoteDirectory, ThePointerAlwaysNamesOneWritersCompleteFiles) {
 TEST_F(RemoteDirectory, AnUploadThatOthersMayHaveRemovedIsNotPublished) {
   publish(0);
   int requests = 0;
-  store_.before_request = [&] {
+  store_.before_request = [&](const std::string&) {
     if (++requests != 5) return;
     now_ += std::chrono::hours(25);
     publish(2);
@@ -158,9 +92,10 @@ TEST_F(RemoteDirectory, AnUploadThatOthersMayHaveRemovedIsNotPublished) {
 
 TEST_F(RemoteDirectory, ACopyOfFilesThatAreBeingRemovedIsNotPublished) {
   publish(0);
-  const std::vector<Entry> files = list("s3://b/source0");
-  store_.objects.erase("s3://b/source0/b");
-  EXPECT_THROW(publish_files("s3://b/source0", files, "s3://b/model"), Error);
+  store_.before_request = [&](const std::string& address) {
+    if (address.ends_with("/a")) store_.objects.erase("s3://b/source1/b");
+  };
+  EXPECT_THROW(publish(1), Error);
   EXPECT_EQ(current_writer(), 0);
 }
 

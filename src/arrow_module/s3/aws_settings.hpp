@@ -1,4 +1,4 @@
-// The AWS settings that Arrow does not look up by itself. The AWS SDK inside Arrow finds the credentials.
+// The AWS settings other than the credentials.
 #pragma once
 
 #include <string>
@@ -11,6 +11,9 @@ struct AwsSettings {
   std::string endpoint;     ///< a URL
   std::string authorities;  ///< a file of trusted certificates
 };
+
+/// Returns the first of these environment variables that is not empty.
+[[nodiscard]] std::string first_variable(std::initializer_list<const char*> names, const std::string& otherwise);
 
 /// Variables take precedence over the profile in the configuration file.
 [[nodiscard]] AwsSettings read_aws_settings();

@@ -1,5 +1,5 @@
 // Reads the AWS variables, and the profile in the AWS configuration file.
-#include "arrow_module/aws_settings.hpp"
+#include "arrow_module/s3/aws_settings.hpp"
 
 #include <cstdlib>
 #include <filesystem>
@@ -10,13 +10,6 @@
 
 namespace concerto::arrow_module {
 namespace {
-
-std::string first_variable(std::initializer_list<const char*> names, const std::string& otherwise) {
-  for (const char* const name : names) {
-    if (const char* const value = std::getenv(name); value != nullptr && *value != '\0') return value;
-  }
-  return otherwise;
-}
 
 std::string without_blanks(std::string_view text) {
   const std::size_t first = text.find_first_not_of(" \t\r");
@@ -44,7 +37,7 @@ std::map<std::string, std::string> read_section(const std::string& file, const s
   return values;
 }
 
-/// The libraries of a pyarrow wheel do not know where this system keeps its certificates.
+/// The libcurl of a wheel does not know where this system keeps its certificates.
 std::string system_authorities() {
   for (const char* const file : {"/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"}) {
     if (std::error_code unknown; std::filesystem::exists(file, unknown)) return file;
@@ -53,6 +46,13 @@ std::string system_authorities() {
 }
 
 }  // namespace
+
+std::string first_variable(std::initializer_list<const char*> names, const std::string& otherwise) {
+  for (const char* const name : names) {
+    if (const char* const value = std::getenv(name); value != nullptr && *value != '\0') return value;
+  }
+  return otherwise;
+}
 
 AwsSettings read_aws_settings() {
   const std::string file = first_variable({"AWS_CONFIG_FILE"}, first_variable({"HOME"}, "") + "/.aws/config");

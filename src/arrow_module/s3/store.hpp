@@ -1,4 +1,4 @@
-// S3 and compatible stores, through Arrow's file system.
+// S3 as an object store.
 #pragma once
 
 #include "base/storage/object_store.hpp"

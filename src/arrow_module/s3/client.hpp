@@ -1,0 +1,36 @@
+// Sends signed requests to S3 over connections that stay open.
+#pragma once
+
+#include <cstddef>
+#include <span>
+#include <string>
+#include <string_view>
+
+#include "arrow_module/s3/signing.hpp"
+
+namespace concerto::arrow_module {
+
+struct Request {
+  std::string method;
+  std::string address;  ///< s3://BUCKET/KEY
+  Fields query{};
+  Fields headers{};
+  std::string_view body{};
+  std::span<std::byte> into{};  ///< If not empty, this receives the body of a successful response.
+  bool is_for_bucket = false;   ///< The key is then left out of the path.
+};
+
+struct Response {
+  long status = 0;
+  Fields headers;  ///< with names in lower case
+  std::string body;
+  std::size_t received = 0;  ///< the bytes in Request::into
+};
+
+/// Thread-safe. Throws storage::TemporaryError if no complete response arrives.
+[[nodiscard]] Response send(const Request& request);
+
+[[nodiscard]] std::string key_of(const std::string& address);
+[[nodiscard]] std::string url_decoded(std::string text);
+
+}  // namespace concerto::arrow_module

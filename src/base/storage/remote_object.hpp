@@ -1,0 +1,35 @@
+// Reading one version of an object.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "base/storage/object_store.hpp"
+
+namespace concerto::storage {
+
+class RemoteObject final : public Readable {
+ public:
+  static constexpr std::size_t kUsualHeadBytes = std::size_t{1} << 16U;
+  /// A longer read is divided into concurrent requests.
+  static constexpr std::size_t kMostBytesOfOneRequest = std::size_t{12} << 20U;
+
+  /// One request finds out whether the object exists, and fetches its first `head_bytes`, which are kept.
+  explicit RemoteObject(std::string address, std::size_t head_bytes = kUsualHeadBytes);
+
+  [[nodiscard]] const Entry& entry() const noexcept { return entry_; }
+  [[nodiscard]] std::size_t kept_bytes() const noexcept { return head_.size(); }
+  [[nodiscard]] std::uint64_t size() const override { return entry_.size; }
+  /// Throws `replaced_while_read` rather than return bytes of another version.
+  void read_at(std::uint64_t offset, std::span<std::byte> bytes) const override;
+
+ private:
+  std::string address_;
+  std::vector<std::byte> head_;
+  Entry entry_;
+};
+
+[[nodiscard]] bool is_same_version(const Entry& one, const Entry& other);
+[[nodiscard]] Error replaced_while_read(const std::string& address);
+
+}  // namespace concerto::storage

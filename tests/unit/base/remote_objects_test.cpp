@@ -1,0 +1,133 @@
+// Reading, listing and writing objects, on a store in memory.
+#include <future>
+#include <random>
+#include <string>
+#include <vector>
+
+#include <gtest/gtest.h>
+
+#include "concerto/base/file.hpp"
+
+#include "base/storage/listing_cache.hpp"
+#include "base/storage/object_writing.hpp"
+#include "base/storage/storage.hpp"
+#include "support/memory_store.hpp"
+
+namespace concerto::storage {
+namespace {
+
+std::string random_content(std::size_t size) {
+  std::minstd_rand random(static_cast<unsigned>(size));
+  std::string content(size, '\0');
+  for (char& byte : content) byte = static_cast<char>(random());
+  return content;
+}
+
+TEST(RemoteObjects, PartsGrowSoThatAnObjectCanExceedTheirNumberTimesTheFirstSize) {
+  MemoryStore store;
+  store.own_limits.first_part_bytes = 1;  // One byte stands for 10 MiB, so the last size stands for 5 TB.
+  for (const std::size_t size : {0, 1, 2, 4, 5, 10'001, 500'000}) {
+    write_file("s3://b/large", random_content(size));
+    EXPECT_TRUE(read_file("s3://b/large") == random_content(size)) << size;
+  }
+  upload_to("s3://b/unfinished")->write(std::as_bytes(std::span("more than four parts")));
+  require_writable("s3://b/model", Kind::kDirectory);
+  EXPECT_EQ(store.objects.size(), 1U);
+  EXPECT_TRUE(store.uploads.empty());
+}
+
+TEST(RemoteObjects, LongReadsAreDividedAndStayOnOneVersion) {
+  MemoryStore store;
+  std::string& content = store.objects["s3://b/a"] = random_content(13'000'000);
+  EXPECT_TRUE(read_file("s3://b/a") == content);
+  int requests = 0;
+  store.before_request = [&](const std::string&) {
+    if (++requests == 3) content.replace(0, 7, "changed");
+  };
+  EXPECT_THROW((void)read_file("s3://b/a"), Error);
+}
+
+TEST(RemoteObjects, APinnedObjectIsTheListedVersionOnEveryThread) {
+  MemoryStore store;
+  store.objects = {{"s3://b/t/a", "old"}, {"s3://b/t/b", "old"}};
+  const auto read_elsewhere = [] {
+    return std::async(std::launch::async, [] { return read_file("s3://b/t/b"); }).get();
+  };
+  {
+    const ListingCache listings;
+    (void)list("s3://b/t");
+    pin_objects(std::vector<std::filesystem::path>{"s3://b/t/a", "s3://b/t/b"});
+    EXPECT_EQ(read_file("s3://b/t/a"), "old");
+    store.objects = {{"s3://b/t/a", "new"}, {"s3://b/t/b", "new"}};
+    EXPECT_EQ(read_file("s3://b/t/a"), "old");
+    EXPECT_THROW(read_elsewhere(), Error);
+    EXPECT_THROW((void)read_file("s3://b/t/b"), Error);
+  }
+  EXPECT_EQ(read_elsewhere(), "new");
+}
+
+TEST(RemoteObjects, TheCacheChangesNoAnswer) {
+  for (unsigned seed = 0; seed < 100; ++seed) {
+    const auto answers = [seed](std::size_t page_size) {
+      MemoryStore store;
+      store.page_size = page_size;
+      std::mt19937 random(seed);
+      const auto any_path = [&] {
+        std::string path = "s3://b";
+        for (auto depth = 1 + random() % 3; depth > 0; --depth) path += std::array{"/a", "/a.b", "/a0"}[random() % 3];
+        return path;
+      };
+      for (int k = 0; k < 12; ++k) {
+        const std::string path = any_path();
+        store.objects[path + (k < 2 ? "/" : "")] = k < 4 ? "" : "text";
+      }
+      std::string said;
+      for (int k = 0; k < 40; ++k) {
+        const std::string path = any_path();
+        const auto action = random() % 20;
+        if (action == 0) write_file(path, "new text");
+        if (action == 1) remove_tree(path);
+        for (const Entry& entry : action < 10 ? std::vector{storage::status(path)} : list(path, action < 15))
+          said += entry.name + ' ' + std::to_string(static_cast<int>(entry.kind)) + ' ' + entry.tag + '\n';
+      }
+      return said;
+    };
+    const std::string expected = answers(1000);
+    const ListingCache listings;
+    EXPECT_EQ(answers(1 + seed % 5), expected) << seed;
+  }
+}
+
+TEST(RemoteObjects, FinishedWorkOutlastsMinutesOfThrottling) {
+  MemoryStore store;
+  int refusals = 80;  // The pauses between them add up to at least four minutes.
+  store.before_request = [&](const std::string&) {
+    if (refusals-- > 0) throw TemporaryError(ErrorCode::kIo, "SlowDown");
+  };
+  EXPECT_THROW(write_file("s3://b/a", "text"), Error);
+  const Patience patience;
+  refusals = 80;
+  write_file("s3://b/a", "text");
+  EXPECT_EQ(store.objects["s3://b/a"], "text");
+  refusals = 1000;
+  EXPECT_THROW(write_file("s3://b/a", "text"), Error);
+  refusals = 80;
+  EXPECT_THROW(remove_tree("s3://b/a"), Error) << "a clean-up does not wait that long again";
+}
+
+TEST(RemoteObjects, OtherSchemesAreRejectedWithoutTheirSecrets) {
+  for (const char* path :
+       {"gs://b/a", "abfss://me:secret@b/a", "https://b/a?secret", "dbfs:/a", "s3:/b/a", "S3://b/a"}) {
+    try {
+      write_file(path, "text");
+      ADD_FAILURE() << path;
+    } catch (const Error& error) {
+      EXPECT_EQ(error.code(), ErrorCode::kUnsupported) << path;
+      EXPECT_EQ(std::string(error.what()).find("secret"), std::string::npos) << path;
+    }
+  }
+  for (const char* path : {"run:/a", "./gs://b", "12:30/a", "a/b://c"}) EXPECT_FALSE(is_remote(path)) << path;
+}
+
+}  // namespace
+}  // namespace concerto::storage
