@@ -14,6 +14,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/data/reader.hpp"
 
+#include "base/storage/listing_cache.hpp"
 #include "base/storage/storage.hpp"
 #include "data/text/text_fields.hpp"
 
@@ -40,7 +41,18 @@ bool has_wildcard(const std::string& text) {
 std::string name_of_table(const fs::path& file) {
   constexpr std::size_t kShortestRandom = 32;
   std::string name = file.filename().string();
-  if (name.starts_with("part-")) return "part-";
+  std::string shape = name;
+  std::ranges::replace_if(
+      shape, [](char character) { return character >= '0' && character <= '9'; }, '0');
+  // Several programs may have inserted into one table, so all their names count as alike.
+  for (const char* const pattern : {"part-*",     // Spark
+                                    "000000_0*",  // Hive, which appends _copy_1 for a second insert
+                                    "00000000_000000_00000_?????_*"}) {  // Athena and Trino
+    if (::fnmatch(pattern, shape.c_str(), 0) == 0) return "part-";
+  }
+  const std::size_t stem = std::min(name.find('.'), name.size());
+  if (name.starts_with('0') && name.find_first_not_of("0123456789abcdef") >= stem)
+    name.erase(0, stem);  // polars counts in hexadecimal.
   for (std::size_t begin = 0; begin < name.size(); ++begin) {
     const std::size_t end = std::min(name.find_first_not_of("0123456789abcdef-", begin), name.size());
     if (end - begin >= kShortestRandom) name.erase(begin, end - begin);
@@ -156,6 +168,12 @@ class PartFinder {
                    const std::vector<Partition>& partitions) {
     const std::vector<storage::Entry> entries = storage::list(folder.empty() ? "." : folder);
     refuse_table_format(entries, folder);
+    // Unless few folders match, one listing of the tree takes fewer requests than a listing of each.
+    const auto is_match = [&](const storage::Entry& entry) {
+      return entry.kind == storage::Kind::kDirectory && matches(names.front(), entry.name);
+    };
+    if (storage::is_remote(folder) && std::ranges::count_if(entries, is_match) > 8 + std::ssize(entries) / 4)
+      (void)storage::list(folder, true);
     for (const storage::Entry& entry : entries) {
       if (is_left_out(entry.name, entry.kind == storage::Kind::kDirectory) || !matches(names.front(), entry.name))
         continue;
@@ -217,6 +235,16 @@ std::vector<PartFile> matches_of(const fs::path& pattern) {
   return std::move(finder).finish("no file matches the pattern");
 }
 
+std::vector<PartFile> find_parts(const fs::path& path) {
+  const storage::Entry entry = storage::status(path);
+  if (entry.kind == storage::Kind::kNone && has_wildcard(path.string())) return matches_of(path);
+  if (entry.kind != storage::Kind::kDirectory) return {{path, entry.size, entry.modified_ns}};
+  refuse_partition_of_table_format(path);
+  PartFinder finder(path);
+  finder.add_folder(path, {});
+  return std::move(finder).finish("the directory contains no part files");
+}
+
 }  // namespace
 
 std::vector<std::string> names_of(const std::vector<Partition>& partitions) {
@@ -227,13 +255,12 @@ std::vector<std::string> names_of(const std::vector<Partition>& partitions) {
 }
 
 std::vector<PartFile> files_of(const fs::path& path) {
-  const storage::Entry entry = storage::status(path);
-  if (entry.kind == storage::Kind::kNone && has_wildcard(path.string())) return matches_of(path);
-  if (entry.kind != storage::Kind::kDirectory) return {{path, entry.size, entry.modified_ns}};
-  refuse_partition_of_table_format(path);
-  PartFinder finder(path);
-  finder.add_folder(path, {});
-  return std::move(finder).finish("the directory contains no part files");
+  const storage::ListingCache listings;
+  std::vector<PartFile> files = find_parts(path);
+  std::vector<fs::path> paths(files.size());
+  std::ranges::transform(files, paths.begin(), &PartFile::path);
+  storage::pin_objects(paths);
+  return files;
 }
 
 }  // namespace concerto::data
@@ -250,6 +277,7 @@ std::string why_no_parts(const std::filesystem::path& folder) {
     (void)data::files_of(folder);
     return {};
   } catch (const Error& error) {
+    if (storage::is_remote(folder) && error.code() == ErrorCode::kIo) throw;
     return error.message();
   }
 }
