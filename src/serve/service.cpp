@@ -11,6 +11,7 @@
 
 #include <fmt/format.h>
 
+#include "concerto/base/error.hpp"
 #include "concerto/comm/roles.hpp"
 #include "concerto/compute/backends.hpp"
 
@@ -362,6 +363,9 @@ class Service final : public HttpHandler {
       finish(call, response_of(refusal));
     } catch (const std::exception& error) {
       warn(fmt::format("a request failed: {}", error.what()));
+      if (const auto* const known = dynamic_cast<const Error*>(&error);
+          known != nullptr && known->code() == ErrorCode::kIo)
+        return finish(call, response_of({503, "unavailable", "the storage cannot be read; see the server's log"}));
       finish(call, response_of({500, "failed", "internal server error; see the server's log"}));
     }
   }

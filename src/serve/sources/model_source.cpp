@@ -17,7 +17,9 @@
 #include "concerto/base/pages.hpp"
 #include "concerto/model/versions.hpp"
 
+#include "base/storage/listing_cache.hpp"
 #include "base/storage/remote_directory.hpp"
+#include "base/storage/requests.hpp"
 #include "base/storage/storage.hpp"
 #include "recommend/lists.hpp"
 #include "serve/views/model_views.hpp"
@@ -38,8 +40,25 @@ struct ModelPlace {
 };
 
 ModelPlace place_of_model(const std::filesystem::path& path) {
+  const storage::ListingCache listings;
   const std::filesystem::path folder = model_folder(path);
   return {folder, storage::identity_in(folder, "manifest.json")};
+}
+
+/// The pointers that decide which model a path on S3 means all lie in one folder, so one listing shows any change.
+std::filesystem::path folder_of_pointers(const std::filesystem::path& path) {
+  const ModelReference named = split_reference(path);
+  return named.version.empty() || named.version == "current" ? named.directory : model_folder(path);
+}
+
+/// Returns an empty string if the folder cannot be listed.
+std::string stamp_of_pointers(const std::filesystem::path& folder) {
+  std::string stamp;
+  storage::ignoring_errors([&] {
+    for (const storage::Entry& entry : storage::list(folder))
+      stamp += fmt::format("{} {}\n", entry.name, entry.modified_ns);
+  });
+  return stamp;
 }
 
 struct LoadedModel {
@@ -61,6 +80,10 @@ std::optional<std::int64_t> time_of_training(const Model& model) {
 class ModelSource final : public Source {
  public:
   explicit ModelSource(ModelSourceOptions options) : options_(std::move(options)) {
+    if (storage::is_remote(options_.model)) {
+      pointers_ = folder_of_pointers(options_.model);
+      settled_stamp_ = stamp_of_pointers(pointers_);
+    }
     take(load(options_.model, options_.cache_bytes));
     thread_ = std::jthread([this](const std::stop_token& stop) { watch(stop); });
   }
@@ -141,6 +164,7 @@ class ModelSource final : public Source {
 
   /// Who serves MODEL@VERSION serves no other.
   [[nodiscard]] ModelPlace place_of_version(const std::string& name) const {
+    const storage::ListingCache listings;
     if (has_versions(options_.model) && std::ranges::count(version_names(options_.model), name) > 0) {
       return place_of_model(version_folder(options_.model, name));
     }
@@ -205,11 +229,10 @@ class ModelSource final : public Source {
     is_unreadable_ = false;
   }
 
-  /// Files in an object store never change.
-  void check_files() {
+  void check_files(bool only_failed) {
     bool is_unreadable = false;
     try {
-      if (!storage::is_remote(options_.model)) current_.view->check_files();
+      current_.view->check_files(only_failed);
     } catch (const Error& error) {
       if (!is_unreadable_) options_.log.warn(fmt::format("the served model can no longer be read: {}", error.what()));
       is_unreadable = true;
@@ -220,9 +243,13 @@ class ModelSource final : public Source {
 
   /// Why the model that is served is not the one at the path; empty: it is.
   [[nodiscard]] std::string catch_up() {
-    check_files();
+    const std::string stamp = pointers_.empty() ? "" : stamp_of_pointers(pointers_);
+    const bool is_unchanged = !stamp.empty() && stamp == settled_stamp_;
+    check_files(is_unchanged && !is_unreadable_);
     const std::uint64_t rules = rules_;
-    if (is_at(current_.place) && current_.rules == rules && !is_unreadable_) return {};
+    const bool is_served = is_unchanged || is_at(current_.place);
+    settled_stamp_ = is_served ? stamp : "";
+    if (is_served && current_.rules == rules && !is_unreadable_) return {};
     if (std::exchange(tried_rules_, rules) == rules && failed_ && Clock::now() < retry_at_ && is_at(*failed_))
       return trouble_;
     {
@@ -269,7 +296,9 @@ class ModelSource final : public Source {
   CacheCounts counts_;
   NamedViews named_;
   std::atomic<std::uint64_t> rules_ = 0;
-  std::optional<ModelPlace> failed_;  ///< these four are the loading thread's
+  std::filesystem::path pointers_;    ///< Empty for a local model.
+  std::optional<ModelPlace> failed_;  ///< these five are the loading thread's
+  std::string settled_stamp_;         ///< The pointers as they were when they last named the served model.
   std::uint64_t tried_rules_ = 0;
   Clock::time_point retry_at_;
   bool was_encrypted_ = false;

@@ -98,9 +98,13 @@ class PagedView final : public FileView {
       auto segment = read_segment(s);
       if (s < room) held_.push_back(std::move(segment));
     }
-    for (std::uint64_t p = 0; p < count_of(Side::kUsers, reader_.piece_rows(Side::kUsers)); ++p) {
-      (void)reader_.rows(Side::kUsers, range_of(Side::kUsers, reader_.piece_rows(Side::kUsers), p));
-    }
+    constexpr std::uint64_t kMostCheckedBytes = std::uint64_t{128} << 20U;  // The empty row cache leaves room for them.
+    const RowIndex users = reader_.piece_rows(Side::kUsers);
+    const std::uint64_t step =
+        users * std::max<std::uint64_t>(
+                    std::min(kMostCheckedBytes, cache_bytes / 4) / FactorTable::bytes(catalog_->shape(users)), 1);
+    for (std::uint64_t p = 0; p < count_of(Side::kUsers, step); ++p)
+      (void)reader_.rows(Side::kUsers, range_of(Side::kUsers, step, p));
   }
 
   [[nodiscard]] FactorTable factors(Side side, std::span<const RowIndex> rows) const override {
@@ -137,15 +141,15 @@ class PagedView final : public FileView {
   }
 
   /// The last rows show a truncated file. Other damage is known once a request has met it.
-  void check_files() const override {
+  void check_files(bool only_failed) const override {
     for (const Side side : {Side::kUsers, Side::kItems}) {
       const RowIndex piece = reader_.piece_rows(side);
-      (void)reader_.rows(side, range_of(side, piece, count_of(side, piece) - 1));
+      if (!only_failed) (void)reader_.rows(side, range_of(side, piece, count_of(side, piece) - 1));
     }
     std::unique_lock lock(mutex_);
-    const auto failed = failed_;
+    const auto failed = std::exchange(failed_, std::nullopt);
     lock.unlock();
-    if (failed) (void)reader_.rows(failed->first, failed->second);
+    if (failed) (void)read_rows(failed->first, failed->second);
   }
 
  private:
@@ -200,7 +204,7 @@ class RuledView final : public View {
   void for_each_segment(const std::function<void(const Segment&)>& visit) const override {
     model_->for_each_segment(visit);
   }
-  void check_files() const override { model_->check_files(); }
+  void check_files(bool only_failed) const override { model_->check_files(only_failed); }
   [[nodiscard]] bool copies(std::size_t items) const noexcept override { return model_->copies(items); }
   [[nodiscard]] bool is_prepared() const noexcept override { return model_->is_prepared(); }
   [[nodiscard]] const Candidates& trained_part() const override { return model_->trained_part(); }

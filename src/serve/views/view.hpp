@@ -28,7 +28,8 @@ class View : public FactorSource {
   virtual void for_each_segment(const std::function<void(const Segment&)>& visit) const = 0;
 
   /// Throws the Error that requests would meet if the files that are read on demand have been damaged.
-  virtual void check_files() const {}
+  /// With `only_failed`, it only repeats the last read that failed, if there is one.
+  virtual void check_files(bool /*only_failed*/) const {}
 
   void for_each_part(const std::function<void(const Candidates&)>& visit) const final { for_each_segment(visit); }
   [[nodiscard]] std::unique_ptr<const Candidates> part_of(std::vector<RowIndex> items, FactorTable table) const final {
