@@ -17,6 +17,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/comm/run_keys.hpp"
 
+#include "base/storage/storage.hpp"
 #include "monitor/log/events.hpp"
 #include "process/error_lines.hpp"
 #include "process/line_buffer.hpp"
@@ -81,6 +82,7 @@ class Loop {
         err_(STDERR_FILENO),
         is_one_sink_(is_same_file(STDOUT_FILENO, STDERR_FILENO)) {
     if (options_.log_folder.empty()) return;
+    storage::require_local(options_.log_folder, "logs cannot be written", "name a local directory");
     std::error_code error;
     std::filesystem::create_directories(options_.log_folder, error);
     if (error) {

@@ -4,6 +4,7 @@
 
 #include "concerto/data/reader.hpp"
 
+#include "base/storage/listing_cache.hpp"
 #include "base/storage/storage.hpp"
 #include "data/bytes/file_source.hpp"
 #include "data/bytes/part_files.hpp"
@@ -45,6 +46,7 @@ std::uint64_t entries_in(std::string_view text) {
 }  // namespace
 
 std::uint64_t estimate_entries(const std::filesystem::path& path) {
+  const storage::ListingCache listings;
   std::vector<data::PartFile> files = data::files_of(path);
   if (data::are_parquet(files)) return data::ParquetTable(std::move(files)).estimate_rows();
   // Each look at a remote part takes several requests, so some parts stand for the others.

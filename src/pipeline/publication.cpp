@@ -12,6 +12,7 @@
 #include "concerto/model/model.hpp"
 
 #include "base/storage/remote_directory.hpp"
+#include "base/storage/requests.hpp"
 #include "base/storage/storage.hpp"
 #include "model/losses.hpp"
 #include "pipeline/evaluation.hpp"
@@ -148,6 +149,7 @@ ModelTarget unfinished_target(const OutputConfig& output) {
 
 Publication decide_publication(const OutputConfig& output, const TrainedFacts& facts, const TrainOptions& options,
                                bool was_terminated, const Compare& compare, const Log& log) {
+  const storage::Patience patience;
   Publication publication;
   publication.target = was_terminated ? unfinished_target(output) : ModelTarget(output.model, output.tag, true);
   publication.model = publication.target.reference();

@@ -14,6 +14,8 @@
 #include "concerto/model/model.hpp"
 #include "concerto/model/versions.hpp"
 
+#include "base/storage/listing_cache.hpp"
+#include "base/storage/object_writing.hpp"
 #include "base/storage/replacing.hpp"
 #include "base/storage/storage.hpp"
 #include "data/bytes/part_files.hpp"
@@ -46,6 +48,12 @@ bool lies_in(const fs::path& path, const fs::path& place) {
   return true;
 }
 
+void require_remote_target(const fs::path& path, storage::Kind kind, const std::string& what) {
+  if (!storage::is_remote(fs::path(storage::address_of(path)).parent_path()))
+    throw Error(ErrorCode::kBadInput, fmt::format("{} is a whole bucket; add a name to it", path.string()), what);
+  storage::require_writable(path, kind);
+}
+
 bool overlaps(const fs::path& output, const fs::path& input) {
   if (!is_glob(input)) return lies_in(output, input) || lies_in(input, output);
   return why_no_parts(input).empty() && std::ranges::any_of(data::files_of(input), [&](const data::PartFile& part) {
@@ -56,6 +64,7 @@ bool overlaps(const fs::path& output, const fs::path& input) {
 }  // namespace
 
 void require_data(const fs::path& path, const std::string& what) {
+  const storage::ListingCache listings;
   if (is_glob(path)) {
     if (const std::string problem = why_no_parts(path); !problem.empty())
       throw Error(ErrorCode::kBadInput, fmt::format("{}: {}", path.string(), problem), what);
@@ -77,6 +86,7 @@ bool means_model(const fs::path& path) {
 }
 
 void require_model(const fs::path& path, const std::string& what) {
+  const storage::ListingCache listings;
   const ModelReference named = split_reference(path);
   if (has_versions(named.directory) || (!named.version.empty() && is_model(named.directory))) {
     try {
@@ -91,11 +101,7 @@ void require_model(const fs::path& path, const std::string& what) {
 }
 
 void require_output_parent(const fs::path& path, const std::string& what) {
-  if (storage::is_remote(path)) {
-    (void)storage::status(path);  // fails now, and not after the work, if the bucket cannot be reached
-    if (storage::is_remote(storage::normal(path).parent_path())) return;
-    throw Error(ErrorCode::kBadInput, fmt::format("{} is a whole bucket; add a name to it", path.string()), what);
-  }
+  if (storage::is_remote(path)) return require_remote_target(path, storage::Kind::kDirectory, what);
   const fs::path parent = fs::absolute(path).lexically_normal().parent_path();
   std::error_code ignored;
   const fs::path real = path.has_filename() ? parent : parent.parent_path();
@@ -108,14 +114,15 @@ void require_output_parent(const fs::path& path, const std::string& what) {
 }
 
 void require_file_target(const fs::path& path, const std::string& what) {
-  require_output_parent(path, what);
+  storage::is_remote(path) ? require_remote_target(path, storage::Kind::kFile, what)
+                           : require_output_parent(path, what);
   if (storage::is_folder(path)) {
     throw Error(ErrorCode::kBadInput, fmt::format("{} is a directory", path.string()), what);
   }
 }
 
 void require_model_target(const fs::path& path, const std::string& tag, const std::string& what) {
-  require_output_parent(has_versions(path) ? path / "version" : path, what);
+  require_output_parent(!storage::is_remote(path) && has_versions(path) ? path / "version" : path, what);
   try {
     check_model_target(ModelTarget(path, tag, true));
   } catch (const Error& error) {

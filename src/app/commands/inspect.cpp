@@ -13,6 +13,7 @@
 #include "app/output/data_json.hpp"
 #include "app/output/model_json.hpp"
 #include "app/output/summary.hpp"
+#include "base/storage/listing_cache.hpp"
 #include "base/storage/storage.hpp"
 #include "model/adjustments.hpp"
 #include "model/losses.hpp"
@@ -177,6 +178,7 @@ Inspected load_for_inspection(const InspectArguments& arguments, ThreadPool& poo
 }  // namespace
 
 void run_inspect(const InspectArguments& arguments, Console& console) {
+  const storage::ListingCache listings;
   if (means_model(arguments.path)) {
     inspect_model(arguments.path, arguments.is_json, console.out);
   } else {

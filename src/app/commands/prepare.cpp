@@ -5,6 +5,7 @@
 
 #include "app/commands/commands.hpp"
 #include "app/process/signals.hpp"
+#include "base/storage/listing_cache.hpp"
 #include "setup/data/preparing.hpp"
 #include "setup/data/reading_rules.hpp"
 #include "setup/data/value_checks.hpp"
@@ -30,6 +31,7 @@ PreparedSizes prepare_with_counts(const Preparation& task, ThreadPool& pool, con
 }  // namespace
 
 void run_prepare(const PrepareArguments& arguments, Console& console) {
+  const storage::ListingCache listings;
   if (!arguments.values.empty() && arguments.values != "ignore" && arguments.values != "weight") {
     throw Error(ErrorCode::kBadInput, "must be ignore or weight", "--values " + arguments.values);
   }

@@ -12,6 +12,7 @@
 #include "concerto/base/checksum.hpp"
 #include "concerto/base/pages.hpp"
 
+#include "base/storage/listing_cache.hpp"
 #include "base/storage/remote_directory.hpp"
 #include "base/storage/storage.hpp"
 #include "cluster/start/text_directory.hpp"
@@ -97,6 +98,7 @@ std::unique_ptr<SharedDirectory> filled_directory(const std::filesystem::path& f
 }  // namespace
 
 JobData load_job_data(const JobLoading& job, ThreadPool& pool) {
+  const storage::ListingCache listings;
   const std::optional<std::filesystem::path> folder = place_for_text(job.config);
   const bool is_any_without_place = job.team.any(!folder);
   if (folder) {

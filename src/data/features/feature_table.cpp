@@ -11,6 +11,7 @@
 
 #include "concerto/base/error.hpp"
 
+#include "base/storage/listing_cache.hpp"
 #include "base/storage/storage.hpp"
 #include "data/bytes/encoding.hpp"
 #include "data/bytes/input_file.hpp"
@@ -281,6 +282,7 @@ std::string_view feature_token(std::string_view text, std::string& scratch) {
 }
 
 FeatureTable read_feature_table(const std::filesystem::path& path, const FeatureFileOptions& options) {
+  const storage::ListingCache listings;
   if (path.extension() == ".npy" || path.extension() == ".npz") return data::read_feature_matrix(path, options);
   const std::vector<data::PartFile> files = data::files_of(path);
   if (data::are_parquet(files)) return data::read_parquet_features(files, path.string(), options);

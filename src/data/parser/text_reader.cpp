@@ -21,6 +21,7 @@
 #include "concerto/base/error.hpp"
 
 #include "base/progress/long_step.hpp"
+#include "base/storage/listing_cache.hpp"
 #include "data/bytes/encoding.hpp"
 #include "data/bytes/text_input.hpp"
 #include "data/parquet/parquet_table.hpp"
@@ -366,6 +367,7 @@ RawRatings read_input(ChunkInput& input, const ReadOptions& options, EntrySink& 
 /// `read(input)`, once more from the beginning where the text turns out not to be UTF-8.
 template <class Read>
 auto in_one_encoding(const std::filesystem::path& path, const ReadOptions& options, const Read& read) {
+  const storage::ListingCache listings;
   std::vector<PartFile> files = files_of(path);
   if (are_parquet(files)) return read(*parquet_chunks(std::move(files)));
   if (options.format == FileFormat::kParquet)

@@ -13,6 +13,7 @@
 #include "concerto/base/pages.hpp"
 #include "concerto/data/partition.hpp"
 
+#include "base/storage/listing_cache.hpp"
 #include "base/storage/storage.hpp"
 #include "config/period.hpp"
 #include "data/text/time_scale.hpp"
@@ -227,6 +228,7 @@ void read_held_out_files(LoadedData& loaded, const DataConfig& data, const Readi
 
 LoadedData load(const DataConfig& data, const std::string& also, ReadingRules rules, const MemoryBudget& budget,
                 ThreadPool& pool, const Log& log, const std::stop_token& stop) {
+  const storage::ListingCache listings;
   constexpr std::uint64_t kBytesOfAge = 12;  // of an entry's time and weight
   const bool has_ages =
       !Dataset::is_prepared(data.train) &&
@@ -493,6 +495,7 @@ SharedData share_data(LoadedData& whole) {
 
 SharedData load_shared_data(const DataConfig& data, const ReadingRules& rules, const MemoryBudget& budget,
                             ThreadPool& pool, const Log& log, const std::stop_token& stop) {
+  const storage::ListingCache listings;
   if (!Dataset::is_prepared(data.train) || is_built_again(data, rules)) {
     LoadedData whole = load_data(data, rules, budget, pool, log, stop);
     std::vector<DataPart> parts = data_parts(whole.train, whole.test ? &*whole.test : nullptr,

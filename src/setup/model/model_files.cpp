@@ -11,6 +11,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/data/partition.hpp"
 
+#include "base/storage/listing_cache.hpp"
 #include "model/adjustments.hpp"
 #include "setup/json_text.hpp"
 #include "setup/memory.hpp"
@@ -60,6 +61,7 @@ void read_known_users(const Model& old, const IdMap& ids, FactorTable& users) {
 }  // namespace
 
 Model open_model(const std::filesystem::path& path, const std::string& what, unsigned tables, SeenPart seen) {
+  const storage::ListingCache listings;
   require_model(path, what);
   const std::uint64_t of_seen = predict_seen_bytes(path);
   const std::uint64_t of_tables = std::max(predict_model_bytes(path), of_seen) - of_seen;

@@ -7,6 +7,7 @@
 #include "concerto/model/model.hpp"
 #include "concerto/model/versions.hpp"
 
+#include "base/storage/listing_cache.hpp"
 #include "setup/memory.hpp"
 
 namespace concerto {
@@ -46,6 +47,7 @@ IdChanges id_changes(const fs::path& from, const fs::path& to, Side side, std::u
 }  // namespace
 
 VersionList list_versions(const fs::path& directory) {
+  const storage::ListingCache listings;
   VersionList list;
   try {
     list.current = current_version(directory);
@@ -57,6 +59,7 @@ VersionList list_versions(const fs::path& directory) {
     try {
       list.versions.push_back(facts_of_version(version_folder(directory, name)));
     } catch (const Error& error) {
+      storage::forget_listings();
       const bool was_removed = std::ranges::count(version_names(directory), name) == 0;
       if (!was_removed) list.versions.push_back({.name = name, .problem = error.what()});
     }

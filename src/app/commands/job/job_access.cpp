@@ -16,6 +16,7 @@
 #include "concerto/comm/join.hpp"
 #include "concerto/comm/roles.hpp"
 
+#include "base/storage/storage.hpp"
 #include "setup/paths.hpp"
 
 namespace concerto {
@@ -145,6 +146,7 @@ void init_etcd(const JobArguments& arguments, const std::string& name, Console& 
     throw Error(ErrorCode::kBadInput, "the file already exists; remove it to give this etcd user a new password",
                 file_of(user).string());
   }
+  storage::require_local(arguments.out, "passwords cannot be kept", "pass a local directory as --out");
   (void)open_etcd_store(admin, {"--rendezvous", "--store-credentials"});
   std::filesystem::create_directories(arguments.out);
   for (const EtcdUser& user : users) {

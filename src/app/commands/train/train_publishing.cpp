@@ -17,6 +17,7 @@
 #include "app/output/train_summary.hpp"
 #include "base/progress/activity.hpp"
 #include "base/progress/long_step.hpp"
+#include "base/storage/requests.hpp"
 #include "base/storage/storage.hpp"
 #include "cluster/checkpoint/run_snapshots.hpp"
 #include "cluster/exchange/critical_path.hpp"
@@ -70,6 +71,7 @@ RankPublisher::RankPublisher(TrainRun& run, const JobEnvironment& job, RankedTra
 }
 
 int RankPublisher::publish(const Roster& roster, Communicator& communicator) {
+  const storage::Patience patience;
   RankSteps steps(communicator, roster.formed, Purpose::kPublication);
   is_first_ = steps.rank() == 0;
   if (is_first_ && roster.formed > 1) make_places_for_outputs(run_.config.output, run_.page);
