@@ -72,10 +72,14 @@ def _is_ready():
 
 
 class Proxy:
-    """`judge(method, path)` may return "fail" (503), "deny" (403) or "hold" (no answer). It is called in turn."""
+    """`judge(method, path)` may return "fail" (503), "deny" (403) or "hold" (no answer). It is called in turn.
+
+    Each request is noted in `requests`, and then waits for `delay` seconds.
+    """
 
     def __init__(self, judge=lambda method, path: None):
         self.judge, self.downloaded, self.holding, self.lock = judge, {}, threading.Event(), threading.Lock()
+        self.requests, self.delay = [], 0.0
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.url = f"http://127.0.0.1:{self.listener.getsockname()[1]}"
         threading.Thread(target=self._accept, daemon=True).start()
@@ -100,7 +104,9 @@ class Proxy:
                 if data.startswith((b"GET /", b"PUT /", b"HEAD /", b"POST /", b"DELETE /")):
                     method, current[0] = data.decode("latin-1").split(" ", 2)[:2]
                     with self.lock:
+                        self.requests.append(f"{method} {current[0]}")
                         verdict = self.judge(method, current[0])
+                    time.sleep(self.delay)
                     if status := {"fail": b"503 Slow Down", "deny": b"403 Forbidden"}.get(verdict):
                         client.sendall(b"HTTP/1.1 %s\r\nContent-Length: 0\r\nConnection: close\r\n\r\n" % status)
                     elif verdict == "hold":
@@ -111,7 +117,7 @@ class Proxy:
 
     def _answer(self, server, client, current):
         with contextlib.suppress(OSError):
-            while data := server.recv(1 << 16):
+            while data := server.recv(1 << 20):
                 with self.lock:
                     self.downloaded[current[0]] = self.downloaded.get(current[0], 0) + len(data)
                 client.sendall(data)

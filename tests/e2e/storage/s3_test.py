@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Data, prepared data, models, versions and checkpoints on a real S3 server, in a namespace with no route out."""
+import concurrent.futures
 import contextlib
 import itertools
 import json
@@ -8,6 +9,7 @@ import random
 import signal
 import subprocess
 import unittest
+import unittest.mock
 
 from launching import LAUNCHER, PROGRAM, SECONDS, LaunchingTest, children_of, clean_environment
 from object_store import CREDENTIALS, MINIO, PORT, Proxy, minio, restart_with_pyarrow, restart_without_network
@@ -264,6 +266,90 @@ class S3Test(LaunchingTest):
                   for options in ((), ("--set", "output.tag=v1"))]
         for error in errors:
             self.assertEqual(self.factors(error.partition("is kept in ")[2].strip()), self.local_factors())
+
+    def test_write_permission_is_tested_before_the_data_is_read(self):
+        proxy = self.proxy(lambda method, path: "deny" if method != "GET" else None)
+        for words in (("train", "--out", f"{self.s3}/model"), ("prepare", "--out", f"{self.s3}/prepared"),
+                      ("train", "--out", "model", "--report", f"{self.s3}/report.json"),
+                      ("train", "--out", "model", "--set", f"output.snapshots={self.s3}/checkpoints")):
+            said = self.call(words[0], "data.csv", *words[1:], status=2, AWS_ENDPOINT_URL=proxy.url).stderr
+            self.assertIn("cannot write: access denied", said)
+            self.assertNotIn("interactions", said)
+
+    def test_other_schemes_are_rejected(self):
+        self.train("data.csv", "model")
+        for words in ("train {} --out m", "train data.csv --out {}", "train data.csv --out m --report {}", "serve {}",
+                      "train data.csv --out m --set output.snapshots={}", "prepare data.csv --out {}", "synth --out {}",
+                      "recommend model --users all --out {}", "export model --out {}", "versions {}", "inspect {}",
+                      "update model data.csv --out {}", "serve model --events {}", "key new {}"):
+            with self.subTest(words):
+                said = self.call(*words.format("gs://bucket/name").split(), status=2).stderr
+                self.assertIn("gs:// are not supported", said)
+        self.assertFalse((self.scratch / "gs:").exists())
+
+    def test_data_that_is_replaced_at_any_moment_gives_one_version_or_an_error(self):
+        old, new = ("".join(f"{word}{k % 500},{k // 500},{k % 7 % 5 + 1}\n" for k in range(20_000)).encode()
+                    for word in ("old", "new"))
+        self.put("latest.csv", old)
+        proxy = self.proxy()
+        command = [PROGRAM, "prepare", f"{self.s3}/latest.csv", "--out", "prepared"]
+        self.call(*command[1:], AWS_ENDPOINT_URL=proxy.url)
+        for moment in range(1, len(proxy.requests) + 1):
+            self.put("latest.csv", old)
+            proxy.requests.clear()
+            proxy.judge = lambda *_, at=moment: self.put("latest.csv", new) if len(proxy.requests) == at else None
+            done = subprocess.run(command, cwd=self.scratch, text=True, capture_output=True,
+                                  env=self.environment(AWS_ENDPOINT_URL=proxy.url))
+            self.assertIn("while it was being read" if done.returncode else "prepared 500 users",
+                          done.stderr + done.stdout)
+
+    def test_simultaneous_updates_keep_each_other(self):
+        model = f"{self.s3}/model"
+        self.train("data.csv", model)
+        for k in range(4):
+            (self.scratch / f"new{k}.csv").write_text(f"user,item,rating\nnew{k},1,5\n")
+        proxy = self.proxy()
+        proxy.delay = 0.005
+        with concurrent.futures.ThreadPoolExecutor(4) as threads:
+            list(threads.map(lambda k: self.call("update", model, f"new{k}.csv", "--out", model,
+                                                 AWS_ENDPOINT_URL=proxy.url), range(4)))
+        self.assertEqual(json.loads(self.call("inspect", model, "--json").stdout)["users"], 304)
+
+    def test_large_models_and_many_parts_take_few_requests(self):
+        self.write_data(200_000, 150_000)
+        large = ("--set", "model.rank=64", "--set", "solver.epochs=1", "--objective", "implicit")
+        self.train("data.csv", f"{self.s3}/model", *large, "--set", "output.tag=v1")
+        for day in range(100):
+            self.put(f"tree/day={day}/part-\u00e4 +%41&.csv", f"user,item,rating\n{day},{day % 7},3\n".encode())
+        self.put("tree/day=0/part-empty.csv", b"")
+        proxy = self.proxy()
+        for most, words in ((30, ("recommend", f"{self.s3}/model", "--users", "customer1")),
+                            (10, ("versions", f"{self.s3}/model")),
+                            (120, ("prepare", f"{self.s3}/tree/day=*", "--out", "prepared"))):
+            proxy.requests.clear()
+            said = self.call(*words, AWS_ENDPOINT_URL=proxy.url).stdout
+            self.assertLessEqual(len(proxy.requests), most, "\n".join(proxy.requests))
+        self.assertIn("100 interactions", said)
+        self.assertTrue(self.factors(f"{self.s3}/model") == self.local_factors(*large))
+
+    def test_only_a_server_that_needs_the_store_is_unready_without_it(self):
+        self.write_data(40_000, 20_000)
+        self.train("data.csv", f"{self.s3}/model", "--set", "model.rank=32", "--set", "solver.epochs=1")
+        proxy = self.proxy()
+        with unittest.mock.patch.dict(os.environ, AWS_ENDPOINT_URL=proxy.url):
+            whole, paged = (Server(self, f"{self.s3}/model", *options) for options in ((), ("--cache", "1MiB")))
+        for server in (whole, paged):
+            server.await_reply("/readyz")
+        proxy.requests.clear()
+        self.await_that(lambda: len(proxy.requests) >= 2, "two polls")
+        self.assertEqual(len(set(proxy.requests)), 1, proxy.requests)
+        proxy.judge = lambda method, path: "fail"
+        paged.await_reply("/readyz", lambda reply: reply.status == 503)
+        whole.await_reply("/healthz", lambda reply: reply.body["status"] == "stale")
+        self.assertEqual([whole.ask(path).status for path in ("/readyz", "/recommend?user=customer1")], [200, 200])
+        proxy.judge = lambda method, path: None
+        paged.await_reply("/readyz")
+        paged.answer("/recommend?user=customer1")
 
     def test_settings_come_from_the_aws_files(self):
         (self.scratch / "config").write_text(f"[default]\nendpoint_url = http://127.0.0.1:9001\n[profile work]\n"
