@@ -78,7 +78,7 @@ std::string shared_settings(const Config& config, bool began_warm) {
 
 void record_settled_run(Store& store, Rank rank, const ClusterConfig& cluster, const SettledRun& run) {
   RecordEncoder record;
-  record(run.settings, facts_to_json(run.facts));
+  record(run.settings, facts_to_json(run.facts), run.choices);
   (void)answer_of_store(cluster, "recording the settings",
                         [&] { return store.put(settled_key(rank), record.bytes()); });
 }
@@ -106,9 +106,10 @@ std::optional<SettledRun> await_settled_run(Store& store, const ClusterConfig& c
     RecordDecoder record(entry->value);
     std::string settings;
     std::string facts;
-    record(settings, facts);
+    std::string choices;
+    record(settings, facts, choices);
     record.require_whole("settings of the run");
-    return SettledRun{settings, parse_facts(facts), parse_origin(begun->note).founder,
+    return SettledRun{settings, parse_facts(facts), choices, parse_origin(begun->note).founder,
                       static_cast<Rank>(rosters.front().members.size())};
   }
 }

@@ -26,6 +26,7 @@ namespace concerto {
 struct SettledRun {
   std::string settings;  ///< See shared_settings.
   RankFacts facts;       ///< of the first worker, with its settled configuration and its data
+  std::string choices;   ///< The encoded comparisons of model.auto, for the report.
   FounderOrigin founder{};
   Rank founders = 1;
 };

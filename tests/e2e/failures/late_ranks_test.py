@@ -39,6 +39,31 @@ class LateRanksTest(ElasticJobsTest):
         self.assertGreaterEqual(len(report["replication"]["bytes_sent"]), final["kept_epoch"])
         self.assertGreater(final["total_seconds"], report["replication"]["seconds"])
 
+    def start_automatic_job(self, options=()):
+        """The comparisons run all epochs, so this job cannot be endless. Only the training after them is paced."""
+        (self.scratch / "run.toml").write_text(CONFIG.replace("regularization = 0.05, ", ""))
+        job = self.start_job(2, "--auto", "solver.epochs=1000", "emulation.pace=200", options=options)
+        job.await_epoch()
+        return job
+
+    def assert_choices_are_reported(self, job):
+        log = job.stop()
+        choices = self.read_json("report.json")["choices"]
+        self.assertGreater(len(choices), 1)
+        for choice in choices:
+            self.assertIn(choice["text"], log)
+
+    def test_a_survivor_reports_the_choices_of_a_lost_worker(self):
+        job = self.start_automatic_job(NO_RESTARTS)
+        self.signal_rank(0)
+        job.await_line("training continues")
+        self.assert_choices_are_reported(job)
+
+    def test_a_replacement_reports_the_choices_of_a_lost_worker(self):
+        job = self.start_automatic_job()
+        self.restart(job, 0)
+        self.assert_choices_are_reported(job)
+
     def test_a_warm_start_that_is_gone(self):
         self.train(0, "solver.epochs=1", "output.model=old")
         (self.scratch / "run.toml").write_text(CONFIG.replace("rank = 6, ", ""))

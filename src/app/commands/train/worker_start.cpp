@@ -16,6 +16,7 @@
 #include "app/commands/train/train_checks.hpp"
 #include "base/progress/activity.hpp"
 #include "cluster/exchange/critical_path.hpp"
+#include "cluster/exchange/record_bytes.hpp"
 #include "cluster/membership/participation.hpp"
 #include "cluster/run/layout.hpp"
 #include "cluster/run/too_few_workers.hpp"
@@ -45,6 +46,28 @@ void place_leases(TrainingSetup& setup, const Dataset& train, Rank founders) {
       trial.options.traits().solves_rows &&
       job_layout(trial.config, trial.options, train.lengths(Side::kUsers), train.lengths(Side::kItems), founders, false)
           .is_partitioned;
+}
+
+/// Every worker gets the comparisons of model.auto, because any of them may have to write the report.
+void choice_fields(auto& record, auto& report) {
+  record(report.basis);
+  record.each(report.choices, [&record](auto& choice) {
+    record(choice.name, choice.score, choice.gain, choice.standard_error, choice.is_chosen);
+  });
+}
+
+std::string encode_choices(const ChoiceReport& report) {
+  RecordEncoder record;
+  choice_fields(record, report);
+  return record.bytes();
+}
+
+ChoiceReport decode_choices(const std::string& bytes) {
+  RecordDecoder record(bytes);
+  ChoiceReport report;
+  choice_fields(record, report);
+  record.require_whole("choices of model.auto");
+  return report;
 }
 
 }  // namespace
@@ -144,8 +167,9 @@ void WorkerStart::found_under(const Roster& roster) {
   }
   if (steps.ranks() < least_workers) return await_more_workers(*group_, roster, least_workers, run_.signals.token());
   if (is_first_) {
-    record_settled_run(meeting_place_.store(), job_.rank, run_.config.cluster,
-                       {shared_settings(run_.config, run_.options.is_warm), settled_facts()});
+    record_settled_run(
+        meeting_place_.store(), job_.rank, run_.config.cluster,
+        {shared_settings(run_.config, run_.options.is_warm), settled_facts(), encode_choices(run_.choices)});
   }
   make_training();
   training_->found(roster);
@@ -206,7 +230,7 @@ void WorkerStart::agree_on_settings(const data::Team& team) {
   if (team.index() == leader) {
     if (!is_settled_) settle_as_leader();
     data::pack(decision, shared_settings(run_.config, run_.options.is_warm), run_.resumes,
-               run_.spared_checkpoint.has_value(), run_.spared_checkpoint.value_or(""));
+               run_.spared_checkpoint.has_value(), run_.spared_checkpoint.value_or(""), encode_choices(run_.choices));
   }
   decision = team.gather(decision)[leader];
   if (is_settled_) return;
@@ -214,7 +238,9 @@ void WorkerStart::agree_on_settings(const data::Team& team) {
   std::string settings;
   bool spares = false;
   std::string spared;
-  data::MessageReader(decision).read(settings, run_.resumes, spares, spared);
+  std::string choices;
+  data::MessageReader(decision).read(settings, run_.resumes, spares, spared, choices);
+  run_.choices = decode_choices(choices);
   if (spares) run_.spared_checkpoint = spared;
   if (follows) run_.continue_from(settings);
   settle(job_.world_size, Log());
@@ -237,6 +263,7 @@ void WorkerStart::settle_as_leader() {
 void WorkerStart::settle_as_founders_did(const SettledRun& settled) {
   Config& config = run_.config;
   run_.continue_from(settled.settings);
+  run_.choices = decode_choices(settled.choices);
   const std::string start = std::exchange(config.model.warm_start, "");
   const bool was_warm = !start.empty() && settled.founder.warm_rank > 0;
   if (was_warm) {
