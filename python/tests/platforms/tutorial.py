@@ -13,7 +13,7 @@ import urllib.request
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path += [os.path.join(os.environ["CONCERTO_MANUAL"], "tests/e2e"), str(HERE.parent)]
-from object_store import MINIO, minio, restart_without_network
+from object_store import CREDENTIALS, MINIO, minio, restart_without_network
 
 if why_not := "SKIPPED: MinIO is not installed; run scripts/test" if not MINIO else restart_without_network():
     print(why_not)
@@ -47,6 +47,9 @@ def run_commands(concerto, store):
 
 
 with minio():
+    # With credentials in a file, both copies of Arrow start their AWS SDK.
+    keys = "".join(f"{name.lower()} = {os.environ.pop(name)}\n" for name in CREDENTIALS)
+    pathlib.Path(os.environ["AWS_SHARED_CREDENTIALS_FILE"]).write_text("[default]\n" + keys)
     store = pyarrow.fs.S3FileSystem(endpoint_override=os.environ["AWS_ENDPOINT_URL"], region="us-east-1",
                                     allow_bucket_creation=True)
     store.create_dir("shop")
