@@ -1,6 +1,7 @@
 // Keeps the processor clocks of the working threads (see activity.hpp).
 #include "base/progress/activity.hpp"
 
+#include <array>
 #include <atomic>
 #include <ctime>
 #include <map>
@@ -29,7 +30,8 @@ WorkingClocks& working_clocks() {
   static WorkingClocks* const clocks = [] {
     const auto unlock = [] { working_clocks().mutex.unlock(); };
     (void)pthread_atfork([] { working_clocks().mutex.lock(); }, unlock, unlock);
-    return new WorkingClocks;  // NOLINT(cppcoreguidelines-owning-memory)
+    alignas(WorkingClocks) static std::array<std::byte, sizeof(WorkingClocks)> room;
+    return new (room.data()) WorkingClocks;  // NOLINT(cppcoreguidelines-owning-memory)
   }();
   return *clocks;
 }
@@ -63,9 +65,13 @@ void note_progress() noexcept {
 }
 
 WorkingThread::WorkingThread() {
-  const std::scoped_lock lock(working_clocks().mutex);
-  working_clocks().last_readings.try_emplace(clock_of_this_thread());
   ++working_depth;
+  try {
+    const std::scoped_lock lock(working_clocks().mutex);
+    working_clocks().last_readings.try_emplace(clock_of_this_thread());
+  } catch (const std::bad_alloc&) {
+    return;  // Nothing could catch this at the start of a thread. The work itself will report the lack of memory.
+  }
 }
 
 WorkingThread::~WorkingThread() {
