@@ -129,16 +129,12 @@ model::History history_with(const fs::path& directory, const std::string& name) 
 
 /// See `switch_version`.
 void remove_remote_version(const fs::path& directory, const fs::path& folder) {
-  const fs::path contents = storage::contents_of(folder);
-  storage::remove_pointer(folder);
-  if (const model::History history = history_or_none(directory);
-      !history.empty() && history.front() == folder.filename()) {
-    if (contents != folder) storage::link_directory(contents, folder);
+  storage::withdraw_directory(folder, model::kModelFiles, [&] {
+    const model::History history = history_or_none(directory);
+    if (history.empty() || history.front() != folder.filename()) return;
     throw Error(ErrorCode::kIo, fmt::format("version {} has become current, so it was not removed", history.front()),
                 directory.string());
-  }
-  storage::remove_tree(contents);  // Another prefix may be a new version of this name that is being uploaded.
-  storage::remove_abandoned_uploads(folder);
+  });
 }
 
 /// A new version must not pass for the removed one of its name, which was current once. Removing itself writes nothing,
@@ -158,18 +154,19 @@ void forget_version(const fs::path& directory, const std::string& name) {
 void begin_remote_versions(const fs::path& directory) {
   const auto has_history = [&] { return storage::is_file(directory / model::kPointerName); };
   const fs::path untagged = directory / model::kVersionsFolder / kUntagged;
-  const fs::path copied = storage::contents_of(directory);
   const auto require_first = [&] {
     if (has_history()) throw Error(ErrorCode::kIo, "another run has added versions", directory.string());
   };
-  model::History history;
   try {
     require_replaceable(directory, model::kModelFiles);
-    if (is_model(copied)) {
-      storage::publish_directory(copied, untagged, require_first);
-      history.emplace_back(kUntagged);
-    }
     model::change_history(directory, [&] {
+      model::History history;
+      for (fs::path copied; copied != storage::contents_of(directory); storage::forget_listings()) {
+        copied = storage::contents_of(directory);
+        if (!is_model(copied)) continue;
+        storage::publish_directory(copied, untagged, require_first);
+        history = {kUntagged};
+      }
       require_first();
       return history;
     });
@@ -347,7 +344,8 @@ void use_version(const fs::path& directory, const std::string& name) {
   const LockFile turn = turn_to_change(directory);
   const fs::path folder = version_folder(directory, name);
   verify_model(folder);
-  switch_version(directory, [&] { return history_with(directory, folder.filename().string()); });
+  switch_version(directory,
+                 [&] { return history_with(directory, version_folder(directory, folder.filename()).filename()); });
 }
 
 std::string use_earlier_version(const fs::path& directory) {
@@ -397,9 +395,7 @@ void remove_versions(const fs::path& directory, const std::vector<std::string>& 
     if (std::ranges::count(folders, folder) == 0) folders.push_back(folder);
   }
   if (storage::is_remote(directory)) {
-    for (const fs::path& folder : folders) {
-      remove_remote_version(directory, folder);
-    }
+    for (const fs::path& folder : folders) remove_remote_version(directory, folder);
     return;
   }
   const fs::path removed = directory / kRemovedVersion;

@@ -149,7 +149,6 @@ ModelTarget unfinished_target(const OutputConfig& output) {
 
 Publication decide_publication(const OutputConfig& output, const TrainedFacts& facts, const TrainOptions& options,
                                bool was_terminated, const Compare& compare, const Log& log) {
-  const storage::Patience patience;
   Publication publication;
   publication.target = was_terminated ? unfinished_target(output) : ModelTarget(output.model, output.tag, true);
   publication.model = publication.target.reference();
@@ -201,7 +200,8 @@ void review_model(const Model& model, const TrainingOutcome& outcome, const Log&
 
 Publication judge_model(const TrainingSetup& setup, const Model& model, TrainingOutcome& outcome,
                         const SharedHeldOut& shared_test, const std::function<SharedRows(RowRange)>& trained,
-                        bool was_terminated, Engine& engine, const Log& log) {
+                        bool was_terminated, Engine& engine, const Log& log) try {
+  const storage::Patience patience;
   const OutputConfig& output = setup.config.output;
   const TrainOptions& options = setup.options;
   TrainResult& result = outcome.result;
@@ -223,6 +223,15 @@ Publication judge_model(const TrainingSetup& setup, const Model& model, Training
   Publication publication = decide_publication(output, facts, options, was_terminated, compare, log);
   publication.target.keeps_seen = output.keep_seen;
   return publication;
+} catch (const Error& error) {
+  if (!storage::is_remote(setup.config.output.model) || !storage::is_remote(error.where())) throw;
+  ModelTarget kept(storage::folder_to_keep(setup.config.output.model));
+  kept.keeps_seen = setup.config.output.keep_seen;
+  save_model(model, kept);
+  throw Error(error.code(),
+              error.message() + "; the new model was not checked, and is kept in " + kept.directory.string(),
+              error.where())
+      .because(ErrorReason::kOutputKept);
 }
 
 std::string refusal_text(const std::string& model, const Publication& publication) {

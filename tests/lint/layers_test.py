@@ -205,7 +205,7 @@ def may_use(rule, header):
     if header in SHARED_TABLES:
         return layer.startswith(("src/", "python/")) and not layer.startswith(("src/base", "src/comm", "src/data"))
     if owner == "src/base/storage":  # Whatever takes a path may be given an S3 address.
-        return layer.startswith("src/")
+        return layer.startswith(("src/", "launcher"))
     if owner in ("src/base/progress", "src/data/team"):  # Any step may be long, or be shared by workers.
         return layer.startswith("src/")
     return owner == layer or any(header.startswith(f"{other}/") and len(owner) <= len(other) for other in others)

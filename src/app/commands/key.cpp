@@ -62,6 +62,7 @@ std::string files_in_words(std::size_t count) {
 }
 
 void make_key_file(const std::string& file, Console& console) {
+  storage::require_local(file, "a key cannot be kept", "name a local file");
   write_secret_file(file, AtRestKey::draw_text());
   console.begin_summary();
   if (console.is_quiet) return;

@@ -9,10 +9,11 @@
 #include <vector>
 
 #include <curl/curl.h>
+#include <pthread.h>
 #include <unistd.h>
 
 #include "arrow_module/s3/aws_settings.hpp"
-#include "base/storage/object_store.hpp"
+#include "base/storage/requests.hpp"
 
 namespace concerto::arrow_module {
 namespace {
@@ -34,6 +35,8 @@ struct Shared {
 
   static Shared& instance() {
     static auto* const shared = new Shared;  // NOLINT(*-owning-memory)
+    [[maybe_unused]] static const int survives_fork =
+        pthread_atfork([] { shared->mutex.lock(); }, [] { shared->mutex.unlock(); }, [] { shared->mutex.unlock(); });
     return *shared;
   }
 };
@@ -96,12 +99,12 @@ struct Transfer {
     throw Error(ErrorCode::kIo, kNoTls, address);
   if (code == CURLE_WRITE_ERROR)
     throw Error(ErrorCode::kIo, "the server does not send ranges of objects; check AWS_ENDPOINT_URL", address);
-  throw storage::TemporaryError(
-      ErrorCode::kIo,
-      code == CURLE_SSL_CONNECT_ERROR
-          ? kNoTls
-          : "cannot reach the object store; check the network, AWS_ENDPOINT_URL and AWS_REGION",
-      address);
+  if (code == CURLE_SSL_CONNECT_ERROR) throw storage::RefusedForNow(ErrorCode::kIo, kNoTls, address);
+  constexpr const char* kUnreachable =
+      "cannot reach the object store; check the network, AWS_ENDPOINT_URL and AWS_REGION";
+  if (code == CURLE_COULDNT_RESOLVE_HOST || code == CURLE_COULDNT_CONNECT)
+    throw storage::RefusedForNow(ErrorCode::kIo, kUnreachable, address);
+  throw storage::TemporaryError(ErrorCode::kIo, kUnreachable, address);
 }
 
 Response perform(CURL* curl, const Request& request, const std::string& bucket, const AwsSettings& settings) {
@@ -173,7 +176,9 @@ Response send(const Request& request) {
     if (settings.endpoint.empty()) {  // AWS names the region in any answer to a listing, even in a refusal.
       const Request question{
           .method = "GET", .address = request.address, .query = {{"max-keys", "0"}}, .is_for_bucket = true};
-      const std::string region = perform(curl.get(), question, bucket, settings).headers["x-amz-bucket-region"];
+      Response answer = perform(curl.get(), question, bucket, settings);
+      if (answer.status >= 500) return answer;
+      const std::string& region = answer.headers["x-amz-bucket-region"];
       if (is_host_label(region)) settings.region = region;
     }
   }

@@ -12,6 +12,7 @@
 #include <boost/property_tree/xml_parser.hpp>
 
 #include "arrow_module/s3/client.hpp"
+#include "base/storage/requests.hpp"
 
 namespace concerto::arrow_module {
 namespace {
@@ -40,7 +41,8 @@ std::string code_of(const Response& response) {
   const long status = response.status;
   const std::string answer = "cannot " + action + ": the object store answered " +
                              (code.empty() ? "with HTTP status " + std::to_string(status) : code.substr(0, 40));
-  if ((status >= 500 && status != 501) || status == 408 || status == 429 || (status == 200 && !code.empty()) ||
+  if (code.starts_with("SlowDown") || status == 429) throw storage::RefusedForNow(ErrorCode::kIo, answer, address);
+  if ((status >= 500 && status != 501) || status == 408 || (status == 200 && !code.empty()) ||
       code == "RequestTimeout" || code == "BadDigest" || code == "OperationAborted" ||
       code.ends_with("ThrottlingException"))
     throw storage::TemporaryError(ErrorCode::kIo, answer, address);

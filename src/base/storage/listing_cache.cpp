@@ -9,6 +9,8 @@
 #include <set>
 #include <utility>
 
+#include <pthread.h>
+
 #include "base/storage/remote_object.hpp"
 #include "base/storage/requests.hpp"
 #include "base/storage/storage.hpp"
@@ -123,6 +125,12 @@ PinnedTables pinned_tables;
 
 /// A thread without a cache may be working for any of the others, so all their pins apply to it.
 PinnedTables tables_with(const std::string& address) {
+  [[maybe_unused]] static const int survives_fork =
+      pthread_atfork([] { pins_mutex.lock(); }, [] { pins_mutex.unlock(); },
+                     [] {
+                       pinned_tables.clear();
+                       pins_mutex.unlock();
+                     });
   const std::scoped_lock lock(pins_mutex);
   PinnedTables tables = pinned_tables;
   std::erase_if(tables, [&](const auto& table) {
@@ -214,13 +222,14 @@ std::vector<Entry> remote_entries(const std::string& address, bool is_recursive)
 std::shared_ptr<const Readable> open_object(const std::string& address) {
   const PinnedTables tables = tables_with(address);
   const ListingCache cache;
-  const SharedObject object = tables.empty() ? known->opened->open(address) : tables.front()->open(address);
+  SharedObject object = tables.empty() ? known->opened->open(address) : tables.front()->open(address);
   for (const auto& table : tables) {
     if (!is_same_version(object->entry(), table->listed(address))) throw replaced_while_read(address);
   }
   if (!is_same_version(object->entry(), known->find(address).value_or(object->entry()))) {
     if (!tables.empty()) throw replaced_while_read(address);
     forget_listings();
+    object = known->opened->open(address);
   }
   return object->entry().kind == Kind::kFile ? object : nullptr;
 }

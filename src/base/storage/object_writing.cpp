@@ -8,6 +8,7 @@
 #include "concerto/base/file.hpp"
 
 #include "base/storage/listing_cache.hpp"
+#include "base/storage/remote_object.hpp"
 #include "base/storage/requests.hpp"
 #include "base/storage/storage.hpp"
 
@@ -25,6 +26,7 @@ class PartUpload final : public Upload {
 
   void write(std::span<const std::byte> bytes) override {
     constexpr std::size_t kPartsAtOnce = 4;
+    size_ += bytes.size();
     while (!bytes.empty()) {
       if (waiting_.empty() || waiting_.back().size() == size_of_last_part()) {
         if (waiting_.size() * size_of_last_part() >= kPartsAtOnce * limits_.first_part_bytes) send_waiting();
@@ -44,7 +46,13 @@ class PartUpload final : public Upload {
       return with_retries(address_, [&](ObjectStore& store) { store.put(address_, waiting_.front(), std::nullopt); });
     }
     send_waiting();
-    with_retries(address_, [&](ObjectStore& store) { store.finish_upload(address_, id_, tags_); });
+    const std::string tag_before = RemoteObject(address_, 1).entry().tag;
+    try {
+      with_retries(address_, [&](ObjectStore& store) { store.finish_upload(address_, id_, tags_); });
+    } catch (const Error&) {  // If the first answer was lost, the store no longer knows the upload.
+      const Entry now = RemoteObject(address_, 1).entry();
+      if (now.size != size_ || now.tag == tag_before) throw;
+    }
     id_.clear();
   }
 
@@ -70,6 +78,7 @@ class PartUpload final : public Upload {
 
   std::string address_;
   StoreLimits limits_;
+  std::uint64_t size_ = 0;
   std::string id_;
   std::vector<std::string> tags_;
   std::vector<std::string> waiting_;
@@ -82,7 +91,12 @@ bool put_if_unchanged(const std::string& address, const std::string& content, co
   forget_listings();
   with_retries(address, [&](ObjectStore& store) {
     ++attempts;
-    is_stored = store.put(address, content, tag);
+    try {
+      is_stored = store.put(address, content, tag);
+    } catch (const RefusedForNow&) {
+      --attempts;
+      throw;
+    }
   });
   if (is_stored || attempts == 1) return is_stored;
   // An attempt whose answer was lost may itself be the change. Applying it twice could undo a later one.

@@ -36,12 +36,13 @@ constexpr std::chrono::hours kAbandonedAfter{24};
 struct Pointer {
   std::string current;
   std::string previous;
+  [[nodiscard]] std::string text() const { return current + '\n' + previous + '\n'; }
 };
 
 std::optional<Pointer> read_pointer(const Location& directory) {
   const ListingCache listings;
   const Location file = directory / kPointerObject;
-  if (directory.empty() || !is_file(file)) return std::nullopt;
+  if (directory.empty() || !is_file(file) || (is_remote(file) && !open_object(address_of(file)))) return std::nullopt;
   const std::string text = read_file(file);
   const std::size_t end = text.find('\n');
   const std::string_view current = std::string_view(text).substr(0, end);
@@ -129,7 +130,7 @@ void publish_directory(const Location& source, const Location& directory, const 
       if (now() - start > kLongestUpload)
         throw Error(ErrorCode::kIo, "the upload took more than 12 hours, so it was discarded", directory.string());
       may_be_current = true;
-      return fmt::format("{}\n{}\n", prefix, before.current);
+      return Pointer{prefix, before.current}.text();
     });
   } catch (const Error&) {
     if (!may_be_current) ignoring_errors([&] { remove_tree(directory / prefix); });
@@ -146,19 +147,28 @@ void publish_directory(const Location& source, const Location& directory, const 
   });
 }
 
-void remove_abandoned_uploads(const Location& directory) {
+void withdraw_directory(const Location& directory, std::span<const std::string_view> names,
+                        const std::function<void()>& check) {
+  const Pointer pointer = read_pointer(directory).value_or(Pointer{});
+  if (!pointer.current.empty()) remove_tree(directory / kPointerObject);
+  try {
+    check();
+  } catch (const Error&) {
+    change_file(directory / kPointerObject, [&] {
+      return pointer.current.empty() || is_published(directory) ? std::nullopt : std::optional(pointer.text());
+    });
+    throw;
+  }
   for (const Entry& entry : list(directory)) {
     const auto began = start_of_prefix(entry.name);
-    if (began && std::chrono::system_clock::now() - *began > kAbandonedAfter) remove_tree(directory / entry.name);
+    if (entry.name == pointer.current || entry.name == pointer.previous || std::ranges::count(names, entry.name) > 0 ||
+        (began && !pointer.current.empty() && std::chrono::system_clock::now() - *began > kAbandonedAfter))
+      remove_tree(directory / entry.name);
   }
 }
 
 bool is_published(const Location& directory) {
   return is_file(directory / kPointerObject);
-}
-
-void remove_pointer(const Location& directory) {
-  remove_tree(directory / kPointerObject);
 }
 
 Location folder_to_keep(const Location& directory) {
@@ -177,7 +187,7 @@ bool is_published_name(std::string_view name) {
 }
 
 void unpublish_directory(const Location& directory, std::span<const std::string_view> names) {
-  remove_pointer(directory);
+  remove_tree(directory / kPointerObject);
   for (const Entry& entry : list(directory)) {
     if (start_of_prefix(entry.name) || std::ranges::count(names, entry.name) > 0) remove_tree(directory / entry.name);
   }
@@ -190,7 +200,7 @@ void link_directory(const Location& contents, const Location& directory) {
 void remove_directory(const Location& directory) {
   if (!is_remote(directory)) return remove_tree(directory);
   const Location contents = contents_of(directory);
-  remove_pointer(directory);
+  remove_tree(directory / kPointerObject);
   remove_tree(directory);
   if (contents != directory) remove_tree(contents);
 }

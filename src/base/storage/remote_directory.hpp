@@ -39,12 +39,13 @@ using WallClock = std::function<std::chrono::system_clock::time_point()>;
 /// `check` may throw an Error to call this off. No other writer comes between its last call and the switch.
 void publish_directory(const std::filesystem::path& source, const std::filesystem::path& directory,
                        const std::function<void()>& check = {}, const WallClock& now = std::chrono::system_clock::now);
-/// Removes the prefixes of a directory without a pointer that are too old to be published.
-void remove_abandoned_uploads(const std::filesystem::path& directory);
+
 /// Whether the directory has a pointer.
 [[nodiscard]] bool is_published(const std::filesystem::path& directory);
-/// Removes only the pointer, which `link_directory` can restore.
-void remove_pointer(const std::filesystem::path& directory);
+/// Removes the published contents, or the files called `names`, but no upload that may still be under way. `check` is
+/// called once the pointer is gone. If it throws an Error, the pointer is put back.
+void withdraw_directory(const std::filesystem::path& directory, std::span<const std::string_view> names,
+                        const std::function<void()>& check);
 
 /// Makes a new local directory for output that could not be uploaded. No later run removes it.
 [[nodiscard]] std::filesystem::path folder_to_keep(const std::filesystem::path& directory);

@@ -10,6 +10,12 @@
 
 namespace concerto::storage {
 
+/// A temporary failure of a request that certainly had no effect.
+class RefusedForNow final : public TemporaryError {
+ public:
+  using TemporaryError::TemporaryError;
+};
+
 /// `address` is the place of the error if S3 support is not installed.
 [[nodiscard]] ObjectStore& object_store(const std::string& address);
 /// Lets tests answer all s3:// addresses with their own store, without pauses between retries. Null restores S3.

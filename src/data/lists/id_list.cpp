@@ -12,6 +12,7 @@
 
 #include "concerto/base/error.hpp"
 
+#include "base/storage/listing_cache.hpp"
 #include "data/bytes/encoding.hpp"
 #include "data/lists/list_layout.hpp"
 #include "data/lists/list_options.hpp"
@@ -186,6 +187,7 @@ ListRead read_list_input(TextInput& input, const IdMap& known, Side side, const 
 }  // namespace
 
 ListRead read_id_list(const std::filesystem::path& path, const IdMap& known, Side side, const ListOptions& options) {
+  const storage::ListingCache listings;
   if (const std::vector<PartFile> files = files_of(path); are_parquet(files)) {
     TextInput table(path, [&files] { return parquet_as_text(files); });
     ListOptions as_csv = options;

@@ -43,7 +43,8 @@ constexpr std::string_view kFailedPrefix = "failed-";
 constexpr std::string_view kFinishedMark = ".finished";
 constexpr std::string_view kRemoteMark = "running";  // an object store has no empty directories
 constexpr const char* kInUse =
-    "another run is writing checkpoints to this directory; stop that run, or set output.snapshots to another directory";
+    "another run is writing checkpoints to this directory; stop that run, or set output.checkpoints to another "
+    "directory";
 constexpr std::uint32_t kPieceFloats = 1U << 16U;  // 256 KiB stay in the cache between checksum and copy
 
 void require_done(const std::error_code& error, std::string_view action, const Path& path) {
@@ -116,7 +117,7 @@ FolderLock lock_or_refuse(const Path& folder, const std::string& refusal) {
 
 void make_folder(const Path& folder) {
   if (storage::is_present(folder) && !storage::is_folder(folder)) {
-    throw Error(ErrorCode::kBadInput, "not a directory; set output.snapshots to another path", folder.string());
+    throw Error(ErrorCode::kBadInput, "not a directory; set output.checkpoints to another path", folder.string());
   }
   if (storage::is_remote(folder)) return;
   std::error_code error;

@@ -227,7 +227,7 @@ std::optional<Snapshot> restore_snapshot(const std::filesystem::path& folder, co
   if (refusal) std::rethrow_exception(refusal);  // that snapshot may well be whole
   throw Error(ErrorCode::kCorrupt,
               std::ranges::any_of(entries, &SnapshotEntry::is_set_aside)
-                  ? "every checkpoint is corrupt or set aside; use `concerto snapshot rollback` to restore one"
+                  ? "every checkpoint is corrupt or set aside; use `concerto checkpoint rollback` to restore one"
                   : "every checkpoint is corrupt; remove the directory to train from scratch",
               folder.string());
 }

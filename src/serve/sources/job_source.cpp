@@ -114,7 +114,7 @@ class JobSource final : public Source {
     if (!facts) throw Refusal(503, "starting", "the job has not described its model yet; retry later");
     const std::string folder = options_.snapshots.empty() ? facts->snapshots : options_.snapshots;
     if (folder.empty())
-      throw Refusal(404, "unknown_version", "the job writes no checkpoints, because output.snapshots is not set");
+      throw Refusal(404, "unknown_version", "the job writes no checkpoints, because output.checkpoints is not set");
     std::optional<SnapshotEntry> entry;
     try {
       const std::vector<SnapshotEntry> all = list_snapshots(folder);

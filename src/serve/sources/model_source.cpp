@@ -42,6 +42,7 @@ struct ModelPlace {
 ModelPlace place_of_model(const std::filesystem::path& path) {
   const storage::ListingCache listings;
   const std::filesystem::path folder = model_folder(path);
+  storage::forget_listings();  // A listing may round the time otherwise than the object's own header.
   return {folder, storage::identity_in(folder, "manifest.json")};
 }
 

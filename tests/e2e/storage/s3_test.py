@@ -267,6 +267,13 @@ class S3Test(LaunchingTest):
         for error in errors:
             self.assertEqual(self.factors(error.partition("is kept in ")[2].strip()), self.local_factors())
 
+    def test_a_model_that_cannot_be_checked_is_kept(self):
+        has_trained = (self.scratch / "checkpoints").exists
+        proxy = self.proxy(lambda method, path: "deny" if has_trained() else None)
+        said = self.train("data.csv", f"{self.s3}/model", "--set", "output.snapshots=checkpoints", "--set",
+                          'output.publish_if=["entries >= 0.9 * previous"]', status=2, AWS_ENDPOINT_URL=proxy.url)
+        self.assertEqual(self.factors(said.stderr.partition("is kept in ")[2].strip()), self.local_factors())
+
     def test_write_permission_is_tested_before_the_data_is_read(self):
         proxy = self.proxy(lambda method, path: "deny" if method != "GET" else None)
         for words in (("train", "--out", f"{self.s3}/model"), ("prepare", "--out", f"{self.s3}/prepared"),
@@ -280,8 +287,8 @@ class S3Test(LaunchingTest):
         self.train("data.csv", "model")
         for words in ("train {} --out m", "train data.csv --out {}", "train data.csv --out m --report {}", "serve {}",
                       "train data.csv --out m --set output.snapshots={}", "prepare data.csv --out {}", "synth --out {}",
-                      "recommend model --users all --out {}", "export model --out {}", "versions {}", "inspect {}",
-                      "update model data.csv --out {}", "serve model --events {}", "key new {}"):
+                      "recommend model --users all --out {}", "export model --out {}.parquet", "versions {}",
+                      "update model data.csv --out {}", "inspect {}", "key new {}"):
             with self.subTest(words):
                 said = self.call(*words.format("gs://bucket/name").split(), status=2).stderr
                 self.assertIn("gs:// are not supported", said)
@@ -345,7 +352,7 @@ class S3Test(LaunchingTest):
         self.assertEqual(len(set(proxy.requests)), 1, proxy.requests)
         proxy.judge = lambda method, path: "fail"
         paged.await_reply("/readyz", lambda reply: reply.status == 503)
-        whole.await_reply("/healthz", lambda reply: reply.body["status"] == "stale")
+        whole.await_reply("/health", lambda reply: reply.body["status"] == "stale")
         self.assertEqual([whole.ask(path).status for path in ("/readyz", "/recommend?user=customer1")], [200, 200])
         proxy.judge = lambda method, path: None
         paged.await_reply("/readyz")

@@ -13,6 +13,7 @@
 #include "app/commands/train/train_outcome.hpp"
 #include "app/commands/train/train_run.hpp"
 #include "app/output/progress.hpp"
+#include "base/storage/requests.hpp"
 #include "cluster/checkpoint/run_snapshots.hpp"
 #include "pipeline/evaluation.hpp"
 #include "pipeline/local_training.hpp"
@@ -96,6 +97,7 @@ int train_alone(TrainRun& run) {
   };
   hooks.reload = [&] {
     enter_stage("refitting");
+    const storage::Patience patience;
     if (snapshots) log.info("the refit writes no checkpoints; --resume restarts it from the beginning");
     run.signals.leaves(kLeavesFirstModel);
     const Log without_warnings([&log](LogLevel level, const std::string& line) {  // They would be the same again.
@@ -105,6 +107,7 @@ int train_alone(TrainRun& run) {
   };
   auto [model, outcome] = train_locally(run, std::move(loaded), hooks, run.engine, log, stop);
   enter_stage("publishing");
+  const storage::Patience patience;
 
   const bool was_terminated = outcome.result.was_stopped && run.signals.was_terminated();
   report.publication = publish_locally(run, model, outcome, was_terminated, run.engine, log, true);

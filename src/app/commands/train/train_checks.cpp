@@ -11,6 +11,7 @@
 #include "concerto/model/versions.hpp"
 
 #include "base/storage/listing_cache.hpp"
+#include "base/storage/object_writing.hpp"
 #include "base/storage/storage.hpp"
 #include "pipeline/baselines/item_to_item.hpp"
 #include "setup/data/reading_rules.hpp"
@@ -52,6 +53,8 @@ void check_paths(const Config& config, const std::string& config_file, bool is_f
   require_inputs(config.data);
   if (is_first) require_model_target(config.output.model, config.output.tag, "output.model");
   if (is_first && !config.output.report.empty()) require_file_target(config.output.report, "output.report");
+  if (is_first && storage::is_remote(config.output.snapshots))
+    storage::require_writable(config.output.snapshots, storage::Kind::kDirectory);
   std::vector<NamedPath> inputs = inputs_of(config.data, {{"CONFIG", config_file}});
   require_apart({"output.model", config.output.model}, inputs);
   inputs.push_back({"model.warm_start", config.model.warm_start});  // which a model may replace

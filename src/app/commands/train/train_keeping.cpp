@@ -14,6 +14,7 @@
 #include "concerto/model/versions.hpp"
 #include "concerto/train/salvage.hpp"
 
+#include "base/storage/requests.hpp"
 #include "base/storage/storage.hpp"
 #include "cluster/exchange/rank_steps.hpp"
 #include "cluster/run/spread_rows.hpp"
@@ -88,6 +89,7 @@ void LastEpochKeeper::keep(const std::exception& failure, RankAchievement achiev
 }
 
 void LastEpochKeeper::write_in_turn(RankAchievement achieved, bool may_go_on) {
+  const storage::Patience patience;
   const Log& log = run_.console.log;
   const OutputConfig& output = run_.config.output;
   const std::filesystem::path partial = partial_path(output.model);
