@@ -19,9 +19,9 @@ KEYS = {  # The configuration key of each parameter that has one.
     "regularization": "model.regularization", "alpha": "model.alpha", "unobserved_weight": "model.unobserved_weight",
     "seed": "model.seed", "threads": "compute.threads", "defaults": "model.defaults",
     "loss": "model.loss", "temperature": "model.temperature", "balance": "model.balance", "events": "data.events",
-    "device": "compute.backend", "consistency": "replication.level", "checkpoints": "output.snapshots",
+    "device": "compute.backend", "consistency": "replication.level", "checkpoints": "output.checkpoints",
     "auto": "model.auto"}
-_OF_ONE_RUN = ("compute.threads", "compute.backend", "replication.level", "output.snapshots")
+_OF_ONE_RUN = ("compute.threads", "compute.backend", "replication.level", "output.checkpoints")
 _NAMES = {key: name for name, key in KEYS.items()}
 _COLUMNS = "data.columns."
 _LAYOUT = ("data.format", "data.separator", "data.header", "data.encoding", "data.missing")
@@ -34,13 +34,18 @@ class DefaultText(str):
 DEFAULT_OBJECTIVE = DefaultText("explicit")
 
 
+def current_key(key: str) -> str:
+    """Replaces the former names of the checkpoint keys, which the package itself looks up."""
+    return str(key).replace("output.snapshot", "output.checkpoint")
+
+
 def engine_settings(parameters: Mapping[str, Any], settings: Mapping[str, Any] | None,
                     has_ratings: bool = True) -> list[tuple[str, _engine.SettingValue]]:
     """Returns (key, value) for each of the parameters in `KEYS` and each of `settings` that is not None."""
     found = {key: parameters[name] for name, key in KEYS.items() if parameters[name] is not None}
     if not found.get("model.auto", True):
         del found["model.auto"]
-    for key, value in (settings or {}).items():
+    for key, value in {current_key(name): value for name, value in (settings or {}).items()}.items():
         if value is None:
             continue
         if key in found:

@@ -53,7 +53,7 @@ def list_checkpoints(path: str | os.PathLike[str]) -> list[dict[str, Any]]:
     Returns
     -------
     checkpoints : list of dict
-        The facts about each checkpoint that `concerto snapshot list --json` prints, including "name" and "epoch".
+        The facts about each checkpoint that `concerto checkpoint list --json` prints, including "name" and "epoch".
     """
     checkpoints: list[dict[str, Any]] = _ask("snapshot", "list", absolute(path))["snapshots"]
     return checkpoints

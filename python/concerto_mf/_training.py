@@ -41,7 +41,7 @@ class Result(NamedTuple):
 
 def needs_command(settings: Mapping[str, Any], workers: int) -> bool:
     """Whether training needs a feature that only the command has."""
-    return workers > 1 or bool(settings.get("output.snapshots"))
+    return workers > 1 or bool(settings.get("output.checkpoints"))
 
 
 @contextlib.contextmanager
@@ -62,7 +62,7 @@ def train(request: Request) -> Result:
     settings = dict(request.settings)
     with contextlib.ExitStack() as stack:
         is_command = needs_command(settings, request.workers)
-        if request.resume and not settings.get("output.snapshots"):
+        if request.resume and not settings.get("output.checkpoints"):
             raise ValueError("resume=True needs checkpoints; set the parameter checkpoints to a folder")
         if is_command or isinstance(request.start, _engine.Recommender):
             space = stack.enter_context(_job.Workspace())
@@ -84,7 +84,7 @@ def train(request: Request) -> Result:
             answer = request.callback(_flat(record))
             return isinstance(answer, (bool, np.bool_)) and bool(answer)
 
-        lacks_update = request.resume and _engine.was_updated_since(str(settings["output.snapshots"]),
+        lacks_update = request.resume and _engine.was_updated_since(str(settings["output.checkpoints"]),
                                                                     str(settings.get("model.warm_start", "")))
         if is_command:
             result = _train_by_command(request, settings, space, on_epoch)
@@ -121,7 +121,7 @@ def _train_by_command(request: Request, settings: dict[str, _engine.SettingValue
     try:
         report = _job.train(space, data, for_workers, request.workers, request.resume, on_epoch)
     except KeyboardInterrupt:
-        if settings.get("output.snapshots"):  # The run ends with a checkpoint, unless Ctrl-C is pressed again.
+        if settings.get("output.checkpoints"):  # The run ends with a checkpoint, unless Ctrl-C is pressed again.
             space.stop_and_wait()
         raise
     model = _engine.Recommender.open(space.path("model"), opening_settings(settings),

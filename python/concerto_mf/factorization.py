@@ -97,7 +97,7 @@ class Factorization(Answers, FittedModel):
     consistency : {"strong", "bounded", "eventual"} or None, default=None
         How closely the workers' copies of the factors must agree. None is "strong".
     checkpoints : str, path-like or None, default=None
-        A folder in which `fit` saves checkpoints, by default every ten minutes (setting "output.snapshot_every").
+        A folder in which `fit` saves checkpoints, by default every ten minutes (setting "output.checkpoint_every").
     events : dict, str or None, default=None
         The weight of each event type, such as `{"view": 1, "purchase": 10, "dislike": 0, "search": "skip"}`. Weight 0
         only marks an item as seen, and "skip" leaves the event out. An unlisted type is an error unless "*" is listed.
@@ -505,7 +505,7 @@ class Factorization(Answers, FittedModel):
                 trials.append(trial)
                 shown.set_postfix({"score": trial["score"]})
                 shown.update(1)
-            settings = [one for one in run._settings() if not one[0].startswith(("output.snapshot", "replication."))]
+            settings = [one for one in run._settings() if not one[0].startswith(("output.checkpoint", "replication."))]
             found = _engine.tune(ratings, list((dict(settings) | features).items()),
                                  epochs, seconds, metric or "", tell)
         self.set_params(**tuned_parameters(found, self.settings))

@@ -190,3 +190,10 @@ def test_the_test_set_of_prepared_data_is_used(tmp_path):
     one, two = (Factorization(rank=4, solver="als", workers=workers).fit(tmp_path / "p") for workers in (1, 2))
     assert one.metrics_["rmse"] == pytest.approx(two.metrics_["rmse"], rel=0.01)
     assert one.evaluate(tmp_path / "p")["rmse"] == pytest.approx(one.metrics_["rmse"], rel=1e-4)
+
+
+@pytest.mark.parametrize("name", ["checkpoint", "snapshot"])
+def test_the_checkpoint_keys_have_two_names(name, tmp_path):
+    settings = {f"output.{name}s": tmp_path, f"output.{name}_every": 1, f"output.{name}_keep": 2}
+    Factorization("implicit", rank=2, epochs=3, settings=settings).fit([(1, 1), (1, 2), (2, 2), (3, 3)])
+    assert len(list(tmp_path.glob("0*"))) == 2

@@ -255,7 +255,7 @@ class Training {
     }
     if (!config.output.snapshots.empty()) {
       throw Error(ErrorCode::kUnsupported, "only `concerto train` writes checkpoints; leave this setting empty",
-                  "output.snapshots");
+                  "output.checkpoints");
     }
     if (!config.security.audit_log.empty()) {
       throw Error(ErrorCode::kUnsupported,

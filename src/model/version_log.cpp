@@ -65,7 +65,7 @@ std::size_t floats_of(const TableShape& shape) {
 
 /// The folder is there when the file is to be opened.
 const std::filesystem::path& made(const std::filesystem::path& folder) {
-  storage::require_local(folder, "the version log cannot be kept", "set output.factor_log to a local directory");
+  storage::require_local(folder, "the factor log cannot be kept", "set output.factor_log to a local directory");
   std::error_code error;
   std::filesystem::create_directories(folder, error);
   if (error) throw Error(ErrorCode::kIo, "cannot create the directory: " + error.message(), folder.string());

@@ -173,7 +173,7 @@ class Service final : public HttpHandler {
     }
     call.route = route;
     if (route->privilege == Privilege::kWriteEvents && options_.events == nullptr)
-      throw Refusal(404, "read_only", "this server only reads; start it with --events STORE to accept writes");
+      throw Refusal(404, "read_only", "this server only reads; start it with --event-store STORE to accept writes");
     if (fmt::format(" {},", route->methods).find(' ' + request.method + ',') == std::string::npos)
       throw Refusal(405, "bad_method", fmt::format("method not allowed; use {}", route->methods));
     if (!route->privilege) return;
@@ -300,7 +300,7 @@ class Service final : public HttpHandler {
     const Query& query = query_of(*call);
     if (options_.events == nullptr && (query.after || query.max_staleness))
       throw Refusal(422, "invalid",
-                    "after and max_staleness need an event store; start the server with --events STORE");
+                    "after and max_staleness need an event store; start the server with --event-store STORE");
     if (is_audited(*call))
       options_.audit({"read", call->audited_as,
                       fmt::format("{} from {}: {}", call->route->path, call->request.client, words_for(query))});

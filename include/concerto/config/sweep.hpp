@@ -1,5 +1,5 @@
 // A sweep: which runs `concerto bench` compares, as its TOML file says. Plain structs, units in names; src/config reads
-// TOML into them. docs/sweeps.md documents the file.
+// TOML into them. docs/comparing-levels.md documents the file.
 #pragma once
 
 #include <cstdint>

@@ -1,5 +1,5 @@
 // Snapshots of a run: what one says of itself, the folder that they stand in, and reading them. snapshot_writer.hpp
-// writes them; docs/snapshots.md has the format.
+// writes them; src/model/FORMATS.md has the format.
 //
 // A snapshot is named tables of floats, cut into blocks of rows that cover each table exactly once. What the tables
 // mean, and whether a snapshot suits a run, is the trainer's matter. Who wrote which block does not matter to a reader.

@@ -76,7 +76,7 @@ def _fit(columns: tuple[Any, Any, Any], settings: dict[str, Any], threads: int) 
             stack.enter_context(_visible_gpu(gpu))
             others.setdefault("compute.backend", "cuda")
             # With checkpoints, `fit` trains in a new process. Spark reuses this one for tasks with other GPUs.
-            others.setdefault("output.snapshots", stack.enter_context(Workspace()).path("checkpoints"))
+            others.setdefault("output.checkpoints", stack.enter_context(Workspace()).path("checkpoints"))
         return Factorization(objective, rank=rank, seed=seed, threads=threads, settings=others).fit(columns)
 
 

@@ -1,4 +1,4 @@
-// Manifests and receipts of snapshots as bytes, and the names of their files; docs/snapshots.md describes them. It
+// Manifests and receipts of snapshots as bytes, and the names of their files; src/model/FORMATS.md describes them. It
 // opens no file.
 #pragma once
 
