@@ -125,7 +125,7 @@ def test_pipeline_is_saved_and_loaded(strings, tmp_path):
 
 
 def test_cross_validator_finds_the_better_penalty(numbers, tmp_path):
-    als = small_als(coldStartStrategy="drop")
+    als = small_als(coldStartStrategy="drop", nonnegative=True)  # Otherwise some folds end in a local minimum.
     grid = ParamGridBuilder().addGrid(als.regParam, [5.0, 0.01]).build()
     found = CrossValidator(estimator=als, estimatorParamMaps=grid, evaluator=RegressionEvaluator(labelCol="rating"),
                            numFolds=2, parallelism=2, seed=1).fit(numbers[0])
