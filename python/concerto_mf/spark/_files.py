@@ -67,10 +67,10 @@ def receive(space: Workspace, pieces: Iterable[Piece]) -> None:
             file.write(piece.data)
 
 
-def export(space: Workspace, model: str, rows: ResultRows) -> Iterator[pa.RecordBatch]:
-    """Streams the factors of a model in the workspace."""
+def export(space: Workspace, rows: ResultRows) -> Iterator[pa.RecordBatch]:
+    """Streams the factors from the folder "model"."""
     out = space.path("factors")
-    _run(space, "export", space.path(model), "--format", "npy", "--out", out)
+    _run(space, "export", space.path("model"), "--format", "npy", "--out", out)
     for side in ("user", "item"):
         is_text = pa.types.is_string(rows.schema.field(side).type)
         with open(f"{out}/{side}_ids.txt", encoding="ascii") as lines, open(f"{out}/{side}s.npy", "rb") as file:

@@ -91,7 +91,7 @@ def _launcher(job: _Job, node: int, address: str, folder: str = "", gpu: str | N
     """Runs a launcher that outlives neither this block nor this process. Yields it and the lines of its log."""
     # All workers must be given the same paths, so each reaches its own folder through the same file descriptor.
     train = ["/bin/sh", "-c", 'exec "$@" 9<"$0"', folder, path_of("concerto"), "train", "/proc/self/fd/9/prepared",
-             "--out", f"/proc/self/fd/9/{job.name}.model"]
+             "--out", "/proc/self/fd/9/model"]
     command = [path_of("concerto-launch"), "--coordinator", "--die-with-parent", "--job", job.name,
                "--nnodes", str(job.workers + 1), "--node-rank", str(node), "--nproc-per-node", "1",
                "--rendezvous", address, "--join-limit", str(job.join_limit), "--devices", gpu or "none",
@@ -198,8 +198,7 @@ def _train(job: _Job, address: str, space: Workspace) -> Iterator[pa.RecordBatch
             print(prefix + text_of(event), file=sys.stderr, flush=True)
             log.append(line)
             has_model |= event["event"] == "summary"
-            # It does not matter to the caller which task's folder has the model.
-            if event["level"] == "warning" and f"/{job.name}.model" not in event["message"]:
+            if event["level"] == "warning":
                 warnings.append(event["message"])
         status = launcher.wait()
     if status not in (0, _BAD_INPUT):
@@ -207,4 +206,4 @@ def _train(job: _Job, address: str, space: Workspace) -> Iterator[pa.RecordBatch
     for text in log if status else warnings:
         yield Piece("error" if status else "warning", 0, text.encode()).row()
     if has_model and not status:
-        yield from pack(export(space, f"{job.name}.model", job.rows))
+        yield from pack(export(space, job.rows))

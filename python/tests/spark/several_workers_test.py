@@ -48,12 +48,11 @@ def test_other_objectives(spark, params):
 
 
 @pytest.mark.parametrize("with_executor", [False, True])
-def test_a_killed_task_loses_no_epoch(spark, tmp_path, recwarn, with_executor):
+def test_a_killed_task_loses_no_epoch(spark, tmp_path, with_executor):
     frame, model, report = kill_a_task(spark, tmp_path, with_executor)
     assert [epoch["epoch"] for epoch in report["epochs"]] == list(range(1, EPOCHS + 1))
     assert report["membership"]["ranks_lost"] == 1 and report["membership"]["ranks_joined"] >= 1
     assert rmse(model, frame) < 0.05
-    assert not [warning for warning in recwarn if ".model" in str(warning.message)]
 
 
 def test_the_model_survives_the_loss_of_an_executor(spark):
