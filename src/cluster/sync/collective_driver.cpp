@@ -274,8 +274,10 @@ OperationHandle Driver::exchange_partials(const ExchangePartials& e) {
   for (Rank from = 0; from < run_.node.ranks; ++from) {
     for (const PartialGather& to : gathers) sizes.push_back(to.sizes[from]);
   }
-  const std::span<const std::byte> last = gathers.back().mine;
-  return communicator_.all_to_all(tag, {gathers.front().mine.data(), last.data() + last.size()}, own.received, sizes);
+  std::span<const std::byte> given;  // The parts are adjacent, but an empty one has no address.
+  for (const PartialGather& to : gathers)
+    given = given.empty() ? to.mine : std::span(given.data(), given.size() + to.mine.size());
+  return communicator_.all_to_all(tag, given, own.received, sizes);
 }
 
 void Driver::exchange_for_team(std::span<const std::byte> given, std::span<std::byte> received,

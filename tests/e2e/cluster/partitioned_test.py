@@ -5,7 +5,7 @@ import signal
 import unittest
 
 from elastic_jobs import ElasticJobsTest
-from launching import PROGRAM
+from launching import LAUNCHER, PROGRAM
 from training_jobs import CONFIG
 
 PARTITIONED = ("replication.layout=partitioned", "solver.inner=cg", "solver.accelerate=false")
@@ -44,6 +44,16 @@ class PartitionedTest(ElasticJobsTest):
             self.assertEqual(self.read_json("report.json")["replication"]["layout"], "partitioned")
             self.assertAlmostEqual(self.loss(), expected, delta=1e-5 * expected)
             self.assertAlmostEqual(self.rmse_of("out/model"), rmse, delta=1e-4)
+
+    def test_a_tile_may_have_fewer_rows_than_there_are_workers(self):
+        (self.scratch / "tiny.csv").write_text("1,10\n2,10\n2,11\n3,12\n3,13\n")
+        losses = []
+        for launcher in ((), (LAUNCHER, "--nproc-per-node", 2, "--")):
+            self.call(*launcher, PROGRAM, "train", "tiny.csv", "--out", "tiny", "--report", "report.json",
+                      "--objective", "implicit", "--factors", 2, "--epochs", 2, "--set", "solver.inner=cholesky", "--set",
+                      PARTITIONED[0], "--set", "data.ids=labels")
+            losses.append(self.loss())
+        self.assertAlmostEqual(*losses, delta=1e-4 * losses[0])
 
     def test_a_run_resumes_on_fewer_workers_and_starts_from_a_model(self):
         self.train(3, *PARTITIONED, "solver.epochs=6", "output.model=out/whole")
