@@ -40,7 +40,9 @@ set_target_properties(concerto_arrow_errors PROPERTIES EXPORT_COMPILE_COMMANDS O
 target_link_libraries(concerto_arrow_errors PRIVATE concerto_flags)
 find_package(CURL REQUIRED)
 find_package(OpenSSL 3 REQUIRED)
-target_link_libraries(concerto_arrow PRIVATE concerto_flags ${arrow_libraries} CURL::libcurl OpenSSL::Crypto)
+# pyarrow's libparquet exports another OpenSSL. Ours must come first, or libcurl would mix the two.
+target_link_libraries(concerto_arrow PRIVATE concerto_flags ${OPENSSL_CRYPTO_LIBRARY} ${arrow_libraries} CURL::libcurl
+  OpenSSL::Crypto)
 target_compile_options(concerto_arrow PRIVATE $<$<CONFIG:Release>:$<IF:$<BOOL:${CONCERTO_QUICK_BUILD}>,-O0,-O1>>)
 set_target_properties(concerto_arrow PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/lib/concerto
   INSTALL_RPATH "$ORIGIN" INSTALL_RPATH_USE_LINK_PATH ON)

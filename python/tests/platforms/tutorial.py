@@ -2,18 +2,22 @@
 
 This process uploads generated ratings with its own pyarrow, so the environments need none.
 """
+import asyncio
+import contextlib
 import json
 import os
 import pathlib
 import re
+import ssl
 import subprocess
 import sys
 import tempfile
+import threading
 import urllib.request
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path += [os.path.join(os.environ["CONCERTO_MANUAL"], "tests/e2e"), str(HERE.parent)]
-from object_store import CREDENTIALS, MINIO, minio, restart_without_network
+from object_store import CREDENTIALS, MINIO, PORT, minio, restart_without_network
 
 if why_not := "SKIPPED: MinIO is not installed; run scripts/test" if not MINIO else restart_without_network():
     print(why_not)
@@ -24,6 +28,27 @@ import pyarrow.fs
 import pyarrow.parquet as pq
 from first_steps import run
 from samples import stars
+
+
+def use_tls(folder):
+    """Lets Concerto reach MinIO through TLS, because Arrow, Python and the wheel each have their own OpenSSL."""
+    async def forward(reader, writer):
+        with contextlib.suppress(OSError), contextlib.closing(writer):
+            while data := await reader.read(1 << 16):
+                writer.write(data)
+
+    async def relay(requests, answers):
+        from_store, to_store = await asyncio.open_connection("127.0.0.1", PORT)
+        await asyncio.gather(forward(requests, to_store), forward(from_store, answers))
+
+    run("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=store", "-addext",
+        "subjectAltName=IP:127.0.0.1", "-keyout", folder / "key.pem", "-out", folder / "store.pem")
+    context, loop = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), asyncio.new_event_loop()
+    context.load_cert_chain(folder / "store.pem", folder / "key.pem")
+    server = loop.run_until_complete(asyncio.start_server(relay, "127.0.0.1", 0, ssl=context))
+    threading.Thread(target=loop.run_forever, daemon=True).start()
+    os.environ.update(AWS_ENDPOINT_URL_S3=f"https://127.0.0.1:{server.sockets[0].getsockname()[1]}",
+                      AWS_CA_BUNDLE=str(folder / "store.pem"))
 
 
 def run_commands(concerto, store):
@@ -55,6 +80,7 @@ with minio():
     store.create_dir("shop")
     table = pa.Table.from_pandas(stars().assign(part=stars()["user"] % 3))
     pq.write_to_dataset(table, "shop/ratings", ["part"], filesystem=store)
+    use_tls(pathlib.Path(os.environ["AWS_SHARED_CREDENTIALS_FILE"]).parent)
     for environment in [pathlib.Path(name).absolute() for name in sys.argv[1:]]:
         with tempfile.TemporaryDirectory() as folder:
             os.chdir(folder)
