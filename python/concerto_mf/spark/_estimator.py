@@ -13,6 +13,7 @@ from ._assembly import model_in_folder, model_in_session
 from ._columns import interactions_of
 from ._one_task import train_in_one_task
 from ._params import EstimatorParams
+from ._resources import sharing_cores
 from ._saving import ParamsWriter
 from ._settings import training_settings
 from ._workers import train_with_workers
@@ -59,6 +60,7 @@ class ALS(Estimator, EstimatorParams, DefaultParamsReadable, MLWritable):
         """Get a writer that saves this estimator."""
         return ParamsWriter(self)
 
+    @sharing_cores()
     def _fit(self, dataset: DataFrame) -> Any:
         settings, workers = training_settings(self), self.getNumWorkers()
         if is_remote() and workers > 1:

@@ -2,20 +2,36 @@
 
 from __future__ import annotations
 
+import contextlib
 import math
 import os
 import re
+import threading
+from collections.abc import Iterator
 from typing import Any
 
 from pyspark import TaskContext
 from pyspark.resource import ResourceProfileBuilder, TaskResourceRequests
 from pyspark.sql.utils import is_remote
 
+_FITTING_THREADS: set[int] = set()
+
+
+@contextlib.contextmanager
+def sharing_cores() -> Iterator[None]:
+    """Counts this block among the concurrent fits, which divide the cores in local mode."""
+    _FITTING_THREADS.add(threading.get_ident())
+    try:
+        yield
+    finally:
+        _FITTING_THREADS.discard(threading.get_ident())
+
 
 def request_cores(spark: Any, workers: int, wanted: int) -> tuple[int, Any]:
     """Returns the argument of `task_threads` for each worker, and a `ResourceProfile` that reserves cores, or None.
 
-    Nothing is reserved under dynamic allocation, where a profile waits for new executors that may never come.
+    Nothing is reserved under dynamic allocation, where a profile waits for new executors that may never come, or
+    beside other jobs, whose small tasks could take each core as soon as it is free.
     """
     if is_remote():
         return wanted, None
@@ -25,10 +41,14 @@ def request_cores(spark: Any, workers: int, wanted: int) -> tuple[int, Any]:
         return wanted, None
     if local := re.match(r"local\[(\d+|\*)", context.master):
         cores = spark._jvm.Runtime.getRuntime().availableProcessors()
-        return wanted or (cores if local[1] == "*" else min(cores, int(local[1]))) // workers, None
+        tasks = workers * max(1, len(_FITTING_THREADS))
+        return wanted or (cores if local[1] == "*" else min(cores, int(local[1]))) // tasks, None
     has_profiles = context.master.startswith(("spark:", "local-cluster")) or (
         context.master.startswith(("yarn", "k8s:")) and not spark.version.startswith("3.5.0"))
     if not has_profiles or conf.get("spark.dynamicAllocation.enabled", "").lower() == "true":
+        return wanted, None
+    # The scheduler is asked because the status tracker may still list a job that has just ended.
+    if spark.streams.active or not context._jsc.sc().dagScheduler().activeJobs().isEmpty():
         return wanted, None
     executors = max(1, len(context._jsc.sc().statusTracker().getExecutorInfos()) - 1)  # The driver is listed too.
     share = int(conf.get("spark.executor.cores", 1)) // math.ceil(workers / executors)

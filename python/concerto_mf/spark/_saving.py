@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import atexit
+import contextlib
 import json
 import os
 import re
@@ -36,19 +38,30 @@ def staged(results: DataFrame, folder: str, name: str) -> DataFrame:
     """Returns a copy of a frame that lasts until the driver exits. If that fails, warns and returns the frame."""
     spark = results.sparkSession
     path = os.path.join(folder if re.match(r"\w+:/", folder) else f"file:{os.path.abspath(folder)}", name)
+    cleanup = contextlib.ExitStack()
+    atexit.register(cleanup.close)  # The JVM of a notebook can outlive Python.
     try:
-        results.write.parquet(path)
         place = spark._jvm.org.apache.hadoop.fs.Path(path)
-        place.getFileSystem(spark._jsparkSession.sessionState().newHadoopConf()).deleteOnExit(place)
+        files = place.getFileSystem(spark._jsparkSession.sessionState().newHadoopConf())
+        cleanup.callback(_delete, files, place)
+        files.mkdirs(place)
+        files.deleteOnExit(place)  # This covers a killed Python process, but only for a folder that already exists.
+        results.write.parquet(path, mode="append")
         copy = spark.read.schema(results.schema).parquet(path)
         if copy.count() == results.count():
             return copy
         cause = "the machines do not share it"
     except Exception as error:  # Each file system has its own errors, and none of them should cost the trained model.
         cause = str(getattr(error, "java_exception", error)).partition("\n")[0]
+    cleanup.close()
     warn(f"stagingPath: Spark cannot write to {folder} ({cause}), so only the executors keep the factors; choose "
          "another folder, or save the model")
     return results
+
+
+def _delete(files: Any, place: Any) -> None:
+    with contextlib.suppress(Exception):  # The file system or the JVM may be gone.
+        files.delete(place, True)
 
 
 def write_factors(path: str, users: DataFrame, items: DataFrame) -> None:

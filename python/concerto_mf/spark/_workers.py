@@ -58,31 +58,61 @@ class _Job(NamedTuple):
 
 def train_with_workers(data: Interactions, settings: dict[str, Any], params: EstimatorParams) -> DataFrame:
     """Trains a model, and returns a frame of its `ResultRows`."""
-    spark, workers = data.frame.sparkSession, params.getNumWorkers()
     keys = {"replication.layout": "partitioned", **settings, "output.keep_seen": False}
     arguments = [f"--set={key}={json.dumps(value)}" for key, value in keys.items() if key not in PREPARING_OPTIONS]
     token = subprocess.run([path_of("concerto-launch"), "--new-join-token"], capture_output=True, text=True, check=True)
-    threads, profile = request_cores(spark, 1, params.getNumThreads())
-    preparing = map_pieces(gathered(with_encoded_ids(data.frame)), partial(prepare, data.names, settings, threads),
-                           profile)
-    try:
-        prepared = replicated(preparing, workers)  # Spark starts tasks where their input is, so this spreads them.
+    job = _Job(f"concerto-{uuid.uuid4().hex}", params.getNumWorkers(), params.getNumThreads(), params.getJoinLimit(),
+               token.stdout.strip(), arguments, ResultRows(data.frame))
+    with contextlib.ExitStack() as cached:
+        batches = _prepare_and_train(data, settings, job, cached).where("name = 'batch'")
+        if (writer := batches.select("position").first()) is None:
+            raise RuntimeError("the task that held the trained model failed before it returned the factors; look for "
+                               "the cause in the executors' logs, and fit again")
+        factors = batches.where(batches.position == writer.position)  # After a failure, two tasks may have the model.
+        results = map_pieces(factors, lambda pieces: map(Piece.batch, pieces), schema=job.rows.spark_schema)
+        kept = staged(results, params.getStagingPath(), job.name) if params.getStagingPath() else results
+        if kept is results:
+            cached.pop_all()  # The executors have the only copies.
+        return kept
+
+
+def _prepare_and_train(data: Interactions, settings: dict[str, Any], job: _Job,
+                       cached: contextlib.ExitStack) -> DataFrame:
+    """Returns what the workers' tasks yield. The executors keep it until `cached` is closed."""
+    spark = data.frame.sparkSession
+    with contextlib.ExitStack() as stack:
+        stack.enter_context(_RESERVATION)
+        threads, profile = request_cores(spark, 1, job.threads)
+        speculates = spark.sparkContext.getConf().get("spark.speculation", "").lower() == "true"
+        if not profile and not speculates:
+            stack.close()  # Other fits need not wait for this one.
+        preparing = map_pieces(gathered(with_encoded_ids(data.frame)), partial(prepare, data.names, settings, threads),
+                               profile)
+        stack.callback(release, preparing)
+        prepared = replicated(preparing, job.workers)  # Spark starts tasks where their input is, so this spreads them.
         if (first := prepared.first()).name == "error":
             raise pickle.loads(first.data)
-        threads, profile = request_cores(spark, workers, params.getNumThreads())
-        job = _Job(f"concerto-{uuid.uuid4().hex}", workers, threads, params.getJoinLimit(), token.stdout.strip(),
-                   arguments, ResultRows(data.frame))
-        with _RESERVATION if profile else contextlib.nullcontext():
-            outputs = _coordinate(reduce(type(prepared).union, [prepared] * workers), job, profile)
-    finally:
-        release(preparing)
-    batches = outputs.where("name = 'batch'")
-    if (writer := batches.select("position").first()) is None:
-        raise RuntimeError("the task that held the trained model failed before it returned the factors; look for the "
-                           "cause in the executors' logs, and fit again")
-    factors = batches.where(batches.position == writer.position)  # After a failure, two tasks may have the model.
-    results = map_pieces(factors, lambda pieces: map(Piece.batch, pieces), schema=job.rows.spark_schema)
-    return staged(results, params.getStagingPath(), job.name) if params.getStagingPath() else results
+        threads, worker_profile = request_cores(spark, job.workers, job.threads)
+        if speculates:
+            stack.enter_context(_without_speculation(spark))
+        copies = reduce(type(prepared).union, [prepared] * job.workers)
+        return _coordinate(copies, job._replace(threads=threads), worker_profile if profile else None, cached)
+
+
+@contextlib.contextmanager
+def _without_speculation(spark: Any) -> Iterator[None]:
+    """Prevents speculative tasks in the stages that start in this block. The caller must hold `_RESERVATION`.
+
+    A copy of the task that returns the model would finish first, without rows, and Spark would kill the original. Spark
+    has no switch for one stage, but each stage reads these settings of the context when it starts.
+    """
+    conf = spark.sparkContext._jsc.sc().conf()
+    never = {"spark.speculation.quantile": "1", "spark.speculation.task.duration.threshold": "10000d"}
+    with contextlib.ExitStack() as stack:
+        for key, value in never.items():
+            stack.callback(partial(conf.set, key, conf.get(key)) if conf.contains(key) else partial(conf.remove, key))
+            conf.set(key, value)
+        yield
 
 
 @contextlib.contextmanager
@@ -113,7 +143,7 @@ def _launcher(job: _Job, node: int, address: str, folder: str = "", gpu: str | N
             process.wait()
 
 
-def _coordinate(copies: DataFrame, job: _Job, profile: Any) -> DataFrame:
+def _coordinate(copies: DataFrame, job: _Job, profile: Any, cached: contextlib.ExitStack) -> DataFrame:
     """Runs launcher 0 and the tasks, and ends each of them if the other has failed. Returns what the tasks yield."""
     context = copies.sparkSession.sparkContext
     host = context.getConf().get("spark.driver.host")
@@ -139,7 +169,9 @@ def _coordinate(copies: DataFrame, job: _Job, profile: Any) -> DataFrame:
         follower.start()
         context.addJobTag(job.name)
         try:
-            outputs = replicated(map_pieces(copies, partial(_work, job, address), profile), 2)
+            working = map_pieces(copies, partial(_work, job, address), profile)
+            cached.callback(release, working)
+            outputs = replicated(working, 2)
             reports = outputs.where("name != 'batch'").collect()
         except Exception:
             if not launcher.poll():
@@ -159,9 +191,9 @@ def _coordinate(copies: DataFrame, job: _Job, profile: Any) -> DataFrame:
     if launcher.returncode != 0:
         error = error_of(log, launcher.returncode)
         if vars(error)["reason"] == "join_timeout":
-            error.args = (f"not all {job.workers} workers started within {job.join_limit:g} s; Spark must run "
-                          f"{job.workers} tasks at once, and they must be able to reach the driver; lower numWorkers, "
-                          "add executors, or raise joinLimit",)
+            error.args = (f"not all {job.workers} workers started within {job.join_limit:g} s, which includes copying "
+                          f"the data to them; Spark must run {job.workers} tasks at once, and they must be able to "
+                          "reach the driver; lower numWorkers, add executors, or raise joinLimit",)
         raise error
     for warning in dict.fromkeys(report.data.decode() for report in reports if report.name == "warning"):
         warn(warning)
@@ -176,11 +208,12 @@ def _work(job: _Job, address: str, prepared: Iterable[Piece]) -> Iterator[pa.Rec
 
 
 def _has_ended(address: str) -> bool:
+    """Whether launcher 0 is gone. Some networks do not answer for a closed port, so any error ends a repeated task."""
     host, _, port = address.rpartition(":")
     try:
         socket.create_connection((host.strip("[]"), int(port)), _TASK_PATIENCE_SECONDS).close()
     except OSError as error:
-        return isinstance(error, ConnectionRefusedError)
+        return isinstance(error, ConnectionRefusedError) or TaskContext.get().attemptNumber() > 0
     return False
 
 
@@ -202,6 +235,8 @@ def _train(job: _Job, address: str, space: Workspace) -> Iterator[pa.RecordBatch
                 warnings.append(event["message"])
         status = launcher.wait()
     if status not in (0, _BAD_INPUT):
+        if _has_ended(address):  # Launcher 0 has decided the result, and a failed task could still abort the stage.
+            return
         raise error_of(log, status)  # Spark then repeats the task.
     for text in log if status else warnings:
         yield Piece("error" if status else "warning", 0, text.encode()).row()

@@ -1,5 +1,7 @@
 """The cores that training gets, and data that exceeds one batch."""
+import concurrent.futures
 import json
+import time
 
 import pytest
 from concerto_mf.spark import _pieces, _resources, recommend
@@ -43,6 +45,34 @@ def test_only_cores_that_spark_can_grant_are_requested(cluster, monkeypatch, wor
 def test_local_mode_uses_its_cores_without_a_request(spark, monkeypatch):
     monkeypatch.setattr(spark.sparkContext, "master", "local[*]")
     assert _resources.request_cores(spark, 1, 0) == (spark._jvm.Runtime.getRuntime().availableProcessors(), None)
+
+
+def test_concurrent_fits_divide_the_cores_in_local_mode(spark, monkeypatch):
+    monkeypatch.setattr(spark.sparkContext, "master", "local[*]")
+    cores, _ = _resources.request_cores(spark, 1, 0)
+    with _resources.sharing_cores(), concurrent.futures.ThreadPoolExecutor(1) as pool:
+        second = pool.submit(_resources.sharing_cores()(_resources.request_cores), spark, 1, 0)
+        assert second.result() == (cores // 2, None)
+
+
+def test_no_cores_are_reserved_beside_another_job(cluster):
+    context = cluster.sparkContext
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        pool.submit(context.parallelize([3600], 1).foreach, time.sleep)
+        try:
+            await_result(lambda: _resources.request_cores(cluster, 1, 0) == (0, None), "a request for one slot")
+        finally:
+            context.cancelAllJobs()
+    assert _resources.request_cores(cluster, 1, 0)[1]
+
+
+def test_no_cores_are_reserved_beside_a_stream(cluster):
+    query = cluster.readStream.format("rate").load().writeStream.format("noop").trigger(processingTime="1 day").start()
+    try:
+        await_result(lambda: query.lastProgress, "the first batch")
+        assert _resources.request_cores(cluster, 1, 0) == (0, None)
+    finally:
+        query.stop()
 
 
 def test_a_task_receives_more_than_an_arrow_batch_can_hold(spark):

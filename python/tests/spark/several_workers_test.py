@@ -1,12 +1,14 @@
 """Training in several tasks."""
+import concurrent.futures
 import json
 import os
 import signal
+from unittest import mock
 
 import numpy as np
 import pytest
 from concerto_mf import ConcertoWarning
-from concerto_mf.spark import ConcertoALSModel
+from concerto_mf.spark import ConcertoALSModel, _saving, _workers
 from spark_faults import EPOCHS, await_result, cancel_the_job, executor_of, kill_a_task, processes_of
 from spark_samples import awkward_ratings, factors_of, frame_of, ratings, rmse, small_als
 
@@ -37,6 +39,58 @@ def test_a_staging_path_without_a_connector_does_not_cost_the_model(spark):
     frame = frame_of(spark, ratings())
     with pytest.warns(ConcertoWarning, match="stagingPath: Spark cannot write to s3://shop .*No FileSystem"):
         assert rmse(small_als(numWorkers=2, stagingPath="s3://shop").fit(frame), frame) < 0.05
+
+
+def cached_rdds(spark):
+    return set(spark.sparkContext._jsc.getPersistentRDDs())
+
+
+def test_a_staged_model_leaves_nothing_behind(spark, tmp_path):
+    frame, before = frame_of(spark, ratings()), cached_rdds(spark)
+    with mock.patch.object(_saving, "atexit") as at_exit:
+        model = small_als(numWorkers=2, stagingPath=str(tmp_path)).fit(frame)
+    assert cached_rdds(spark) <= before and rmse(model, frame) < 0.05
+    at_exit.register.call_args.args[0]()
+    assert not list(tmp_path.iterdir())
+
+
+def test_failed_staging_leaves_no_folder(spark, tmp_path):
+    with pytest.warns(ConcertoWarning, match="stagingPath"):
+        _saving.staged(spark.range(1).selectExpr("string(raise_error('full')) text"), str(tmp_path), "factors")
+    assert not list(tmp_path.iterdir())
+
+
+def test_the_stage_of_the_workers_is_not_speculated(spark, monkeypatch):
+    context = spark.sparkContext
+    changed = context.getConf().set("spark.speculation", "true")
+    monkeypatch.setattr(context, "getConf", lambda: changed)
+
+    def tasks_of_workers():
+        assert not fit.done(), fit.exception()
+        for stage in context.statusTracker().getActiveStageIds():
+            found = context._jsc.sc().taskScheduler().taskSetManagerForAttempt(stage, 0)
+            if found.isDefined() and found.get().numTasks() == 3:
+                return found.get()
+        return None
+
+    before = cached_rdds(spark)
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        fit = pool.submit(small_als(numWorkers=3, maxIter=1_000_000).fit, frame_of(spark, ratings()))
+        try:
+            assert await_result(tasks_of_workers, "the workers' stage").minFinishedForSpeculation() == 3
+        finally:
+            context.cancelAllJobs()
+    assert not context._jsc.sc().conf().contains("spark.speculation.quantile")
+    assert cached_rdds(spark) <= before and not _workers._RESERVATION.locked()
+
+
+@pytest.mark.parametrize("connections", [[TimeoutError], [mock.Mock(), ConnectionRefusedError]])
+def test_a_task_that_is_repeated_too_late_does_not_fail(connections):
+    with (mock.patch.object(_workers, "TaskContext") as task, mock.patch.object(_workers, "_launcher") as launcher,
+          mock.patch.object(_workers, "task_gpu"), mock.patch("socket.create_connection", side_effect=connections)):
+        task.get().attemptNumber.return_value = 3
+        launcher().__enter__.return_value = mock.Mock(wait=lambda: 1), []
+        assert not list(_workers._work(mock.Mock(), "127.0.0.1:0", []))
 
 
 @pytest.mark.parametrize("params", [{"loss": "softmax", "implicitPrefs": True}, {"nonnegative": True}], ids=str)
