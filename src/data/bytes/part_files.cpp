@@ -41,24 +41,28 @@ bool has_wildcard(const std::string& text) {
 std::string name_of_table(const fs::path& file) {
   constexpr std::size_t kShortestRandom = 32;
   std::string name = file.filename().string();
-  std::string shape = name;
-  std::ranges::replace_if(
-      shape, [](char character) { return character >= '0' && character <= '9'; }, '0');
-  // Several programs may have inserted into one table, so all their names count as alike.
-  for (const char* const pattern : {"part-*",     // Spark
-                                    "000000_0*",  // Hive, which appends _copy_1 for a second insert
-                                    "00000000_000000_00000_?????_*"}) {  // Athena and Trino
-    if (::fnmatch(pattern, shape.c_str(), 0) == 0) return "part-";
-  }
-  const std::size_t stem = std::min(name.find('.'), name.size());
-  if (name.starts_with('0') && name.find_first_not_of("0123456789abcdef") >= stem)
-    name.erase(0, stem);  // polars counts in hexadecimal.
+  if (name.starts_with("part-")) return "part-";
   for (std::size_t begin = 0; begin < name.size(); ++begin) {
     const std::size_t end = std::min(name.find_first_not_of("0123456789abcdef-", begin), name.size());
     if (end - begin >= kShortestRandom) name.erase(begin, end - begin);
   }
   std::erase_if(name, [](char character) { return character >= '0' && character <= '9'; });
   return name;
+}
+
+/// Whether a well-known writer gives its parts such names. Several of them may have inserted into one table.
+bool has_generated_name(const PartFile& file) {
+  const std::string name = file.path.filename().string();
+  std::string shape = name.substr(0, name.find('.'));
+  std::ranges::replace_if(
+      shape, [](char character) { return character >= '0' && character <= '9'; }, '0');
+  // These are the names of Spark, polars, Hive, and Athena or Trino. Only a format and a compression may follow.
+  constexpr const char* kShapes =
+      "@(part-*|0[0a-f][0a-f][0a-f][0a-f][0a-f][0a-f][0a-f]|000000_0?(000)?(_copy_+(0))|00000000_000000_00000_?????_@("
+      "bucket-+(0)|+([0a-f-])))";
+  constexpr const char* kEndings = "*(.@(csv|tsv|txt|json|jsonl|ndjson|parquet|c000|snappy|gz|bz2|xz|zst|zstd))";
+  return ::fnmatch(kShapes, shape.c_str(), FNM_EXTMATCH) == 0 &&
+         ::fnmatch(kEndings, name.c_str() + shape.size(), FNM_EXTMATCH) == 0;
 }
 
 /// Hive writes special characters as %XX.
@@ -157,6 +161,9 @@ class PartFinder {
     const auto own = std::span(files_).subspan(before);
     for (const PartFile& file : own) {
       if (name_of_table(file.path) == name_of_table(own[0].path)) continue;
+      if (has_generated_name(file) && has_generated_name(own[0]) &&
+          !file.path.filename().native().starts_with(own[0].path.stem().native() + '.'))
+        continue;
       fail(fmt::format(
           "the directory contains unrelated files, such as {} and {}; specify the file with the interactions",
           quote(own[0].path.filename().string()), quote(file.path.filename().string())));
