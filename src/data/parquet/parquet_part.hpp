@@ -33,6 +33,7 @@ class ParquetPart : public std::enable_shared_from_this<ParquetPart> {
 
   /// Returns what loads the next batch, or nothing at the end. One thread may call this at a time.
   [[nodiscard]] BatchLoader reserve();
+  [[nodiscard]] const storage::ParquetReader& file() const noexcept { return *reader_; }
   [[nodiscard]] std::uint64_t reserved_rows() const noexcept { return reserved_rows_; }
   [[nodiscard]] std::uint64_t rows_before() const noexcept { return rows_before_; }
   [[nodiscard]] double progress() const noexcept;

@@ -142,6 +142,7 @@ BatchLoader ParquetRows::reserve() {
       first_rows_.push_back(rows_);
       rows_before_.push_back(part_ ? part_->rows_before() : 0);
       if (!part_) continue;
+      if (check_) check_(part_->file());
     }
     if (BatchLoader load = part_->reserve()) return load;
     rows_ += part_->reserved_rows();

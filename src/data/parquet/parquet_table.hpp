@@ -67,11 +67,14 @@ class ParquetRows {
   [[nodiscard]] BatchLoader reserve();
   [[nodiscard]] std::uint64_t bytes() const noexcept { return all_bytes_; }
   [[nodiscard]] double progress() const noexcept;
+  /// `check` is called with each part when it is opened.
+  void check_parts(std::function<void(const storage::ParquetReader&)> check) { check_ = std::move(check); }
   /// "FILE: row N" for a row of the share, counted from 0. May be called while another thread reads.
   [[nodiscard]] std::string place_of(std::uint64_t row) const;
 
  private:
   const ParquetTable& table_;
+  std::function<void(const storage::ParquetReader&)> check_;
   std::vector<std::size_t> wanted_;
   std::size_t batch_rows_;
   unsigned sections_ahead_;

@@ -62,9 +62,7 @@ class ParquetChunks final : public ChunkInput {
   explicit ParquetChunks(std::vector<PartFile> files) : table_(std::move(files)) {}
 
   TextLayout layout(const ReadOptions& options, bool /*may_have_size*/) override {
-    std::vector<JsonField> fields;
-    for (const storage::ParquetColumn& column : table_.columns())
-      fields.push_back({column.name, true, column.content == Content::kList});
+    std::vector<JsonField> fields = all_fields();
     add_later_columns(fields, options);
     const std::vector<std::vector<std::string>> sample = first_rows(options);
     if (sample.empty()) throw Error(ErrorCode::kBadInput, "file contains no interactions", file());
@@ -89,6 +87,14 @@ class ParquetChunks final : public ChunkInput {
       if (layout.places.has(field) && !is_unused_time) wanted.push_back(positions_[field]);
     }
     rows_.emplace(table_, std::move(wanted), options.chunk_bytes / kBytesOfRow + 1, groups_ahead, share);
+    ReadOptions used = options;
+    if (!options.keep_times) used.columns.time = "none";
+    rows_->check_parts([this, used, fields = all_fields()](const storage::ParquetReader& part) {
+      for (const storage::ParquetColumn& column : part.columns()) {
+        if (part.rows() > 0 && takes_open_role(column.name, fields, used))
+          reject_part_without(column.name, table_.files().front());
+      }
+    });
   }
 
   bool next(TextChunk& chunk) override {
@@ -115,6 +121,13 @@ class ParquetChunks final : public ChunkInput {
 
  private:
   using Content = storage::ParquetColumn::Content;
+
+  [[nodiscard]] std::vector<JsonField> all_fields() const {
+    std::vector<JsonField> fields;
+    for (const storage::ParquetColumn& column : table_.columns())
+      fields.push_back({column.name, true, column.content == Content::kList});
+    return fields;
+  }
 
   void add_later_columns(std::vector<JsonField>& fields, const ReadOptions& options) {
     for (const PartFile& file : later_parts(table_.files())) {

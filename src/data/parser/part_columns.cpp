@@ -50,12 +50,15 @@ bool takes_open_role(const std::string& name, const std::vector<JsonField>& fiel
   };
   const ColumnNames& given = options.columns;
   return takes(given.user, known_as(ColumnRole::kUser)) || takes(given.item, known_as(ColumnRole::kItem)) ||
-         takes(given.value, known_as(ColumnRole::kValue)) || takes(given.time, known_as(ColumnRole::kTime)) ||
+         ((!options.may_lack_values || !given.value.empty()) && takes(given.value, known_as(ColumnRole::kValue))) ||
+         takes(given.time, known_as(ColumnRole::kTime)) ||
          (!options.events.empty() && takes(given.event, is_name_of_events));
 }
 
 void add_later_fields(std::vector<JsonField>& fields, const std::vector<PartFile>& files, const ReadOptions& options) {
-  for (const PartFile& file : later_parts(files)) {
+  // The parser skips unknown fields, so only a look at every part can rule out that values are dropped.
+  const bool may_drop_values = files.size() > 1 && takes_open_role("rating", fields, options);
+  for (const PartFile& file : may_drop_values ? files : later_parts(files)) {
     for (const JsonField& field : json_fields(beginning_of_part(file, options))) {
       if (takes_open_role(field.name, fields, options)) fields.push_back(field);
     }

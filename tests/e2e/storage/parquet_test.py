@@ -222,6 +222,15 @@ class ParquetTest(ProgramTest):
                     self.assertEqual(finished.returncode, 2, finished.stderr)
                     self.assertRegex(finished.stderr, f'part-{odd}:.*column "{column}"')
 
+    def test_values_in_one_of_many_parts_are_reported_only_if_they_would_be_used(self):
+        for kind, write in {"parquet": self.write_parquet, "json": self.write_json}.items():
+            for part in range(200):
+                rows = {"user": [part] * 400, "item": list(range(400))}
+                write(f"{kind}/part-{part:03}", rows | ({"rating": [3] * 400} if part == 101 else {}))
+            self.assertIn('column "rating"', self.call("prepare", kind, "--implicit", "--out", "prepared").stderr)
+            write(f"{kind}/part-199", rows | {"rating": [3] * 400})
+            self.assertEqual(self.call("train", kind, "--objective", "implicit", "--out", "model").returncode, 0)
+
     def test_parts_may_differ_in_unused_columns(self):
         rows = interactions()
         for kind, write in {"parquet": self.write_parquet, "json": self.write_json}.items():
