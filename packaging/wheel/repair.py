@@ -67,7 +67,7 @@ def cuda_license() -> dict[str, Path]:
 
 
 def toolchain_licenses(toolchain: Path) -> dict[str, Path]:
-    found = {}
+    found: dict[str, Path] = {}
     for notice in filter(Path.is_file, toolchain.glob("licenses/**/*")):
         found |= {str(notice.relative_to(toolchain / "licenses")): notice} | common_licenses(notice)
     return found

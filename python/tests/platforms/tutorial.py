@@ -15,8 +15,7 @@ import tempfile
 import threading
 import urllib.request
 
-HERE = pathlib.Path(__file__).resolve().parent
-sys.path += [os.path.join(os.environ["CONCERTO_MANUAL"], "tests/e2e"), str(HERE.parent)]
+sys.path.extend([os.path.join(os.environ["CONCERTO_MANUAL"], "tests/e2e"), os.path.dirname(sys.path[0])])
 from object_store import CREDENTIALS, MINIO, PORT, minio, restart_without_network
 
 if why_not := "SKIPPED: MinIO is not installed; run scripts/test" if not MINIO else restart_without_network():
@@ -28,6 +27,8 @@ import pyarrow.fs
 import pyarrow.parquet as pq
 from first_steps import run
 from samples import stars
+
+HERE = pathlib.Path(__file__).resolve().parent
 
 
 def use_tls(folder):
@@ -55,7 +56,7 @@ def run_commands(concerto, store):
     ranking = ("--objective", "implicit", "--min-value", 3, "--split", 0.2, "--split-by", "user")
     run(concerto, "inspect", "ratings.parquet")
     run(concerto, "train", "ratings.parquet", "--split", 0.1, "--out", "ratings.model")
-    run(concerto, "tune", "s3://shop/ratings", *ranking, "--trials", 2, "--out", "movies.toml")
+    run(concerto, "tune", "s3://shop/ratings", *ranking, "--budget", "60 epochs", "--out", "movies.toml")
     run(concerto, "train", "movies.toml", "--out", "s3://shop/model")
     run(concerto, "similar", "s3://shop/model", "--items", stars()["item"].mode()[0])
     run(concerto, "recommend", "s3://shop/model", "--users", "all", "--top", 3, "--out", "s3://shop/top.parquet")
