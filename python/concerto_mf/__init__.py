@@ -22,6 +22,8 @@ Examples
 from __future__ import annotations
 
 import importlib
+import os
+import sys
 
 TYPE_CHECKING = False  # Importing `typing` would delay the start of the commands.
 if TYPE_CHECKING:
@@ -39,6 +41,11 @@ __all__ = ["ConcertoWarning", "ConflictError", "Factorization", "Metrics", "NotF
 _MODULES = {"__version__": "_engine", "split_by_time": "_frames", "split_by_user": "_frames",
             "list_checkpoints": "_stored", "list_versions": "_stored", "use_version": "_stored",
             "ConflictError": "_messages"}
+
+# NVIDIA's packages may be in any folder of sys.path. The engine reads this variable, here and in the programs.
+if _nvidia := [os.path.abspath(f"{folder}/nvidia") for folder in sys.path
+               if folder and os.path.isdir(f"{folder}/nvidia")]:
+    os.environ.setdefault("CONCERTO_NVIDIA_PATH", os.pathsep.join(_nvidia))
 
 
 def __getattr__(name: str) -> Any:

@@ -12,11 +12,10 @@ import numpy.typing as npt
 
 from . import _engine
 from ._messages import warn
-from ._parquet import is_parquet, open_dataset, plain_errors, with_bytes_as_text
 from ._paths import may_exist
+from ._tables import SAMPLE_ROWS, ParquetFrame, Texts, opened
 
 _ROLES = ("user", "item", "value", "time", "event")
-_SAMPLE = 100  # rows by which columns are told apart
 _MOST = 2**32 - 1  # numbers below are ids as they are; others count as texts
 _EXACT = 2**53  # whole numbers below are exact as floats
 
@@ -61,12 +60,14 @@ def read_entries(data: Any, values: Any, reading: Reading, name: str, only_pairs
             raise ValueError(f"y must be None if {name} is a file; the values are read from the file")
         if not may_exist(data):
             raise FileNotFoundError(f"{name}: {os.fspath(data)} does not exist")
-        if is_text_file(data):
+        data = opened(data)
+        if not isinstance(data, ParquetFrame):
             ratings = reading.read_file(os.fspath(data))
             if ratings.warning() and not only_pairs:
                 warn(ratings.warning())
             return ratings
-        data, name = _ParquetTable(data), os.fspath(data)
+        name, uses = os.fspath(data), {"value": reading.uses_values, "time": reading.uses_times}
+        data.unused_roles = [role for role, is_used in uses.items() if only_pairs or not is_used]
     if hasattr(data, "tocoo"):
         if reading.events and reading.is_training:
             raise ValueError(f"{name} is a sparse matrix, which has no event types; remove events")
@@ -137,13 +138,12 @@ def _selected(column: Any, is_kept: npt.NDArray[np.bool_]) -> Any:
 
 def is_text_file(data: Any) -> bool:
     """Whether `data` is the path of a file that the engine reads."""
-    return isinstance(data, (str, os.PathLike)) and not is_parquet(data)
+    return isinstance(data, (str, os.PathLike)) and not isinstance(opened(data), ParquetFrame)
 
 
 def labels_of(data: Any) -> list[Any]:
     """The column labels of a data frame, or none for other data."""
-    if isinstance(data, (str, os.PathLike)) and may_exist(data) and not is_text_file(data):
-        return list(open_dataset(data)[0].schema.names)
+    data = opened(data)
     if hasattr(data, "collect_schema"):
         return list(data.collect_schema())
     return list(data.column_names if hasattr(data, "column_names") else getattr(data, "columns", ()))
@@ -188,25 +188,6 @@ def pairs_with_times(frame: Any, columns: Mapping[str, Any] | None, needs_times:
     if needs_times:
         _set_times(ratings, times)
     return ratings
-
-
-class _ParquetTable:
-    """The first rows stand for the table until it is known which columns are needed."""
-
-    def __init__(self, path: Any) -> None:
-        self._path = path
-        self._dataset, self.partitions = open_dataset(path)
-        with plain_errors(path):
-            self._head = self._dataset.head(_SAMPLE, batch_size=_SAMPLE, batch_readahead=0, fragment_readahead=0)
-        self._head = with_bytes_as_text(self._head)
-        self.column_names = self._head.column_names
-
-    def read(self, columns: list[str]) -> Any:
-        with plain_errors(self._path):
-            return with_bytes_as_text(self._dataset.to_table(columns=columns))
-
-    def __getitem__(self, name: str) -> Any:
-        return self._head[name]
 
 
 def _of_matrix(matrix: Any, values: Any, drops_zeros: bool, name: str) -> _engine.Ratings:
@@ -277,21 +258,21 @@ def _of_frame(frame: Any, columns: Mapping[str, Any] | None, name: str, events: 
     names = [str(label) for label in labels]
     if len(set(labels)) < len(labels):
         raise ValueError(f"{name} has two columns named {next(one for one in labels if labels.count(one) > 1)!r}")
-    parts = [frame[label] for label in labels]  # of a Parquet table, only the first rows
+    parts = frame.head() if isinstance(frame, ParquetFrame) else [frame[label] for label in labels]
     if len(parts) >= 2 and len(parts[0]) == 0:
         return _Columns([], [])
-    sample = [[_shown(value) for value in _list(part[:_SAMPLE])] for part in parts]
+    sample = [[_shown(value) for value in _list(part[:SAMPLE_ROWS])] for part in parts]
     rows = [list(row) for row in zip(*sample, strict=True)]
     wanted = [_place(column, labels) for column in ((columns or {}).get(role, "") for role in _ROLES)]
-    partitions = frame.partitions if isinstance(frame, _ParquetTable) else []
+    partitions = frame.partitions if isinstance(frame, ParquetFrame) else []
     places, is_by_place, has_events, hint = _engine.find_columns(names, rows, wanted, partitions, events)
+    roles = ("user", "item", "event" if has_events else "value", "time")
     if is_by_place and len(labels) > 2:
-        roles = ("user", "item", "event" if has_events else "value", "time")
         taken = ", ".join(f"{role} = {labels[place]}" for role, place in zip(roles, places, strict=True) if place >= 0)
         warn(f"{name}: columns were assigned by position ({taken}); pass columns={{...}} to choose others")
-    if isinstance(frame, _ParquetTable):
-        table = frame.read([labels[place] for place in places if place >= 0])
-        parts = [table[label] if label in table.column_names else None for label in labels]
+    if isinstance(frame, ParquetFrame):
+        table = frame.read({role: labels[place] for role, place in zip(roles, places, strict=True) if place >= 0})
+        parts = [table.get(label) for label in labels]
     users, items, values, times = (None if place < 0 else parts[place] for place in places)
     return _Columns(users, items, values, times, has_events, hint)
 
@@ -438,7 +419,7 @@ def _refuse_missing(missing: npt.NDArray[np.bool_], name: str) -> None:
 
 def _categories(column: Any) -> tuple[npt.NDArray[np.int64], npt.NDArray[Any]] | None:
     """Codes and what they stand for, of a categorical column of pandas."""
-    categorical = getattr(column, "cat", None)
+    categorical = column if isinstance(column, Texts) else getattr(column, "cat", None)
     if categorical is None or not hasattr(categorical, "codes"):
         return None
     return np.asarray(categorical.codes, dtype=np.int64), np.asarray(categorical.categories)

@@ -11,9 +11,10 @@ from typing import Any
 
 import numpy as np
 
-from . import _job, _parquet
+from . import _job
 from ._entries import is_missing
 from ._frames import library_of
+from ._tables import engine_path
 
 _FORMS = "a path, a data frame, a dict, a sparse matrix, a 2-D array, or a tuple of ids and a matrix"
 
@@ -24,8 +25,8 @@ def feature_files(item_features: Any, user_features: Any, **others: Any) -> Iter
     tables = {"item_features": item_features, "user_features": user_features, **others}
     given = {name: features for name, features in tables.items() if features is not None}
     with contextlib.ExitStack() as stack:
-        files = {name: os.fsdecode(features) for name, features in given.items()
-                 if isinstance(features, (str, bytes, os.PathLike)) and not _parquet.is_parquet(features)}
+        files = {name: engine_path(os.fsdecode(features)) for name, features in given.items()
+                 if isinstance(features, (str, bytes, os.PathLike))}
         written = {}
         if len(files) < len(given):
             space = stack.enter_context(_job.Workspace())
@@ -44,8 +45,6 @@ def feature_files(item_features: Any, user_features: Any, **others: Any) -> Iter
 
 def _write(features: Any, name: str, stem: str) -> str:
     """Returns the path of the file."""
-    if isinstance(features, (str, bytes, os.PathLike)):
-        return _write_columns(_parquet.read_columns(features), stem)
     if isinstance(features, Mapping):
         return _write_columns(_columns_of_dict(features), stem)
     if isinstance(features, list) and features and all(isinstance(row, Mapping) for row in features):

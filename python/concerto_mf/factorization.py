@@ -32,6 +32,7 @@ from ._settings import (
     period_text,
     tuned_parameters,
 )
+from ._tables import opened
 
 __all__ = ["ConcertoWarning", "Factorization", "Metrics", "NotFittedError"]
 
@@ -332,6 +333,7 @@ class Factorization(Answers, FittedModel):
         if not isinstance(self.workers, (int, np.integer)) or self.workers < 1:
             raise ValueError(f"workers must be a positive integer, not {self.workers!r}")
         start = self._start_of(init_model)
+        X = opened(X)  # noqa: N806
         data: _engine.Ratings | str
         with errors_in_terms_of({name: getattr(self, name) for name in ("device", "consistency", "checkpoints")}), \
                 feature_files(item_features, user_features) as features, self._for_data(X, y, validation) as run:

@@ -10,6 +10,7 @@
 #include "factorization.hpp"
 #include "interpreter.hpp"
 #include "monitor/log/events.hpp"
+#include "parquet.hpp"
 #include "ranking.hpp"
 #include "training.hpp"
 
@@ -76,6 +77,7 @@ NB_MODULE(_engine, module) {
       "threads"_a);
   bind_entries(module);
   bind_factorization(module);
+  bind_parquet(module);
   bind_training(module);
 }
 

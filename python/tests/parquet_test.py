@@ -97,3 +97,73 @@ def test_a_pandas_index_is_not_a_value(tmp_path):
     frame.to_parquet(tmp_path / "data.parquet")
     with pytest.warns(UserWarning, match=r"\(user = who, item = what\)"):
         factors(tmp_path / "data.parquet", objective="implicit")
+
+
+def write_parts(folder, *tables):
+    os.makedirs(folder)
+    for name, part in zip(("april", "june", "may"), tables, strict=False):
+        pyarrow.parquet.write_table(part, f"{folder}/{name}.parquet")
+    return folder
+
+
+@pytest.mark.parametrize("column", [
+    {"user": ["1", "2", "3", "3"]}, {"user": ["007", "7", "NA", " 7"]}, {"user": [-1, 2**62 + 1, 2**62, 3]},
+    {"user": pa.array([1, 2, 3, 3], pa.uint64())}, {"user": pa.array([1, 2**64 - 1, 3, 3], pa.uint64())},
+    {"user": [1.0, 2.0, 3.0, 3.0]}, {"user": pa.array([1, 2, 3, 3], pa.decimal128(9))},
+    {"user": pa.array(list("abcc")).dictionary_encode()}, {"rating": [True, False, True, True]},
+    {"rating": pa.array([1, 2, 3, 3], pa.decimal128(3, 1))}, {"rating": pa.array([1, 2, 3, 4], pa.float32())},
+    {"time": pa.array([9000, 5000, 7000, 1], pa.duration("ms"))}, {"time": pa.array([9, 5, 7, 1], pa.date32())},
+    {"time": ["2024-01-04", "2024-01-02", "2024-01-03", "2024-01-01"]}, {"extra": [None] * 4},
+    {"extra": [{"a": 1, "b": [2]}] * 4}, {"extra": [[0.5] * 16] * 4}], ids=lambda column: next(iter(column)))
+def test_a_path_gives_the_model_of_the_table(tmp_path, column):
+    table = pa.table({"extra": ["", "x", None, "y"], "user": [1, 2, 3, 3], "item": [5, 6, 5, 6],
+                      "rating": [1, 2, 3, 4], "time": [1_700_000_000 + 9000 * k for k in range(4)]} | column)
+    settings = {"model.values": "weight", "model.half_life": "1d"}
+    read, given = (Factorization("implicit", rank=2, epochs=1, columns={"item": 3}, settings=settings).fit(data)
+                   for data in (write_parts(tmp_path / "parts", table[:0], table[:1], table[1:]), table))
+    assert read.user_ids_.tolist() == given.user_ids_.tolist()
+    np.testing.assert_array_equal(read.user_factors_, given.user_factors_)
+
+
+def test_parts_with_numbers_and_texts(tmp_path):
+    parts = write_parts(tmp_path / "parts", pa.table({"user": [1, 2], "item": [1, 2], "rating": [1, 2]}),
+                        pa.table({"user": ["2", "x"], "item": [1, 2], "rating": [2.5, 4.5]}))
+    model = Factorization(rank=2, epochs=1).fit(parts)
+    assert (sorted(model.user_ids_), model.mean_) == (["1", "2", "x"], 2.5)
+
+
+@pytest.mark.parametrize("users", [[1, None], [2**60, None], ["a", None], ["a", ""], [[1], [2]]], ids=str)
+def test_bad_ids_are_rejected(tmp_path, users):
+    with pytest.raises(ValueError, match=r"position 1|explode"):
+        factors(write_parts(tmp_path / "parts", pa.table({"user": users, "item": [1, 2], "rating": [1, 2]})))
+
+
+def test_absent_and_damaged_files(table):
+    for path in ("absent.parquet", "parts/x*.parquet"):
+        with pytest.raises(FileNotFoundError):
+            factors(path)
+    os.truncate("file", 500)
+    with pytest.raises(ValueError, match="file"):
+        factors("file")
+
+
+@pytest.mark.parametrize(("odd", "name"), [(0, "april"), (1, "june"), (2, "may")])
+def test_a_part_without_ratings_is_named_if_they_are_used(table, odd, name):
+    write_parts("odd", *(table.drop(["rating"]) if part == odd else table for part in range(3)))
+    factors("odd", objective="implicit")
+    for more in ({}, {"auto": True}, {"objective": "implicit", "settings": {"model.values": "weight"}}):
+        with pytest.raises(ValueError, match=f'{name}.parquet: the column "rating" is missing'):
+            factors("odd", **more)
+
+
+def test_features_in_parts_with_any_names(table):
+    items = pa.table({"item": range(9000), "color": ["red", "blue", "green"] * 3000})
+    model = Factorization("implicit", rank=2, epochs=1)
+    assert 8999 in model.fit("file", item_features=write_parts("items", items[:50], items[50:])).item_ids_
+
+
+def test_other_schemes_are_rejected(table):
+    for data, more in (("gs://shop/events", {}), ("file", {"checkpoints": "gs://shop/checkpoints"})):
+        with pytest.raises(ValueError, match="gs://"):
+            factors(data, **more)
+    assert not os.path.exists("gs:")

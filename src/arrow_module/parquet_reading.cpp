@@ -181,8 +181,14 @@ class Reader final : public storage::ParquetReader {
     parquet::arrow::FileReaderBuilder builder;
     check(builder.Open(file_, reading));
     check(builder.memory_pool(arrow::system_memory_pool())->properties(converting)->Build(&reader_));
-    for (const parquet::arrow::SchemaField& field : reader_->manifest().schema_fields)
+    for (const parquet::arrow::SchemaField& field : reader_->manifest().schema_fields) {
+      const std::size_t first = columns_.size();
       add_columns(field, field.field->name(), 0, {});
+      for (storage::ParquetColumn& column : std::span(columns_).subspan(first)) {
+        column.field = field.field->name();
+        column.field_type = field.field->type()->ToString();
+      }
+    }
   }
 
   [[nodiscard]] const std::vector<storage::ParquetColumn>& columns() const override { return columns_; }

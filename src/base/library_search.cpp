@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <cstdlib>
+#include <sstream>
 #include <system_error>
 
 namespace concerto {
@@ -79,6 +80,12 @@ SearchPlaces machine_places() {
 
 std::vector<std::filesystem::path> library_folders(const SearchPlaces& places, const std::string& package) {
   Folders folders;
+  std::istringstream of_package(places.variable("CONCERTO_NVIDIA_PATH"));  // The Python package sets this.
+  for (std::string nvidia; std::getline(of_package, nvidia, ':');) {
+    if (nvidia.empty()) continue;
+    folders.add(fs::path(nvidia) / "cu13" / "lib");
+    folders.add(fs::path(nvidia) / package / "lib");
+  }
   std::vector<fs::path> toolkits;
   for (const char* name : {"CUDA_HOME", "CUDA_PATH"}) {
     const std::string value = places.variable(name);

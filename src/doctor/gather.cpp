@@ -17,6 +17,7 @@
 #include <sys/socket.h>
 
 #include "concerto/base/error.hpp"
+#include "concerto/base/library_search.hpp"
 #include "concerto/base/processors.hpp"
 #include "concerto/base/thread_pool.hpp"
 #include "concerto/comm/communicators.hpp"
@@ -89,8 +90,11 @@ std::uint32_t ports_lacking(const std::string& range, std::uint32_t needed) {
 }
 
 /// What a library says of its version by a function that writes it as one number; nothing where it is not there.
-std::optional<int> version_of(const char* library, const char* function) {
-  void* const handle = dlopen(library, RTLD_LAZY | RTLD_LOCAL);
+std::optional<int> version_of(const char* library, const char* function, const char* package = "cuda_runtime") {
+  void* handle = dlopen(library, RTLD_LAZY | RTLD_LOCAL);
+  for (const std::filesystem::path& folder : library_folders(machine_places(), package)) {
+    if (handle == nullptr) handle = dlopen((folder / library).c_str(), RTLD_LAZY | RTLD_LOCAL);
+  }
   if (handle == nullptr) return std::nullopt;
   int version = 0;
   auto* const ask = reinterpret_cast<int (*)(int*)>(dlsym(handle, function));
@@ -111,7 +115,7 @@ void look_for_gpu(const Config& config, Facts& facts) {
     const auto cuda = facts.cuda_runtime.empty() ? version_of(runtime, "cudaRuntimeGetVersion") : std::nullopt;
     if (cuda) facts.cuda_runtime = cuda_text(*cuda);
   }
-  if (const auto nccl = version_of("libnccl.so.2", "ncclGetVersion")) {
+  if (const auto nccl = version_of("libnccl.so.2", "ncclGetVersion", "nccl")) {
     facts.nccl = fmt::format("{}.{}.{}", *nccl / 10'000, *nccl % 10'000 / 100, *nccl % 100);
   }
   try {

@@ -108,7 +108,8 @@ FOLDERS = {
                     ["src/data", "src/data/text", "src/model", "src/pipeline", "src/recommend", "src/recommend/update",
                      "src/setup", "src/tune"]),
     "python/engine": (ONE_MACHINE, ["fmt", "nanobind"],
-                      ["src/config", "src/data/arrow", "src/data/text", "src/model", "src/monitor/log", "src/setup"]),
+                      ["src/config", "src/data/arrow", "src/data/labels", "src/data/parquet", "src/data/parser",
+                       "src/data/text", "src/model", "src/monitor/log", "src/setup"]),
     "src/comm": (["base", "comm"], ["fmt", "posix"], ["src/base", "src/comm/collectives"]),
     "src/comm/collectives": (["base", "comm"], ["fmt"], ["src/base", "src/comm"]),
     "src/comm/mesh": (["base", "comm"], ["fmt"], ["src/comm"]),
@@ -205,7 +206,7 @@ def may_use(rule, header):
     if header in SHARED_TABLES:
         return layer.startswith(("src/", "python/")) and not layer.startswith(("src/base", "src/comm", "src/data"))
     if owner == "src/base/storage":  # Whatever takes a path may be given an S3 address.
-        return layer.startswith(("src/", "launcher"))
+        return layer.startswith(("src/", "launcher", "python/"))
     if owner in ("src/base/progress", "src/data/team"):  # Any step may be long, or be shared by workers.
         return layer.startswith("src/")
     return owner == layer or any(header.startswith(f"{other}/") and len(owner) <= len(other) for other in others)

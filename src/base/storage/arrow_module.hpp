@@ -24,6 +24,8 @@ struct ParquetColumn {
   std::string name;
   Content content = Content::kText;
   std::uint64_t vector_values = 0;  ///< The number of floats in all vectors of the column.
+  std::string field{};              ///< The name of the top-level field that contains the column.
+  std::string field_type{};         ///< Its stored type as Arrow prints it, such as "uint64".
 };
 
 class ParquetReader {

@@ -145,7 +145,7 @@ void sort_by_partitions(std::vector<PartFile>& files) {
 
 class PartFinder {
  public:
-  explicit PartFinder(const fs::path& path) : where_(path.string()) {}
+  PartFinder(const fs::path& path, PartNames names) : where_(path.string()), takes_any_(names == PartNames::kAny) {}
 
   void add_folder(const fs::path& folder, const std::vector<Partition>& partitions) {
     const std::vector<storage::Entry> top = storage::list(folder);
@@ -160,7 +160,7 @@ class PartFinder {
     }
     const auto own = std::span(files_).subspan(before);
     for (const PartFile& file : own) {
-      if (name_of_table(file.path) == name_of_table(own[0].path)) continue;
+      if (takes_any_ || name_of_table(file.path) == name_of_table(own[0].path)) continue;
       if (has_generated_name(file) && has_generated_name(own[0]) &&
           !file.path.filename().native().starts_with(own[0].path.stem().native() + '.'))
         continue;
@@ -194,7 +194,7 @@ class PartFinder {
   }
 
   std::vector<PartFile> finish(const char* if_empty) && {
-    if (files_.empty()) fail(if_empty);
+    if (files_.empty() && !takes_any_) fail(if_empty);
     for (const PartFile& file : files_) {
       if (std::ranges::equal(file.partitions, files_[0].partitions, {}, &Partition::name, &Partition::name)) continue;
       fail(fmt::format("{} and {} have different partition columns; select the files of one table with a glob",
@@ -213,7 +213,9 @@ class PartFinder {
                             [](const fs::path& part) { return is_left_out(part.string(), true); })) {
       return false;
     }
-    if (entry.kind == storage::Kind::kDirectory && is_partition(name.filename().string())) return true;
+    const bool may_be_plain = takes_any_ && (where_.ends_with(".parquet") || where_.ends_with(".pq"));
+    if (entry.kind == storage::Kind::kDirectory && (may_be_plain || is_partition(name.filename().string())))
+      return true;
     if (entry.kind != storage::Kind::kFile) {
       fail(
           fmt::format("the directory contains {}, which is not a regular file; a data directory must contain only part "
@@ -228,26 +230,27 @@ class PartFinder {
   [[noreturn]] void fail(std::string message) const { throw Error(ErrorCode::kBadInput, std::move(message), where_); }
 
   std::string where_;
+  bool takes_any_;
   std::vector<PartFile> files_;
 };
 
-std::vector<PartFile> matches_of(const fs::path& pattern) {
+std::vector<PartFile> matches_of(const fs::path& pattern, PartNames part_names) {
   std::vector<std::string> names;
   fs::path folder = storage::normal(pattern);
   for (; has_wildcard(folder.string()) && !storage::is_folder(folder); folder = folder.parent_path())
     names.insert(names.begin(), folder.filename().string());
   if (!folder.empty()) refuse_partition_of_table_format(folder);
-  PartFinder finder(pattern);
+  PartFinder finder(pattern, part_names);
   finder.add_matches(folder, names, {});
   return std::move(finder).finish("no file matches the pattern");
 }
 
-std::vector<PartFile> find_parts(const fs::path& path) {
+std::vector<PartFile> find_parts(const fs::path& path, PartNames names) {
   const storage::Entry entry = storage::status(path);
-  if (entry.kind == storage::Kind::kNone && has_wildcard(path.string())) return matches_of(path);
+  if (entry.kind == storage::Kind::kNone && has_wildcard(path.string())) return matches_of(path, names);
   if (entry.kind != storage::Kind::kDirectory) return {{path, entry.size, entry.modified_ns}};
   refuse_partition_of_table_format(path);
-  PartFinder finder(path);
+  PartFinder finder(path, names);
   finder.add_folder(path, {});
   return std::move(finder).finish("the directory contains no part files");
 }
@@ -261,9 +264,9 @@ std::vector<std::string> names_of(const std::vector<Partition>& partitions) {
   return names;
 }
 
-std::vector<PartFile> files_of(const fs::path& path) {
+std::vector<PartFile> files_of(const fs::path& path, PartNames names) {
   const storage::ListingCache listings;
-  std::vector<PartFile> files = find_parts(path);
+  std::vector<PartFile> files = find_parts(path, names);
   std::vector<fs::path> paths(files.size());
   std::ranges::transform(files, paths.begin(), &PartFile::path);
   storage::pin_objects(paths);

@@ -24,9 +24,13 @@ struct PartFile {
   std::vector<Partition> partitions{};  ///< All parts of a table have the same names here.
 };
 
+/// With kAny, as for Parquet in Python, there may be no parts, they may have unrelated names, and a folder that is
+/// named like a Parquet file may have plain folders.
+enum class PartNames : std::uint8_t { kAlike, kAny };
+
 /// The files that are read for `path`, in the order of their names: itself, or its parts. Partitions that are numbers
 /// are in numerical order. Hidden files, marks such as _SUCCESS and checksums are left out. Throws Error{kBadInput} if
 /// there is no part, or if a folder contains anything else.
-[[nodiscard]] std::vector<PartFile> files_of(const std::filesystem::path& path);
+[[nodiscard]] std::vector<PartFile> files_of(const std::filesystem::path& path, PartNames names = PartNames::kAlike);
 
 }  // namespace concerto::data
