@@ -25,7 +25,7 @@ constexpr std::chrono::seconds kOutageLasts{2};
 
 // NOLINTBEGIN(*-non-const-global-variables): This state describes the whole process or thread.
 std::atomic<ObjectStore*> substituted_store = nullptr;
-std::atomic<RetryClock::time_point> outage_until{};
+std::atomic<RetryClock::time_point> outage_until{RetryClock::time_point::min()};
 thread_local std::atomic<bool>* patience_lasts = nullptr;
 // NOLINTEND(*-non-const-global-variables)
 

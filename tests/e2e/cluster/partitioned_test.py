@@ -50,8 +50,8 @@ class PartitionedTest(ElasticJobsTest):
         losses = []
         for launcher in ((), (LAUNCHER, "--nproc-per-node", 2, "--")):
             self.call(*launcher, PROGRAM, "train", "tiny.csv", "--out", "tiny", "--report", "report.json",
-                      "--objective", "implicit", "--factors", 2, "--epochs", 2, "--set", "solver.inner=cholesky", "--set",
-                      PARTITIONED[0], "--set", "data.ids=labels")
+                      "--objective", "implicit", "--factors", 2, "--epochs", 2, "--set", "solver.inner=cholesky",
+                      "--set", PARTITIONED[0], "--set", "data.ids=labels")
             losses.append(self.loss())
         self.assertAlmostEqual(*losses, delta=1e-4 * losses[0])
 

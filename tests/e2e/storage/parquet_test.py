@@ -231,6 +231,20 @@ class ParquetTest(ProgramTest):
             write(f"{kind}/part-199", rows | {"rating": [3] * 400})
             self.assertEqual(self.call("train", kind, "--objective", "implicit", "--out", "model").returncode, 0)
 
+    def test_the_part_names_of_polars_hive_and_athena_are_accepted(self):
+        alike = [("00000009.csv", "0000000a.csv"), ("000000_0", "000000_0_copy_1"), ("000001_0", "part-00000-ab.csv"),
+                 ("0_100000.csv", "100000_200000.csv"),
+                 ("20260101_020000_00012_kq7xz_bucket-00000",
+                  "20260102_020000_00031_b4wtm_0f8fad5b-d9cb-469f-a165-70867728950e")]
+        unrelated = [("face.csv", "feed.csv"), ("240101_1200_train.csv", "240101_1200_test.csv"),
+                     ("20240101.train.csv", "20240102.test.csv"), ("20240101.csv", "20240101.json")]
+        for number, names in enumerate(alike + unrelated):
+            for name in names:
+                self.write_csv(f"table{number}/{name}", interactions(50))
+            finished = self.call("inspect", f"table{number}")
+            self.assertEqual((finished.returncode, "unrelated files" in finished.stderr),
+                             (0, False) if names in alike else (2, True), names)
+
     def test_parts_may_differ_in_unused_columns(self):
         rows = interactions()
         for kind, write in {"parquet": self.write_parquet, "json": self.write_json}.items():

@@ -127,25 +127,6 @@ TEST_F(BytesReader, ReadsFoldersOfPartFiles) {
               ElementsAre(1, 2, 1));
 }
 
-TEST_F(BytesReader, KnowsThePartNamesOfPolarsHiveAndAthena) {
-  for (const auto& [first, second] : std::vector<std::pair<std::string, std::string>>{
-           {"00000009.csv", "0000000a.csv"},
-           {"000000_0", "000000_0_copy_1"},
-           {"0_100000.csv", "100000_200000.csv"},
-           {"000001_0", "part-00000-ab.csv"},
-           {"20260101_020000_00012_kq7xz_bucket-00000",
-            "20260102_020000_00031_b4wtm_0f8fad5b-d9cb-469f-a165-70867728950e"}}) {
-    EXPECT_EQ(why_no_parts(folder(first, {{first, "1,5\n"}, {second, "2,6\n"}})), "");
-  }
-  for (const auto& [first, second] :
-       std::vector<std::pair<std::string, std::string>>{{"face.csv", "feed.csv"},
-                                                        {"240101_1200_train.csv", "240101_1200_test.csv"},
-                                                        {"20240101.train.csv", "20240102.test.csv"},
-                                                        {"20240101.csv", "20240101.json"}}) {
-    EXPECT_NE(why_no_parts(folder(first, {{first, "1,5\n"}, {second, "2,6\n"}})), "");
-  }
-}
-
 TEST_F(BytesReader, NamesThePartOfAnError) {
   const std::string header = "user,item,rating\n";
   const Error bad = error_of(folder("bad", {{"part-0", header + "1,5,4\n"}, {"part-1", header + "2,6,3\n2,7,x\n"}}));
