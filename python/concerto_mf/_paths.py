@@ -7,7 +7,8 @@ from typing import Any
 
 def is_remote(path: Any) -> bool:
     """Whether this is an address such as SCHEME://NAME. The engine rejects the schemes that it does not support."""
-    return bool(re.match(r"[A-Za-z][A-Za-z0-9+.-]*://", os.fsdecode(path)))
+    # pathlib turns two slashes into one.
+    return bool(re.match(r"[A-Za-z0-9+-]+://|(abfss?|dbfs|file|gs|hdfs|https?|s3a?|wasbs?):/", os.fsdecode(path)))
 
 
 def has_wildcard(path: Any) -> bool:
