@@ -12,6 +12,8 @@
 
 #include "arrays.hpp"
 #include "base/storage/listing_cache.hpp"
+#include "base/storage/remote_object.hpp"
+#include "base/storage/storage.hpp"
 #include "data/labels/label_table.hpp"
 #include "data/parquet/parquet_part.hpp"
 #include "data/parquet/parquet_table.hpp"
@@ -79,14 +81,19 @@ std::optional<ParquetTable> open_table(const std::string& path) {
 }
 
 /// Within a ListingCache, the parts on S3 that have been listed are fetched before their turn.
-void fetch_ahead(const std::string& path) {
+/// They must still be those of `table`, because a rewritten table may have other parts.
+void fetch_ahead(const ParquetTable& table, const std::string& path) {
+  if (!storage::is_remote(path)) return;
   (void)data::files_of(path, data::PartNames::kAny);
+  for (const data::PartFile& file : table.files()) {
+    if (storage::status(file.path).modified_ns != file.modified_ns) throw storage::replaced_while_read(file.path);
+  }
 }
 
 /// Returns the stored types of each part that has rows. The table gains the columns in use that its first part lacks.
 std::vector<std::map<std::string, std::string>> survey_parts(ParquetTable& table, const std::string& path) {
   const storage::ListingCache listings;
-  fetch_ahead(path);
+  fetch_ahead(table, path);
   std::vector<data::JsonField> fields;
   for (const storage::ParquetColumn& column : table.columns()) fields.push_back({column.name});
   std::vector<std::map<std::string, std::string>> types;
@@ -110,7 +117,7 @@ nb::list read_columns(const ParquetTable& table, const std::string& path, const 
                       std::size_t first_rows) {
   constexpr std::size_t kBatchRows = 1U << 16U;
   const storage::ListingCache listings;
-  if (first_rows == 0) unlocked([&] { fetch_ahead(path); });
+  if (first_rows == 0) unlocked([&] { fetch_ahead(table, path); });
   std::vector<WholeColumn> columns(wanted.size());
   data::ParquetRows rows(table, wanted, first_rows > 0 ? first_rows : kBatchRows);
   const auto read_batch = [&] {
