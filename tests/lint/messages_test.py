@@ -11,8 +11,8 @@ SEARCH = re.compile(
     r"|\.message\.(r?find|starts_with|ends_with|contains)\(|\b(strstr|regex_search)\(.*\b(what|message)\(\)"
     r'|" (not )?in (str\(error\)|message\b|\w+\["message"\])|(str\(error\)|message|\["message"\])\.(starts|ends)with\("'
     r'|\bre\.(search|match|fullmatch)\(.*(str\(error\)|\bmessage\b)')
-# These read messages of etcd, curl and Arrow, for cases that have no code of their own.
-THIRD_PARTIES = ("src/comm/etcd/", "src/arrow_module/s3.cpp", "python/concerto_mf/_parquet.py")
+# These read messages of etcd and curl, for cases that have no code of their own.
+THIRD_PARTIES = ("src/comm/etcd/",)
 
 
 def searched_messages(tree):
