@@ -14,6 +14,7 @@
 #include "concerto/base/error.hpp"
 
 #include "base/storage/storage.hpp"
+#include "data/event_store/address.hpp"
 #include "setup/json_text.hpp"
 
 namespace concerto {
@@ -43,6 +44,7 @@ std::optional<std::time_t> given_epoch() {
 
 DataSource look_at_source(const std::string& path) {
   DataSource source{path, std::nullopt, std::nullopt, given_epoch()};
+  if (is_postgres_url(path)) return source;
   struct stat status {};
   if (::stat(path.c_str(), &status) == 0 && S_ISREG(status.st_mode)) {
     source.bytes = static_cast<std::uint64_t>(status.st_size);
