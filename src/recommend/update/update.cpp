@@ -13,6 +13,7 @@
 
 #include "compute/row_copies.hpp"
 #include "data/dataset/extended_ids.hpp"
+#include "data/event_store/address.hpp"
 #include "data/outliers/extremes.hpp"
 #include "model/lineage.hpp"
 #include "recommend/adjust/adjust.hpp"
@@ -38,7 +39,8 @@ void require_updatable(const Model& model, const UpdateData& data, ThreadPool& p
                 "model.nonnegative");
   }
   if (data.added.size() == 0) throw Error(ErrorCode::kBadInput, "there are no interactions", data.name);
-  if (Dataset::is_prepared(data.name) && Dataset::open(data.name, pool).held_out.is_there()) {
+  if (!is_postgres_url(data.name) && Dataset::is_prepared(data.name) &&
+      Dataset::open(data.name, pool).held_out.is_there()) {
     throw Error(ErrorCode::kBadInput, "the test set of this directory would be lost; prepare the data without one",
                 data.name);
   }
