@@ -4,13 +4,13 @@
 # Vendor headers are system headers, so they produce no warnings.
 add_library(concerto_flags INTERFACE)
 target_include_directories(concerto_flags INTERFACE ${PROJECT_SOURCE_DIR}/include ${PROJECT_SOURCE_DIR}/src)
-if(CMAKE_UNITY_BUILD AND CONCERTO_BUILD_TESTS)
+if(CMAKE_UNITY_BUILD AND (CONCERTO_BUILD_TESTS OR CONCERTO_QUICK_BUILD))
   # g++ collects no garbage below 1 GiB, which saves about a tenth of its time and costs about 300 MiB for each process.
   target_compile_options(concerto_flags INTERFACE $<$<COMPILE_LANG_AND_ID:CXX,GNU>:--param=ggc-min-heapsize=1048576>)
 endif()
 target_compile_options(concerto_flags INTERFACE
   $<$<COMPILE_LANGUAGE:CXX>:-ffile-prefix-map=${PROJECT_SOURCE_DIR}/=>  # messages of bugs name files of the project
-  $<$<COMPILE_LANGUAGE:CXX>:-Wall -Wextra -Wpedantic -Wshadow -Wconversion
+  $<$<AND:$<COMPILE_LANGUAGE:CXX>,$<NOT:$<BOOL:${CONCERTO_QUICK_BUILD}>>>:-Wall -Wextra -Wpedantic -Wshadow -Wconversion
   -Wno-sign-conversion -Wnon-virtual-dtor -Woverloaded-virtual -Wcast-qual>
   # Nothing reads errno after mathematics: square roots may be instructions.
   $<$<COMPILE_LANGUAGE:CXX>:-fno-math-errno>

@@ -49,7 +49,8 @@ concerto_layer(tune src/tune USES concerto_settings nlohmann_json::nlohmann_json
 concerto_embed_page(tune page_skeleton.hpp tune::page_skeleton=index.html)
 concerto_layer(library src/library USES concerto_pipeline concerto_recommend concerto_tune concerto_setup)
 concerto_small_batches(6 model)
-concerto_optimize(library model setup QUICK -O1)
+concerto_optimize(model setup QUICK -O1)
+concerto_optimize(library QUICK -Og)
 concerto_optimize(settings tune RELEASE -O1 QUICK -Og)
 
 # The former name of these two libraries. With a source it can also be built by name.
