@@ -1,4 +1,4 @@
-# Runs a CMake build and shows its progress. Source it after common.sh.
+# Runs a CMake build and shows its progress. Source it after common.sh, and call it from the root of the checkout.
 # shellcheck shell=bash
 
 # The second test finds the driver under WSL.
@@ -6,30 +6,32 @@ has_gpu_driver() { [ -e /proc/driver/nvidia/version ] || nvidia-smi -L >/dev/nul
 
 minutes_and_seconds() { printf '%d:%02d' $(($1 / 60)) $(($1 % 60)); }
 
-# Prints the steps that are done, and the time that the others need at the same rate. Steps differ greatly in length, so
-# there is no estimate until a quarter of them are done.
-#   describe_progress FINISHED TOTAL SECONDS
-describe_progress() {
+# Prints how long the rest of the work takes at the rate so far, once a sixth of it is done.
+#   time_left FINISHED TOTAL SECONDS
+time_left() {
   local finished=$1 total=$2 seconds=$3
-  [ "$total" -eq 0 ] || printf '%d of %d steps, ' "$finished" "$total"
-  printf '%s elapsed' "$(minutes_and_seconds "$seconds")"
-  if [ $((4 * finished)) -ge "$total" ] && [ "$finished" -lt "$total" ]; then
+  if [ $((6 * finished)) -ge "$total" ] && [ "$finished" -lt "$total" ]; then
     printf ', about %d min left' $((seconds * (total - finished) / finished / 60 + 1))
   fi
 }
 
 # Copies the output of Ninja to the file LOG, and prints how many steps are done. A terminal gets one line that is
-# rewritten, anything else a line every 20 seconds.
+# rewritten, anything else a line every 20 seconds. WEIGHTS is empty, or the output of build_weights.py.
+#   show_build_progress LOG WEIGHTS
 show_build_progress() {
-  local log=$1 begin=$SECONDS shown=$SECONDS line status finished=0 total=0 progress
+  local log=$1 begin=$SECONDS shown=$SECONDS line status steps='' progress finished=0 total=0 weight object
+  local -A weight_of=()
+  while read -r weight object && [ -n "$object" ]; do weight_of[$object]=$weight total=$((total + weight)); done <<<"$2"
   while true; do
     status=0
     IFS= read -r -t 1 line || status=$?
     printf '%s' "$line" >>"$log"
     [ "$status" -ne 0 ] || echo >>"$log"
     [ "$status" -eq 0 ] || [ "$status" -gt 128 ] || break  # A status above 128 is a second without a line.
-    [[ ! $line =~ ^\[([0-9]+)/([0-9]+)\] ]] || finished=${BASH_REMATCH[1]} total=${BASH_REMATCH[2]}
-    progress="   $(describe_progress "$finished" "$total" $((SECONDS - begin)))"
+    [[ ! $line =~ ^\[([0-9]+)/([0-9]+)\] ]] || steps="${BASH_REMATCH[1]} of ${BASH_REMATCH[2]} steps, "
+    [[ $line != \[*.o ]] || finished=$((finished + ${weight_of[${line##* }]:-0}))
+    progress="   $steps$(minutes_and_seconds $((SECONDS - begin))) elapsed"
+    progress+=$(time_left "$finished" "$total" $((SECONDS - begin)))
     if [ -t 1 ]; then
       printf '\r%s\033[K' "$progress"
     elif [ $((SECONDS - shown)) -ge 20 ]; then
@@ -41,12 +43,14 @@ show_build_progress() {
 }
 
 # Builds in FOLDER and appends the output to LOG. If the build fails, it prints the errors and exits.
-#   build_with_progress FOLDER LOG [option of cmake --build ...]
+#   build_with_progress FOLDER LOG [--target TARGET...]
 build_with_progress() {
-  local folder=$1 log=$2
+  local folder=$1 log=$2 weights=''
   shift 2
-  NINJA_STATUS='[%f/%t] ' cmake --build "$folder" --parallel "$(processors)" "$@" 2>&1 | show_build_progress "$log" &&
-    return 0
+  # Only a first build is known to compile every object.
+  [ -s "$folder/.ninja_deps" ] || weights=$(scripts/lib/build_weights.py "$folder" "${@:2}")
+  NINJA_STATUS='[%f/%t] ' cmake --build "$folder" --parallel "$(processors)" "$@" 2>&1 |
+    show_build_progress "$log" "$weights" && return 0
   grep -vE '^\[[0-9]+/[0-9]+\] ' "$log" | tail -n 60 >&2
   die "the build failed; its whole output is in $log"
 }
