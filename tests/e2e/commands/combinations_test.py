@@ -8,6 +8,7 @@ import sys
 import unittest
 
 from catalogs import group_of, write_catalog
+from model_kinds import CLICKS, KINDS, write_dated_clicks
 from program import PROGRAM, SECONDS, SOURCE, ProgramTest
 from serving import Server
 
@@ -23,18 +24,6 @@ VALUES = {"model.regularization": 0.02, "model.regularization_exponent": 0.5, "m
           "solver.decay": 0.5, "solver.value_scale": 3, "solver.negatives": 32, "replication.users.hot.rows": 0.01}
 NEEDS = {"model.confidence": ["model.alpha=2"], "model.feature_strength": ["data.item_features=items.csv"],
          "replication.users.hot.rows": ["replication.level=bounded"], "solver.tolerance": ["solver.epochs=8"]}
-CLICKS = ["data.train=train.csv", "model.objective=implicit"]
-FEATURES = ["data.item_features=items.csv", "data.user_features=users.csv"]
-NONNEGATIVE_SGD = ["solver.kind=sgd", "model.nonnegative=true", "model.center=false"]
-DATED = [*CLICKS, *FEATURES, "data.train=dated.csv"]
-TIME = ["model.trend=30d", "model.recency=0.5"]
-KINDS = {"ALS": CLICKS, "ALS with features": CLICKS + FEATURES,
-         "non-negative ALS with features": [*CLICKS, *FEATURES, "model.nonnegative=true"],
-         "iALS++ with features": [*CLICKS, *FEATURES, "solver.kind=subspace"],
-         "softmax with features": [*CLICKS, *FEATURES, "model.loss=softmax", "solver.epochs=12"],
-         "ALS with time": DATED + TIME, "softmax with time": [*DATED, *TIME, "model.loss=softmax", "solver.epochs=12"],
-         "auto": [*DATED, "model.auto=true"],
-         "ratings with features": ["solver.kind=als", *FEATURES], "non-negative SGD": NONNEGATIVE_SGD}
 JOBS = {"replicated": ["replication.layout=replicated"], "partitioned": ["replication.layout=partitioned"],
         "leased": ["replication.layout=partitioned", "replication.placement=leased", "evaluate.final_users=50"],
         "bounded": ["replication.level=bounded", "replication.max_lag=1"]}
@@ -44,9 +33,7 @@ class CombinationsTest(ProgramTest):
     def setUp(self):
         super().setUp()
         write_catalog(self.scratch)
-        header, *clicks = (self.scratch / "train.csv").read_text().split()
-        self.write("dated.csv", "\n".join([f"{header},date",
-                                           *(f"{row},2026-01-{1 + 11 * k % 31:02}" for k, row in enumerate(clicks))]))
+        write_dated_clicks(self.scratch)
         self.write("run.toml", 'data.train = "ratings.csv"\nmodel.rank = 16\ncompute.threads = 1\n'
                                'compute.backend = "cpu"\n'
                                'output = {model = "m", report = "report.json", keep_seen = true}\n')

@@ -11,7 +11,9 @@ import subprocess
 import unittest
 import unittest.mock
 
+from catalogs import write_catalog
 from launching import LAUNCHER, PROGRAM, SECONDS, LaunchingTest, children_of, clean_environment
+from model_kinds import KINDS, write_dated_clicks
 from object_store import CREDENTIALS, MINIO, PORT, Proxy, minio, restart_with_pyarrow, restart_without_network
 from program import HAS_ARROW
 from serving import Server
@@ -114,6 +116,27 @@ class S3Test(LaunchingTest):
         pyarrow.fs.copy_files(f"{self.bucket}/model", str(self.scratch / "copy"), source_filesystem=self.store)
         self.assertEqual(self.factors("copy"), expected)
         self.assertIn("already exists", self.train("data.csv", f"{self.s3}/tree", status=2).stderr)
+
+    def test_every_kind_of_model_is_trained_and_updated_as_on_a_disk(self):
+        write_catalog(self.scratch)
+        write_dated_clicks(self.scratch)
+        (self.scratch / "new.csv").write_text("user,item,rating,date\nu9005,i5,5,2026-02-01\nu1,i17,4,2026-02-01\n")
+        (self.scratch / "run.toml").write_text('model.rank = 8\ncompute = {threads = 1, backend = "cpu"}\n')
+        for file in self.scratch.glob("*.csv"):
+            self.put(file.name, file.read_bytes())
+
+        def lists(place, number, kind):
+            model = f"{place}/model{number}"
+            settings = [one.replace("=", f"={place}/") if one.endswith(".csv") else one
+                        for one in ("data.train=ratings.csv", "output.keep_seen=true", *kind)]
+            self.call("train", "run.toml", "--out", model, *(word for one in settings for word in ("--set", one)),
+                      workers=2 * (number % 2))
+            self.call("update", model, f"{place}/new.csv", "--remove-users", "u0", "--out", model)
+            return self.call("recommend", model, "--users", "u1,u2,u9005").stdout
+
+        for number, (name, kind) in enumerate(KINDS.items()):
+            with self.subTest(name):
+                self.assertEqual(lists(self.s3, number, kind), lists(".", number, kind))
 
     def test_workers_read_their_own_rows_of_prepared_data(self):
         self.write_data(200_000, 20_000)
