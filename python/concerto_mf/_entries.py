@@ -98,6 +98,8 @@ def read_entries(data: Any, values: Any, reading: Reading, name: str, only_pairs
                                  _ids(items, f"{name}: items", reading.threads), floats, name)
     if times is not None and reading.uses_times:
         _set_times(ratings, times)
+    elif isinstance(data, ParquetFrame) and data.time_error:
+        ratings.set_time_error(data.time_error)
     return ratings
 
 

@@ -55,7 +55,7 @@ def list_checkpoints(path: str | os.PathLike[str]) -> list[dict[str, Any]]:
     checkpoints : list of dict
         The facts about each checkpoint that `concerto checkpoint list --json` prints, including "name" and "epoch".
     """
-    checkpoints: list[dict[str, Any]] = _ask("snapshot", "list", absolute(path))["snapshots"]
+    checkpoints: list[dict[str, Any]] = _ask("checkpoint", "list", absolute(path))["snapshots"]
     return checkpoints
 
 

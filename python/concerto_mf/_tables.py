@@ -77,6 +77,8 @@ def _column(letters: bytes, cells: npt.NDArray[np.int64], texts: list[str], type
     unit = re.fullmatch(r"duration(\[\w+\])", " ".join(types))
     if present == {"M"} or unit:
         cells[is_null] = np.iinfo(np.int64).min  # NaT
+        if all(kind.startswith("date") for kind in types):
+            return views["M"].astype("datetime64[D]")
         return cells.view("timedelta64" + unit[1]) if unit else views["M"]
     if present == {"i"} and not is_null.any():
         return cells
@@ -102,6 +104,7 @@ class ParquetFrame:
         self._path, self.table = path, table
         self.partitions = table.partitions() + table.index()
         self.unused_roles: Collection[str] = ()  # A part may lack the columns of these.
+        self.time_error = ""  # The engine decides whether the times are needed.
 
     def __fspath__(self) -> str:
         return self._path
@@ -114,7 +117,8 @@ class ParquetFrame:
     @property
     def column_names(self) -> list[str]:
         _ = self._parts  # The survey may add columns.
-        return list(dict.fromkeys(self.table.fields()))
+        fields = self.table.fields()  # A nested column occurs once for each of its leaves.
+        return [name for place, name in enumerate(fields) if place == fields.index(name) or not self._is_nested(name)]
 
     def _types(self, name: str) -> set[str]:
         return {part.get(name, "null") for part in self._parts} - {"null"}
@@ -125,7 +129,11 @@ class ParquetFrame:
     def _read(self, names: list[str], first_rows: int) -> dict[str, Any]:
         fields = self.table.fields()
         with _read_errors():
-            columns = self.table.read(self._path, [fields.index(name) for name in names], first_rows)
+            try:
+                columns = self.table.read(self._path, [fields.index(name) for name in names], first_rows)
+            except UnicodeDecodeError as error:
+                raise ValueError(f"{self._path}: the string {error.object[:40]!r} is not UTF-8; store its column as "
+                                 "binary") from None
         return {name: _column(*column, self._types(name)) for name, column in zip(names, columns, strict=True)}
 
     def head(self) -> list[Any]:
@@ -137,17 +145,33 @@ class ParquetFrame:
         return [np.asarray(found[name]) if name in found else ["[]" if self._is_nested(name) else None] * rows
                 for name in names]
 
+    def _check(self, role: str, name: str) -> None:
+        """Raises a `ValueError` unless all parts have the column, in types that fit together."""
+        types = self._types(name)
+        scales = {match[1] if (match := re.fullmatch(r"decimal.*, (-?\d+)\)", kind)) else "0" for kind in types}
+        if self._is_nested(name):
+            raise ValueError(f"{self._path}: the column {name!r} contains lists or structs; give each interaction "
+                             "its own row, for example with explode()")
+        if (len(types) > 1 and any(kind.startswith("duration") for kind in types)) or (
+                len(scales) > 1 and role in ("user", "item")):
+            raise ValueError(f"{self._path}: the column {name!r} has the types {' and '.join(sorted(types))}; "
+                             "write all parts with the same type")
+        if not all(name in part for part in self._parts):
+            self._read([name], 0)  # The engine's error names the part.
+
     def read(self, columns: dict[str, str]) -> dict[str, Any]:
         """Takes the name of a column for each role, and returns the whole columns by name."""
-        names = [name for role, name in columns.items()
-                 if role not in self.unused_roles or all(name in part for part in self._parts)]
-        for name in names:
-            if self._is_nested(name):
-                raise ValueError(f"{self._path}: the column {name!r} contains lists or structs; give each interaction "
-                                 "its own row, for example with explode()")
-            if len(types := self._types(name)) > 1 and any(kind.startswith("duration") for kind in types):
-                raise ValueError(f"{self._path}: the column {name!r} has the types {' and '.join(sorted(types))}; "
-                                 "write all parts with the same unit")
+        names, self.time_error = [], ""
+        for role, name in columns.items():
+            try:
+                self._check(role, name)
+                names.append(name)
+            except ValueError as error:
+                if role in self.unused_roles:
+                    continue
+                if role != "time":
+                    raise
+                self.time_error = str(error)
         return self._read(names, 0)
 
 

@@ -193,6 +193,7 @@ void bind_entries(nb::module_& module) {
       .def("set_time_floats", [](Ratings& self, const Input<double, 1>& times) { self.set_times(span_of(times)); })
       .def("set_time_microseconds",
            [](Ratings& self, const Numbers& times) { self.set_times(Microseconds{span_of(times)}); })
+      .def("set_time_error", &Ratings::set_time_error)
       .def("held_out", &held_out_of, "share"_a, "by"_a, "seed"_a, "period"_a)
       .def("warning", &Ratings::warning)
       .def("__len__", &Ratings::size);

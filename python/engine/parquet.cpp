@@ -101,12 +101,18 @@ std::vector<std::map<std::string, std::string>> survey_parts(ParquetTable& table
     const auto part = data::open_parquet(file, table.types());
     if (part->rows() == 0) continue;
     types.emplace_back();
-    for (const data::Partition& partition : file.partitions) types.back()[partition.name] = "partition";
-    for (const storage::ParquetColumn& column : part->columns()) {
-      types.back()[column.field] = column.field_type;
-      if (!data::takes_open_role(column.name, fields, {})) continue;
+    const auto add_if_used = [&](const storage::ParquetColumn& column) {
+      if (!data::takes_open_role(column.name, fields, {})) return;
       table.add_column(column);
       fields.push_back({column.name});
+    };
+    for (const data::Partition& partition : file.partitions) {
+      types.back()[partition.name] = "partition";
+      add_if_used({partition.name});
+    }
+    for (const storage::ParquetColumn& column : part->columns()) {
+      types.back()[column.field] = column.field_type;
+      add_if_used(column);
     }
   }
   return types;

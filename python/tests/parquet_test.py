@@ -114,6 +114,7 @@ def write_parts(folder, *tables):
     {"rating": pa.array([1, 2, 3, 3], pa.decimal128(3, 1))}, {"rating": pa.array([1, 2, 3, 4], pa.float32())},
     {"time": pa.array([9000, 5000, 7000, 1], pa.duration("ms"))}, {"time": pa.array([9, 5, 7, 1], pa.date32())},
     {"time": ["2024-01-04", "2024-01-02", "2024-01-03", "2024-01-01"]}, {"extra": [None] * 4},
+    {"user": pa.array([9, 5, 7, 7], pa.date32())},
     {"extra": [{"a": 1, "b": [2]}] * 4}, {"extra": [[0.5] * 16] * 4}], ids=lambda column: next(iter(column)))
 def test_a_path_gives_the_model_of_the_table(tmp_path, column):
     table = pa.table({"extra": ["", "x", None, "y"], "user": [1, 2, 3, 3], "item": [5, 6, 5, 6],
@@ -156,10 +157,37 @@ def test_a_part_without_ratings_is_named_if_they_are_used(table, odd, name):
             factors("odd", **more)
 
 
+@pytest.mark.parametrize("odd", ["first", "last", "struct"])
+def test_unreadable_times_are_an_error_only_if_they_are_needed(table, odd):
+    bare = table.select(["user", "item", "rating"])
+    dated = bare.append_column("time", pa.array([{"seconds": 5} if odd == "struct" else 1_700_000_000] * len(bare)))
+    write_parts("odd", (bare if odd == "first" else dated)[:1000], (bare if odd == "last" else dated)[1000:])
+    for objective in ("explicit", "implicit"):
+        np.testing.assert_array_equal(factors("odd", objective=objective), factors(bare, objective=objective))
+    with pytest.raises(ValueError, match=r"the column .time."):
+        factors("odd", objective="implicit", settings={"model.trend": "7d"})
+
+
+def test_ambiguous_columns_are_rejected(table):
+    with pytest.raises(ValueError, match="two columns named 'rating'"):
+        factors(write_parts("twice", table.append_column("rating", table["part"])))
+    with pytest.raises(ValueError, match="the same type"):
+        factors(write_parts("scales", table, table.set_column(0, "user", table["user"].cast(pa.decimal128(30, 2)))))
+
+
+def test_parts_with_different_partition_columns(table):
+    bare = table.select(["user", "item", "rating"])
+    write_parts("grown/y=1", bare[:1000])
+    write_parts("grown/y=2/m=1", bare[1000:])
+    np.testing.assert_array_equal(factors("grown"), factors(bare))
+
+
 def test_features_in_parts_with_any_names(table):
     items = pa.table({"item": range(9000), "color": ["red", "blue", "green"] * 3000})
     model = Factorization("implicit", rank=2, epochs=1)
     assert 8999 in model.fit("file", item_features=write_parts("items", items[:50], items[50:])).item_ids_
+    write_parts("ITEMS.PARQUET/a/b", items[:50], items[50:])
+    assert 8999 in model.fit("file", item_features="ITEMS.PARQUET").item_ids_
 
 
 def test_other_schemes_are_rejected(table):

@@ -162,6 +162,12 @@ void Ratings::set_times(const TimeColumn& times) {
   throw Error(ErrorCode::kBadInput, "the length differs from the length of users", "times");
 }
 
+void Ratings::set_time_error(std::string message) {
+  entries_->version = Entries::next_version();
+  entries_->read.times.clear();
+  entries_->origin.time_error = Error(ErrorCode::kBadInput, std::move(message));
+}
+
 void Ratings::set_name(std::string name) {
   entries_->origin.name = std::move(name);
 }

@@ -75,6 +75,9 @@ class Ratings {
   /// @throws Error{kBadInput} if there is not one timestamp for each interaction
   void set_times(const TimeColumn& times);
 
+  /// Says why the timestamps could not be read. As with set_times(), this is an error only where they are needed.
+  void set_time_error(std::string message);
+
   /// Sets what warnings call these interactions. The default is the path of their file.
   void set_name(std::string name);
 

@@ -2,6 +2,7 @@
 #include "data/bytes/part_files.hpp"
 
 #include <algorithm>
+#include <cctype>
 #include <charconv>
 #include <span>
 #include <string_view>
@@ -143,9 +144,16 @@ void sort_by_partitions(std::vector<PartFile>& files) {
   for (std::size_t k = 0; k < files.size(); ++k) files[k] = std::move(keyed[k].second);
 }
 
+bool is_named_like_parquet(std::string name) {
+  std::ranges::transform(name, name.begin(),
+                         [](unsigned char letter) { return static_cast<char>(std::tolower(letter)); });
+  return name.ends_with(".parquet") || name.ends_with(".pq");
+}
+
 class PartFinder {
  public:
-  PartFinder(const fs::path& path, PartNames names) : where_(path.string()), takes_any_(names == PartNames::kAny) {}
+  PartFinder(const fs::path& path, PartNames names)
+      : where_(path.string()), takes_any_(names == PartNames::kAny), is_one_table_(is_named_like_parquet(where_)) {}
 
   void add_folder(const fs::path& folder, const std::vector<Partition>& partitions) {
     const std::vector<storage::Entry> top = storage::list(folder);
@@ -160,7 +168,7 @@ class PartFinder {
     }
     const auto own = std::span(files_).subspan(before);
     for (const PartFile& file : own) {
-      if (takes_any_ || name_of_table(file.path) == name_of_table(own[0].path)) continue;
+      if (takes_any_ || is_one_table_ || name_of_table(file.path) == name_of_table(own[0].path)) continue;
       if (has_generated_name(file) && has_generated_name(own[0]) &&
           !file.path.filename().native().starts_with(own[0].path.stem().native() + '.'))
         continue;
@@ -196,7 +204,9 @@ class PartFinder {
   std::vector<PartFile> finish(const char* if_empty) && {
     if (files_.empty() && !takes_any_) fail(if_empty);
     for (const PartFile& file : files_) {
-      if (std::ranges::equal(file.partitions, files_[0].partitions, {}, &Partition::name, &Partition::name)) continue;
+      if (takes_any_ ||
+          std::ranges::equal(file.partitions, files_[0].partitions, {}, &Partition::name, &Partition::name))
+        continue;
       fail(fmt::format("{} and {} have different partition columns; select the files of one table with a glob",
                        files_[0].path.string(), file.path.string()));
     }
@@ -213,8 +223,7 @@ class PartFinder {
                             [](const fs::path& part) { return is_left_out(part.string(), true); })) {
       return false;
     }
-    const bool may_be_plain = takes_any_ && (where_.ends_with(".parquet") || where_.ends_with(".pq"));
-    if (entry.kind == storage::Kind::kDirectory && (may_be_plain || is_partition(name.filename().string())))
+    if (entry.kind == storage::Kind::kDirectory && (is_one_table_ || is_partition(name.filename().string())))
       return true;
     if (entry.kind != storage::Kind::kFile) {
       fail(
@@ -231,6 +240,7 @@ class PartFinder {
 
   std::string where_;
   bool takes_any_;
+  bool is_one_table_;  ///< All that is below a folder NAME.parquet belongs to it, whatever the names are.
   std::vector<PartFile> files_;
 };
 

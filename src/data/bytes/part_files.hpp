@@ -24,8 +24,7 @@ struct PartFile {
   std::vector<Partition> partitions{};  ///< All parts of a table have the same names here.
 };
 
-/// With kAny, as for Parquet in Python, there may be no parts, they may have unrelated names, and a folder that is
-/// named like a Parquet file may have plain folders.
+/// With kAny, as for Parquet in Python, there may be no parts, and they may differ in names and partition columns.
 enum class PartNames : std::uint8_t { kAlike, kAny };
 
 /// The files that are read for `path`, in the order of their names: itself, or its parts. Partitions that are numbers
