@@ -41,8 +41,11 @@ def request_cores(spark: Any, workers: int, wanted: int) -> tuple[int, Any]:
         return wanted, None
     if local := re.match(r"local\[(\d+|\*)", context.master):
         cores = spark._jvm.Runtime.getRuntime().availableProcessors()
+        slots = cores if local[1] == "*" else int(local[1])
+        if workers > slots:
+            raise RuntimeError(f"{context.master} cannot run {workers} tasks at once; lower numWorkers to {slots}")
         tasks = workers * max(1, len(_FITTING_THREADS))
-        return wanted or (cores if local[1] == "*" else min(cores, int(local[1]))) // tasks, None
+        return wanted or min(cores, slots) // tasks, None
     has_profiles = context.master.startswith(("spark:", "local-cluster")) or (
         context.master.startswith(("yarn", "k8s:")) and not spark.version.startswith("3.5.0"))
     if not has_profiles or conf.get("spark.dynamicAllocation.enabled", "").lower() == "true":

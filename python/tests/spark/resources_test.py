@@ -47,6 +47,12 @@ def test_local_mode_uses_its_cores_without_a_request(spark, monkeypatch):
     assert _resources.request_cores(spark, 1, 0) == (spark._jvm.Runtime.getRuntime().availableProcessors(), None)
 
 
+def test_local_mode_rejects_more_workers_than_slots(spark, monkeypatch):
+    monkeypatch.setattr(spark.sparkContext, "master", "local[2]")
+    with pytest.raises(RuntimeError, match="lower numWorkers to 2"):
+        _resources.request_cores(spark, 3, 0)
+
+
 def test_concurrent_fits_divide_the_cores_in_local_mode(spark, monkeypatch):
     monkeypatch.setattr(spark.sparkContext, "master", "local[*]")
     cores, _ = _resources.request_cores(spark, 1, 0)
