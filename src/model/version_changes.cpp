@@ -26,6 +26,9 @@
 namespace concerto {
 namespace {
 
+constexpr std::string_view kHowToTag =
+    "name the version (--set output.tag=NAME for train, --tag for other commands, or the tag of save)";
+
 namespace fs = std::filesystem;
 
 constexpr const char* kUntagged = "untagged";
@@ -67,8 +70,8 @@ void require_outside_versions(const fs::path& path) {
       parent.filename() == model::kVersionsFolder && storage::is_present(parent.parent_path() / model::kPointerName);
   if (!is_inside && (named.version.empty() || !has_versions(named.directory))) return;
   throw Error(ErrorCode::kBadInput,
-              fmt::format("cannot write directly to a version; write to {} and set output.tag to the version name",
-                          (is_inside ? parent.parent_path() : named.directory).string()),
+              fmt::format("cannot write directly to a version; write to {} and {}",
+                          (is_inside ? parent.parent_path() : named.directory).string(), kHowToTag),
               path.string());
 }
 
@@ -236,8 +239,9 @@ void model::require_no_versions(const fs::path& path) {
   if (!has_versions(path)) return;
   throw Error(
       ErrorCode::kBadInput,
-      "the directory contains model versions, which an untagged model would replace; set output.tag or --tag, or write "
-      "to another path",
+      fmt::format(
+          "the directory contains model versions, which an untagged model would replace; write to another path, or {}",
+          kHowToTag),
       path.string());
 }
 

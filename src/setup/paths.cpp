@@ -116,8 +116,8 @@ void require_output_parent(const fs::path& path, const std::string& what) {
 void require_file_target(const fs::path& path, const std::string& what) {
   storage::is_remote(path) ? require_remote_target(path, storage::Kind::kFile, what)
                            : require_output_parent(path, what);
-  if (storage::is_folder(path)) {
-    throw Error(ErrorCode::kBadInput, fmt::format("{} is a directory", path.string()), what);
+  if (path.native().ends_with('/') || storage::is_folder(path)) {
+    throw Error(ErrorCode::kBadInput, fmt::format("{} is a directory; add a file name", path.string()), what);
   }
 }
 

@@ -59,6 +59,8 @@ std::string code_of(const Response& response) {
                     "AWS_SECRET_ACCESS_KEY, or AWS_PROFILE) and their permissions for this bucket",
                 address);
   }
+  if (code == "NoSuchKey" && action == "list")
+    throw Error(ErrorCode::kIo, answer + "; remove the bucket from AWS_ENDPOINT_URL", address);
   if (status < 300) throw Error(ErrorCode::kIo, "the server does not answer like S3; check AWS_ENDPOINT_URL", address);
   throw Error(ErrorCode::kIo, answer, address);
 }

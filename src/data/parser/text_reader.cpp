@@ -53,7 +53,9 @@ void check_columns(const TextLayout& layout, const ReadOptions& options, const C
       throw Error(ErrorCode::kBadInput, "no value column found; " + hint + " and pass --objective implicit",
                   input.file());
     }
-    refuse("value", 3, "; to train on implicit feedback without values, pass --objective implicit");
+    refuse(
+        "value", 3,
+        "; to train on implicit feedback without values, pass --objective implicit and no --min-value or --max-value");
   }
   if (options.keep_times && layout.places.time == kNoColumn) refuse("time", 4);
 }

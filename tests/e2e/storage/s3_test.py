@@ -111,6 +111,7 @@ class S3Test(LaunchingTest):
         self.assertIn("final", json.loads(self.store.open_input_stream(f"{self.bucket}/report.json").read()))
         self.call("recommend", f"{self.s3}/model", "--users", "all", "--out", f"{self.s3}/top.parquet")
         self.assertEqual(pyarrow.parquet.read_table(f"{self.bucket}/top.parquet", filesystem=self.store).num_rows, 3000)
+        self.call("recommend", f"{self.s3}/model", "--users", "all", "--out", f"{self.s3}/day=1/", status=2)
         # A copy that another program has downloaded opens too.
         (self.scratch / "copy").mkdir()
         pyarrow.fs.copy_files(f"{self.bucket}/model", str(self.scratch / "copy"), source_filesystem=self.store)
