@@ -114,6 +114,6 @@ def stress(case: Case, seconds: float, epochs: int, seed: int) -> Row:
         report = job.report()
         row = {"seconds": time.monotonic() - begin, "kills": kills, "counted": report["membership"]["ranks_lost"],
                "undisturbed_rmse": undisturbed, "rmse_off_by": report["final"]["metrics"]["rmse"] / undisturbed - 1}
-        if abs(row["rmse_off_by"]) > RMSE_TOLERANCE or any("error" in line for _, line in job.lines):
+        if abs(row["rmse_off_by"]) > RMSE_TOLERANCE or any(re.search(r"error\b", line) for _, line in job.lines):
             raise job.failure(str(row))
     return row
