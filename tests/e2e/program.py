@@ -12,6 +12,12 @@ SECONDS = 300
 HAS_ARROW = (pathlib.Path(PROGRAM).parents[1] / "lib/concerto/libconcerto_arrow.so").exists()
 
 
+def gpu_code_bytes():
+    """Returns the size of the program's CUDA kernels, which grows with each architecture that it is built for."""
+    sections = subprocess.check_output(["size", "-A", PROGRAM], text=True).splitlines()
+    return sum(int(line.split()[1]) for line in sections if line.startswith(".nv_fatbin"))
+
+
 class ProgramTest(unittest.TestCase):
     """A scratch directory and ways to run the program there."""
 

@@ -7,7 +7,7 @@ import signal
 import subprocess
 import unittest
 
-from program import PROGRAM, SOURCE, ProgramTest, settings
+from program import PROGRAM, SOURCE, ProgramTest, gpu_code_bytes, settings
 
 CONFIG = """data.train = "ratings.csv"
 data.split.test = 0.2
@@ -227,7 +227,8 @@ class PublishingTest(ProgramTest):
                      "SKIPPED: AddressSanitizer takes terabytes of address space")
     def test_under_a_limit_of_address_space_it_ends(self):
         self.train()
-        for kib in (60_000, 150_000, 400_000, 700_000):
+        least = max(60_000, 30_000 + gpu_code_bytes() // 1024)  # Linux kills a program that it cannot even map.
+        for kib in (least, 150_000, 400_000, 700_000):
             for words in ("recommend model --users all --out lists", "train run.toml"):
                 finished = subprocess.run(["bash", "-c", f"ulimit -v {kib}; exec {PROGRAM} {words}"], cwd=self.scratch,
                                           capture_output=True, text=True, timeout=60, check=False)

@@ -5,7 +5,7 @@ import unittest
 
 from containers import ENDLESS, USER, ImageTest
 from launching import SOURCE
-from program import HAS_ARROW
+from program import HAS_ARROW, gpu_code_bytes
 
 RUN_JOB = SOURCE / "launcher/container/run-job"
 TRAIN = ("concerto", "train", "run.toml")
@@ -30,7 +30,8 @@ class ContainerTest(ImageTest):
         self.assertEqual(list(self.scratch.glob(".*join*")), [])
 
     def test_the_image_is_small_has_no_rights_and_holds_its_licences(self):
-        self.assertLess(int(self.podman.output("podman", "image", "inspect", "--format={{.Size}}", "concerto")), 150e6)
+        size = int(self.podman.output("podman", "image", "inspect", "--format={{.Size}}", "concerto"))
+        self.assertLess(size - gpu_code_bytes(), 130e6)
         said = self.podman.output(*self.one("sh", "-ec", "id -u; pwd; ls /usr/share/doc/*/*; cat /etc/ssl/certs/*.crt"))
         self.assertEqual(said.split()[:2], [str(USER), "/data"])
         for name in ("concerto/LICENSE", "libc6/copyright", "libgloo0/copyright", "ca-certificates/copyright"):
