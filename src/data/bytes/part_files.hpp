@@ -21,7 +21,7 @@ struct PartFile {
   std::filesystem::path path;
   std::uint64_t size = 0;
   std::int64_t modified_ns = 0;
-  std::vector<Partition> partitions{};  ///< All parts of a table have the same names here.
+  std::vector<Partition> partitions{};  ///< All parts have the same names here, except with PartNames::kAny.
 };
 
 /// With kAny, as for Parquet in Python, there may be no parts, and they may differ in names and partition columns.
