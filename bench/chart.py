@@ -14,8 +14,6 @@ import sys
 from typing import Any
 
 ROW = re.compile(r"ALS to equal loss, f=64, (.+), against (\w+)")
-DATA = {"ml-1m-rank": "MovieLens 1M clicks", "synthetic 90M": "90M interactions (generated)",
-        "synthetic sparse": "4M users, 36M clicks (generated)"}
 WIDTH, LEFT, LONGEST, BAR = 760, 230, 340, 15
 
 
@@ -23,14 +21,16 @@ def text(x: float, y: float, words: str, weight: str = "normal") -> str:
     return f'<text x="{x:.0f}" y="{y:.0f}" font-weight="{weight}">{html.escape(words)}</text>'
 
 
-def chart(rows: list[dict[str, Any]], threads: int) -> str:
+def chart(rows: list[dict[str, Any]], threads: int, data_scale: float) -> str:
+    names = {"ml-1m-rank": "MovieLens likes", "synthetic 90M": f"Dense ({90 * data_scale:.0f} million, generated)",
+             "synthetic sparse": f"Sparse ({36 * data_scale:.0f} million, generated)"}
     cases = [(match[1], match[2], row) for row in rows if (match := ROW.fullmatch(row["name"]))]
     scale = LONGEST / max(row["times_better"] for _, _, row in cases)
     parts = [text(16, 26, f"Training time to the loss of the other library's 15 epochs (64 factors, {threads} threads)",
                   "bold")]
     y = 44
     for data, peer, row in cases:
-        parts.append(text(16, y + 11, DATA.get(data, data)))
+        parts.append(text(16, y + 11, names.get(data, data)))
         ratio = row["times_better"]
         for length, color, label in ((1.0, "#0b62c4", f"Concerto: {row['ours']:.2g} s"),
                                      (ratio, "#a9b1ba", f"{peer}: {ratio:.0f} times as long")):
@@ -43,7 +43,7 @@ def chart(rows: list[dict[str, Any]], threads: int) -> str:
 
 def recall_chart(curves: dict[str, Any]) -> str:
     def x_of(seconds: float) -> float:
-        return 60 + 230 * math.log10(seconds / 0.25)
+        return 60 + 230 * math.log10(seconds / 0.4)
 
     def y_of(recall: float) -> float:
         return 320 - 1400 * recall
@@ -52,7 +52,7 @@ def recall_chart(curves: dict[str, Any]) -> str:
     for recall in (0, 0.05, 0.1, 0.15, 0.2):
         parts += [f'<path d="M60 {y_of(recall):.0f}H{WIDTH - 16}" stroke="#e1e4e8"/>',
                   text(24, y_of(recall) + 4, f"{recall:.2f}")]
-    parts += [text(x_of(seconds) - 10, 340, f"{seconds:g} s") for seconds in (0.3, 1, 3, 10, 30, 100)]
+    parts += [text(x_of(seconds) - 10, 340, f"{seconds:g} s") for seconds in (1, 3, 10, 30, 100)]
     for (label, curve), color in zip(curves.items(), ("#0b62c4", "#5aa2ee", "#57606a", "#9a6700"), strict=False):
         places = [(x_of(point["seconds"]), y_of(point["recall@20"])) for point in curve["points"]]
         line = " ".join(f"{x:.0f},{y:.0f}" for x, y in places)
@@ -75,7 +75,7 @@ def main() -> None:
     try:
         result = json.loads(path.read_text())
         print(recall_chart(result["curves"]) if "curves" in result
-              else chart(result["rows"], result["threads"]))
+              else chart(result["rows"], result["threads"], result["scale"]))
     except OSError as error:
         sys.exit(f"bench/chart.py: {error}")
     except (ValueError, KeyError, TypeError):

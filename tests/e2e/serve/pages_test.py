@@ -64,13 +64,13 @@ class PagesTest(ProgramTest):
 
     def test_the_reports(self):
         self.run_well("tune", "train.csv", "--budget", "20 epochs", "--factors", 4, "--page", "tune.html")
-        self.run_well("bench-page", SOURCE / "bench/results/2026-12-25-consistency.json", "--out", "bench.html")
+        self.run_well("bench-page", SOURCE / "bench/results/2027-01-01-consistency.json", "--out", "bench.html")
         for name, phrases in (("train", ("1,200 users", "popularity", "model.rank = 12", "sample of the users")),
                               ("tune", ("initial settings",)), ("bench", ("Time to reach",))):
             self.browser.open((self.scratch / f"{name}.html").as_uri())
             for phrase in phrases:
                 self.assertIn(phrase, self.browser.texts("main")[0])
-        self.assertGreater(len(self.browser.texts(".overview circle")), 20)
+        self.assertEqual(len(self.browser.texts(".overview circle")), 14)  # the levels other than each baseline
 
 
 if __name__ == "__main__":
