@@ -87,6 +87,21 @@ def system_licenses(root: Path, plain_libraries: Path) -> dict[str, Path]:
     return found
 
 
+def make_openssl_private(root: Path) -> None:
+    """Renames the symbol versions of the bundled OpenSSL, where they are defined and where they are required.
+
+    The engine can load the system's OpenSSL too, directly or through libpq and libcurl. With equal version names, that
+    library would call some functions of the bundled release, and crash. The names keep their length and their stored
+    hashes, which the dynamic linker only compares with each other.
+    """
+    for file in filter(Path.is_file, root.glob("**/*")):
+        content, count = re.subn(rb"OPENSSL(_3\.\d+\.\d+\x00)", rb"BUNDLED\1", file.read_bytes())
+        if count:
+            file.write_bytes(content)
+        elif file.name.startswith(("libcrypto-", "libssl-")):
+            sys.exit(f"{file.name} would conflict with the system's OpenSSL; use a build with symbol versions")
+
+
 def unpack(wheel: Path, folder: Path) -> Path:
     subprocess.run(["wheel", "unpack", "--dest", folder, wheel], check=True, stdout=subprocess.DEVNULL)
     return next(folder.iterdir())
@@ -108,6 +123,7 @@ def main() -> None:
             os.environ["AUDITWHEEL_LD_LIBRARY_PATH"] = str(toolchain / "usr/lib")
         subprocess.run(command, check=True)
         root = unpack(next((scratch / "repaired").iterdir()), scratch / "unpacked")
+        make_openssl_private(root)
         target = next(root.glob("*.dist-info")) / "licenses/bundled"
         licenses = toolchain_licenses(toolchain) if toolchain else system_licenses(root, engine.parent)
         for relative, path in (licenses | (cuda_license() if has_cuda else {})).items():

@@ -21,9 +21,18 @@ def run(*words):
     return done.stdout
 
 
+def create_key(concerto):
+    """This loads the system's OpenSSL, which must not use the functions of the release in the wheel."""
+    done = subprocess.run([concerto, "key", "new", "key"], capture_output=True, text=True, check=True,
+                          env={**os.environ, "LD_DEBUG": "bindings"})
+    mixed = re.search(r"binding file \S*/libcrypto\.so\.3 .* to \S*/libcrypto-.*", done.stderr)
+    assert not mixed, mixed[0]
+
+
 def first_steps():
     concerto = SCRIPTS / "concerto"
     assert run(sys.executable, "-m", "concerto_mf", "--version") == run(concerto, "--version")
+    create_key(concerto)
     run(concerto, "synth", "--users", 500, "--items", 200, "--entries", 10000, "--out", "data")
     run(concerto, "train", "data/train.txt", "--out", "alone.model")
     run(concerto, "recommend", "alone.model", "--users", "all", "--out", "top.parquet")
