@@ -46,6 +46,11 @@ if(CMAKE_BUILD_TYPE STREQUAL "Debug")
   concerto_cases(kernels_cuda SKIP ${solver_cases} *AlsLarge* *Train*)
   concerto_cases(kernels_cuda_solvers RUN ${solver_cases} SKIP *AlsLarge* *Train*)
 endif()
+# The scripts, and the commands that they run, get more time there.
+if(CMAKE_BUILD_TYPE STREQUAL "Debug" AND NOT is_short_sanitizer_run)
+  set_tests_properties(${script_tests} PROPERTIES TIMEOUT 3600)
+  set_property(TEST ${script_tests} APPEND PROPERTY ENVIRONMENT CONCERTO_TIMEOUT_FACTOR=3)
+endif()
 # The threads of a simulated kernel are fibers of one thread, so ThreadSanitizer has nothing to find in them.
 if(CMAKE_CXX_FLAGS_DEBUG MATCHES "sanitize=thread")
   set_tests_properties(${emulation} kernels_cuda PROPERTIES DISABLED ON)

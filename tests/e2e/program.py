@@ -8,7 +8,7 @@ import unittest
 
 PROGRAM = os.environ["CONCERTO"]
 SOURCE = pathlib.Path(os.environ["CONCERTO_SOURCE"])
-SECONDS = 300
+SECONDS = 300 * int(os.environ.get("CONCERTO_TIMEOUT_FACTOR", "1"))
 HAS_ARROW = (pathlib.Path(PROGRAM).parents[1] / "lib/concerto/libconcerto_arrow.so").exists()
 
 

@@ -56,8 +56,8 @@ class StallTest(ElasticJobsTest):
 
     def test_it_is_found_also_when_the_others_wait_for_it_to_connect_anew(self):
         job = self.start_job(3, *self.HANGS, "cluster.stalled_after_ms=8000", options=self.SURVIVING)
-        job.await_epoch()
-        time.sleep(3)
+        job.await_line("completed the rendezvous")  # A slow build hangs before its first epoch has ended.
+        time.sleep(4)
         self.signal_rank(1)
         job.await_line("rank 2 is lost: alive, but no progress")
         job.await_line("training continues with 1 worker")
