@@ -28,6 +28,7 @@ constexpr auto kOptionSynonyms = std::to_array<OptionSynonym>({{"n", "--top", ""
                                                                {"test", "--data", ""},
                                                                {"output", "--out", ""},
                                                                {"sep", "--separator", ""},
+                                                               {"catalog", "--item-features", ""},
                                                                {"implicit", "--objective", " implicit"},
                                                                {"explicit", "--objective", " explicit"}});
 

@@ -120,6 +120,8 @@ class Reader {
       key.period(config_) = *word;
     } else if (may_be_file) {
       key.file(config_) = *word;
+    } else if (const auto* days = std::get_if<std::int64_t>(&entry_.value); days != nullptr && *days > 1) {
+      fail(fmt::format("must be {0}, not {1}; for the last {1} days, write {1}d", key.range.text, *days));
     } else {
       key.share(config_) =
           real(key.range, fmt::format("{}a fraction, a duration such as 14d or a date such as 2024-03-01",

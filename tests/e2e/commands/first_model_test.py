@@ -227,6 +227,7 @@ class FirstModelTest(ProgramTest):
             ("train --quiet --colour", "train has no option --colour"),
             ("train --seed 1", "; did you mean --set model.seed=VALUE?"),
             ("train --test-size 0.1", "; did you mean --split?"),
+            ("train --catalog c.csv", "; did you mean --item-features?"),
             ("train --sep ,", "; did you mean --separator?"),
             ("train --implicit", "; did you mean --objective implicit?"),
             ("recommend m -N 5", "; did you mean --top?"),

@@ -93,6 +93,9 @@ INSTANTIATE_TEST_SUITE_P(
              "run.toml:6: data.split.test must be a number above 0 and below 1, not 1.0"},
         Case{"ShareZero", "[data.split]\ntest = 0\n",
              "run.toml:6: data.split.test must be a number above 0 and below 1, not 0"},
+        Case{"DaysWithoutUnit", "[data.split]\ntest = 14\n",
+             "run.toml:6: data.split.test must be a number above 0 and below 1, not 14; "
+             "for the last 14 days, write 14d"},
         Case{"SeedNegative", "[model]\nseed = -3\n",
              "run.toml:6: model.seed must be from 0 to 9,223,372,036,854,775,807, not -3"},
         Case{"Threads", "[compute]\nthreads = 5000\n", "run.toml:6: compute.threads must be from 0 to 4,096, not 5000"},
