@@ -127,6 +127,8 @@ void print_parts(std::ostream& out, const std::vector<PartMetrics>& parts) {
     (void)print_table(out, part.model,
                       {{"no features", part.without_features ? &*part.without_features : nullptr},
                        {"content only", part.content_only ? &*part.content_only : nullptr}});
+    if (part.name == "cold_items" && part.model.users_evaluated > 0)
+      out << "these metrics rank the cold items of the test set only against each other\n";
     if (!do_features_help(part))
       out << fmt::format("the features do not help the {}; try other columns, or run `concerto tune`\n", name);
   }

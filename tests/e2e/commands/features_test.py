@@ -128,6 +128,7 @@ class FeaturesTest(ProgramTest):
         self.assertEqual(list(trained["parts"]), ["warm", "cold_items"])
         self.assertEqual(self.final()["parts"], trained["parts"])
         self.assertNotIn("do not help", out)
+        self.assertIn("rank the cold items of the test set only against each other", out)
 
     def test_the_summary_says_if_features_do_not_help(self):
         draw = random.Random(1)
