@@ -7,8 +7,6 @@
 
 #include <gtest/gtest.h>
 
-#include "concerto/comm/patient_calls.hpp"
-
 #include "stores_under_test.hpp"
 
 namespace concerto::test {
@@ -558,8 +556,7 @@ TEST_P(StoreTest, CallsSucceedWhenTheStoreComesBack) {
 }
 
 TEST_P(StoreTest, WhoCannotBeReachedIsUnreachable) {
-  const auto hasty = site_->client({200ms, 10'000ms});
-  ASSERT_TRUE(repeat_until(std::chrono::steady_clock::now() + 60s, [&] { return hasty->put("a", "1"); }).ok());
+  const auto hasty = site_->hasty_client("a", "1");
   site_->interrupt();
   // The first call may still find the connection that has just been lost.
   (void)hasty->get("a").ok();
@@ -572,8 +569,7 @@ TEST_P(StoreTest, WhoCannotBeReachedIsUnreachable) {
 }
 
 TEST_P(StoreTest, WhoDoesNotAnswerIsATimeout) {
-  const auto hasty = site_->client({300ms, 10'000ms});
-  ASSERT_TRUE(repeat_until(std::chrono::steady_clock::now() + 60s, [&] { return hasty->put("a", "1"); }).ok());
+  const auto hasty = site_->hasty_client("a", "1");
   site_->freeze();
   const auto write = hasty->put("a", "2");
   site_->thaw();

@@ -5,6 +5,7 @@
 #include <fmt/format.h>
 
 #include "concerto/base/check.hpp"
+#include "concerto/comm/patient_calls.hpp"
 
 #include "support/etcd_process.hpp"
 #include "support/inproc_network.hpp"
@@ -125,6 +126,17 @@ std::unique_ptr<StoreSite> make_secure_etcd() {
 }
 
 }  // namespace
+
+std::unique_ptr<Store> StoreSite::hasty_client(const std::string& key, const std::string& value) {
+  using namespace std::chrono_literals;
+  for (auto limit = 300ms;; limit *= 2) {
+    auto hasty = client({limit, 10'000ms});
+    const auto written =
+        repeat_until(std::chrono::steady_clock::now() + 3 * limit, [&] { return hasty->put(key, value); });
+    if (written) return hasty;
+    if (limit > 15s) throw std::runtime_error(written.failure().message);
+  }
+}
 
 std::vector<StoreCase> store_cases() {
   return {{"Embedded", [] { return std::string(); },

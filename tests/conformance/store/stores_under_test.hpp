@@ -27,6 +27,9 @@ class StoreSite {
   /// A client with all rights, as another process of the job would have it.
   [[nodiscard]] virtual std::unique_ptr<Store> client(const StoreLimits& limits) = 0;
   [[nodiscard]] std::unique_ptr<Store> client() { return client({.call = std::chrono::milliseconds{20'000}}); }
+  /// Writes `value` to `key` with a new client, and returns that client. Its calls time out after the shortest period,
+  /// from 300 ms on, in which this machine can connect and log in.
+  [[nodiscard]] std::unique_ptr<Store> hasty_client(const std::string& key, const std::string& value);
   /// A client of another job, where jobs share a store; null where each has its own.
   [[nodiscard]] virtual std::unique_ptr<Store> client_of_another_job() = 0;
   /// Ends all connections; nobody can connect until restore(). What the store holds stays. (etcd is killed and
