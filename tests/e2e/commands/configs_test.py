@@ -27,10 +27,12 @@ class ConfigsTest(ProgramTest):
         small = {"data": {"train": "explicit/train.txt", "test": "explicit/test.txt"},
                  "model": {"rank": 4}, "solver": {"epochs": 3}, "emulation": {"pace": 1, "slow_factor": 1}}
         (self.scratch / "configs").symlink_to(SOURCE / "configs")
-        self.run_well("bench", file, "--repeats", 1, *settings(**small))
-        results = json.loads((self.scratch / f"{sweep['name']}.bench" / "results.json").read_text())
-        self.assertEqual([case["name"] for case in results["cases"]], [case["name"] for case in sweep["case"]])
-        for case in results["cases"]:
+        # Under a sanitizer, all cases together can take longer than one command may.
+        for name in (case["name"] for case in sweep["case"]):
+            out = self.scratch / f"{sweep['name']}-{name}"
+            self.run_well("bench", file, "--case", name, "--repeats", 1, "--out", out, *settings(**small))
+            (case,) = json.loads((out / "results.json").read_text())["cases"]
+            self.assertEqual(case["name"], name)
             for level in case["levels"]:
                 self.assertEqual({run["ended"] for run in level["runs"]} - {"done", "void"}, set(), level["name"])
                 self.assertTrue(level["runs"], level["name"])
