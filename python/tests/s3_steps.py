@@ -3,9 +3,9 @@ import os
 import sys
 
 sys.path.append(os.path.join(os.environ["CONCERTO_MANUAL"], "tests/e2e"))
-from object_store import MINIO, minio, restart_without_network
+from object_store import MINIO, NO_MINIO, minio, restart_without_network
 
-if why_not := "SKIPPED: MinIO is not installed; run scripts/test" if not MINIO else restart_without_network():
+if why_not := NO_MINIO if not MINIO else restart_without_network():
     print(why_not)
     sys.exit()
 

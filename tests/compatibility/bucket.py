@@ -14,7 +14,7 @@ NAME = "release"
 def obstacle() -> str:
     """Restarts the script with pyarrow, in a network namespace without a route out. Returns why it cannot, or ""."""
     if not object_store.MINIO:
-        return "SKIPPED: MinIO is not installed; run scripts/test"
+        return object_store.NO_MINIO
     return str(object_store.restart_with_pyarrow() or object_store.restart_without_network())
 
 

@@ -13,6 +13,7 @@ import urllib.request
 
 SOURCE = pathlib.Path(os.environ.get("CONCERTO_SOURCE", pathlib.Path(__file__).parents[2]))
 MINIO = shutil.which("minio") or shutil.which("minio", path=SOURCE / "build/minio/bin")
+NO_MINIO = "SKIPPED: MinIO is not installed; install micromamba, and run scripts/test"
 PORT = 9000  # free in a new network namespace
 CREDENTIALS = {"AWS_ACCESS_KEY_ID": "test-key-id", "AWS_SECRET_ACCESS_KEY": "test-secret-value"}
 

@@ -9,10 +9,10 @@ SOURCE = pathlib.Path(os.environ["CONCERTO_MANUAL"])
 sys.path += [str(SOURCE / "tests/e2e"), str(SOURCE / "python/tests/spark")]
 
 from isolation import isolate  # noqa: E402
-from object_store import MINIO, minio  # noqa: E402
+from object_store import MINIO, NO_MINIO, minio  # noqa: E402
 
 # This must precede the import of NumPy and Arrow, which start threads.
-OBSTACLE = isolate() if MINIO else "MinIO is not installed; run scripts/test"
+OBSTACLE = isolate() if MINIO else NO_MINIO.removeprefix("SKIPPED: ")
 pytest.register_assert_rewrite("deployment", "ledger")
 
 

@@ -16,9 +16,9 @@ import threading
 import urllib.request
 
 sys.path.extend([os.path.join(os.environ["CONCERTO_MANUAL"], "tests/e2e"), os.path.dirname(sys.path[0])])
-from object_store import CREDENTIALS, MINIO, PORT, minio, restart_without_network
+from object_store import CREDENTIALS, MINIO, NO_MINIO, PORT, minio, restart_without_network
 
-if why_not := "SKIPPED: MinIO is not installed; run scripts/test" if not MINIO else restart_without_network():
+if why_not := NO_MINIO if not MINIO else restart_without_network():
     print(why_not)
     sys.exit()
 

@@ -38,10 +38,11 @@ def history_in(page):
 
 class MonitoringTest(ElasticJobsTest):
     def promtool(self, *words, given=""):
-        if not shutil.which("promtool"):
+        promtool = shutil.which("promtool") or shutil.which("promtool", path=SOURCE / "build/promtool")
+        if not promtool:
             print("SKIPPED: promtool is not installed (Debian package prometheus)")
             self.skipTest("no promtool")
-        finished = subprocess.run(["promtool", *words], input=given, text=True, capture_output=True)
+        finished = subprocess.run([promtool, *words], input=given, text=True, capture_output=True)
         self.assertEqual(finished.returncode, 0, finished.stdout + finished.stderr)
 
     @staticmethod

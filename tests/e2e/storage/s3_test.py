@@ -14,12 +14,12 @@ import unittest.mock
 from catalogs import write_catalog
 from launching import LAUNCHER, PROGRAM, SECONDS, LaunchingTest, children_of, clean_environment
 from model_kinds import KINDS, write_dated_clicks
-from object_store import CREDENTIALS, MINIO, PORT, Proxy, minio, restart_with_pyarrow, restart_without_network
+from object_store import CREDENTIALS, MINIO, NO_MINIO, PORT, Proxy, minio, restart_with_pyarrow, restart_without_network
 from program import HAS_ARROW
 from serving import Server
 
 WHY_NOT = ("SKIPPED: the Arrow module was not built" if not HAS_ARROW else
-           "SKIPPED: MinIO is not installed; run scripts/test" if not MINIO else
+           NO_MINIO if not MINIO else
            restart_with_pyarrow() or restart_without_network())
 if not WHY_NOT:
     import pyarrow.csv
