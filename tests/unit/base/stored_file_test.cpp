@@ -45,7 +45,7 @@ std::string words_thrown_by(const std::function<void()>& body) {
 class StoredFiles : public WithSecretFolder {
  protected:
   /// In chunks of 100, the last first, by another writer than made the file. Returns the bytes on the disk.
-  std::string place(const fs::path& path, const std::string& content) const {
+  [[nodiscard]] std::string place(const fs::path& path, const std::string& content) const {
     StoredPlaces(path, content.size(), 100, key_, StoredPlaces::Open::kMake).finish();
     StoredPlaces file(path, content.size(), 100, key_, StoredPlaces::Open::kExisting);
     std::vector<std::byte> scratch;
@@ -57,7 +57,7 @@ class StoredFiles : public WithSecretFolder {
     return read_file(path);
   }
   /// Of a reader that was told that the file is encrypted.
-  std::optional<ErrorCode> code_of_reading(const std::string& stored) const {
+  [[nodiscard]] std::optional<ErrorCode> code_of_reading(const std::string& stored) const {
     replace(path_, stored);
     return code_thrown_by([&] {
       const StoredInput input(path_);
@@ -156,14 +156,14 @@ TEST_F(StoredFiles, ChunksThatAreMovedOrOfAnotherFileAreFound) {
   };
   const std::string a = chunk(own, 0), b = chunk(own, 1), c = chunk(own, 2), header = own.substr(0, kHeader);
   EXPECT_EQ(code_of_reading(header + a + b + c), std::nullopt);
-  for (const std::string& body :
-       {b + a + c, a + a + c, a + c, a + b + c + c, a + chunk(twin, 1) + c, twin.substr(kHeader)}) {
+  const auto bodies = {b + a + c, a + a + c, a + c, a + b + c + c, a + chunk(twin, 1) + c, twin.substr(kHeader)};
+  for (const std::string& body : bodies) {
     EXPECT_EQ(code_of_reading(header + body), ErrorCode::kCorrupt);
   }
 }
 
 TEST_F(StoredFiles, AMissingKeyIsSaidToBeFinalAndIsNeverTold) {
-  place(path_, "content");
+  (void)place(path_, "content");
   key_ = key_named("other");
   const std::string words = words_thrown_by([&] { const StoredInput input(path_); });
   EXPECT_THAT(words, testing::AllOf(HasSubstr(path_), HasSubstr("cannot be recovered without this key")));

@@ -79,7 +79,7 @@ TEST_F(Encrypted, AModelThatIsLargeEnoughForSeveralThreadsComesBackOrIsRefusedWh
 TEST_F(Encrypted, PiecesOfAModelAreReadApartAndDamageCostsOnlyItsOwn) {
   save_model(model_, path_);
   const fs::path largest = std::ranges::max(
-      files_in(path_), {}, [](const fs::path& file) { return StoredInput(file).size() == 5000 * 3 * sizeof(float); });
+      files_in(path_), {}, [](const fs::path& file) { return StoredInput(file).size() == sizeof(float) * 5000 * 3; });
   std::string stored = read_file(largest);
   stored.back() ^= 1;
   replace(largest, stored);
@@ -119,7 +119,7 @@ TEST_F(Encrypted, NoPlainModelOrVersionFollowsAnEncryptedOne) {
 
 TEST_F(Encrypted, ASnapshotIsWrittenInPartsAndNoneOfThemMayBePlain) {
   const SnapshotTable table{"users", 300'000, 7};  // more than one transfer from the disk
-  std::vector<float> written(table.rows * 7), read(written.size());
+  std::vector<float> written(std::size_t{table.rows} * 7), read(written.size());
   std::iota(written.begin(), written.end(), 0.0F);
   int finished = 0;
   SnapshotFolder folder(path_, 2, Log(), {model_.key, [&](const Snapshot&) { ++finished; }});
@@ -128,7 +128,7 @@ TEST_F(Encrypted, ASnapshotIsWrittenInPartsAndNoneOfThemMayBePlain) {
       const RowRange rows = writer == 0 ? RowRange{0, 1001} : RowRange{1001, table.rows};
       SnapshotPart part;
       part.key = writer == 0 ? model_.key : second_key;
-      part.add({"users", rows, 1, epoch, epoch}, 7, &written[rows.begin * 7], 7);
+      part.add({"users", rows, 1, epoch, epoch}, 7, &written[std::size_t{rows.begin} * 7], 7);
       write_snapshot_part(path_, folder.run(), epoch, writer, part);
     }
     return folder.finish(epoch, {epoch, 2, "data", "{}", "", {table}}, 2).value().path;

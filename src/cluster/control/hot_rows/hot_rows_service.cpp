@@ -58,6 +58,7 @@ class HotRowsService final : public RunService {
     if (std::ranges::none_of(plan_.blocks, &ReplicatedBlock::is_hot)) return;
     std::vector<HotRowsFacts> all(steps.ranks(), seen_);
     std::vector<GatherBlock> places;
+    places.reserve(steps.ranks());
     for (Rank r = 0; r < steps.ranks(); ++r) places.push_back({r, r * sizeof seen_, sizeof seen_});
     steps.all_gather(std::as_writable_bytes(std::span(all)), places);
     all.erase(all.begin() + steps.rank());

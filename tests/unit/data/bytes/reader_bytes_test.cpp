@@ -2,6 +2,7 @@
 #include <array>
 #include <random>
 
+#include <fmt/format.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 #include <iconv.h>
@@ -49,23 +50,24 @@ class BytesReader : public test::ReaderTest {
   [[nodiscard]] std::filesystem::path folder(const std::string& name,
                                              const std::vector<std::pair<std::string, std::string>>& files) const {
     std::filesystem::create_directory(directory_ / name);
-    for (const auto& [file, text] : files) (void)write(name + "/" + file, text);
+    for (const auto& [file, text] : files) (void)write((std::filesystem::path(name) / file).string(), text);
     return directory_ / name;
   }
 };
 
-const std::string kNames = "user,item,rating\nJos\xc3\xa9,th\xc3\xa9,4\nZo\xc3\xab,caf\xc3\xa9,5\n";
+const std::string accented_names = "user,item,rating\nJos\xc3\xa9,th\xc3\xa9,4\nZo\xc3\xab,caf\xc3\xa9,5\n";
 
 TEST_F(BytesReader, ReadsEncodingsAndNamesThem) {
-  const RawRatings wanted = read_text(kNames);
+  const RawRatings wanted = read_text(accented_names);
   EXPECT_THAT(wanted.users.labels, ElementsAre("Jos\xc3\xa9", "Zo\xc3\xab"));
   EXPECT_EQ(wanted.read_as.encoding, "UTF-8");
-  const std::vector<std::pair<std::string, const char*>> texts = {{"\xef\xbb\xbf" + kNames, "UTF-8"},
-                                                                  {text_in(kNames, "WINDOWS-1252"), "Windows-1252"},
-                                                                  {text_in(kNames, "UTF-16LE"), "UTF-16"},
-                                                                  {text_in(kNames, "UTF-16BE"), "UTF-16"},
-                                                                  {"\xff\xfe" + text_in(kNames, "UTF-16LE"), "UTF-16"},
-                                                                  {"\xfe\xff" + text_in(kNames, "UTF-16BE"), "UTF-16"}};
+  const std::vector<std::pair<std::string, const char*>> texts = {
+      {"\xef\xbb\xbf" + accented_names, "UTF-8"},
+      {text_in(accented_names, "WINDOWS-1252"), "Windows-1252"},
+      {text_in(accented_names, "UTF-16LE"), "UTF-16"},
+      {text_in(accented_names, "UTF-16BE"), "UTF-16"},
+      {"\xff\xfe" + text_in(accented_names, "UTF-16LE"), "UTF-16"},
+      {"\xfe\xff" + text_in(accented_names, "UTF-16BE"), "UTF-16"}};
   for (const auto& [text, encoding] : texts) {
     const RawRatings ratings = read_text(text);
     expect_same(ratings, wanted);
@@ -73,15 +75,16 @@ TEST_F(BytesReader, ReadsEncodingsAndNamesThem) {
   }
   ReadOptions options;
   options.encoding = "macintosh";
-  expect_same(read_text(text_in(kNames, "MACINTOSH"), options), wanted);
-  EXPECT_THAT(describe(read_text(text_in(kNames, "MACINTOSH"), options).read_as), HasSubstr("header, macintosh, user"));
+  expect_same(read_text(text_in(accented_names, "MACINTOSH"), options), wanted);
+  EXPECT_THAT(describe(read_text(text_in(accented_names, "MACINTOSH"), options).read_as),
+              HasSubstr("header, macintosh, user"));
 }
 
 TEST_F(BytesReader, RefusesUnknownEncodingsAndTextOfAnother) {
   ReadOptions options;
   for (const char* name : {"latin99", "UTF-8//IGNORE", "/"}) {
     options.encoding = name;
-    EXPECT_THAT(error_of_text(kNames, options).message(), HasSubstr("unknown encoding")) << name;
+    EXPECT_THAT(error_of_text(accented_names, options).message(), HasSubstr("unknown encoding")) << name;
   }
   options.encoding = "UTF-8";
   const Error error = error_of_text("user,item\n1,2\nJos\xe9,3\n", options);
@@ -106,8 +109,8 @@ TEST_F(BytesReader, DecidesOnOneEncodingForTheWholeFile) {
 }
 
 TEST_F(BytesReader, ReadsOtherLineEnds) {
-  const RawRatings wanted = read_text(kNames);
-  for (const char* end : {"\r", "\r\n", "\r\r\n"}) expect_same(read_text(replaced(kNames, "\n", end)), wanted);
+  const RawRatings wanted = read_text(accented_names);
+  for (const char* end : {"\r", "\r\n", "\r\r\n"}) expect_same(read_text(replaced(accented_names, "\n", end)), wanted);
   EXPECT_EQ(error_of_text("1,2,3\r1,3,x\r").where(), "input.txt:2: field 3");
 }
 
@@ -164,8 +167,8 @@ TEST_F(BytesReader, ReadsLinesOfJson) {
 TEST_F(BytesReader, NamesTheLineOfBadJson) {
   const std::string good = "{\"user\": 1, \"item\": 2, \"rating\": 3}\n";
   for (const char* bad :
-       {"{\"user\": 1, \"item\": 2", "{\"user\": 1} {}", "[1]", "user", "{\"user\": tru, \"item\": 2}"}) {
-    const Error error = error_of_text(good + good + bad + "\n" + good);
+       {R"({"user": 1, "item": 2)", R"({"user": 1} {})", "[1]", "user", R"({"user": tru, "item": 2})"}) {
+    const Error error = error_of_text(fmt::format("{0}{0}{1}\n{0}", good, bad));
     EXPECT_EQ(error.where(), "input.txt:3") << bad;
     EXPECT_THAT(error.message(), HasSubstr("not a single complete JSON object"));
   }
@@ -238,7 +241,7 @@ TEST_F(BytesReader, RefusesFilesThatHardlyEnd) {
 }
 
 TEST_F(BytesReader, CountsEntriesBeforeReadingThem) {
-  EXPECT_EQ(estimate_entries(write("a.csv", kNames)), 3U);
+  EXPECT_EQ(estimate_entries(write("a.csv", accented_names)), 3U);
   EXPECT_EQ(estimate_entries(write("b.txt", "1 2 3 4 5 6\n2 3\n")), 6U);
   EXPECT_EQ(estimate_entries(write("c.jsonl", "{\"a\": 1, \"b\": 2, \"c\": 3, \"d\": 4, \"e\": 5}\n")), 1U);
   EXPECT_EQ(estimate_entries(folder("d", {{"part-0", "1,2\n"}, {"part-1", "1,2\n3,4\n"}})), 3U);

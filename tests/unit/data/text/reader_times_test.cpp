@@ -84,8 +84,8 @@ TEST_F(TimesReader, TakesNumbersOfAnyUnitForTheSameMoment) {
 TEST_F(TimesReader, OneClearDateTellsWhereTheDayStandsInAll) {
   const std::int64_t third_of_april = 1'617'408'000;
   const std::int64_t fourth_of_march = 1'614'816'000;
-  EXPECT_THAT(times_of({"03/04/2021", "13/04/2021"}), ElementsAre(third_of_april, third_of_april + 10 * 86400));
-  EXPECT_THAT(times_of({"03/04/2021", "03/14/2021"}), ElementsAre(fourth_of_march, fourth_of_march + 10 * 86400));
+  EXPECT_THAT(times_of({"03/04/2021", "13/04/2021"}), ElementsAre(third_of_april, third_of_april + 10L * 86400));
+  EXPECT_THAT(times_of({"03/04/2021", "03/14/2021"}), ElementsAre(fourth_of_march, fourth_of_march + 10L * 86400));
   EXPECT_THAT(times_of({"04/04/2021"}), ElementsAre(third_of_april + 86400));
 
   const Error unclear = error_of_times({"04/04/2021", "03/04/2021"});

@@ -21,19 +21,20 @@
 namespace {
 
 constexpr std::string_view kName = "first.test";
+// NOLINTBEGIN(cppcoreguidelines-avoid-non-const-global-variables): getaddrinfo has no argument for them
 std::atomic<bool> is_known{false};
 std::atomic<int> lookups{0};
 std::atomic<int> detour{0};  ///< the port to which the next look-up alone leads
+// NOLINTEND(cppcoreguidelines-avoid-non-const-global-variables)
 
 }  // namespace
 
-extern "C" int getaddrinfo(const char* host, const char* service, const addrinfo* hints, addrinfo** found) {
+extern "C" int getaddrinfo(const char* name, const char* service, const addrinfo* req, addrinfo** pai) {
   static const auto of_the_system = reinterpret_cast<decltype(&getaddrinfo)>(dlsym(RTLD_NEXT, "getaddrinfo"));
-  if (host == nullptr || host != kName) return of_the_system(host, service, hints, found);
+  if (name == nullptr || name != kName) return of_the_system(name, service, req, pai);
   ++lookups;
-  if (const int port = detour.exchange(0))
-    return of_the_system("127.0.0.1", std::to_string(port).c_str(), hints, found);
-  return is_known ? of_the_system("127.0.0.1", service, hints, found) : EAI_NONAME;
+  if (const int port = detour.exchange(0)) return of_the_system("127.0.0.1", std::to_string(port).c_str(), req, pai);
+  return is_known ? of_the_system("127.0.0.1", service, req, pai) : EAI_NONAME;
 }
 
 namespace concerto {
@@ -61,9 +62,9 @@ class EmbeddedServicesTest : public ::testing::Test {
     is_known = false;
     lookups = 0;
   }
-  ~EmbeddedServicesTest() override { std::filesystem::remove_all(folder_); }
+  void TearDown() override { std::filesystem::remove_all(folder_); }
 
-  ServiceOptions options(std::uint32_t node) const {
+  [[nodiscard]] ServiceOptions options(std::uint32_t node) const {
     ServiceOptions options;
     options.assignment.job = "job";
     options.assignment.nodes = 2;
@@ -75,7 +76,7 @@ class EmbeddedServicesTest : public ::testing::Test {
     return options;
   }
   /// What a second launcher says that finds nobody.
-  std::string complaint() const {
+  [[nodiscard]] std::string complaint() const {
     ServiceOptions impatient = options(1);
     impatient.join_limit = milliseconds(10);
     try {

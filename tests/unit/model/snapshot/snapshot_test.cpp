@@ -23,7 +23,7 @@ using testing::ElementsAre;
 using testing::HasSubstr;
 using testing::IsEmpty;
 
-const SnapshotTable kUsers{"users", 6, 2};
+const SnapshotTable users_table{"users", 6, 2};
 
 std::vector<float> values_of(std::uint32_t epoch) {
   std::vector<float> values(16);  // two rows more than the table has
@@ -33,12 +33,12 @@ std::vector<float> values_of(std::uint32_t epoch) {
 
 SnapshotPart part_of(std::uint32_t epoch, RowRange rows) {
   SnapshotPart part;
-  part.add({"users", rows, 1, epoch, epoch}, 2, values_of(epoch).data() + 2 * rows.begin, 2);
+  part.add({"users", rows, 1, epoch, epoch}, 2, values_of(epoch).data() + 2 * std::size_t{rows.begin}, 2);
   return part;
 }
 
 SnapshotHead head_of(std::uint32_t epoch) {
-  return {epoch, 2, "data", "{}", std::string("a\0\xff", 3), {kUsers}};
+  return {epoch, 2, "data", "{}", std::string("a\0\xff", 3), {users_table}};
 }
 
 /// With a checksum that fits again.
@@ -67,7 +67,7 @@ class Snapshots : public testing::Test {
   /// The epoch that is restored, whose values it must have; 0 for none.
   std::uint32_t restored() {
     std::vector<float> values(12);
-    const auto targets = [&](const Snapshot&) { return std::vector<SnapshotTarget>{{kUsers, values.data(), 2}}; };
+    const auto targets = [&](const Snapshot&) { return std::vector<SnapshotTarget>{{users_table, values.data(), 2}}; };
     const std::optional<Snapshot> snapshot = restore_snapshot(path, targets, pool, log);
     if (!snapshot) return 0;
     EXPECT_TRUE(std::equal(values.begin(), values.end(), values_of(snapshot->head.epoch).begin()));
@@ -190,10 +190,11 @@ TEST_F(Snapshots, AManifestAlteredBehindItsChecksumGivesAnErrorOrTheSameRows) {
   int accepted = 0;
   for (int round = 0; round < 2000; ++round) {
     std::string altered = whole;
-    for (int k = 0; k <= round % 2; ++k) altered[random.below(whole.size())] = char(random.below(round % 3 ? 8 : 256));
+    for (int k = 0; k <= round % 2; ++k)
+      altered[random.below(whole.size())] = char(random.below(round % 3 != 0 ? 8 : 256));
     overwrite(directory / "manifest.bin", resealed(altered));
     std::vector<float> values(12);
-    const std::vector<SnapshotTarget> targets{{kUsers, values.data(), 2}};
+    const std::vector<SnapshotTarget> targets{{users_table, values.data(), 2}};
     if (message_of([&] { load_snapshot(read_snapshot(directory), targets, pool); }) != "no error") continue;
     ++accepted;
     ASSERT_TRUE(std::equal(values.begin(), values.end(), values_of(1).begin())) << round;

@@ -69,6 +69,7 @@ class AsynchronousDriver : public ::testing::Test {
     FixedMembers members(record);
     std::vector<Ended> ended(setup.ranks);
     std::vector<std::jthread> threads;
+    threads.reserve(setup.ranks);
     for (Rank r = 0; r < setup.ranks; ++r) {
       threads.emplace_back([&, r] {
         ThreadPool pool(1);
@@ -80,7 +81,7 @@ class AsynchronousDriver : public ::testing::Test {
         }
         trainer.own(own);
         const auto store_network = hub_.network({"job", Role::kRank, r, 1});
-        const auto store = make_embedded_store(*store_network, server_->address(), kLauncher);
+        const auto store = make_embedded_store(*store_network, server_->address(), launcher_);
         NetworkLimits limits;
         limits.queue_bytes = setup.queue_bytes;
         const auto network = hub_.network({"job", Role::kRank, r, 1}, limits);
@@ -115,9 +116,9 @@ class AsynchronousDriver : public ::testing::Test {
     return ended;
   }
 
-  static inline const Identity kLauncher{"job", Role::kLauncher, 0, 0};
+  Identity launcher_{"job", Role::kLauncher, 0, 0};
   test::InprocHub hub_;
-  std::unique_ptr<Network> server_network_ = hub_.network(kLauncher);
+  std::unique_ptr<Network> server_network_ = hub_.network(launcher_);
   std::unique_ptr<StoreServer> server_ = make_embedded_store_server(*server_network_, "127.0.0.1:0", "job");
 };
 
