@@ -6,7 +6,7 @@ if(NOT CONCERTO_ARROW)
   return()
 endif()
 
-if(CONCERTO_PYTHON)  # pyproject.toml requires a pyarrow for the build.
+if(SKBUILD)  # pyproject.toml requires a pyarrow for building a wheel.
   find_package(Python 3.10 REQUIRED COMPONENTS Interpreter)
   execute_process(COMMAND ${Python_EXECUTABLE} -c "from importlib.util import find_spec; print(find_spec('pyarrow').origin)"
     OUTPUT_VARIABLE origin OUTPUT_STRIP_TRAILING_WHITESPACE ERROR_QUIET)
@@ -51,7 +51,7 @@ if(bundled)
   set_target_properties(concerto_arrow PROPERTIES INSTALL_RPATH_USE_LINK_PATH OFF)
 endif()
 
-if(CONCERTO_PYTHON)
+if(SKBUILD)
   install(TARGETS concerto_arrow LIBRARY DESTINATION concerto_mf/lib COMPONENT python)
   find_program(patchelf patchelf REQUIRED NO_CACHE)
   install(CODE "set(libraries \"${bundled}\")\nset(patchelf \"${patchelf}\")" COMPONENT python)

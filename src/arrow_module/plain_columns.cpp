@@ -11,12 +11,14 @@
 #include <arrow/compute/cast.h>
 #include <arrow/compute/exec.h>
 #include <arrow/extension_type.h>
+#include <arrow/util/checked_cast.h>
 #include <arrow/util/utf8.h>
 
 namespace concerto::arrow_module {
 namespace {
 
 using ArrayPointer = std::shared_ptr<arrow::Array>;
+using arrow::internal::checked_cast;
 
 arrow::Result<ArrayPointer> converted(const ArrayPointer& array, const std::shared_ptr<arrow::DataType>& type) {
   if (array->type()->Equals(type)) return array;
@@ -66,7 +68,7 @@ arrow::Result<ArrayPointer> strings_of_bytes(const ArrayPointer& array, bool may
   ARROW_ASSIGN_OR_RAISE(const ArrayPointer binary, converted(array, arrow::binary()));
   arrow::util::InitializeUTF8();
   return strings_like(*binary, [&](std::int64_t row, std::string& text) {
-    const std::string_view bytes = static_cast<const arrow::BinaryArray&>(*binary).GetView(row);
+    const std::string_view bytes = checked_cast<const arrow::BinaryArray&>(*binary).GetView(row);
     const bool has_control = std::ranges::any_of(bytes, [](unsigned char byte) { return byte < ' ' || byte == 0x7f; });
     if (may_be_text && !has_control && arrow::util::ValidateUTF8(bytes)) {
       text = bytes;
@@ -87,7 +89,7 @@ arrow::Result<ArrayPointer> strings_of(const ArrayPointer& array) {
 
 void append_element(const arrow::Array& strings, std::int64_t place, bool is_nested, std::string& text) {
   const std::string_view element =
-      strings.IsValid(place) ? static_cast<const arrow::StringArray&>(strings).GetView(place) : "";
+      strings.IsValid(place) ? checked_cast<const arrow::StringArray&>(strings).GetView(place) : "";
   if (is_nested) {
     text += element.empty() ? "[]" : element;
     return;
@@ -126,9 +128,9 @@ arrow::Result<ArrayPointer> strings_of_lists(const List& lists, const ArrayPoint
 std::shared_ptr<arrow::DataType> plain_type(const arrow::DataType& type) {
   switch (type.id()) {
     case arrow::Type::DICTIONARY:
-      return plain_type(*static_cast<const arrow::DictionaryType&>(type).value_type());
+      return plain_type(*checked_cast<const arrow::DictionaryType&>(type).value_type());
     case arrow::Type::EXTENSION:
-      return plain_type(*static_cast<const arrow::ExtensionType&>(type).storage_type());
+      return plain_type(*checked_cast<const arrow::ExtensionType&>(type).storage_type());
     case arrow::Type::HALF_FLOAT:
     case arrow::Type::FLOAT:
       return arrow::float32();
@@ -151,27 +153,27 @@ arrow::Result<ArrayPointer> plain_column(const ArrayPointer& array) {
   switch (array->type_id()) {
     case arrow::Type::STRUCT: {
       ARROW_ASSIGN_OR_RAISE(const ArrayPointer field,
-                            static_cast<const arrow::StructArray&>(*array).GetFlattenedField(0));
+                            checked_cast<const arrow::StructArray&>(*array).GetFlattenedField(0));
       return plain_column(field);
     }
     case arrow::Type::DICTIONARY: {
-      const auto& type = static_cast<const arrow::DictionaryType&>(*array->type());
+      const auto& type = checked_cast<const arrow::DictionaryType&>(*array->type());
       ARROW_ASSIGN_OR_RAISE(const ArrayPointer values, converted(array, type.value_type()));
       return plain_column(values);
     }
     case arrow::Type::EXTENSION:
-      return plain_column(static_cast<const arrow::ExtensionArray&>(*array).storage());
+      return plain_column(checked_cast<const arrow::ExtensionArray&>(*array).storage());
     case arrow::Type::MAP: {
-      const auto& maps = static_cast<const arrow::MapArray&>(*array);
+      const auto& maps = checked_cast<const arrow::MapArray&>(*array);
       ARROW_ASSIGN_OR_RAISE(const ArrayPointer keys, strings_of(maps.keys()));
       return strings_of_lists(maps, keys, maps.items());
     }
     case arrow::Type::LIST:
-      return strings_of_lists(static_cast<const arrow::ListArray&>(*array));
+      return strings_of_lists(checked_cast<const arrow::ListArray&>(*array));
     case arrow::Type::LARGE_LIST:
-      return strings_of_lists(static_cast<const arrow::LargeListArray&>(*array));
+      return strings_of_lists(checked_cast<const arrow::LargeListArray&>(*array));
     case arrow::Type::FIXED_SIZE_LIST:
-      return strings_of_lists(static_cast<const arrow::FixedSizeListArray&>(*array));
+      return strings_of_lists(checked_cast<const arrow::FixedSizeListArray&>(*array));
     case arrow::Type::BINARY:
     case arrow::Type::LARGE_BINARY:
     case arrow::Type::BINARY_VIEW:
@@ -189,17 +191,17 @@ arrow::Result<ArrayPointer> plain_column(const ArrayPointer& array) {
 
 arrow::Result<ArrayPointer> vector_column(const ArrayPointer& array) {
   if (array->type_id() == arrow::Type::EXTENSION)
-    return vector_column(static_cast<const arrow::ExtensionArray&>(*array).storage());
+    return vector_column(checked_cast<const arrow::ExtensionArray&>(*array).storage());
   if (array->type_id() == arrow::Type::STRUCT) {
     ARROW_ASSIGN_OR_RAISE(const ArrayPointer field,
-                          static_cast<const arrow::StructArray&>(*array).GetFlattenedField(0));
+                          checked_cast<const arrow::StructArray&>(*array).GetFlattenedField(0));
     return vector_column(field);
   }
   ARROW_ASSIGN_OR_RAISE(const ArrayPointer plain, converted(array, arrow::list(array->type()->field(0))));
-  const auto& lists = static_cast<const arrow::ListArray&>(*plain);
+  const auto& lists = checked_cast<const arrow::ListArray&>(*plain);
   ARROW_ASSIGN_OR_RAISE(ArrayPointer values, plain_column(lists.values()));
   ARROW_ASSIGN_OR_RAISE(values, converted(values, arrow::float32()));
-  const auto& floats = static_cast<const arrow::FloatArray&>(*values);
+  const auto& floats = checked_cast<const arrow::FloatArray&>(*values);
   const auto write = [&](std::int64_t row, std::string& bytes) {
     for (std::int64_t k = lists.value_offset(row); k < lists.value_offset(row + 1); ++k) {
       const float value = floats.IsValid(k) ? floats.Value(k) : std::numeric_limits<float>::quiet_NaN();
