@@ -171,6 +171,8 @@ foreach(library fake_nccl fake_cudart)
 endforeach()
 target_sources(fake_cudart PRIVATE ${PROJECT_SOURCE_DIR}/src/base/check.cpp)
 target_link_libraries(fake_nccl PRIVATE fake_cudart)
+# The doctor calls NCCL through its C interface, where a status is an int. The real library has no check of that type.
+target_compile_options(fake_nccl PRIVATE $<$<CXX_COMPILER_ID:Clang>:-fno-sanitize=function>)
 concerto_test(comm_nccl unit/comm/nccl concerto_comm_nccl concerto_comm_gloo concerto_comm)
 target_sources(comm_nccl_test PRIVATE support/thread_sanitizer_settings.cpp)
 
