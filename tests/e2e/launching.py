@@ -12,7 +12,8 @@ import unittest
 LAUNCHER = os.environ["CONCERTO_LAUNCH"]
 PROGRAM = os.environ["CONCERTO"]
 SOURCE = pathlib.Path(os.environ["CONCERTO_SOURCE"])
-SECONDS = 120 * int(os.environ.get("CONCERTO_TIMEOUT_FACTOR", "1"))
+TIMEOUT_FACTOR = int(os.environ.get("CONCERTO_TIMEOUT_FACTOR", "1"))
+SECONDS = 120 * TIMEOUT_FACTOR
 
 # Tests may themselves run as part of a job.
 FOREIGN = ("SLURM_", "CONCERTO_", "JOB_COMPLETION_INDEX", "CUDA_VISIBLE_DEVICES", "OMP_NUM_THREADS", "ENVIRONMENT")

@@ -4,10 +4,10 @@ import os
 import pathlib
 import unittest
 
-from launching import LaunchingTest, clean_environment
+from launching import TIMEOUT_FACTOR, LaunchingTest, clean_environment
 
 EMULATED = os.environ.get("CONCERTO_EMULATED", "")
-CONFIG = """
+CONFIG = f"""
 [data]
 train = "data"
 
@@ -24,6 +24,9 @@ threads = 1
 
 [replication]
 digest_every = 1
+
+[cluster]
+stalled_after_ms = {30000 * TIMEOUT_FACTOR}  # Under a sanitizer, a simulated kernel can outlast the default.
 
 [output]
 model = "model"

@@ -102,7 +102,7 @@ TEST_F(OwnRows, PopularityOfSharesIsThatOfOneProcess) {
       for (Rank to = 0; to < ranks; ++to) {
         ASSERT_EQ(exchanges[to].blocks, exchanges[0].blocks);
         for (const GatherBlock& block : exchanges[0].blocks) {
-          if (block.owner == to) continue;
+          if (block.owner == to || block.bytes == 0) continue;
           std::memcpy(exchanges[to].buffer.data() + block.offset, exchanges[block.owner].buffer.data() + block.offset,
                       block.bytes);
         }

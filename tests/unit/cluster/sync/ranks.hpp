@@ -233,7 +233,7 @@ class Ranks {
     for (Rank to = 0; to < ranks.size(); ++to) {
       EXPECT_EQ(ranks[to].blocks, ranks[0].blocks) << "rank " << to << " lays its buffer out otherwise";
       for (const GatherBlock& block : ranks[0].blocks) {
-        if (block.owner == to) continue;
+        if (block.owner == to || block.bytes == 0) continue;
         std::memcpy(ranks[to].buffer.data() + block.offset, ranks[block.owner].buffer.data() + block.offset,
                     block.bytes);
       }
