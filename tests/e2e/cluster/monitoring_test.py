@@ -64,7 +64,8 @@ class MonitoringTest(ElasticJobsTest):
                             0 < found.get("job_consistency_index", 0) <= 1 and found.get("job_slowest_worker") == 2)
 
                 self.await_that(is_known, "the metrics")
-                self.assertGreater(series(port)['worker_sent_bytes_total{rank="1"}'], 0)
+                self.await_that(lambda port=port: series(port).get('worker_sent_bytes_total{rank="1"}', 0) > 0,
+                                "the traffic of rank 1")
                 self.assertRegex(self.control("status").stdout, r"(?s)loss .*rate .*time left .*slowest +rank 2 ")
                 self.assertEqual(json.loads(self.control("status", "--json").stdout)["progress"]["slowest_worker"], 2)
                 self.assertEqual(history_in(fetch(port, "/")[1])["progress"]["slowest_worker"], 2)
