@@ -11,6 +11,7 @@ from catalogs import group_of, write_catalog
 from model_kinds import CLICKS, KINDS, write_dated_clicks
 from program import PROGRAM, SECONDS, SOURCE, ProgramTest
 from serving import Server
+from spill_test import unsanitized
 
 sys.path.insert(0, str(SOURCE / "scripts/lib"))
 import solver_support
@@ -214,6 +215,7 @@ class CombinationsTest(ProgramTest):
         self.assertEqual(*(self.lines("recommend", "from-prepared", "--users", "u1,u2", "--include-seen",
                                       "--exclude", one) for one in ("prepared", "ratings.csv")))
 
+    @unsanitized
     def test_doctor_predicts_the_memory_of_features(self):
         self.write("words.csv",
                    "item,feature,value\n" + "".join(f"i{k // 500},w{k % 100000},1\n" for k in range(200000)))
