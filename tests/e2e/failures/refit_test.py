@@ -6,10 +6,12 @@ import unittest
 
 from elastic_jobs import ElasticJobsTest
 from launching import PROGRAM
+from spill_test import IS_SANITIZED
 
 REFIT = ("data.train=text/train.txt", "data.test=text/test.txt", "data.validation=0.3", "solver.refit=true")
 EXACT = ("solver.inner=cholesky", "compute.deterministic=true")
-LONG = ("solver.epochs=120", "emulation.pace=40")
+# The pace multiplies the time of each step, which a sanitizer has already made ten times as long.
+LONG = ("solver.epochs=120", f"emulation.pace={4 if IS_SANITIZED else 40}")
 
 
 class RefitTest(ElasticJobsTest):
