@@ -16,6 +16,7 @@ MINIO = shutil.which("minio") or shutil.which("minio", path=SOURCE / "build/mini
 NO_MINIO = "SKIPPED: MinIO is not installed; install micromamba, and run scripts/test"
 PORT = 9000  # free in a new network namespace
 CREDENTIALS = {"AWS_ACCESS_KEY_ID": "test-key-id", "AWS_SECRET_ACCESS_KEY": "test-secret-value"}
+STATUSES = {"fail": b"503 Slow Down", "deny": b"403 Forbidden", "unsupported": b"501 Not Implemented"}
 
 
 def restart_with_pyarrow():
@@ -75,12 +76,13 @@ def _is_ready():
 class Proxy:
     """`judge(method, path)` may return "fail" (503), "deny" (403) or "hold" (no answer). It is called in turn.
 
-    Each request is noted in `requests`, and then waits for `delay` seconds.
+    Each request is noted in `requests`, and then waits for `delay` seconds. Without `has_conditions`, conditional
+    writes get the status 501.
     """
 
     def __init__(self, judge=lambda method, path: None):
         self.judge, self.downloaded, self.holding, self.lock = judge, {}, threading.Event(), threading.Lock()
-        self.requests, self.delay = [], 0.0
+        self.requests, self.delay, self.has_conditions = [], 0.0, True
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.url = f"http://127.0.0.1:{self.listener.getsockname()[1]}"
         threading.Thread(target=self._accept, daemon=True).start()
@@ -108,7 +110,9 @@ class Proxy:
                         self.requests.append(f"{method} {current[0]}")
                         verdict = self.judge(method, current[0])
                     time.sleep(self.delay)
-                    if status := {"fail": b"503 Slow Down", "deny": b"403 Forbidden"}.get(verdict):
+                    if not self.has_conditions and b"\r\nif-" in data.partition(b"\r\n\r\n")[0].lower():
+                        verdict = "unsupported"
+                    if status := STATUSES.get(verdict):
                         client.sendall(b"HTTP/1.1 %s\r\nContent-Length: 0\r\nConnection: close\r\n\r\n" % status)
                     elif verdict == "hold":
                         self.holding.set()

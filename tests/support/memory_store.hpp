@@ -2,6 +2,7 @@
 #pragma once
 
 #include <algorithm>
+#include <chrono>
 #include <functional>
 #include <map>
 #include <string>
@@ -24,7 +25,7 @@ class MemoryStore final : public ObjectStore {
     before_request(address);
     if (!objects.contains(address) || offset > objects[address].size()) return {};
     objects[address].copy(reinterpret_cast<char*>(bytes.data()), bytes.size(), offset);
-    return {"", Kind::kFile, objects[address].size(), 0, tag_of(address)};
+    return {"", Kind::kFile, objects[address].size(), written_ns_[address], tag_of(address)};
   }
 
   ListingPage list(const std::string& prefix, bool is_recursive, const std::string& page) override {
@@ -36,7 +37,7 @@ class MemoryStore final : public ObjectStore {
       if (!is_recursive && name.find('/') != std::string::npos) name.resize(name.find('/') + 1);
       if (!listed.entries.empty() && listed.entries.back().name == name) continue;
       if (listed.entries.size() == page_size) return {listed.entries, at->first};
-      listed.entries.push_back({name, Kind::kFile, at->second.size(), 0, tag_of(at->first)});
+      listed.entries.push_back({name, Kind::kFile, at->second.size(), written_ns_[at->first], tag_of(at->first)});
     }
     return listed;
   }
@@ -44,8 +45,9 @@ class MemoryStore final : public ObjectStore {
   bool put(const std::string& address, std::string_view content,
            const std::optional<std::string>& expected_tag) override {
     before_request(address);
-    if (checks_conditions && expected_tag && *expected_tag != tag_of(address)) return false;
+    if (expected_tag && checks_conditions(address, *expected_tag) && *expected_tag != tag_of(address)) return false;
     objects[address] = content;
+    written_ns_[address] = std::chrono::nanoseconds(time).count();
     after_put();
     return true;
   }
@@ -82,12 +84,16 @@ class MemoryStore final : public ObjectStore {
   std::function<void()> after_put = [] {};  ///< It may throw, as if the answer were lost.
   StoreLimits own_limits{.requests_at_once = 1};
   std::size_t page_size = 1000;
-  bool checks_conditions = true;
+  std::function<bool(const std::string& address, const std::string& expected_tag)> checks_conditions =
+      [](const std::string&, const std::string&) { return true; };
+  std::chrono::seconds time{0};
 
  private:
   [[nodiscard]] std::string tag_of(const std::string& address) const {
     return objects.contains(address) ? std::to_string(std::hash<std::string>()(objects.at(address))) : "";
   }
+
+  std::map<std::string, std::int64_t> written_ns_;
 };
 
 }  // namespace concerto::storage

@@ -35,6 +35,10 @@ std::string code_of(const Response& response) {
   return xml_of(response).get("Error.Code", "");
 }
 
+bool is_missing(const Response& response) {
+  return response.status == 404 && code_of(response) != "NoSuchBucket";
+}
+
 /// The store's own message is not passed on, because it may contain the endpoint or a key id.
 [[noreturn]] void fail_request(const Response& response, const std::string& action, const std::string& address) {
   const std::string code = code_of(response);
@@ -96,7 +100,7 @@ class S3Store final : public storage::ObjectStore {
     Response response = send(
         {"GET", address, {}, {{"range", "bytes=" + first + std::to_string(offset + bytes.size() - 1)}}, {}, bytes});
     if (response.status == 416 && offset == 0) response = send({"GET", address, {}, {}, {}, bytes});  // It is empty.
-    if (response.status == 416 || (response.status == 404 && code_of(response) != "NoSuchBucket")) return {};
+    if (response.status == 416 || is_missing(response)) return {};
     const std::string& range = response.headers["content-range"];
     const bool is_whole = response.status == 200 && offset == 0 && range.empty();
     const std::uint64_t size =
@@ -137,7 +141,7 @@ class S3Store final : public storage::ObjectStore {
           expected_tag->empty() ? Fields{{"if-none-match", "*"}} : Fields{{"if-match", '"' + *expected_tag + '"'}};
     Response response = send({"PUT", address, {}, condition, content});
     if (expected_tag) {
-      if (response.status == 412 || response.status == 409 || code_of(response) == "NoSuchKey") return false;
+      if (response.status == 412 || response.status == 409 || is_missing(response)) return false;
       if (response.status == 501) response = send({"PUT", address, {}, {}, content});  // The store has no conditions.
     }
     if (response.status >= 300) fail_request(response, "write", address);

@@ -68,7 +68,8 @@ class ObjectStore {
   [[nodiscard]] virtual Entry get(const std::string& address, std::uint64_t offset, std::span<std::byte> bytes) = 0;
   /// Lists what begins with `prefix`, which ends in a slash.
   [[nodiscard]] virtual ListingPage list(const std::string& prefix, bool is_recursive, const std::string& page) = 0;
-  /// Returns false if `expected_tag` is given and the object has another. An empty tag expects no object.
+  /// Returns false if `expected_tag` is given and the object has another. An empty tag expects no object. Some stores
+  /// ignore the tag (see write_claim.hpp).
   virtual bool put(const std::string& address, std::string_view content,
                    const std::optional<std::string>& expected_tag) = 0;
   /// The object does not have to exist.

@@ -11,6 +11,7 @@
 #include "base/storage/remote_object.hpp"
 #include "base/storage/requests.hpp"
 #include "base/storage/storage.hpp"
+#include "base/storage/write_claim.hpp"
 
 namespace concerto::storage {
 namespace {
@@ -86,19 +87,23 @@ class PartUpload final : public Upload {
 
 /// Returns false if the object no longer has this tag, and was certainly not written.
 bool put_if_unchanged(const std::string& address, const std::string& content, const std::string& tag) {
+  WriteClaim claim(address, tag);
   bool is_stored = false;
-  int attempts = 0;
+  bool may_be_stored = false;
   forget_listings();
   with_retries(address, [&](ObjectStore& store) {
-    ++attempts;
+    if (!claim.permits_write(store)) return;
     try {
-      is_stored = store.put(address, content, tag);
+      is_stored = store.put(address, content, claim.condition());
     } catch (const RefusedForNow&) {
-      --attempts;
+      throw;
+    } catch (const TemporaryError&) {
+      may_be_stored = true;
+      claim.leave_to_expire();
       throw;
     }
   });
-  if (is_stored || attempts == 1) return is_stored;
+  if (is_stored || !may_be_stored) return is_stored;
   // An attempt whose answer was lost may itself be the change. Applying it twice could undo a later one.
   if (is_file(address) && read_file(address) == content) return true;
   throw Error(

@@ -183,7 +183,7 @@ Location keep_staged(const Location& staged, const Location& directory) {
 }
 
 bool is_published_name(std::string_view name) {
-  return name == kPointerObject || start_of_prefix(name);
+  return name == kPointerObject || name == kClaimsFolder || start_of_prefix(name);
 }
 
 void unpublish_directory(const Location& directory, std::span<const std::string_view> names) {

@@ -4,9 +4,9 @@
 //   DIRECTORY/data-SECONDS-RANDOM/  the files of one writer, which never change
 //
 // A writer uploads to a new prefix and then replaces the pointer, so the pointer always names complete files. Writers
-// take no lock, but replace the pointer only if it is unchanged since their last check. A prefix is removed only if it
-// can no longer become current: either a pointer has named it as the previous one, or it is older than any upload is
-// allowed to take. The previous prefix is kept for readers that still have it open.
+// replace the pointer only if it is unchanged since their last check. A prefix is removed only if it can no longer
+// become current: either a pointer has named it as the previous one, or it is older than any upload is allowed to take.
+// The previous prefix is kept for readers that still have it open.
 #pragma once
 
 #include <chrono>
@@ -19,6 +19,7 @@
 #include "concerto/base/file.hpp"
 
 #include "base/storage/object_store.hpp"
+#include "base/storage/write_claim.hpp"
 
 namespace concerto::storage {
 
@@ -34,7 +35,6 @@ namespace concerto::storage {
 [[nodiscard]] std::string why_not_replaceable(const std::filesystem::path& directory,
                                               std::span<const std::string_view> names);
 
-using WallClock = std::function<std::chrono::system_clock::time_point()>;
 /// Makes the files of `source`, which may be remote too, the contents of the remote `directory`. After the upload,
 /// `check` may throw an Error to call this off. No other writer comes between its last call and the switch.
 void publish_directory(const std::filesystem::path& source, const std::filesystem::path& directory,
@@ -53,7 +53,7 @@ void withdraw_directory(const std::filesystem::path& directory, std::span<const 
 [[nodiscard]] std::filesystem::path keep_staged(const std::filesystem::path& staged,
                                                 const std::filesystem::path& directory);
 
-/// Whether this is the name of the pointer or of a prefix.
+/// Whether this is the name of the pointer, of a prefix or of the folder of claims.
 [[nodiscard]] bool is_published_name(std::string_view name);
 
 /// Removes the pointer and the prefixes that `publish_directory` wrote, and files called `names` beside them.

@@ -335,16 +335,25 @@ class S3Test(LaunchingTest):
                           done.stderr + done.stdout)
 
     def test_simultaneous_updates_keep_each_other(self):
+        self.assertFalse(self.update_simultaneously(has_conditions=True))
+
+    def test_simultaneous_updates_take_turns_without_conditional_writes(self):
+        self.assertTrue(self.update_simultaneously(has_conditions=False))
+
+    def update_simultaneously(self, has_conditions):
+        """Returns whether the writers listed claims."""
         model = f"{self.s3}/model"
         self.train("data.csv", model)
         for k in range(4):
             (self.scratch / f"new{k}.csv").write_text(f"user,item,rating\nnew{k},1,5\n")
         proxy = self.proxy()
-        proxy.delay = 0.005
+        proxy.delay, proxy.has_conditions = 0.05, has_conditions
         with concurrent.futures.ThreadPoolExecutor(4) as threads:
             list(threads.map(lambda k: self.call("update", model, f"new{k}.csv", "--out", model,
                                                  AWS_ENDPOINT_URL=proxy.url), range(4)))
         self.assertEqual(json.loads(self.call("inspect", model, "--json").stdout)["users"], 304)
+        self.assertEqual(self.objects("model/.claims"), {})
+        return any(request.startswith("GET") and ".claims" in request for request in proxy.requests)
 
     def test_large_models_and_many_parts_take_few_requests(self):
         self.write_data(200_000, 150_000)

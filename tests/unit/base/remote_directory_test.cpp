@@ -74,6 +74,7 @@ TEST_F(RemoteDirectory, ThePointerAlwaysNamesOneWritersCompleteFiles) {
     now_ += std::chrono::hours(25);
     publish(writers);
     EXPECT_EQ(current_writer(), writers);
+    remove_tree(std::filesystem::path("s3://b/model") / kClaimsFolder);
     EXPECT_LE(list("s3://b/model").size(), 3U) << "the pointer, the current prefix and the previous one";
   }
 }

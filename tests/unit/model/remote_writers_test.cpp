@@ -12,6 +12,7 @@
 
 #include "concerto/model/versions.hpp"
 
+#include "base/storage/write_claim.hpp"
 #include "model/lineage.hpp"
 #include "model/version_files.hpp"
 #include "model_support.hpp"
@@ -23,7 +24,9 @@ namespace {
 constexpr const char* kRemoteModel = "s3://b/model";
 constexpr unsigned kWriterSeeds = 40;
 
-class RemoteWriters : public testing::Test {
+enum class Conditions : std::uint8_t { kEnforced, kEnforcedIfTheObjectExists, kOnlyIfMatch, kIgnored };
+
+class WriterSimulation : public testing::Test {
  protected:
   /// Returns which of the programs ended without an error.
   std::vector<bool> interleave(unsigned seed, const std::vector<std::function<void()>>& programs) {
@@ -38,6 +41,7 @@ class RemoteWriters : public testing::Test {
     };
     store_.before_request = [&](const std::string& address) {
       const std::size_t own = turn;
+      if (address.ends_with("/.claims/")) store_.time += std::chrono::seconds(2);  // Time passes while writers wait.
       if (!address.ends_with(".bin") && random() % (1 + seed % 8) == 0) pass_turn();
       changed.wait(mutex, [&] { return turn == own; });
     };
@@ -122,15 +126,10 @@ class RemoteWriters : public testing::Test {
   std::string last_error_;
 };
 
-TEST_F(RemoteWriters, NoUpdateIsLostOrRepeated) {
-  for (unsigned seed = 0; seed < 2 * kWriterSeeds; ++seed) {
-    loses_answers_ = seed >= kWriterSeeds;
-    EXPECT_TRUE(keeps_updates(seed, seed % 3 == 2, seed % 3 > 0)) << seed;
-  }
-}
-
-TEST_F(RemoteWriters, TheSimulationNoticesAStoreThatIgnoresConditions) {
-  store_.checks_conditions = false;
+TEST_F(WriterSimulation, NoticesWritersWithNeitherConditionsNorClaims) {
+  store_.checks_conditions = [](const std::string& address, const std::string&) {
+    return address.find(storage::kClaimsFolder) != std::string::npos;
+  };
   for (const bool is_tagged : {false, true}) {
     unsigned seed = 0;
     while (seed < kWriterSeeds && keeps_updates(seed, is_tagged, is_tagged)) ++seed;
@@ -138,7 +137,29 @@ TEST_F(RemoteWriters, TheSimulationNoticesAStoreThatIgnoresConditions) {
   }
 }
 
-TEST_F(RemoteWriters, OneWriterGetsATagAndTheOthersKeepTheirModels) {
+class RemoteWriters : public WriterSimulation, public testing::WithParamInterface<Conditions> {
+ protected:
+  RemoteWriters() {
+    store_.checks_conditions = [this](const std::string& address, const std::string& expected_tag) {
+      if (GetParam() == Conditions::kEnforcedIfTheObjectExists) return store_.objects.contains(address);
+      if (GetParam() == Conditions::kOnlyIfMatch) return !expected_tag.empty();
+      return GetParam() == Conditions::kEnforced;
+    };
+  }
+};
+
+INSTANTIATE_TEST_SUITE_P(Stores, RemoteWriters,
+                         testing::Values(Conditions::kEnforced, Conditions::kEnforcedIfTheObjectExists,
+                                         Conditions::kOnlyIfMatch, Conditions::kIgnored));
+
+TEST_P(RemoteWriters, NoUpdateIsLostOrRepeated) {
+  for (unsigned seed = 0; seed < 2 * kWriterSeeds; ++seed) {
+    loses_answers_ = seed >= kWriterSeeds;
+    EXPECT_TRUE(keeps_updates(seed, seed % 3 == 2, seed % 3 > 0)) << seed;
+  }
+}
+
+TEST_P(RemoteWriters, OneWriterGetsATagAndTheOthersKeepTheirModels) {
   for (unsigned seed = 0; seed < kWriterSeeds; ++seed) {
     SCOPED_TRACE(seed);
     store_.objects.clear();
@@ -151,7 +172,7 @@ TEST_F(RemoteWriters, OneWriterGetsATagAndTheOthersKeepTheirModels) {
   }
 }
 
-TEST_F(RemoteWriters, TheFirstVersionsHideNoConfirmedPlainModel) {
+TEST_P(RemoteWriters, TheFirstVersionsHideNoConfirmedPlainModel) {
   for (unsigned seed = 0; seed < kWriterSeeds; ++seed) {
     SCOPED_TRACE(seed);
     store_.objects.clear();
@@ -163,7 +184,7 @@ TEST_F(RemoteWriters, TheFirstVersionsHideNoConfirmedPlainModel) {
   }
 }
 
-TEST_F(RemoteWriters, TheCurrentVersionIsNeverRemoved) {
+TEST_P(RemoteWriters, TheCurrentVersionIsNeverRemoved) {
   publish(1, "a")();
   publish(2, "b")();
   const auto start = store_.objects;
