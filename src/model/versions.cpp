@@ -124,9 +124,11 @@ bool has_versions(const fs::path& directory) {
   const fs::path pointer = directory / model::kPointerName;
   if (storage::is_remote(pointer) ? storage::is_file(pointer) : storage::is_present(pointer)) return true;
   if (has_manifest(directory)) return false;
-  return std::ranges::any_of(version_names(directory), [&](const std::string& name) {
+  const bool has_any = std::ranges::any_of(version_names(directory), [&](const std::string& name) {
     return has_manifest(directory / model::kVersionsFolder / name);
   });
+  if (has_any) storage::forget_listings();  // Another writer may have added the history since it was looked for.
+  return has_any;
 }
 
 ModelReference split_reference(const fs::path& path) {
