@@ -98,7 +98,7 @@ set_tests_properties(${emulation} PROPERTIES DISABLED ON)
 if(is_short_sanitizer_run)
   concerto_leave_out(app cluster_control cluster_sync compatibility_headers conformance_channel conformance_communicator
     conformance_store kernels_cpu launcher train)
-  concerto_cases(model SKIP *EveryFlippedBit*)
+  concerto_cases(model SKIP *EveryFlippedBit* Stores/RemoteWriters.*/1 Stores/RemoteWriters.*/2)
   concerto_cases(data SKIP Grouping.InPlace* SpillTest.GivesTheSameBytesUnderAllSettings)
   list(REMOVE_ITEM script_tests bad_input_test hot_rows_test ids_test launcher_test lists_test pipeline_test rebuilding_test
     sentinel_test spreadsheet_test values_test versions_test)

@@ -151,30 +151,49 @@ void forget_version(const fs::path& directory, const std::string& name) {
   });
 }
 
+bool has_history(const fs::path& directory) {
+  return storage::is_file(directory / model::kPointerName);
+}
+
+void require_no_history(const fs::path& directory) {
+  if (has_history(directory)) throw Error(ErrorCode::kIo, "another run has added versions", directory.string());
+}
+
+/// Copies the plain model in `contents` to the version "untagged". Returns false if the model has been replaced
+/// meanwhile, because the copy could then displace another run's copy of the newer model.
+bool copy_plain_model(const fs::path& directory, const fs::path& contents) {
+  const auto is_replaced = [&] { return storage::contents_of(directory) != contents; };
+  try {
+    storage::publish_directory(contents, directory / model::kVersionsFolder / kUntagged, [&] {
+      require_no_history(directory);
+      if (is_replaced()) throw Error(ErrorCode::kIo, "another run has replaced the model", directory.string());
+    });
+    return true;
+  } catch (const Error&) {
+    storage::forget_listings();
+    if (has_history(directory) || !is_replaced()) throw;
+    return false;
+  }
+}
+
 /// Until the history is written, readers see the plain model. Afterward they see its copy. Of several runs that do this
 /// at once, the one that writes the history completes it. A writer of a plain model looks for the history after its
 /// switch, and this looks for a newer plain model after writing the history, so one of them notices the other.
 void begin_remote_versions(const fs::path& directory) {
-  const auto has_history = [&] { return storage::is_file(directory / model::kPointerName); };
   const fs::path untagged = directory / model::kVersionsFolder / kUntagged;
-  const auto require_first = [&] {
-    if (has_history()) throw Error(ErrorCode::kIo, "another run has added versions", directory.string());
-  };
   try {
     require_replaceable(directory, model::kModelFiles);
     model::change_history(directory, [&] {
       model::History history;
       for (fs::path copied; copied != storage::contents_of(directory); storage::forget_listings()) {
         copied = storage::contents_of(directory);
-        if (!is_model(copied)) continue;
-        storage::publish_directory(copied, untagged, require_first);
-        history = {kUntagged};
+        if (is_model(copied) && copy_plain_model(directory, copied)) history = {kUntagged};
       }
-      require_first();
+      require_no_history(directory);
       return history;
     });
   } catch (const Error&) {
-    if (has_history()) return;
+    if (has_history(directory)) return;
     throw;
   }
   // A slower run may have put its copy of an older model in place of this one's, so the manifests are compared.

@@ -173,7 +173,9 @@ TEST_P(RemoteWriters, OneWriterGetsATagAndTheOthersKeepTheirModels) {
 }
 
 TEST_P(RemoteWriters, TheFirstVersionsHideNoConfirmedPlainModel) {
-  for (unsigned seed = 0; seed < kWriterSeeds; ++seed) {
+  // Only a few schedules in a thousand let a slow copy of the old model arrive last.
+  const unsigned seeds = GetParam() == Conditions::kEnforced ? 5 * kWriterSeeds : kWriterSeeds;
+  for (unsigned seed = 0; seed < seeds; ++seed) {
     SCOPED_TRACE(seed);
     store_.objects.clear();
     publish(0, "")();
