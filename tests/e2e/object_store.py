@@ -16,7 +16,7 @@ MINIO = shutil.which("minio") or shutil.which("minio", path=SOURCE / "build/mini
 NO_MINIO = "SKIPPED: MinIO is not installed; install micromamba, and run scripts/test"
 PORT = 9000  # free in a new network namespace
 CREDENTIALS = {"AWS_ACCESS_KEY_ID": "test-key-id", "AWS_SECRET_ACCESS_KEY": "test-secret-value"}
-STATUSES = {"fail": b"503 Slow Down", "deny": b"403 Forbidden", "unsupported": b"501 Not Implemented"}
+STATUSES = {"fail": b"503 Slow Down", "deny": b"403 Forbidden", "unsupported": b"501 Unsupported"}
 
 
 def restart_with_pyarrow():
