@@ -165,8 +165,8 @@ bool copy_plain_model(const fs::path& directory, const fs::path& contents) {
   const auto is_replaced = [&] { return storage::contents_of(directory) != contents; };
   try {
     storage::publish_directory(contents, directory / model::kVersionsFolder / kUntagged, [&] {
-      require_no_history(directory);
       if (is_replaced()) throw Error(ErrorCode::kIo, "another run has replaced the model", directory.string());
+      require_no_history(directory);  // This comes last, because the plain model's pointer goes once a history exists.
     });
     return true;
   } catch (const Error&) {
@@ -196,7 +196,7 @@ void begin_remote_versions(const fs::path& directory) {
     if (has_history(directory)) return;
     throw;
   }
-  // A slower run may have put its copy of an older model in place of this one's, so the manifests are compared.
+  // The plain model may have been replaced between the last copy and the history, so the manifests are compared.
   if (const fs::path latest = storage::contents_of(directory); latest != directory) {
     const fs::path of_copy = storage::contents_of(untagged) / model::kManifestName;
     if (!storage::is_file(of_copy) || read_file(of_copy) != read_file(latest / model::kManifestName))

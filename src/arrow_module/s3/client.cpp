@@ -139,10 +139,8 @@ Response perform(CURL* curl, const Request& request, const std::string& bucket, 
   curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT, kSilentSeconds);
   curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 1L);
   curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, request.body.empty() ? kSilentSeconds : kSilentSecondsOfWrite);
-  // On a reused connection that breaks, libcurl silently sends the request again. A conditional write must know of
-  // that.
-  if (headers.contains("if-match") || headers.contains("if-none-match"))
-    curl_easy_setopt(curl, CURLOPT_FRESH_CONNECT, 1L);
+  // On a reused connection that breaks, libcurl silently sends the request again.
+  if (request.is_sent_once) curl_easy_setopt(curl, CURLOPT_FRESH_CONNECT, 1L);
   if (!settings.authorities.empty()) curl_easy_setopt(curl, CURLOPT_CAINFO, settings.authorities.c_str());
   if (has_body) {
     curl_easy_setopt(curl, CURLOPT_POSTFIELDS, request.body.empty() ? "" : request.body.data());

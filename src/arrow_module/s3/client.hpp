@@ -18,6 +18,7 @@ struct Request {
   std::string_view body{};
   std::span<std::byte> into{};  ///< If not empty, this receives the body of a successful response.
   bool is_for_bucket = false;   ///< The key is then left out of the path.
+  bool is_sent_once = false;    ///< The caller must know of every attempt, so libcurl may not repeat it.
 };
 
 struct Response {

@@ -135,14 +135,15 @@ class S3Store final : public storage::ObjectStore {
 
   bool put(const std::string& address, std::string_view content,
            const std::optional<std::string>& expected_tag) override {
-    Fields condition;
+    Request request{.method = "PUT", .address = address, .body = content, .is_sent_once = expected_tag.has_value()};
     if (expected_tag)
-      condition =
+      request.headers =
           expected_tag->empty() ? Fields{{"if-none-match", "*"}} : Fields{{"if-match", '"' + *expected_tag + '"'}};
-    Response response = send({"PUT", address, {}, condition, content});
+    Response response = send(request);
     if (expected_tag) {
       if (response.status == 412 || response.status == 409 || is_missing(response)) return false;
-      if (response.status == 501) response = send({"PUT", address, {}, {}, content});  // The store has no conditions.
+      request.headers.clear();
+      if (response.status == 501) response = send(request);  // The store has no conditions.
     }
     if (response.status >= 300) fail_request(response, "write", address);
     return true;

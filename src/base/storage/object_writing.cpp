@@ -94,7 +94,7 @@ bool put_if_unchanged(const std::string& address, const std::string& content, co
   with_retries(address, [&](ObjectStore& store) {
     if (!claim.permits_write(store)) return;
     try {
-      is_stored = store.put(address, content, claim.condition());
+      is_stored = store.put(address, content, tag);
     } catch (const RefusedForNow&) {
       throw;
     } catch (const TemporaryError&) {

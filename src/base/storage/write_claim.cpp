@@ -27,11 +27,8 @@ WriteClaim::WriteClaim(std::string address, std::string expected_tag, WallClock 
       expected_tag_(std::move(expected_tag)),
       now_(std::move(now)),
       folder_(fmt::format("{}/{}/", address_.substr(0, address_.rfind('/')), kClaimsFolder)) {
-  with_retries(address_, [&](ObjectStore& store) {
-    if (!own_.empty()) store.remove(own_);  // An attempt whose answer was lost may have stored it.
-    choose_new_name();
-    is_needed_ = ignores_conditions(store);
-  });
+  choose_new_name();
+  is_needed_ = ignores_conditions();
   if (is_needed_) patience_.emplace();
 }
 
@@ -51,16 +48,22 @@ bool WriteClaim::permits_write(ObjectStore& store) {
   return true;
 }
 
-std::optional<std::string> WriteClaim::condition() const {
-  return is_needed_ ? std::nullopt : std::optional(expected_tag_);
-}
-
 /// A store may enforce only one of the two conditions, or enforce them only for an object that exists.
-bool WriteClaim::ignores_conditions(ObjectStore& store) {
+bool WriteClaim::ignores_conditions() const {
+  int requests = 0;
+  const auto is_accepted = [&](const std::optional<std::string>& tag) {
+    bool is_stored = false;
+    with_retries(address_, [&](ObjectStore& store) {
+      ++requests;
+      is_stored = store.put(own_, "", tag);
+    });
+    return is_stored;
+  };
   const std::string wrong_tag(32, '0');
-  const bool is_creation = expected_tag_.empty();
-  if (!store.put(own_, "", is_creation ? std::nullopt : std::optional(wrong_tag))) return false;
-  if (store.put(own_, "", wrong_tag) || store.put(own_, "", "")) return true;
+  // After a retry, a refusal proves nothing, because the first attempt may have stored the object.
+  if (!expected_tag_.empty() && !is_accepted(wrong_tag) && requests == 1) return false;
+  is_accepted(std::nullopt);
+  if (is_accepted(wrong_tag) || is_accepted("")) return true;
   remove_claim(own_);
   return false;
 }
@@ -73,7 +76,8 @@ void WriteClaim::take(ObjectStore& store) {
     throw RefusedForNow(ErrorCode::kIo, "the object store does not list a new object yet; try again later", address_);
   bool is_alone = claims.next.empty();
   for (const Entry& other : claims.entries) {
-    if (other.name == own->name || other.name.empty()) continue;  // Some stores also list the folder itself.
+    if (other.name.empty()) continue;  // Some stores also list the folder itself.
+    if (other.name == own->name || released_.contains(folder_ + other.name)) continue;
     if (std::chrono::nanoseconds(own->modified_ns - other.modified_ns) > kClaimExpiresAfter) {
       remove_claim(folder_ + other.name);
     } else {
@@ -88,6 +92,7 @@ void WriteClaim::take(ObjectStore& store) {
 /// The name is not used again, because a removal that was repeated may arrive late.
 void WriteClaim::release() {
   remove_claim(own_);
+  released_.insert(own_);
   choose_new_name();
 }
 

@@ -9,6 +9,7 @@
 #include <chrono>
 #include <functional>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 
@@ -33,13 +34,11 @@ class WriteClaim {
   /// Call this immediately before each attempt to write. If the store needs a claim, this takes it, and returns false
   /// if the object has another tag. Throws RefusedForNow while another writer has a claim.
   [[nodiscard]] bool permits_write(ObjectStore& store);
-  /// The condition to send with the write.
-  [[nodiscard]] std::optional<std::string> condition() const;
   /// Call this if the write got no answer. It may still arrive, so nobody may write until the claim has expired.
   void leave_to_expire() { choose_new_name(); }
 
  private:
-  [[nodiscard]] bool ignores_conditions(ObjectStore& store);
+  [[nodiscard]] bool ignores_conditions() const;
   void take(ObjectStore& store);
   void release();
   void choose_new_name();
@@ -49,6 +48,7 @@ class WriteClaim {
   WallClock now_;
   std::string folder_;
   std::string own_;
+  std::set<std::string> released_;  ///< A listing may show these claims for a while after their removal.
   bool is_needed_ = false;
   std::optional<Patience> patience_;  ///< Retries must outlast the claim of a killed writer.
 };

@@ -4,6 +4,7 @@
 #include <chrono>
 #include <optional>
 #include <string>
+#include <utility>
 
 #include <gtest/gtest.h>
 
@@ -33,7 +34,6 @@ TEST_F(WriteClaims, AStoreWithConditionsNeedsNoClaim) {
   for (const char* tag : {"", "tag"}) {
     WriteClaim claim(kClaimedObject, tag);
     EXPECT_TRUE(claim.permits_write(store_));
-    EXPECT_EQ(claim.condition(), tag);
     EXPECT_TRUE(store_.objects.empty());
   }
 }
@@ -65,6 +65,16 @@ TEST_F(WriteClaims, AWriterThatNeverGetsItsTurnChangesNothing) {
     EXPECT_THROW(change(), Error);
   }
   EXPECT_TRUE(store_.objects.empty());
+}
+
+TEST_F(WriteClaims, AStoreMayRefuseEveryOtherWriteToTheSameObject) {
+  store_.checks_conditions = [](const std::string&, const std::string&) { return true; };
+  std::string last;
+  store_.before_request = [&](const std::string& address) {
+    if (std::exchange(last, last == address ? "" : address) == address) throw RefusedForNow(ErrorCode::kIo, "SlowDown");
+  };
+  change();
+  EXPECT_EQ(store_.objects, (decltype(store_.objects){{kClaimedObject, "new"}}));
 }
 
 TEST_F(WriteClaims, AMarkerOfTheFolderIsNoClaim) {
