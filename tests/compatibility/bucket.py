@@ -3,7 +3,7 @@ import contextlib
 import importlib
 import os
 import pathlib
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
 import object_store
@@ -25,7 +25,12 @@ class Bucket:
                                              allow_bucket_creation=True)
         self.store.create_dir(NAME)
 
+    def remove(self, key: str) -> None:
+        self.store.delete_file(f"{NAME}/{key}")
+
     def upload(self, folder: pathlib.Path) -> None:
+        """Replaces all objects by the files in `folder`."""
+        self.store.delete_dir_contents(NAME)
         for file in folder.rglob("*"):
             if file.is_file():
                 with self.store.open_output_stream(f"{NAME}/{file.relative_to(folder)}", compression=None) as stream:
@@ -44,3 +49,15 @@ class Bucket:
 def empty() -> Iterator[Bucket]:
     with object_store.minio():
         yield Bucket()
+
+
+@contextlib.contextmanager
+def without_conditions(judge: Callable[[str, str], str | None]) -> Iterator[Any]:
+    """Yields a proxy that rejects conditional writes, so that writers take turns through claims."""
+    with contextlib.closing(object_store.Proxy(judge)) as proxy:
+        proxy.has_conditions = False
+        yield proxy
+
+
+def is_switch(method: str, target: str) -> bool:
+    return method == "PUT" and target.endswith("/concerto.pointer")

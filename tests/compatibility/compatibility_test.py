@@ -10,26 +10,28 @@ import typing
 import unittest
 
 import answers
+import matching
 import scenarios
 import stored
 
 HERE = pathlib.Path(__file__).resolve().parent
-RELEASES = sorted(path.parent for path in HERE.glob("releases/*/answers.json"))
+RELEASES = sorted(path.parent for path in HERE.glob("releases/*/accepted.json"))
 PROGRAMS = {"concerto": os.environ["CONCERTO"], "concerto-launch": os.environ["CONCERTO_LAUNCH"]}
 
 
 class CompatibilityTest(unittest.TestCase):
     """Every test runs in copies of what a release has stored."""
 
-    def releases(self) -> typing.Iterator[tuple[pathlib.Path, pathlib.Path]]:
-        """(what is kept of a release, a folder in which its calls can be made)."""
-        self.assertTrue(RELEASES)
-        for release in RELEASES:
+    def releases(self, part: str) -> typing.Iterator[tuple[pathlib.Path, pathlib.Path]]:
+        """Yields each recording that has `part`, with a folder in which its calls can be made."""
+        releases = [release for release in RELEASES if (release / part).exists()]
+        self.assertTrue(releases)
+        for release in releases:
             with stored.workspace(release) as folder:
                 yield release, folder
 
     def test_stored_models_and_data_give_the_same_answers(self) -> None:
-        for release, folder in self.releases():
+        for release, folder in self.releases("answers.json"):
             for command, kept in json.loads((release / "answers.json").read_text(encoding="ascii")):
                 with self.subTest(f"{release.name}: {' '.join(command)}"):
                     now = answers.answer(PROGRAMS, command, folder)
@@ -45,14 +47,14 @@ class CompatibilityTest(unittest.TestCase):
                     self.fail(mismatch)
 
     def test_results_of_a_sweep_give_a_page(self) -> None:
-        for release, folder in self.releases():
+        for release, folder in self.releases("results.json"):
             shutil.copy(release / "results.json", folder)
             answers.run_well(PROGRAMS, ["concerto", "bench-page", "results.json", "--out", "page.html"], folder)
             self.assertIn("As fast as it goes", (folder / "page.html").read_text(encoding="utf-8"))
 
     def test_every_flag_and_key_is_taken(self) -> None:
         made = []  # Release 0.2.0 repeats the calls of 0.1.0.
-        for release, folder in self.releases():
+        for release, folder in self.releases("accepted.json"):
             for call in json.loads((release / "accepted.json").read_text(encoding="ascii")):
                 if call in made:
                     continue
@@ -67,7 +69,7 @@ class CompatibilityTest(unittest.TestCase):
                 self.assertNotEqual(answers.refusal(PROGRAMS, call, folder), "")
 
     def test_reports_have_every_field(self) -> None:
-        for release, folder in self.releases():
+        for release, folder in self.releases("reports"):
             for path in sorted((release / "reports").glob("*.json")):
                 with self.subTest(f"{release.name}: {path.stem}"):
                     kept = json.loads(path.read_text(encoding="ascii"))
@@ -128,6 +130,11 @@ class TamperingTest(unittest.TestCase):
             with self.subTest(new), stored.workspace(self.RELEASE) as folder:
                 changed = json.loads(self.recording("serving").replace(old, new, 1))
                 self.assertIn(f"\n{place}", scenarios.first_mismatch(PROGRAMS, changed, folder))
+
+    def test_a_changed_title_is_noticed_in_a_tie(self) -> None:
+        mug, tray = ({"item": name, "score": 0.5, "title": name} for name in ("mug", "tray"))
+        self.assertFalse(matching.mismatches([mug, tray], [tray, mug]))
+        self.assertTrue(matching.mismatches([mug, tray], [tray, mug | {"title": "tray"}]))
 
 
 if __name__ == "__main__":

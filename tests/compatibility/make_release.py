@@ -1,102 +1,36 @@
 #!/usr/bin/env python3
-"""Makes what is kept of a release: models and data, what its program answered, and all that it took. See README.md."""
+"""Records what is new in a release: its files, and what its programs answered. See README.md."""
 import argparse
+import contextlib
 import json
 import pathlib
 import re
+import shlex
 import shutil
+import sqlite3
+import subprocess
 
 import answers
 import command_plans
 import matching
 import model_plans
+import postgres
 import scenarios
 import server_plans
 import stored
 
-BACKEND = ["--backend", "cpu", "--threads", "2"]
 
-
-def settings(*pairs: str) -> list[str]:
-    return [word for pair in pairs for word in ("--set", pair)]
-
-
-# Model -> the form of its data, a few users and items, metrics.
-MODELS = {
-    "explicit": ("named", ["m\u00fcller, anna", "user-919"], ["03 o'clock"], "rmse,mae,ndcg@10"),
-    "implicit": ("clicks", ["0,1,2,95"], ["5,6"], "recall@5,recall_capped@5,precision@5,coverage@5"),
-    "integers": ("numbers", ["1000,1007"], ["503"], "ndcg@5,hr@5"),
-    "sgd": ("plain", ["0,1,2"], ["7"], "rmse,mae"),
-}
-# Name -> what `prepare` is given, and the run that the directory is for.
-PREPARED = {
-    "held-out": (["data/plain-train.txt", "--test", "data/plain-test.txt", "--duplicates", "last"], "explicit"),
-    "clicks": (["data/clicks-train.txt", "--implicit", "--values", "ignore"], "implicit"),
-    "merged": (["data/repeated-train.txt", "--duplicates", "last"], "explicit"),
-}
-# What continued runs have otherwise: few steps of SGD, so that their order hardly matters.
-CONTINUED = {"sgd": ["data.validation=", "solver.stop_after=", "solver.stop_metric=", "solver.learning_rate=0.02",
-                     "solver.epochs=2"]}
-# These scenarios use no stored files, so their recordings of release 0.2.0 are enough.
-ALREADY_RECORDED = ("signals", "a running job", "etcd users")
-# Reports of which every field is kept.
-TWO_RANKS = ["concerto-launch", "--nproc-per-node", "2", "--", "concerto", "train", "runs/explicit.toml",
-             *settings("output.model=reported", "output.report=report.json")]
-REPORTS = {
-    "train": ["concerto", "train", "runs/sgd.toml", "--set", "output.model=reported", "--report", "report.json"],
-    "evaluate": ["concerto", "evaluate", "models/explicit", "--data", "data/named-test.txt", "--exclude",
-                 "data/named-train.txt", "--metrics", "rmse,ndcg@10", "--report", "report.json"],
-    "strong": TWO_RANKS,
-    "eventual": [*TWO_RANKS, *settings("compute.deterministic=false", "compute.threads=1", "replication.level=eventual",
-                                        "replication.sample_seconds=0.002", "emulation.pace=20")],
-    "adaptive": [*TWO_RANKS, *settings("compute.deterministic=false", "compute.threads=1", "replication.control=auto",
-                                        "replication.placement=leased", "replication.items.hot.rows=0.25",
-                                        "emulation.pace=20")],
-    "partitioned": [*TWO_RANKS, *settings("replication.layout=partitioned", "compute.deterministic=false")],
-    "softmax": ["concerto", "train", "runs/softmax.toml", "--out", "reported", "--report", "report.json"],
-    "features": ["concerto", "train", "data/clicks-train.txt", "--objective", "implicit", "--factors", "4", "--split",
-                 "0.2", "--split-by", "new_items", "--item-features", "data/items.csv", "--out", "reported", "--report",
-                 "report.json", *BACKEND],
-    "nightly": ["concerto", "train", "runs/sgd.toml", "--refit", "--report", "report.json",
-                *settings("output.model=nightly", "output.tag=monday", 'output.publish_if=["rmse < 100"]',
-                          "evaluate.metrics=rmse,recall@5", "evaluate.item_to_item=true", "solver.epochs=6",
-                          "data.validation=0.1", "output.snapshots=nightly-snapshots", "output.snapshot_every=2",
-                          "security.audit_log=nightly.audit")],
-}
-
-
-def calls_of_model(model: str, run: str) -> list[list[str]]:
-    form, users, items, metrics = MODELS[run]
-    train, test, few = (f"data/{form}-{part}.txt" for part in ("train", "test", "few"))
-    path = f"models/{model}"
-    chosen = [word for user in users for word in ("--users", user)]
-    return [
-        ["inspect", path],
-        ["recommend", path, *chosen, "--top", "6", "--exclude", train, "--format", "tsv", *BACKEND],
-        ["recommend", path, "--history", few, "--top", "3", "--format", "json", "--input-format", "text", *BACKEND],
-        ["similar", path, "--items", *items, "--top", "4", "--format", "tsv", *BACKEND],
-        ["evaluate", path, "--data", test, "--exclude", train, "--metrics", metrics, "--clip", "none", "--report",
-         "report.json", *BACKEND],
-        *(["export", path, "--format", form, "--out", "exported"] for form in ("npy", "safetensors", "text")),
-        ["train", f"runs/{run}.toml", "--report", "report.json",
-         *settings(f"model.warm_start={path}", "output.model=continued", *CONTINUED.get(run, []))],
-    ]
-
-
-def calls_of_prepared(name: str, run: str) -> list[list[str]]:
-    path = f"prepared/{name}"
-    test = {"held-out": "", "clicks": "data/clicks-test.txt", "merged": "data/plain-test.txt"}[name]
-    keys = [f"data.train={path}", f"data.test={test}", "data.format=auto", "output.model=continued"]
-    if name == "merged":
-        keys += ["solver.inner=cg", "solver.cg_steps=8"]
-    return [["inspect", path], ["train", f"runs/{run}.toml", "--report", "report.json", *settings(*keys)]]
-
-
-def first_elements(report: answers.Json) -> answers.Json:
-    """A report whose lists have one element: fields matter, not how many there are."""
-    if isinstance(report, dict):
-        return {name: first_elements(value) for name, value in report.items()}
-    return [first_elements(value) for value in report[:1]] if isinstance(report, list) else report
+def new_fields(report: answers.Json, earlier: list[answers.Json]) -> answers.Json:
+    """Returns the fields that none of the `earlier` reports has, or None. A list keeps only its first element."""
+    earlier = [one for one in earlier if one is not None]
+    if isinstance(report, dict) and report:
+        fields = {name: new_fields(value, [one.get(name) for one in earlier if isinstance(one, dict)])
+                  for name, value in report.items()}
+        return {name: value for name, value in fields.items() if value is not None} or None
+    if isinstance(report, list) and report:
+        first = new_fields(report[0], [one[0] for one in earlier if isinstance(one, list) and one])
+        return None if first is None else [first]
+    return None if earlier else report
 
 
 def write_json(path: pathlib.Path, entries: list[answers.Json]) -> None:
@@ -163,62 +97,66 @@ def store_files(programs: answers.Programs, release: pathlib.Path) -> None:
     with stored.workspace() as folder:
         for kind in stored.KINDS:
             (folder / kind).mkdir()
-        for model in MODELS:
-            answers.answer(programs, ["train", f"runs/{model}.toml", "--report", "report.json"], folder)
-        for prepared, (arguments, _) in PREPARED.items():
-            answers.run_well(programs, ["concerto", "prepare", *arguments, "--out", f"prepared/{prepared}"], folder)
-        record(programs, command_plans.storing() + model_plans.storing(), folder)
+        record(programs, model_plans.storing() + command_plans.storing() + server_plans.storing(), folder)
+        for store in folder.glob("stores/*.db"):
+            with contextlib.closing(sqlite3.connect(store)) as database:
+                database.executescript(server_plans.BACKDATING)
         stored.copy_files(folder, release)
 
 
-def record_answers(programs: answers.Programs, release: pathlib.Path) -> None:
-    calls = [call for model in MODELS for call in calls_of_model(model, model)]
-    calls += [call for prepared, (_, run) in PREPARED.items() for call in calls_of_prepared(prepared, run)]
-    calls.append(["evaluate", "models/sgd", "--data", "prepared/held-out", "--exclude", "prepared/held-out",
-                  "--metrics", "rmse,recall@10", "--clip", "range", "--report", "report.json", *BACKEND])
-    calls += [["export", f"models/{model}", "--format", "npy", "--out", "exported"]
-              for model in ("softmax", "features", "updated", "imported")]
-    calls.append(["export", "models/explicit", "--for-index", "--format", "npy", "--out", "exported"])
-    with stored.workspace(release) as folder:
-        write_json(release / "answers.json", [[call, answers.answer(programs, call, folder)] for call in calls])
+def record_postgres(programs: answers.Programs, release: pathlib.Path) -> None:
+    (release / "postgres").mkdir()
+    with postgres.Postgres() as server:
+        words = programs | {scenarios.DATABASE: server.url}
+        with stored.workspace(release) as folder:
+            record(words, server_plans.filling("postgres", scenarios.DATABASE), folder)
+            stored.copy_files(folder, release)
+        server.query(server_plans.BACKDATING)
+        dump = subprocess.check_output([f"{postgres.PROGRAMS}pg_dump", "--no-owner", "--inserts", server.url])
+        # Comments and the commands of psql depend on the version of PostgreSQL.
+        (release / "postgres/dump.sql").write_bytes(re.sub(rb"(?m)^(--.*|\\.*)?\n", b"", dump))
+        with stored.workspace(release) as folder:
+            steps = server_plans.stored_events("postgres", scenarios.DATABASE)
+            write_json(release / "postgres/scenario.json", record(words, steps, folder))
 
 
 def record_reports(programs: answers.Programs, release: pathlib.Path) -> None:
     (release / "reports").mkdir()
+    earlier = [json.loads(path.read_bytes()) for path in stored.of_other_releases(release, "reports/*.json")]
     with stored.workspace(release) as folder:
-        for kind, call in REPORTS.items():
-            kept = {"call": call, "report": first_elements(answers.report(programs, call, folder))}
+        for kind, line in command_plans.reports().items():
+            call = [*shlex.split(line), "--report", "report.json"]
+            of_command = [one["report"] for one in earlier if one["call"][:2] == call[:2]]
+            kept = {"call": call, "report": new_fields(answers.report(programs, call, folder), of_command)}
             (release / "reports" / f"{kind}.json").write_text(json.dumps(kept, indent=1) + "\n", encoding="ascii")
-        sweep = ["concerto", "bench", "runs/sweep.toml", "--case", "plain", "--out", "sweep"]
-        answers.run_well(programs, sweep, folder)
-        shutil.copy(folder / "sweep/results.json", release / "results.json")
 
 
-def record_scenarios(programs: answers.Programs, release: pathlib.Path) -> list[list[str]]:
-    """Returns the calls that the scenarios make."""
+def record_scenarios(programs: answers.Programs, release: pathlib.Path) -> None:
     (release / "scenarios").mkdir()
-    plans = command_plans.scenarios() | server_plans.scenarios() | model_plans.scenarios()
-    for name, steps in plans.items():
-        if name in ALREADY_RECORDED:
-            continue
+    for name, steps in (command_plans.scenarios() | server_plans.scenarios() | model_plans.scenarios()).items():
         with stored.workspace(release) as folder:
             write_json(release / "scenarios" / f"{name.replace(' ', '-')}.json", record(programs, steps, folder))
-    return [step["run"] for steps in plans.values() for step in steps if "run" in step]
+
+
+def recorded_calls(releases: pathlib.Path) -> list[list[str]]:
+    steps = [step for path in releases.glob("*/scenarios/*.json") for step, _ in json.loads(path.read_bytes())]
+    return [*(step[kind] for step in steps for kind in ("run", "start") if kind in step),
+            *(call for path in releases.glob("*/accepted.json") for call in json.loads(path.read_bytes()))]
 
 
 def make(programs: answers.Programs, source: pathlib.Path, release: pathlib.Path) -> None:
-    for kind in (*stored.KINDS, "reports", "scenarios"):
+    for kind in (*stored.KINDS, "postgres", "reports", "scenarios"):
         shutil.rmtree(release / kind, ignore_errors=True)
     headers = sorted(path.relative_to(source / "include").as_posix()
                      for path in (source / "include").rglob("*") if path.is_file())
     (release / "headers.txt").write_text("".join(f"{header}\n" for header in headers), encoding="ascii")
     store_files(programs, release)
-    record_answers(programs, release)
+    record_postgres(programs, release)
     record_reports(programs, release)
-    calls = record_scenarios(programs, release)
-    accepted = [call for path in release.parent.glob("*/accepted.json") for call in json.loads(path.read_bytes())]
+    record_scenarios(programs, release)
+    accepted = json.loads((release / "accepted.json").read_bytes())
     with stored.workspace(release) as folder:
-        check_accepted(accepted + calls, help_flags(programs, folder), source)
+        check_accepted(recorded_calls(release.parent), help_flags(programs, folder), source)
         problems = [problem for call in accepted if (problem := answers.refusal(programs, call, folder))]
         assert not problems, "\n".join(problems)
 

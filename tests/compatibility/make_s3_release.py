@@ -3,49 +3,38 @@
 import argparse
 import pathlib
 import shutil
+import subprocess
 import sys
 
+import answers
 import bucket
 import stored
-from command_plans import KEY, TRAIN_KEY, WORKERS, lists, reported, resume, run
 from make_release import record, write_json
+from model_plans import HISTORY
+from plans import TRAIN, counts, run, top
 from scenarios import Step
-from server_plans import STOP, ask, serve
 
-S3 = f"s3://{bucket.NAME}"
-TRAIN = "concerto train runs/explicit.toml"
+MODEL = f"s3://{bucket.NAME}/model"
 
 
 def storing() -> list[Step]:
-    """The plain model is written twice, so that only its pointer tells which of the two prefixes is current."""
-    return [
-        run(f"{TRAIN} --out {S3}/model --factors 1"),
-        run(f"{TRAIN} --out {S3}/model --factors 2"),
-        run(f"{TRAIN} --out {S3}/versioned --factors 1 --set output.tag=monday"),
-        run(f"{TRAIN} --out {S3}/versioned --factors 2 --set output.tag=tuesday"),
-        run(f"{TRAIN} --out {S3}/encrypted --factors 2 {TRAIN_KEY}"),
-        run(f"concerto prepare data/plain-train.txt --test data/plain-test.txt --duplicates last --out {S3}/prepared"),
-        run(f"{WORKERS} {TRAIN} --out unused --epochs 4 --set output.snapshot_every=4 "
-            f"--set output.snapshots={S3}/snapshots"),
-    ]
+    return [run(f"{TRAIN} --out {MODEL} --factors 2 --set model.trend=7d")]
+
+
+def leave_a_claim(programs: answers.Programs, folder: pathlib.Path) -> None:
+    """Kills a writer just before it switches the pointer. Its claim and its files stay in the bucket."""
+    call = answers.with_paths(programs, f"{TRAIN} --out {MODEL} --factors 1 --set output.keep_seen=false".split())
+    with bucket.without_conditions(lambda *request: "hold" if bucket.is_switch(*request) else None) as proxy:
+        variables = answers.environment({"AWS_ENDPOINT_URL": proxy.url, "TMPDIR": str(folder)})
+        with subprocess.Popen([*call, "--quiet"], cwd=folder, env=variables) as writer:
+            is_held = proxy.holding.wait(answers.SECONDS)
+            writer.kill()
+    assert is_held, "the writer did not reach its switch"
 
 
 def scenario() -> list[Step]:
-    current = {"read": "json", "only": ["current"]}
-    return [
-        *(lists(f"{S3}/{model}") for model in ("model", "versioned", "versioned@monday")),
-        lists(f"{S3}/encrypted", KEY),
-        serve(f"{S3}/model --exclude data/named-train.txt"), ask("/recommend?user=user-919&top=3"), STOP,
-        run(f"concerto versions {S3}/versioned list --json", read="json", variable=["bytes", "config"]),
-        run(f"concerto versions {S3}/versioned back --json", **current),
-        run(f"{TRAIN} --out {S3}/versioned --set output.tag=monday", 2),
-        run(f"{TRAIN} --out {S3}/versioned --set output.tag=friday"),
-        run(f"concerto versions {S3}/versioned --json", **current),
-        reported(f"{TRAIN} --set data.train={S3}/prepared --set data.test= --out {S3}/model",
-                 ["final.metrics", "data.train_entries", "data.test_entries"]),
-        run(f"concerto inspect {S3}/model --json", read="json", only=["rank"]),
-        resume("explicit", f"{S3}/snapshots"),
-    ]
+    """A claim keeps no reader waiting. compatibility_s3_test.py has the test of a writer."""
+    return [counts(MODEL), top(MODEL, HISTORY)]
 
 
 def main() -> None:
@@ -61,6 +50,7 @@ def main() -> None:
     with bucket.empty() as objects:
         with stored.workspace(arguments.release) as folder:
             record(programs, storing(), folder)
+            leave_a_claim(programs, folder)
         objects.download(target / "objects")
         with stored.workspace(arguments.release) as folder:
             write_json(target / "scenario.json", record(programs, scenario(), folder))

@@ -31,6 +31,15 @@ def is_ranking(value: Json) -> bool:
         isinstance(one, dict) and "item" in one and type(one.get("score")) in TYPES["<number>"] for one in value)
 
 
+def ranking_mismatches(kept: Json, now: Json, path: str) -> list[str]:
+    """Compares the scores place by place, and other fields, such as titles, item by item."""
+    if problem := answers.other_list(*([[one["item"], one["score"]] for one in items] for items in (kept, now))):
+        return [f"{path}: {problem}"]
+    present = {one["item"]: one for one in now}
+    return [problem for place, one in enumerate(kept) if one["item"] in present
+            for problem in mismatches(one | {"score": "<number>"}, present[one["item"]], f"{path}[{place}]")]
+
+
 def mismatches(kept: Json, now: Json, path: str = "") -> list[str]:
     """Describes every place where `now` lacks or contradicts something in `kept`.
 
@@ -43,8 +52,7 @@ def mismatches(kept: Json, now: Json, path: str = "") -> list[str]:
         return [problem for name, value in kept.items() for problem in (
             mismatches(value, now[name], f"{path}.{name}") if name in now else [f"{path}.{name} is missing"])]
     if is_ranking(kept) and is_ranking(now):
-        problem = answers.other_list(*([[one["item"], one["score"]] for one in items] for items in (kept, now)))
-        return [f"{path}: {problem}"] if problem else []
+        return ranking_mismatches(kept, now, path)
     if isinstance(kept, list) and isinstance(now, list) and len(kept) == len(now):
         return [problem for index, (one, other) in enumerate(zip(kept, now, strict=True))
                 for problem in mismatches(one, other, f"{path}[{index}]")]

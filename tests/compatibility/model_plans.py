@@ -1,128 +1,103 @@
-"""The scenarios for the kinds of models and checkpoints that release 0.3.0 added. command_plans.py explains the fields.
+"""The kinds of models that release 0.4.0 added, and their scenarios. plans.py explains the fields.
 
-Scores are recorded only if they follow from stored files. Of an update or of training with features, only the status
-and the counts are recorded, because later versions compute better factors.
+Scores are recorded only if they follow from stored files. Of an update, only the status and the counts are recorded,
+because later versions may compute better factors.
 """
-from command_plans import CPU, KEY, RESUMED, TRAIN_KEY, WORKERS, reported, resume, run
+import shop
+from plans import CATALOG, CPU, STOP, TRAIN, ask, counts, reported, run, serve, top
 from scenarios import Step
-from server_plans import STOP, ask, serve
 
-SEEN = "--set output.keep_seen=true"
-FEATURES = "--item-features data/items.csv --user-features data/users.csv"
-PARTITIONED = "--set replication.layout=partitioned --set compute.deterministic=false --set compute.threads=1"
-IMPORTED = ("--set model.regularization=0.1 --set model.regularization_exponent=1 --set model.bias_regularization=0.05 "
-            "--set solver.inner=cholesky")
+HISTORY = "--history data/shop-visits.csv"
 
 
-def top(model: str, options: str = "--users 0,3") -> Step:
-    return run(f"concerto recommend {model} --top 4 {CPU} {options}", read="tsv")
+def described(model: str, *fields: str) -> Step:
+    return run(f"concerto inspect {model} --json", read="json", only=["users", "items", *fields])
 
 
-def counts(model: str, options: str = "") -> Step:
-    return run(f"concerto inspect {model} --json {options}", read="json", only=["users", "items", "rank"])
+def similar(model: str, items: str) -> Step:
+    return run(f"concerto similar {model} --items {items} --top 3 {CPU}", read="tsv")
 
 
-def described(model: str) -> Step:
-    return run(f"concerto inspect {model} --json", read="json", variable=["config"])
+def updated(model: str) -> list[Step]:
+    return [run(f"concerto update {model} data/shop-visits.csv --out next --threads 1"), counts("next")]
 
 
-def updated(model: str, options: str = "") -> list[Step]:
-    return [run(f"concerto update {model} data/clicks-test.txt --out next --threads 1 {options}"), counts("next")]
-
-
-def softmax() -> list[Step]:
-    model = "models/softmax"
+def trend_and_recency() -> list[Step]:
+    """Lists come from the adjusted factors, but fold-in and similar items from those that were trained."""
+    model = "models/shop"
     return [
-        described(model), top(model), top(model, "--history data/clicks-few.txt"),
-        run(f"concerto similar {model} --items 5 --top 3 {CPU}", read="tsv"),
-        run(f"concerto explain {model} --user 3 --item 5 --top 3 --format json {CPU}", read="json lines"),
-        reported(f"concerto evaluate {model} --data data/clicks-test.txt --metrics recall@5,map@5,mrr@5 {CPU}",
-                 ["final.metrics", "final.popularity"]),
-        reported("concerto train runs/softmax.toml --resume --set output.snapshots=snapshots/softmax --out resumed",
-                 [*(path for path in RESUMED if path != "final.metrics"), "final.loss"]),
+        described(model, "adjustment_files", "config.data.events", "config.model.trend", "config.model.recency"),
+        top(model, "--users u0,u3,guest --fallback popular"), top(model, HISTORY),
+        top(model, "--recent data/shop-visits.csv"), similar(model, "p5"),
         *updated(model),
+        run(f"concerto update {model} --remove-users u1,u2 --remove-users-file data/former-customers.txt "
+            "--remove-items p1 --remove-items-file data/former-products.txt --out fewer --threads 1"),
+        counts("fewer"), top("fewer"),
+    ]
+
+
+def queries() -> list[Step]:
+    """The catalog has every item, and no column with paths."""
+    model = "models/shop"
+    options = f"{CATALOG} --top 3 --output-format json {CPU}"
+    evaluate = f"concerto evaluate {model} --data data/shop-test.csv --metrics recall@5,ndcg@5 {CPU}"
+    return [
+        run(f"concerto recommend {model} --users u0 --where brand=b0 --where brand=b1 --cap brand=2 --overlap 0.95 "
+            f"{options}", read="json lines"),
+        run(f"concerto similar {model} --items p5 --where brand=b1 --cap brand=2 {options}", read="json lines"),
+        run(f"concerto explain {model} --user u3 --item p5 {options}", read="json lines"),
+        run(f"concerto audience {model} --items p5,p6 --top 3 --threads 1", read="tsv"),
+        reported(f"{evaluate} --exclude-seen --lists data/shop-lists.csv",
+                 ["final.metrics", "final.standard_errors", "final.recent_popularity", "final.other_lists",
+                  "final.evaluated"]),
+        run(f"{evaluate} --include-seen --events purchase=1,*=skip --per-user users.csv", read="records",
+            file="users.csv", only=["u3", "u20", "u34"]),
     ]
 
 
 def features() -> list[Step]:
-    """User 100 and item 41 have features but no interactions. User 200 and item 50 are added."""
-    model = "models/features"
+    """The cosines of added items test the stored encoding, but not the scale that `add` chooses."""
+    model = "models/catalog"
     return [
-        described(model), top(model, "--users 0,3,100"),
-        run(f"concerto similar {model} --items 41 --top 3 {CPU}", read="tsv"),
-        run(f"concerto add {model} --item-features data/new-items.csv --user-features data/new-users.csv --out added"),
-        counts("added"),
-        serve("added"),
-        ask("/factors?users=0,100,200&items=5,41,50", only=["users", "items"]),
+        described(model, "feature_files", "config.model.cold_share"), top(model, "--users u0,u49"),
+        run(f"concerto add {model} --item-features data/new-products.jsonl --out added"),
+        counts("added"), similar("added", "p50,p51,p52"),
+        serve(model),
+        ask("/score?user=u0&items=p5,p41"),
         ask("/recommend", {"features": {"country": "c1", "age": 30}, "top": 3}, only=["items"]),
         STOP,
         *updated(model),
     ]
 
 
-def seen_items() -> list[Step]:
-    model = "models/seen"
+def other_models() -> list[Step]:
+    softmax, aged = "models/softmax-repeats", "models/half-life"
     return [
-        described(model), top(model), top(model, "--users 0,3 --include-seen"),
-        top(model, "--users 0,3 --exclude data/clicks-test.txt"), top(model, "--users all --part 2/32"),
-        top("models/encrypted-seen", f"--users 0,3 {KEY}"),
-        run(f"concerto explain {model} --user 3 --item 5 --top 3 {CPU}", read="tsv"),
-        run(f"concerto recommend {model} --users 0 --write-header {CPU}", read="words", only=["user", "item", "score"]),
-        serve(f"{model} --allow-host shop.example"),
-        ask("/livez"), ask("/readyz"),
-        ask("/recommend?user=3&top=3", headers={"Host": "shop.example"}),
-        ask("/recommend?user=3&top=3&include_seen=true"),
-        STOP,
-    ]
-
-
-def updates() -> list[Step]:
-    return [described("models/updated"), top("models/updated", "--users 0,3,96"), *updated("models/updated"),
-            *updated("models/implicit", "--history data/clicks-train.txt"),
-            run("concerto update models/implicit data/clicks-test.txt --out next", 2),
-            top("models/half-life", "--users 1000,1021"),
-            run("concerto update models/half-life data/numbers-test.txt --out next"), counts("next")]
-
-
-def imported_and_nonnegative() -> list[Step]:
-    known, new = "--users user-919 --include-seen", "--history data/named-few.txt"
-    return [
-        *(step for model in ("models/imported", "models/nonnegative")
-          for step in (described(model), top(model, known), top(model, new))),
-        *(step for form in ("npy", "text")
-          for step in (run(f"concerto import exports/{form} --out again {IMPORTED}"), top("again", known))),
-    ]
-
-
-def partitioned_checkpoints() -> list[Step]:
-    return [
-        run("concerto snapshot verify snapshots/partitioned --json", read="json", variable=["data", "config"]),
-        run("cp -r snapshots/partitioned copy"),
-        resume("explicit", "snapshots/partitioned", PARTITIONED, WORKERS),
-        resume("explicit", "copy"),
+        top(softmax), top(softmax, HISTORY), *updated(softmax),
+        run("concerto import exports/softmax --out imported --objective implicit --set model.loss=softmax"),
+        top("imported", "--users u0 --include-seen"),
+        described(aged, "reference_time", "trained"), top(aged), top(aged, HISTORY),
+        run(f"concerto recommend {aged} --users u1 {CPU}", 2), *updated(aged),
+        top("models/nonnegative-sgd", "--history data/plain-few.txt"),
     ]
 
 
 def scenarios() -> dict[str, list[Step]]:
-    return {"softmax": softmax(), "features": features(), "seen items": seen_items(), "updates": updates(),
-            "imported and nonnegative models": imported_and_nonnegative(),
-            "partitioned checkpoints": partitioned_checkpoints()}
+    return {"trend and recency": trend_and_recency(), "queries": queries(), "features": features(),
+            "other models": other_models()}
 
 
 def storing() -> list[Step]:
-    """Writes the files that the scenarios work on. It follows command_plans.storing()."""
-    clicks, ratings = f"concerto train runs/implicit.toml {SEEN}", "concerto train runs/explicit.toml"
-    snapshots = "--set output.snapshot_every=4 --set output.snapshots=snapshots"
+    """Writes the files that the scenarios work on."""
     return [
-        run(f"concerto train runs/softmax.toml {snapshots}/softmax"),
-        run(f"{clicks} --out models/features {FEATURES}"),
-        run(f"{clicks} --out models/seen"),
-        run(f"{clicks} --out models/encrypted-seen {TRAIN_KEY}"),
-        run(f"concerto train runs/integers.toml {SEEN} --out models/half-life --set model.half_life=200s"),
-        run("concerto update models/seen data/clicks-few.txt --out models/updated"),
-        run(f"{ratings} --out models/nonnegative --set model.nonnegative=true --set model.center=false"),
-        *(run(f"concerto export models/explicit --format {form} --out exports/{form}") for form in ("npy", "text")),
-        run(f"concerto import exports/npy --out models/imported {IMPORTED}"),
-        run(f"{WORKERS} {ratings} {PARTITIONED} --out dropped --epochs 4 {snapshots}/partitioned"),
-        run("concerto token new access/tokens prometheus --role monitor --expires 36525d --out access/monitor.token"),
+        run(f"{TRAIN} --out models/shop --set model.trend=7d --set model.recency=1"),
+        run(f"{TRAIN} --out models/catalog --item-features data/products.jsonl --user-features data/customers.csv "
+            "--set model.cold_share=0.1 --set data.min_count=5"),
+        run(f"concerto train data/shop-train.csv --events {shop.WEIGHTS} --loss softmax --factors 6 --epochs 6 "
+            f"--repeats --set model.trend=7d --set model.temperature=0.5 --out models/softmax-repeats {CPU}"),
+        run("concerto export models/softmax-repeats --output-format npy --out exports/softmax"),
+        run(f"{TRAIN} --set model.half_life=14d"),
+        run("concerto update trained data/shop-test.csv --remove-users u1 --remove-items p1 --out models/half-life"),
+        run("concerto train runs/resumable.toml --set model.nonnegative=true --set model.center=false "
+            "--out models/nonnegative-sgd"),
     ]

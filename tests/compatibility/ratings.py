@@ -2,12 +2,14 @@
 
 What a release was made from never changes; a later one may add forms of its own.
 """
+import functools
 import pathlib
 
 USERS = 96
 ITEMS = 40
 
 
+@functools.cache
 def entries(held_out: bool) -> list[tuple[int, int, float]]:
     """(user, item, value from 1 to 5) of a planted pattern with noise; a seventh is held out, some of a user that is
     in no other part."""

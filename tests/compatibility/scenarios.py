@@ -6,7 +6,8 @@ A step is an object with one of these fields:
 - "start": a call, which goes on in the background once a file matches the pattern "until". Without a pattern it is a
   server, which must report its address and become healthy.
 - "request": the target of an HTTP request to the server that was started last. "body", "method", "headers" and "token"
-  (the file that holds it) are optional. A request with a body is a POST.
+  (the file that holds it) are optional. A request with a body is a POST. "write_token" names a file in which to save
+  the token that a write returns, and "after" names such a file for a read.
 - "scrape": the names of metrics. The step waits until the training run that was started last serves all of them.
 - "stop": the name of a signal for the program that was started last. The answer has its exit status.
 """
@@ -26,6 +27,7 @@ import matching
 from answers import Json
 
 Step = dict[str, Json]
+DATABASE = "DATABASE_URL"  # This word of a call is replaced like the name of a program.
 
 
 def read_table(lines: list[str], separator: str) -> Json:
@@ -34,6 +36,15 @@ def read_table(lines: list[str], separator: str) -> Json:
     for *query, item, score in csv.reader(lines, delimiter=separator):
         rankings.setdefault("".join(query), []).append({"item": item, "score": float(score)})
     return rankings
+
+
+def read_records(text: str) -> Json:
+    """Reads a CSV file with a header as user -> the rows of that user. Cells from 0 to 1 are read as metrics."""
+    records: dict[str, list[Json]] = {}
+    for row in csv.DictReader(text.splitlines()):
+        records.setdefault(row.pop("user"), []).append(
+            {name: float(cell) if re.fullmatch(r"[01](\.\d+)?", cell) else cell for name, cell in row.items()})
+    return records
 
 
 def read_routes(text: str) -> Json:
@@ -54,6 +65,7 @@ READERS: dict[str, Callable[[str], Json]] = {
     "json lines": lambda text: [json.loads(line) for line in text.splitlines()],
     "tsv": lambda text: read_table(text.splitlines(), "\t"),
     "csv": lambda text: read_table(text.splitlines(), ","),
+    "records": read_records,
     "rows": answers.read_rows,
     "words": lambda text: dict.fromkeys(re.findall(r"[\w.:-]+", text), True),
     "events": lambda text: {record["event"]: record for record in map(json.loads, text.splitlines())},
@@ -131,12 +143,15 @@ class Player:
         headers = dict(step.get("headers", {}))
         if "token" in step:
             headers["Authorization"] = "Bearer " + (self.folder / step["token"]).read_text(encoding="ascii").strip()
+        target = step["request"]
+        if "after" in step:
+            target += "&after=" + (self.folder / step["after"]).read_text(encoding="ascii")
         body = step.get("body")
         if body is not None and not isinstance(body, str):
             body = json.dumps(body)
         connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=answers.SECONDS)
         try:
-            connection.request(step.get("method", "GET" if body is None else "POST"), step["request"], body, headers)
+            connection.request(step.get("method", "GET" if body is None else "POST"), target, body, headers)
             response = connection.getresponse()
             text = response.read().decode()
         finally:
@@ -144,6 +159,8 @@ class Player:
         answer: Json = {"status": response.status, "type": response.headers.get_content_type()}
         if "read" in step or answer["type"] == "application/json":
             answer["output"] = READERS[step.get("read", "json")](text)
+        if "write_token" in step:
+            (self.folder / step["write_token"]).write_text(answer["output"]["token"], encoding="ascii")
         return answer
 
     def scrape(self, step: Step) -> Json:

@@ -1,148 +1,126 @@
-"""The scenarios with a server or a running job that make_release.py records. command_plans.py explains their fields."""
-import shlex
-
+"""The routes and event stores that release 0.4.0 added. plans.py explains the fields of the steps."""
+import shop
 from answers import Json
-from command_plans import ENDLESS, FIRST_SNAPSHOT, KEY, run
+from plans import CATALOG, KEY, STOP, TRAIN, ask, counts, reported, run, serve
 from scenarios import Step
 
-STOP: Step = {"stop": "SIGTERM", "status": 0}
+# Pruning compares these times with the clock. In the past, they give the same answers on any day and any machine.
+BACKDATING = ("UPDATE concerto_events SET received = time / 1000000; "
+              f"UPDATE concerto_erasure_times SET time = {shop.END * 1000000} + position;")
 
 
-def serve(options: str) -> Step:
-    """The time limit is generous, so that a busy machine does not change an answer."""
-    return {"start": shlex.split(f"concerto serve {options} --listen 127.0.0.1:0 --threads 1 --time-limit 100s")}
-
-
-def ask(target: str, body: Json = None, status: int = 200, **fields: Json) -> Step:
-    step = {"request": target, "status": status, "variable": ["message", "age_seconds"], **fields}
-    return step if body is None else step | {"body": body}
+def event(user: str, item: str, kind: str, minute: int, **fields: Json) -> Json:
+    return {"user": user, "item": item, "type": kind, "time": shop.END + 60 * minute, **fields}
 
 
 def routes() -> list[Step]:
-    """No request combines two lists of exclusions, or one with the fallback, because the release loses one of them."""
+    history = [{"item": "p3", "value": 2, "time": shop.END}, {"item": "p8", "value": 1, "time": "2024-01-20"}]
     return [
-        serve("models/implicit --exclude data/clicks-train.txt --max-body 1KiB --max-list 50"),
-        ask("/"),
+        serve(f"models/shop {CATALOG} --overlap 0.95"),
+        ask("/docs"), ask("/model", variable=["example_users", "example_items", "categories", "age_seconds"]),
+        ask("/recommend?user=u0&top=3&where=brand=b1&cap=brand=2"),
+        ask("/recommend", {"user": "u0", "top": 3, "where": {"brand": ["b0", "b2"]}, "cap": {"brand": 2}}),
+        ask("/recommend?user=u3&top=3&recent=p3,p8,absent"),
+        ask("/recommend", {"user": "guest", "top": 3, "recent": [{"item": "p3", "type": "purchase"}, "p8"]}),
+        ask("/recommend", {"history": history, "top": 3}),
+        ask("/similar?item=p5&top=3&where=brand=b1&cap=brand=2"),
+        ask("/score?user=u3&items=p5,p6&recent=p8"),
+        ask("/audience?item=p5&top=3"), ask("/audience", {"item": "p5", "top": 3, "include_seen": True}),
+        ask("/audience?item=absent", status=404),
+        ask("/explain?user=u3&items=p5&top=2"), ask("/explain", {"history": history, "items": ["p5"]}),
+        ask("/history?user=u3&top=3"), ask("/items?search=tray&top=1"),
+        STOP,
+    ]
+
+
+def writes() -> list[Step]:
+    """Writes to a new store, with a stored token of the role writer."""
+    writer, reader = {"token": "access/writer.token"}, {"token": "access/reader.token"}
+    batch = {"events": [event("u3", "p8", "cart", 1), event("u3", "p21", "view", 2)], "key": "basket"}
+    metrics = ("events_recorded_total", "events_duplicate_total", "erasures_total", "event_commits_total",
+               "event_store_up", "event_staleness_seconds", "events_queued", "events_behind", "search_overlap")
+    return [
+        serve("models/shop --event-store new.db --tokens access/tokens --overlap 0.95"),
         ask("/openapi.json", read="routes"),
-        ask("/health"),
-        ask("/recommend?user=3"),
-        ask("/recommend?user=3&top=3&allow=1,2,3,4,5,6,7,8,9999"),
-        ask("/recommend?user=3&top=3&exclude=20,34"),
-        ask("/recommend?history=1,2,9999&top=3"),
-        ask("/recommend?user=5000&top=3&fallback=popular"),
-        *(ask(f"/recommend?user=3&top=1&{level}") for level in ("level=strong", "level=bounded=2", "bounded=2")),
-        ask("/recommend", {"user": "3", "top": 3, "exclude": ["20", 24], "level": "eventual"}),
-        ask("/recommend", {"users": ["3", "5000", 4], "top": 2}),
-        ask("/recommend", {"top": 2, "batch": [{"user": "3"}, {"history": ["1", "2"], "top": 1}]}),
-        ask("/similar?item=5&top=3&exclude=32"),
-        ask("/similar", {"items": ["5", "9999"], "top": 2, "allow": ["1", "2", "3"]}),
-        ask("/score?user=3&items=5,9999,6"),
-        ask("/score", {"history": ["1", "2"], "items": ["5", "6"]}),
-        ask("/factors?users=3,5000&items=5"),
-        ask("/recommend", "{", 400),
-        ask("/recommend?user=3", status=403, headers={"Host": "shop.example"}),
-        ask("/recommend?user=5000", status=404),
-        ask("/similar?item=9999", status=404),
-        ask("/absent", status=404),
-        ask("/recommend?user=3", status=405, method="DELETE"),
-        ask("/recommend", status=413, method="POST", headers={"Content-Length": "2000"}),
-        ask("/recommend?user=3&top=51", status=422),
-        ask("/recommend?user=3&no_such_parameter=1", status=422),
-        ask("/metrics", read="metrics"),
+        ask("/interactions", batch, 403, **reader), ask("/users/u3", status=403, method="DELETE", **reader),
+        ask("/interactions", batch, **writer), ask("/interactions", batch, **writer),
+        ask("/interactions", event("u3", "p8", "unlisted", 3), 422, **writer),
+        ask("/interactions?level=eventual", event("guest", "p3", "view", 3), 202, **writer),
+        ask("/recommend?user=u3&top=3&level=strong", **writer),
+        ask("/recommend?user=u0&top=1&max_staleness=100", **reader),
+        ask("/users/u3", method="DELETE", **writer),
+        ask("/recommend?user=u3&level=strong", status=404, **reader),
+        ask("/metrics", read="series", token="access/monitor.token",
+            only=[f"concerto_{name}" for name in metrics]),
         STOP,
     ]
 
 
-def tokens_and_versions() -> list[Step]:
-    reader, operator = {"token": "access/reader.token"}, {"token": "access/operator.token"}
-    history = [{"item": "03 o'clock", "value": 4.5}, {"item": "07 o'clock", "value": 1.0}]
+def filling(name: str, store: str, key: str = "") -> list[Step]:
+    """Fills a store, and writes the model `name`, which has learned a part of it.
+
+    The event of u0 is pruned, those of u1 are learned, and those of u3 and the guest are not. The model has learned
+    the erasure of u4, but neither that of u5 nor that of u6, who has returned.
+    """
+    model, options = f"models/{name}", f"--event-store {store} {key}"
     return [
-        serve("models/versioned --exclude data/named-train.txt --tokens access/tokens --audit-log access/serve.audit"),
-        ask("/health"),
-        ask("/recommend?user=user-919", status=401),
-        ask("/recommend?user=user-919", status=401, token="access/revoked.token"),
-        ask("/recommend?user=user-919&top=3", **reader),
-        ask("/recommend?user=user-919&top=3&at=monday", **operator),
-        ask("/recommend?user=user-919&at=absent", status=404, **reader),
-        ask("/recommend", {"history": history, "top": 3, "level": "at=untagged"}, **reader),
-        ask("/score", {"user": "m\u00fcller, anna", "items": ["03 o'clock"], "level": "at=untagged"}, **reader),
-        ask("/factors", {"users": ["user-919"], "items": ["03 o'clock"], "level": "at=monday"}, **reader),
-        ask("/metrics", status=403, **reader),
-        ask("/metrics", **operator),
+        run(f"{TRAIN} --out {model} --set model.trend=7d --set model.recency=1 {key}"),
+        serve(f"{model} {options}"),
+        ask("/interactions", event("u0", "p3", "view", 0)),
+        run(f"concerto update {model} {options} --out {model}"),
+        run(f"concerto prune {store} {model} --older-than 0 {key}"),
+        ask("/interactions", [event("u1", "p8", "cart", 1, value=2.5), event("u1", "p41", "purchase", 2)]),
+        ask("/users/u4", method="DELETE"),
+        run(f"concerto update {model} {options} --out {model}"),
+        ask("/users/u5", method="DELETE"), ask("/users/u6", method="DELETE"),
+        ask("/interactions", [event("u3", "p8", "purchase", 3, key="order-1"), event("u3", "p21", "view", 4),
+                              event("g\u00e4st", "p3", "cart", 5), event("u6", "p5", "view", 6)],
+            write_token=f"access/{name}.write"),
         STOP,
-        run("concerto audit verify access/serve.audit"),
     ]
 
 
-def encrypted_model() -> list[Step]:
-    return [serve(f"models/encrypted --exclude data/named-train.txt --cache 1MiB {KEY}"),
-            ask("/recommend?user=user-919&top=3"), STOP]
-
-
-def running_job() -> list[Step]:
-    """The workers are paced, so that they mostly sleep. Only the fields of answers are kept, as training goes on."""
-    job = (f"concerto-launch --nproc-per-node 2 --min-ranks 1 --job night -- concerto train runs/explicit.toml "
-           f"{ENDLESS} --set emulation.pace=100 --set output.model=night.model --set output.snapshot_keep=100000 "
-           "--set compute.deterministic=false --set replication.control=manual")
-    changing = ["host", "process", "epoch", "sweep", "changes", "steps", "address", "control_file"]
+def stored_events(name: str, store: str, key: str = "") -> list[Step]:
+    """Uses what `filling` wrote. No user has both learned and new events, because their blend may change."""
+    model, options = f"models/{name}", f"--event-store {store} {key}"
     return [
-        {"start": shlex.split(job), "until": FIRST_SNAPSHOT},
-        run("concerto job list --json", read="json", variable=changing),
-        run("concerto job status night --json", read="json", variable=changing),
-        run("concerto job token night --expires 60"),
-        run("concerto job grant night reader --out reader.access"),
-        run("concerto job access night"),
-        run("concerto job level --access-file reader.access eventual", 2),
-        serve("--access-file reader.access --snapshots new"),
-        ask("/score?user=user-919&items=absent&at=1"),
-        ask("/recommend?user=user-919&top=3", variable=["items", "version", "lag", "age_seconds"]),
+        serve(f"{model} {options}"),
+        ask("/recommend?user=u3&top=3", after=f"access/{name}.write"),
+        ask("/recommend", {"users": ["u1", "g\u00e4st", "u4", "u5", "u6"], "top": 3, "level": "strong"}),
+        ask("/history?user=u6&level=strong"),
+        ask("/interactions", [event("u3", "p8", "purchase", 3, key="order-1"), event("u7", "p8", "view", 7)]),
         STOP,
-        run("concerto job level night bounded --max-lag 1"),
-        run("concerto job rollback night 1"),
-        run("concerto job leave night 1"),
-        STOP,
-        run("concerto job status night", 2),
+        reported(f"{TRAIN} --epochs 1 {options}", ["trained.users", "trained.items", "trained.entries"]),
+        run(f"concerto update {model} {options} --out next --threads 1"), counts("next", key),
+        run(f"concerto prune {store} {model} --older-than 1d --out pruned.csv {key}", read="records",
+            file="pruned.csv"),
     ]
 
 
-def monitoring() -> list[Step]:
-    """The names, types and labels of metrics, and the fields of the JSON log."""
-    of_job = ("info", "epoch", "planned_epochs", "epoch_duration_seconds", "interactions_per_second",
-              "remaining_seconds", "epoch_age_seconds", "loss", "evaluation", "checkpoint_age_seconds", "level_info",
-              "consistency_index", "workers", "changes_total", "slowest_worker")
-    of_worker = ("slowdown", "compute_seconds_total", "waiting_seconds_total", "staleness", "sent_bytes_total",
-                 "resident_memory_bytes", "restarts_total")
-    names = [f"concerto_job_{name}" for name in of_job] + [f"concerto_worker_{name}" for name in of_worker]
-    monitor = {"token": "access/monitor.token"}
-    train = "concerto train runs/explicit.toml --out watched"
-    job = (f"concerto-launch --nproc-per-node 2 --job night --metrics-listen :0 --metrics-tokens access/tokens -- "
-           f"{train} {ENDLESS} --set emulation.pace=100")
+def encrypted_events() -> list[Step]:
+    """Here a command opens the stored file before any server has."""
+    store = "stores/encrypted.db"
     return [
-        {"start": shlex.split(job), "until": FIRST_SNAPSHOT},
-        {"scrape": names, "only": names, **monitor},
-        run("concerto job status night --json", read="json", variable=["progress"],
-            only=[f"progress.{name}" for name in ("epoch", "epochs", "interactions_per_second", "seconds_left")]),
-        STOP,
-        serve("models/seen --tokens access/tokens --cache 1MiB"),
-        ask("/recommend?user=3", status=403, **monitor),
-        ask("/recommend?user=3&top=1", token="access/reader.token"),
-        ask("/metrics", read="series", **monitor),
-        STOP,
-        run(f"{train} --log-format json", read="events", log=True, only=["epoch", "summary"],
-            variable=["time", "message", "seconds", "interactions_per_second", "seconds_left"]),
+        run(f"cp {store} copy.db"),
+        run(f"{TRAIN} --event-store copy.db", 2),
+        run("concerto key new new.key"), run(f"concerto key change copy.db {KEY} --to new.key"),
+        reported(f"{TRAIN} --epochs 1 --event-store copy.db --at-rest-key new.key --out other",
+                 ["trained.entries", "trained.event_positions", "config.data.event_store"])
+        | {"variable": ["event_positions"]},
+        *stored_events("encrypted", store, KEY),
     ]
-
-
-def etcd_users() -> list[Step]:
-    """No etcd is asked: `--apply` stops at the login that exists, after it has printed the commands."""
-    printed = {"read": "words", "only": ["etcdctl", "night-launcher", "night-rank", "night-operator", "night-reader"]}
-    store = ("--rendezvous etcd://localhost:2379 --store-authority absent.pem --store-certificate absent.pem "
-             "--store-key absent.pem --store-credentials absent.login --trusted-fabric")
-    return [run("concerto job init night", **printed), run("touch night-reader.login"),
-            run(f"concerto job init night --apply --out . {store}", 2, **printed)]
 
 
 def scenarios() -> dict[str, list[Step]]:
-    return {"serving": routes(), "serving with tokens": tokens_and_versions(),
-            "serving encrypted": encrypted_model(), "a running job": running_job(), "etcd users": etcd_users(),
-            "monitoring": monitoring()}
+    return {"serving": routes(), "writes": writes(), "event store": stored_events("sqlite", "stores/plain.db"),
+            "encrypted event store": encrypted_events()}
+
+
+def storing() -> list[Step]:
+    """Writes the files that the scenarios work on. A century is the longest life of a token."""
+    return [
+        run("concerto key new access/test.key"),
+        *(run(f"concerto token new access/tokens {role} --role {role} --expires 36525d --out access/{role}.token")
+          for role in ("reader", "writer", "monitor")),
+        *filling("sqlite", "stores/plain.db"), *filling("encrypted", "stores/encrypted.db", KEY),
+    ]

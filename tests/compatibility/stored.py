@@ -6,9 +6,15 @@ import tempfile
 from collections.abc import Iterator
 
 import ratings
+import shop
 
 HERE = pathlib.Path(__file__).resolve().parent
-KINDS = ("models", "prepared", "snapshots", "access", "exports")  # The folders of a release that its programs wrote.
+# The folders of a release that its programs wrote.
+KINDS = ("models", "prepared", "snapshots", "access", "exports", "stores")
+
+
+def of_other_releases(release: pathlib.Path, pattern: str) -> list[pathlib.Path]:
+    return sorted(path for other in release.parent.iterdir() if other != release for path in other.glob(pattern))
 
 
 def copy_files(source: pathlib.Path, target: pathlib.Path) -> None:
@@ -27,6 +33,7 @@ def workspace(release: pathlib.Path | None = None) -> Iterator[pathlib.Path]:
     with tempfile.TemporaryDirectory(prefix="concerto_compatibility_") as name:
         folder = pathlib.Path(name)
         ratings.write(folder / "data")
+        shop.write(folder / "data")
         shutil.copytree(HERE / "runs", folder / "runs")
         if release is not None:
             copy_files(release, folder)
