@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Records the symbols that programs can use through the installed headers of a release. See README.md."""
+"""Records the new symbols that programs can use through the installed headers of a release. See README.md."""
 import argparse
 import json
 import pathlib
@@ -7,7 +7,10 @@ import re
 import subprocess
 from collections.abc import Iterator
 
+import stored
 from answers import Json
+
+PRIVATE_TYPE = "4data4Team"  # No installed header defines this type, so no program can call a function that takes it.
 
 
 def accessible_symbols(node: Json) -> Iterator[str]:
@@ -37,11 +40,13 @@ def main() -> None:
     parser.add_argument("source", type=pathlib.Path, help="its sources")
     parser.add_argument("release", type=pathlib.Path, help="the folder to write, named as the version")
     arguments = parser.parse_args()
-    declared = declared_symbols(arguments.source / "include")
+    declared = {name for name in declared_symbols(arguments.source / "include") if PRIVATE_TYPE not in name}
     for library in ("libconcerto", "libconcerto_cluster"):
         listing = subprocess.check_output(["nm", "--defined-only", arguments.build / f"{library}.a"], text=True)
-        names = sorted(declared.intersection(re.findall(r" T (\S+)", listing)))
-        (arguments.release / f"{library}.symbols").write_text("".join(f"{name}\n" for name in names), encoding="ascii")
+        known = {name for path in stored.of_other_releases(arguments.release, f"{library}.symbols")
+                 for name in path.read_text(encoding="ascii").split()}
+        if names := sorted(declared.intersection(re.findall(r" T (\S+)", listing)) - known):
+            (arguments.release / f"{library}.symbols").write_text("\n".join(names) + "\n", encoding="ascii")
 
 
 if __name__ == "__main__":

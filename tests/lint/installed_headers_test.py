@@ -4,7 +4,7 @@ import unittest
 
 from repository import PlantedTree, repository
 
-RELEASED = "tests/compatibility/releases/0.3.0/headers.txt"
+RELEASED = "tests/compatibility/releases/0.4.0/headers.txt"
 # Headers since that release, each with what programs outside Concerto call in it. Any other header belongs beside its
 # sources, because an installed one can never be removed.
 ADDED = {}
