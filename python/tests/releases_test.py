@@ -3,14 +3,21 @@ import importlib
 import json
 import os
 import pathlib
+import shutil
 
 import numpy as np
 import pytest
-from concerto_mf import Factorization
+from concerto_mf import ConflictError, Factorization
 
 RELEASES = pathlib.Path(os.environ["CONCERTO_RELEASED_MODELS"])
 RECORDED = sorted(folder.parent for folder in RELEASES.glob("*/python"))
-each_release = pytest.mark.parametrize("release", RECORDED, ids=lambda release: release.name)
+
+
+def each_release_with(part):
+    """A recording holds only what was new in its release."""
+    releases = [release for release in RECORDED if (release / part).exists()]
+    assert releases
+    return pytest.mark.parametrize("release", releases, ids=lambda release: release.name)
 
 
 @pytest.fixture
@@ -28,21 +35,21 @@ def test_a_release_is_recorded():
     assert RECORDED
 
 
-@each_release
+@each_release_with("python")
 def test_names_and_arguments_stay(release, compatibility):
     python_answers, _ = compatibility
     names = recorded(release, "names.json")
     assert [problem for path, kept in names.items() for problem in python_answers.broken_name(path, kept)] == []
 
 
-@each_release
+@each_release_with("python")
 def test_pickles_and_npz_files_give_the_same_answers(release, compatibility):
     python_answers, matching = compatibility
     for name, kept in recorded(release, "answers.json").items():
         assert matching.mismatches(kept, python_answers.answers_of_file(release / "python" / name), name) == []
 
 
-@each_release
+@each_release_with("models/versioned")
 def test_opens_versions_and_encrypted_models(release, monkeypatch):
     plain = Factorization.open(release / "models/explicit").item_factors_
     for version, rank in (("", 3), ("@untagged", 4), ("@monday", 2), ("@tuesday", 3), ("@refused", 1)):
@@ -51,6 +58,18 @@ def test_opens_versions_and_encrypted_models(release, monkeypatch):
     # A key file must be private, but Git does not keep modes, so a command prints the key.
     monkeypatch.setenv("CONCERTO_AT_REST_KEY", f"command:echo {(release / 'access/test.key').read_text().strip()}")
     assert np.array_equal(Factorization.open(release / "models/encrypted").item_factors_, plain)
+
+
+@each_release_with("stores/plain.db")
+def test_learns_from_an_event_store_and_notices_another_writer(release, tmp_path):
+    path = shutil.copytree(release / "models/sqlite", tmp_path / "model")
+    store = shutil.copyfile(release / "stores/plain.db", tmp_path / "events.db")
+    model, other = Factorization.open(path), Factorization.open(path)
+    model.partial_fit(event_store=store).save(path)
+    assert model.knows(["g\u00e4st", "u4", "u5", "u6"]).tolist() == [True, False, False, True]
+    with pytest.raises(ConflictError) as raised:
+        other.remove(users="u1").save(path)
+    assert raised.value.reason == "superseded"
 
 
 def test_a_changed_name_or_argument_is_noticed(compatibility):
@@ -65,7 +84,7 @@ def test_a_changed_name_or_argument_is_noticed(compatibility):
     assert python_answers.broken_name("concerto_mf.als:ModelFitError", {"bases": ["KeyError"]})
 
 
-@each_release
+@each_release_with("python/als.npz")
 def test_changed_factors_are_noticed(release, compatibility, tmp_path):
     python_answers, matching = compatibility
     with np.load(release / "python/als.npz") as arrays:

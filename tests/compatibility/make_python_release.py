@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Records the Python package of a release. Run it with a Python that has the release's wheel. See README.md."""
+"""Records what is new in the Python package of a release. Run it with a Python that has its wheel. See README.md."""
 import argparse
 import contextlib
 import json
@@ -7,40 +7,31 @@ import pathlib
 import pickle
 
 import python_answers
+import shop
 from answers import Json
 from concerto_mf import Factorization
-from concerto_mf.als import AlternatingLeastSquares
-from stored import workspace
+from stored import of_other_releases, workspace
 
 PICKLE_PROTOCOL = 4
 
 
-def models() -> dict[str, Json]:
-    """Returns the models to store, by name. Every setting that shapes a result is named."""
-    exact = {"solver.inner": "cholesky", "model.init_stddev": 0.1, "model.regularization_exponent": 1.0}
-    common = {"solver": "als", "rank": 4, "epochs": 6, "seed": 1, "threads": 1, "defaults": "fixed"}
-    explicit = {**common, "regularization": 0.1,
-                "settings": exact | {"model.biases": True, "model.bias_regularization": 0.05}}
-    implicit = Factorization("implicit", **common, regularization=0.005, unobserved_weight=0.2,
-                             settings=exact | {"model.values": "ignore"})
-    als = AlternatingLeastSquares(factors=4, regularization=0.1, alpha=2.0, use_cg=False, iterations=3, num_threads=1,
-                                  random_state=1)
-    als.fit(python_answers.matrix(), show_progress=False)
-    return {"explicit": Factorization("explicit", **explicit).fit(python_answers.interactions(False)),
-            "implicit": implicit.fit(python_answers.interactions(True)),
-            "unfitted": Factorization("explicit", **explicit), "als": als}
+def objects() -> dict[str, Json]:
+    """Returns the objects to pickle, by name. The models are only queried, so their settings need not all be named."""
+    common = {"rank": 4, "epochs": 6, "threads": 1}
+    weights = {"view": 1, "cart": 2, "purchase": 4, "dislike": 0, "search": "skip"}
+    adjusted = Factorization(**common, events=weights, settings={"model.trend": "7d", "model.recency": 1})
+    automatic = Factorization(**common, events=shop.WEIGHTS, auto=True, loss="squared")
+    with workspace() as folder, contextlib.chdir(folder):  # A model stores the paths, which must not be absolute.
+        adjusted.fit("data/shop-train.csv", item_features="data/products.jsonl").partial_fit("data/shop-visits.csv")
+        automatic.fit("data/shop-train.csv", validation="7d")
+    return {"shop-updated": adjusted, "shop-auto": automatic, "metrics": python_answers.shop_metrics(adjusted),
+            "shop-unfitted": Factorization(events=weights, auto=True, device="cuda:1")}
 
 
-def other_kinds_of_models() -> dict[str, Json]:
-    """Returns the models that are only queried, so their settings need not all be named."""
-    rows = python_answers.interactions(False)
-    common = {"rank": 4, "epochs": 6, "threads": 1, "settings": {"output.keep_seen": True, "model.values": "ignore"}}
-    updated = Factorization("implicit", **common).fit(rows).partial_fit([(3, 1, 1.0), (96, 5, 1.0)])
-    with workspace() as folder, contextlib.chdir(folder):  # The model stores the path, which must not be absolute.
-        features = Factorization("implicit", **common).fit(rows, item_features="data/items.csv")
-    return {"softmax": Factorization("implicit", loss="softmax", temperature=0.5, **common).fit(rows),
-            "features": features, "updated": updated,
-            "imported": Factorization.from_factors(updated.user_factors_, updated.item_factors_)}
+def new_names(names: dict[str, Json], folder: pathlib.Path) -> dict[str, Json]:
+    """Leaves out the names that the same folder of another release has with the same parameters."""
+    earlier = [json.loads(path.read_bytes()) for path in of_other_releases(folder.parent, f"{folder.name}/names.json")]
+    return {path: kept for path, kept in names.items() if all(one.get(path) != kept for one in earlier)}
 
 
 def write_object(path: pathlib.Path, members: dict[str, Json]) -> None:
@@ -54,13 +45,11 @@ def main() -> None:
     parser.add_argument("release", type=pathlib.Path, help="the folder to write, named as the version")
     folder = parser.parse_args().release / "python"
     folder.mkdir(parents=True, exist_ok=True)
-    stored = models() | other_kinds_of_models()
-    for name, model in stored.items():
+    for name, model in objects().items():
         (folder / f"{name}.pickle").write_bytes(pickle.dumps(model, PICKLE_PROTOCOL))
-    stored["als"].save(folder / "als.npz")
     files = sorted(path for path in folder.iterdir() if path.suffix != ".json")
     write_object(folder / "answers.json", {path.name: python_answers.answers_of_file(path) for path in files})
-    write_object(folder / "names.json", python_answers.public_names())
+    write_object(folder / "names.json", new_names(python_answers.public_names(), folder))
 
 
 if __name__ == "__main__":

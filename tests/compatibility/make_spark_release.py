@@ -13,8 +13,7 @@ def make(folder: pathlib.Path) -> None:
     import python_answers
     import spark_answers
     from concerto_mf.spark import ALS
-    from make_python_release import write_object
-    from pyspark.ml import Pipeline
+    from make_python_release import new_names, write_object
     from pyspark.sql import SparkSession
 
     shutil.rmtree(folder, ignore_errors=True)
@@ -22,12 +21,11 @@ def make(folder: pathlib.Path) -> None:
     als = ALS(rank=3, maxIter=6, regParam=0.1, seed=1, numUserBlocks=1, numItemBlocks=1, userCol="customer",
               predictionCol="score", coldStartStrategy="drop", settings={"solver.inner": "cholesky"})
     als.save(str(folder / "estimator"))
-    als.fit(spark_answers.frame_of(spark, False)).save(str(folder / "integers"))
-    Pipeline(stages=[als]).fit(spark_answers.frame_of(spark, True)).save(str(folder / "pipeline"))
+    als.fit(spark_answers.frame_of(spark, True)).save(str(folder / "model"))
     for checksum in list(folder.rglob(".*.crc")):  # Hadoop writes these only on a local disk.
         checksum.unlink()
     write_object(folder / "answers.json", spark_answers.answers_of_folder(spark, folder))
-    names = python_answers.public_names(["concerto_mf.spark"])
+    names = new_names(python_answers.public_names(["concerto_mf.spark"]), folder)
     write_object(folder / "names.json", {path: kept for path, kept in names.items() if ":ALSModel." not in path})
     spark.stop()
 

@@ -9,8 +9,9 @@ from typing import Any
 import numpy as np
 import ratings
 import scipy.sparse
+import shop
 from answers import Json
-from concerto_mf import Factorization, als
+from concerto_mf import Factorization, Metrics, als
 
 MODULES = ("concerto_mf", "concerto_mf.factorization", "concerto_mf.als")
 POSITIONAL = ("POSITIONAL_ONLY", "POSITIONAL_OR_KEYWORD")
@@ -126,6 +127,36 @@ def stored_answers(model: Any, has_seen_items: bool) -> Json:
     return found
 
 
+def metrics_answers(metrics: Any) -> Json:
+    users = list(metrics.per_user["user"])
+    return {"values": dict(metrics), "baselines": metrics.baselines, "counts": metrics.counts,
+            "standard_errors": metrics.standard_errors,
+            "per_user": {name: dict(sorted(zip(map(str, users), map(float, column), strict=True))[:4])
+                         for name, column in metrics.per_user.items() if name != "user"}}
+
+
+def shop_metrics(model: Any) -> Any:
+    lists = [(f"u{user}", f"p{item}") for user in range(shop.USERS) for item in range(user % 8, ratings.ITEMS, 8)]
+    return model.evaluate([event[:3] for event in shop.events(held_out=True)], metrics=["ndcg@5"], include_seen=False,
+                          lists=lists, per_user=True)
+
+
+def shop_answers(model: Any) -> Json:
+    """Uses the methods and arguments that release 0.4.0 added."""
+    model.set_catalog({f"p{item}": {"title": f"Tea {item}", "brand": f"b{item % 4}"} for item in range(50)})
+    rules = {"where": {"brand": ["b0", "b1"]}, "cap": {"brand": 2}}
+    found = {
+        "recommend": ranking_of_arrays(model.recommend("u3", 4, overlap=0.95)),
+        "recent": ranking_of_arrays(model.recommend("u3", 4, recent=["p3", "p8"])),
+        "filtered": ranking_of_arrays(model.recommend("u3", 3, **rules)),
+        "similar": ranking(model.similar("p5", 3, **rules)), "titles": model.titles(["p5", "absent"]),
+        "audience": ranking(model.audience("p5", 3)), "evaluate": metrics_answers(shop_metrics(model)),
+    }
+    model.remove(users="u1", items=["p1", "p2"])
+    return found | {"after remove": ranking_of_arrays(model.recommend("u3", 4)),
+                    "sizes": [len(model.user_ids_), len(model.item_ids_)]}
+
+
 def als_answers(model: Any) -> Json:
     clicks = matrix()
     score, contributions, _ = model.explain(3, clicks, 5, N=3)
@@ -151,9 +182,13 @@ def als_answers(model: Any) -> Json:
 def answers_of_file(path: pathlib.Path) -> Json:
     """Loads a pickle or an .npz file, and returns what the model in it answers."""
     model = als.AlternatingLeastSquares.load(path) if path.suffix == ".npz" else pickle.loads(path.read_bytes())
+    if isinstance(model, Metrics):
+        return metrics_answers(model)
     if not isinstance(model, Factorization):
         return als_answers(model)
     found = {"parameters": model.get_params()}
+    if path.stem.startswith("shop"):
+        return found | (shop_answers(model) if hasattr(model, "user_factors_") else {})
     if path.stem in ("softmax", "features", "updated", "imported"):
         return found | stored_answers(model, path.stem != "imported")
     if not hasattr(model, "user_factors_"):

@@ -24,12 +24,16 @@ def model_answers(model: Any, frame: Any) -> Json:
 
 
 def answers_of_folder(spark: Any, folder: pathlib.Path) -> Json:
-    """The pipeline finds the class of its stage by the name that was saved."""
-    (strings,) = PipelineModel.load(str(folder / "pipeline")).stages
-    assert isinstance(strings, ConcertoALSModel)
-    return {
-        "estimator": parameters_of(ALS.load(str(folder / "estimator"))),
-        "integers": model_answers(ALSModel.load(str(folder / "integers")), frame_of(spark, False, 4)),
-        "strings": model_answers(strings, frame_of(spark, True, 4)),
-        "lists": {user: python_answers.ranking(items) for user, items in sorted(recommend(strings, 3).collect())[:3]},
-    }
+    """Loads whatever the release has saved. A pipeline finds the class of its stage by the name that was saved."""
+    found = {"estimator": parameters_of(ALS.load(str(folder / "estimator")))}
+    if (folder / "integers").exists():
+        found["integers"] = model_answers(ALSModel.load(str(folder / "integers")), frame_of(spark, False, 4))
+    if (folder / "model").exists():
+        found["model"] = model_answers(ConcertoALSModel.load(str(folder / "model")), frame_of(spark, True, 4))
+    if (folder / "pipeline").exists():
+        (strings,) = PipelineModel.load(str(folder / "pipeline")).stages
+        assert isinstance(strings, ConcertoALSModel)
+        found["strings"] = model_answers(strings, frame_of(spark, True, 4))
+        found["lists"] = {user: python_answers.ranking(items)
+                          for user, items in sorted(recommend(strings, 3).collect())[:3]}
+    return found
