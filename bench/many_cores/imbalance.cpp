@@ -13,6 +13,7 @@
 #include <vector>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "concerto/compute/backends.hpp"
 #include "concerto/data/dataset.hpp"

@@ -5,6 +5,7 @@
 #include <cstdlib>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 #include <hwy/highway.h>
 
 #include "concerto/base/error.hpp"
@@ -43,10 +44,6 @@ std::string plain_name(std::string_view name) {
 }
 
 void select_from_environment() {
-  if (HWY_STATIC_TARGET == HWY_AVX2 && (hwy::SupportedTargets() & HWY_AVX2) == 0) {
-    throw Error(ErrorCode::kUnsupported,
-                "this build needs a CPU with AVX2; build Concerto on this machine, or with the release preset");
-  }
   constexpr const char* kVariable = "CONCERTO_INSTRUCTION_SET";
   const char* const wanted = std::getenv(kVariable);  // NOLINT(concurrency-mt-unsafe)
   if (wanted == nullptr || *wanted == '\0') return;

@@ -268,7 +268,7 @@ tcp::endpoint endpoint_of(asio::io_context& io, const std::string& address, cons
   const auto found =
       tcp::resolver(io).resolve(host == "localhost" ? "127.0.0.1" : host, port, tcp::resolver::passive, error);
   if (error) throw Error(ErrorCode::kBadInput, "cannot resolve the host name: " + error.message(), option);
-  return found->endpoint();
+  return found.begin()->endpoint();
 }
 
 int select_protocol(SSL* /*connection*/, const unsigned char** selected, unsigned char* length,

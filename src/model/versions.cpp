@@ -7,6 +7,7 @@
 #include <system_error>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"

@@ -6,6 +6,7 @@
 #include <system_error>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "concerto/base/error.hpp"
 #include "concerto/config/condition.hpp"

@@ -10,6 +10,7 @@
 #include <utility>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "concerto/base/error.hpp"
 #include "concerto/comm/roles.hpp"

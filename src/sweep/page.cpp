@@ -37,7 +37,7 @@ Json parse(const std::string& text) {
 }
 
 /// The objects of the list `name` of an object.
-const Json& objects(const Json& parent, const char* name, const std::string& place) {
+const Json& objects(const Json& parent, const char* name, std::string_view place) {
   const auto list = parent.find(name);
   if (list == parent.end() || !list->is_array()) throw corrupt(fmt::format("{}{} is not a list", place, name));
   for (std::size_t k = 0; k < list->size(); ++k) {

@@ -12,6 +12,7 @@
 
 #include <fmt/chrono.h>
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"

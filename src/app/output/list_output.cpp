@@ -11,6 +11,7 @@
 #include <utility>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "concerto/base/delimited.hpp"
 #include "concerto/base/error.hpp"

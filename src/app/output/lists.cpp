@@ -5,6 +5,7 @@
 #include <sstream>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "concerto/base/error.hpp"
 #include "concerto/base/nearest.hpp"

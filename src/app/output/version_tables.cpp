@@ -8,6 +8,7 @@
 #include <vector>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "setup/json_text.hpp"
 #include "setup/memory.hpp"

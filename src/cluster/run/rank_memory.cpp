@@ -187,8 +187,8 @@ std::uint64_t more_on_device(const WorkerMemory& job, const ShardedOptions& layo
   const MemoryShape of_model = trained_shape(own, layout);
   sum += priors_device_bytes(job.options, of_model.users, of_model.items);
   if (layout.only_concludes) {  // Own rows before a step and in 16 bits, and a batch of those of other workers.
-    constexpr std::uint64_t kBatchBytes = std::uint64_t{12} << 20U;
-    if (!descends) return sum + 2 * row * rows / workers + kBatchBytes;
+    constexpr std::uint64_t kOneBatchBytes = std::uint64_t{12} << 20U;
+    if (!descends) return sum + 2 * row * rows / workers + kOneBatchBytes;
     // SGD holds the items of a step before and after it, and one block of users on its way to the host.
     return sum + row * (2 * std::uint64_t{own.items} + job.shape.users / kBlocksPerTable);
   }

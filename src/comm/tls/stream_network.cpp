@@ -179,7 +179,7 @@ std::unique_ptr<Listener> StreamNetwork::listen(const std::string& address,
   auto accepting = std::make_shared<Accepting>(core_, std::move(on_accept));
   try {
     tcp::resolver resolver(core_->io);
-    const tcp::endpoint endpoint = resolver.resolve(place.host, place.port, tcp::resolver::passive)->endpoint();
+    const tcp::endpoint endpoint = resolver.resolve(place.host, place.port, tcp::resolver::passive).begin()->endpoint();
     accepting->acceptor.open(endpoint.protocol());
     accepting->acceptor.set_option(tcp::acceptor::reuse_address(true));
     // "[::]" is every interface, whatever the system's default.

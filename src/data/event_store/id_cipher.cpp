@@ -5,6 +5,7 @@
 #include <vector>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"

@@ -13,6 +13,7 @@
 #include <utility>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "concerto/base/check.hpp"
 #include "concerto/base/checksum.hpp"

@@ -3,6 +3,8 @@
 
 #include <numeric>
 
+#include <fmt/ranges.h>
+
 #include "data/features/cells.hpp"
 #include "data/features/words.hpp"
 #include "data/timeline/timeline.hpp"

@@ -5,6 +5,7 @@
 #include <cmath>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "concerto/base/error.hpp"
 #include "concerto/base/nearest.hpp"
