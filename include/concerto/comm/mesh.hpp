@@ -90,6 +90,9 @@ class Mesh {
   /// A life that was dropped is refused for good; one that comes before it is wanted is kept waiting. From any thread,
   /// also from events; never waits. A mesh of fixed peers does nothing.
   virtual void set_peers(const std::vector<RankLife>& /*peers*/) {}
+  /// Stops looking for peers, and keeps the connections. The store is not used after this returns. Do not call it from
+  /// an event.
+  virtual void release_store() {}
 };
 
 /// Listens and begins to connect; `network` and `store` outlive the mesh. One thread besides the network's. Error{kIo}

@@ -374,6 +374,8 @@ Result<void> MeshTransport::await_all(Deadline deadline, const std::vector<std::
     }
     changed_.wait_until(lock, next);
   }
+  lock.unlock();
+  mesh_->release_store();
   return {};
 }
 

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "concerto/comm/channel.hpp"
+#include "concerto/comm/communicators.hpp"
 #include "concerto/comm/mesh.hpp"
 #include "concerto/comm/store.hpp"
 
@@ -22,7 +23,13 @@ class ChannelTransport : public Transport {
                                                               const MeshOptions& options);
   /// Until there is a connection with every other rank. kTimeout names those that have not come; kUnreachable, within
   /// seconds, the port that cannot be reached and its machine among `hosts`; kAborted at the options' stop.
+  /// After a success, the store is no longer used.
   [[nodiscard]] virtual Result<void> await_all(Deadline deadline, const std::vector<std::string>& hosts) = 0;
 };
+
+/// Returns the transport of make_channel_communicator, once it is connected to all workers.
+[[nodiscard]] Result<std::unique_ptr<Transport>> connect_channels(Network& network, Store& store,
+                                                                  const ChannelOptions& options,
+                                                                  const CommLimits& limits);
 
 }  // namespace concerto

@@ -64,10 +64,14 @@ class MeshState : public std::enable_shared_from_this<MeshState> {
                   options_.store_limit, options_.stop);
     thread_ = start_thread([this] { run(); });
   }
-  void stop() {
+  void release_store() {
     is_stopping_ = true;
     directory_.wake();
     if (thread_.joinable()) thread_.join();
+    directory_.close();
+  }
+  void stop() {
+    release_store();
     gate_.shut();
     listener_.reset();
     cut_links([](const MeshLink& link) { return link.phase == Phase::kGreeting; }, "is no longer expected");
@@ -548,6 +552,7 @@ class NetworkMesh final : public Mesh {
   }
   [[nodiscard]] MeshCounters counters(Rank peer) const override { return state_->counters(peer); }
   void set_peers(const std::vector<RankLife>& peers) override { state_->set_peers(peers); }
+  void release_store() override { state_->release_store(); }
 
  private:
   std::shared_ptr<MeshState> state_;

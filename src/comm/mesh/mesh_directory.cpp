@@ -103,8 +103,7 @@ void MeshDirectory::follow(std::chrono::milliseconds limit, const std::function<
   }
   const auto batch = watch_->next(limit);
   if (!batch) {  // from where it ended nothing is known: the next call reads anew
-    const std::lock_guard lock(mutex_);
-    watch_.reset();
+    close();
     return;
   }
   for (const StoreEvent& event : batch.value().events) {
@@ -113,14 +112,16 @@ void MeshDirectory::follow(std::chrono::milliseconds limit, const std::function<
 }
 
 void MeshDirectory::wake() {
-  std::shared_ptr<StoreWatch> watch;
-  {
-    const std::lock_guard lock(mutex_);
-    is_woken_ = true;
-    watch = watch_;
-  }
+  const std::scoped_lock lock(mutex_);
+  is_woken_ = true;
   woken_.notify_all();
-  if (watch) watch->interrupt();
+  if (watch_) watch_->interrupt();
+}
+
+void MeshDirectory::close() {
+  std::shared_ptr<StoreWatch> watch;  // Ending a watch may wait, so it happens after the lock is released.
+  const std::scoped_lock lock(mutex_);
+  watch.swap(watch_);
 }
 
 }  // namespace concerto

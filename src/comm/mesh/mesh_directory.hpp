@@ -40,6 +40,8 @@ class MeshDirectory {
   void follow(std::chrono::milliseconds limit, const std::function<void(Rank, MeshPlace)>& on_place);
   /// The follow() that waits, or else the one to come, returns soon.
   void wake();
+  /// Ends the watch of the store. No follow() may be running.
+  void close();
 
  private:
   [[nodiscard]] bool open(const std::function<void(Rank, MeshPlace)>& on_place);
