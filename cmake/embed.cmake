@@ -16,6 +16,7 @@ foreach(definition ${FUNCTIONS})
     file(READ "${part}" text)
     string(REPLACE "{{${slot}}}" "${text}" content "${content}")
   endforeach()
+  string(REPLACE "{{chart.min.js}}" "" content "${content}")  # Chart.js is optional.
   if(content MATCHES "[)]embedded\"")
     message(FATAL_ERROR "${file} contains the end of a raw string; choose another delimiter in cmake/embed.cmake")
   endif()

@@ -211,6 +211,8 @@ function tableOfAll(results, looks) {
 function figure({title, about, make, isWide = false}, toDraw) {
   const config = make();
   if (config === null) return null;
+  if (typeof Chart === "undefined")
+    return element("p", {class: "soft small"}, `Not shown: ${title} (Concerto was built without Chart.js).`);
   const canvas = element("canvas", {role: "img", "aria-label": `Chart: ${title}. ${about}`});
   const box = element("div", {class: "canvas"}, canvas);
   if (config.rows !== undefined)
@@ -387,6 +389,7 @@ function show(results) {
         ...results.cases.map((one, index) => caseSection(one, index, looks, within, toDraw)));
   }
   document.getElementById("page").append(...parts.filter((part) => part !== null));
+  if (toDraw.length === 0) return;
   useColors();
   for (const {canvas, make} of toDraw) draw(canvas, make);
   window.matchMedia("(prefers-color-scheme: dark)").addEventListener("change", drawAgain);
