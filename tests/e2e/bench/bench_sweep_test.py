@@ -7,6 +7,7 @@ import signal
 import subprocess
 import unittest
 
+from long_runs import long_only
 from program import PROGRAM, ProgramTest
 
 CONFIG = """
@@ -175,6 +176,7 @@ class BenchSweepTest(ProgramTest):
                       'cluster.collectives = "channel", because other connections bypass it', refused.stderr)
         self.assertFalse((self.scratch / "other").exists())
 
+    @long_only
     def test_a_pace_is_found_for_a_network(self):
         self.make_data()
         # Whether the runs then keep it is the machine's affair.
@@ -185,6 +187,7 @@ class BenchSweepTest(ProgramTest):
         folder = self.scratch / "tiny.bench/runs/paced/pace"
         self.assertEqual(sorted(path.name for path in folder.iterdir()), ["report.json", "run.log"])
 
+    @long_only
     def test_one_level_under_changing_conditions_with_what_it_decided(self):
         self.make_data()
         alone = self.run_well("bench", "sweep.toml", "--level", "auto", "--repeats", "1", "--out", "alone")

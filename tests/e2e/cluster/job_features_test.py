@@ -4,6 +4,7 @@ import unittest
 from catalogs import write_catalog
 from elastic_jobs import ElasticJobsTest
 from launching import PROGRAM
+from long_runs import variants
 
 CONFIG = """
 data = {train = "train.csv", test = "test.csv", item_features = "items.csv", user_features = "users.csv"}
@@ -36,10 +37,10 @@ class JobFeaturesTest(ElasticJobsTest):
         self.assertEqual({int(line.split()[1][1:]) % 12 for line in lines}, {3})
 
     def test_workers_agree_with_one_process(self):
-        for data in (RATINGS, ()):
+        for data in variants((), long=[RATINGS]):
             self.train(0, *data)
             alone = self.final()
-            for layout in (REPLICATED, PARTITIONED, (*PARTITIONED, "solver.inner=cholesky")):
+            for layout in variants(REPLICATED, PARTITIONED, long=[(*PARTITIONED, "solver.inner=cholesky")]):
                 with self.subTest(data=data, layout=layout):
                     self.train(4, *data, *layout)
                     self.assertAlmostEqual(self.final()["loss"] / alone["loss"], 1, delta=0.005)
@@ -59,7 +60,7 @@ class JobFeaturesTest(ElasticJobsTest):
     def test_a_job_survives_a_lost_worker(self):
         self.train(0, "solver.epochs=40")
         loss = self.final()["loss"]
-        for layout, rank in ((REPLICATED, 0), (PARTITIONED, 1)):
+        for layout, rank in variants((PARTITIONED, 1), long=[(REPLICATED, 0)]):
             with self.subTest(layout=layout):
                 job = self.start_job(3, *layout, "solver.epochs=40", "emulation.pace=20", options=["--max-restarts", 1])
                 while job.await_epoch() < 5:

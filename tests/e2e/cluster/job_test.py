@@ -12,6 +12,7 @@ import unittest
 import etcd_process
 from elastic_jobs import ElasticJobsTest
 from launching import PROGRAM, SECONDS, LaunchingTest, children_of, clean_environment
+from long_runs import long_only
 
 PACED = ("emulation.pace=50", "cluster.dead_after_ms=60000")
 MET = "completed the rendezvous"
@@ -189,6 +190,7 @@ class RunningJobTest(ElasticJobsTest):
         self.await_that(lambda: not is_asked(), "its withdrawal")
         self.signal_rank(0, signal.SIGCONT)
 
+    @long_only
     def test_with_etcd_ranks_renew_their_own_and_the_job_is_reached_by_its_name(self):
         if etcd_process.why_not():
             print(etcd_process.why_not(), flush=True)

@@ -12,6 +12,7 @@ import time
 import unittest
 
 from launching import PROGRAM, SECONDS, LaunchingTest, clean_environment
+from long_runs import sized, variants
 
 CONFIG = """
 [data]
@@ -74,7 +75,7 @@ class LevelsTest(LaunchingTest):
         return float(re.search(r"^rmse\s+([0-9.]+)", shown, re.M)[1])
 
     def test_levels_reach_the_error_of_strong(self):
-        for kind in ("als", "subspace", "sgd"):
+        for kind in variants("als", "sgd", long=["subspace"]):
             finished = self.train(2, kind, "strong")
             self.assertEqual(finished.returncode, 0, finished.stderr)
             strong = self.report()["final"]["metrics"]["rmse"]
@@ -126,7 +127,7 @@ class LevelsTest(LaunchingTest):
     def test_consistency_is_sampled_where_it_is_asked_for(self):
         sampled = []
         for options in (("--set", "replication.sample_seconds=0"), ("--set", "replication.sample_seconds=0.001")):
-            finished = self.train(3, "als", "eventual", epochs=400, options=options)
+            finished = self.train(3, "als", "eventual", epochs=sized(60, long=400), options=options)
             self.assertEqual(finished.returncode, 0, finished.stderr)
             replication = self.report()["replication"]
             self.check_promises(replication, 3, "als", "eventual")

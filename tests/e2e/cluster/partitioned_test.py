@@ -6,6 +6,7 @@ import unittest
 
 from elastic_jobs import ElasticJobsTest
 from launching import LAUNCHER, PROGRAM
+from long_runs import long_only
 from training_jobs import CONFIG
 
 PARTITIONED = ("replication.layout=partitioned", "solver.inner=cg", "solver.accelerate=false")
@@ -72,6 +73,7 @@ class PartitionedTest(ElasticJobsTest):
         self.assertIn("was not replaced", self.train(2, *PARTITIONED, "solver.epochs=1", condition, status=3))
         self.assertTrue(self.factors() == before)
 
+    @long_only
     def test_workers_without_the_shared_directories_send_and_receive_their_users(self):
         self.require_mounts()
         self.make_tall_data()
@@ -111,6 +113,7 @@ class PartitionedTest(ElasticJobsTest):
                         1.1 * report["replication"]["predicted_peak_bytes"])
 
     @unittest.skipIf("asan" in str(PROGRAM) or "tsan" in str(PROGRAM), "sanitizers take memory of their own")
+    @long_only
     def test_reading_an_earlier_model_stays_within_the_prediction(self):
         self.make_tall_data()
         self.use_data('train = "text/train.txt", split = {test = 0.1}')

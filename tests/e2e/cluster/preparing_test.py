@@ -7,6 +7,7 @@ import unittest
 
 from elastic_jobs import ElasticJobsTest
 from launching import PROGRAM
+from long_runs import variants
 
 CONFIG = """
 data = {train = "train.csv"}
@@ -56,14 +57,14 @@ class PreparingTest(ElasticJobsTest):
         self.write("test.csv", interactions(3000, 2))
         self.write("validation.csv", interactions(3000, 3))
         (self.scratch / "items.csv").write_text("item,kind\n" + "".join(f"article-{k},k{k % 7}\n" for k in range(900)))
-        for settings in (
-                ["data.split.test=0.1", "data.validation=0.1", "solver.stop_after=1"],
+        for settings in variants(
                 [IMPLICIT, "data.test=test.csv", "data.validation=validation.csv", "data.min_value=3"],
                 [IMPLICIT, "data.split.test=0.2", "data.split.by=last", "data.validation=0.1", "data.min_count=5"],
-                [IMPLICIT, "data.split.test=0.2", "data.split.by=time", "model.half_life=30d"],
-                [IMPLICIT, "model.values=weight", "data.max_value=4", "data.item_features=items.csv",
-                 "data.split.test=0.1", "data.validation=0.1"],
-                [IMPLICIT, "model.auto=true"]):
+                long=[["data.split.test=0.1", "data.validation=0.1", "solver.stop_after=1"],
+                      [IMPLICIT, "data.split.test=0.2", "data.split.by=time", "model.half_life=30d"],
+                      [IMPLICIT, "model.values=weight", "data.max_value=4", "data.item_features=items.csv",
+                       "data.split.test=0.1", "data.validation=0.1"],
+                      [IMPLICIT, "model.auto=true"]]):
             with self.subTest(settings):
                 self.expect_same(*settings)
 

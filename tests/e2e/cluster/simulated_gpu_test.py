@@ -6,6 +6,7 @@ import signal
 import unittest
 
 from launching import children_of
+from long_runs import long_only, sized, variants
 from mock_gpus import (
     EVENTUAL,
     IMPLICIT,
@@ -23,12 +24,13 @@ from mock_gpus import (
 class SimulatedGpuTest(SimulatedJobs):
     def test_exchanges_in_place_give_the_model_of_one_gpu(self):
         self.make_data()
-        for settings in ((), PRECONDITIONED, ("solver.kind=subspace", "solver.slice=6")):
+        for settings in variants(PRECONDITIONED, long=[(), ("solver.kind=subspace", "solver.slice=6")]):
             with self.subTest(settings=settings):
                 expected = self.train(1, *settings)
                 self.assertEqual(self.train(3, *settings, *REPLICATED), expected)
                 self.assertEqual(self.train(2, *settings, *REPLICATED, gpu="late,eager_copies"), expected)
 
+    @long_only
     def test_sweeps_of_several_rounds_give_the_model_of_one_gpu(self):
         self.make_data(users=26000, items=100, entries=30000)
         settings = ("model.rank=4", "solver.epochs=2", "model.biases=true")
@@ -37,8 +39,9 @@ class SimulatedGpuTest(SimulatedJobs):
 
     def test_nccl_gives_the_model_of_gloo_and_the_loss_of_cpus(self):
         self.make_data()
-        for settings in ((*PARTITIONED, "model.biases=true"), (*PARTITIONED, *PRECONDITIONED),
-                         (*SYSTEMS, "model.biases=true"), (*SYSTEMS, *IMPLICIT), SGD):
+        for settings in variants((*PARTITIONED, *PRECONDITIONED), SGD,
+                                 long=[(*PARTITIONED, "model.biases=true"), (*SYSTEMS, "model.biases=true"),
+                                       (*SYSTEMS, *IMPLICIT)]):
             with self.subTest(settings=settings):
                 settings = (*settings, "compute.gather=fp32")
                 factors, loss = self.train(3, *settings)
@@ -49,7 +52,7 @@ class SimulatedGpuTest(SimulatedJobs):
 
     def test_partitioned_items_give_the_loss_of_one_cpu(self):
         self.make_data(users=130, items=260)
-        for settings in (("model.biases=true",), PRECONDITIONED):
+        for settings in variants(PRECONDITIONED, long=[("model.biases=true",)]):
             with self.subTest(settings=settings):
                 loss = self.train(3, *settings, *PARTITIONED, "compute.gather=fp32")[1]
                 self.assertEqual(self.read("report.json")["replication"]["partitioned_side"], "items")
@@ -58,7 +61,8 @@ class SimulatedGpuTest(SimulatedJobs):
     def test_side_features_give_the_loss_of_cpus(self):
         self.make_data()
         features = (*self.make_features(), "compute.gather=fp32", "solver.inner=cholesky")
-        for workers, settings in ((1, ("model.biases=true",)), (2, (*IMPLICIT, *REPLICATED)), (2, PARTITIONED)):
+        for workers, settings in variants((2, (*IMPLICIT, *REPLICATED)),
+                                          long=[(1, ("model.biases=true",)), (2, PARTITIONED)]):
             with self.subTest(settings=settings):
                 on_cpu = self.train(1, *features, *settings, "compute.backend=cpu")[1]
                 self.assertAlmostEqual(self.train(workers, *features, *settings)[1] / on_cpu, 1, delta=1e-3)
@@ -73,6 +77,7 @@ class SimulatedGpuTest(SimulatedJobs):
             errors.append(self.read("report.json")["final"]["metrics"]["rmse"])
         self.assertAlmostEqual(errors[1] / errors[0], 1, delta=0.05)
 
+    @long_only
     def test_early_stopping_and_checkpoints_see_current_factors(self):
         self.make_data()
         settings = ("data.train=text/train.txt", "data.validation=text/test.txt", "solver.stop_after=2",
@@ -88,7 +93,7 @@ class SimulatedGpuTest(SimulatedJobs):
 
     def test_a_checkpoint_that_is_copied_during_the_next_epoch_resumes_exactly(self):
         self.make_data()
-        for workers, settings in ((1, SGD), (1, IMPLICIT), (2, REPLICATED)):
+        for workers, settings in variants((1, IMPLICIT), long=[(1, SGD), (2, REPLICATED)]):
             with self.subTest(workers=workers, settings=settings):
                 settings = (*settings, "solver.epochs=5", f"output.snapshots=snapshots{workers}{len(settings)}",
                             "output.snapshot_every=3")
@@ -112,9 +117,10 @@ class SimulatedGpuTest(SimulatedJobs):
         self.assertEqual(unnoticed, [])
 
     def test_an_epoch_moves_no_factors_to_or_from_the_host(self):
-        self.make_data(users=160000, items=4000, entries=300000)  # The items take 1 MB, and the users 41 MB.
-        for workers, settings in ((1, ()), (3, (*REPLICATED, *IMPLICIT)), (3, (*PARTITIONED, *IMPLICIT)), (3, SYSTEMS),
-                                  (3, ("solver.kind=sgd",))):
+        # The items take 1 MB, and the users 8 MB or 41 MB.
+        self.make_data(users=sized(32000, long=160000), items=4000, entries=sized(60000, long=300000))
+        for workers, settings in variants((3, (*REPLICATED, *IMPLICIT)), (3, (*PARTITIONED, *IMPLICIT)),
+                                          long=[(1, ()), (3, SYSTEMS), (3, ("solver.kind=sgd",))]):
             with self.subTest(workers=workers, settings=settings):
                 counts = self.counts_per_epoch(workers, *settings)
                 self.assertLess(counts["bytes_to_device"] + counts["bytes_to_host"], 50000)
@@ -124,7 +130,7 @@ class SimulatedGpuTest(SimulatedJobs):
 
     def test_a_job_that_is_accepted_fits(self):
         self.make_data(users=160000, items=4000, entries=300000)
-        for settings in (REPLICATED, PARTITIONED, SYSTEMS, ("solver.kind=sgd",), EVENTUAL):
+        for settings in variants(PARTITIONED, long=[REPLICATED, SYSTEMS, ("solver.kind=sgd",), EVENTUAL]):
             with self.subTest(settings=settings):
                 settings = (*settings, "model.rank=64")
                 self.train(2, *settings, gpu="late,no_kernels")
@@ -141,6 +147,7 @@ class SimulatedGpuTest(SimulatedJobs):
         # A few more epochs make up for stale rows.
         self.assertLess(self.train(2, *settings, "solver.epochs=12", "replication.level=bounded")[1], 1.1 * on_cpus)
 
+    @long_only
     def test_the_softmax_loss_only_queues_work_and_fits(self):
         self.make_data(users=160000, items=4000, entries=300000)
         for workers, layout in ((1, ()), (2, PARTITIONED)):
@@ -164,7 +171,7 @@ class SimulatedGpuTest(SimulatedJobs):
 
     def test_survivors_return_to_the_last_complete_epoch(self):
         self.make_data()
-        for settings in (REPLICATED, (*PARTITIONED, *self.make_features()), SGD):
+        for settings in variants(REPLICATED, long=[(*PARTITIONED, *self.make_features()), SGD]):
             with self.subTest(settings=settings):
                 settings = (*settings, "solver.epochs=15")
                 factors, loss = self.train(3, *settings)

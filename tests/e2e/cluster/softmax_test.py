@@ -8,6 +8,7 @@ import unittest
 
 from elastic_jobs import ElasticJobsTest
 from launching import PROGRAM
+from long_runs import long_only, variants
 
 CONFIG = """
 data = {train = "train.txt", test = "test.txt"}
@@ -59,7 +60,7 @@ class SoftmaxTest(ElasticJobsTest):
                 self.assertGreater(self.recall(), 0.95)
 
     def test_a_job_survives_a_lost_worker(self):
-        for settings in (REPLICATED, PARTITIONED, ("replication.level=bounded",)):
+        for settings in variants(PARTITIONED, long=[REPLICATED, ("replication.level=bounded",)]):
             with self.subTest(settings=settings):
                 job = self.start_job(3, *settings, "solver.epochs=30", "emulation.pace=20",
                                      options=["--max-restarts", 1])
@@ -78,6 +79,7 @@ class SoftmaxTest(ElasticJobsTest):
         self.assertIn("so the squared loss is used", self.train(2, "model.loss=auto", "model.balance=10"))
         self.assertIsNone(self.read_json("report.json")["config"]["model"]["balance"])
 
+    @long_only
     def test_workers_wait_for_a_comparison_that_outlasts_the_rendezvous_limit(self):
         limit_seconds = 3
         job = self.start_job(2, "model.loss=auto", "solver.epochs=100", f"cluster.meet_limit_ms={limit_seconds * 1000}",

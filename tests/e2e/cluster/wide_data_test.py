@@ -4,6 +4,7 @@ import unittest
 
 from elastic_jobs import ElasticJobsTest
 from launching import PROGRAM
+from long_runs import long_only, variants
 
 CONFIG = """
 data = {train = "wide/train.txt", test = "wide/test.txt"}
@@ -39,9 +40,10 @@ class WideDataTest(ElasticJobsTest):
 
     def test_the_model_is_that_of_one_process(self):
         (self.scratch / "items.csv").write_text("item,kind\n" + "".join(f"{k},k{k % 7}\n" for k in range(6010)))
-        for settings, tolerance in ((CLICKS, 2e-4), (RATINGS, 2e-4), (["solver.kind=sgd"], 0.05),
-                                    ([*CLICKS, "solver.inner=cholesky", "replication.layout=partitioned"], 2e-4),
-                                    ([*CLICKS, "data.item_features=items.csv"], 2e-3)):
+        for settings, tolerance in variants(
+                (CLICKS, 2e-4), (["solver.kind=sgd"], 0.05),
+                long=[(RATINGS, 2e-4), ([*CLICKS, "solver.inner=cholesky", "replication.layout=partitioned"], 2e-4),
+                      ([*CLICKS, "data.item_features=items.csv"], 2e-3)]):
             with self.subTest(settings):
                 self.train(0, *settings)
                 expected = self.final()
@@ -79,6 +81,7 @@ class WideDataTest(ElasticJobsTest):
         self.assertLess(self.read_json("report.json")["final"]["kept_epoch"], 50)
         self.assertAlmostEqual(self.final()["rmse"], expected["rmse"], delta=3e-4)
 
+    @long_only
     def test_lost_items_are_recomputed(self):
         settings = (*CLICKS, "solver.epochs=40", "evaluate.every=1")
         self.train(0, *settings)

@@ -8,6 +8,7 @@ import sys
 import unittest
 
 from catalogs import group_of, write_catalog
+from long_runs import IS_LONG, variants
 from model_kinds import CLICKS, KINDS, write_dated_clicks
 from program import PROGRAM, SECONDS, SOURCE, ProgramTest
 from serving import Server
@@ -93,11 +94,12 @@ class CombinationsTest(ProgramTest):
                     self.assertEqual(changed != plain[usual], is_used)
 
     def test_every_kind_trains_and_refits_in_every_job(self):
-        for name, kind in KINDS.items():
+        for number, (name, kind) in enumerate(KINDS.items()):
             refit = [*kind, "data.validation=0.1", "solver.refit=true"]
             self.train(*refit)
             alone = self.report()
-            for job, settings in JOBS.items():
+            # In a short run, the kinds take turns among the jobs.
+            for job, settings in JOBS.items() if IS_LONG else [list(JOBS.items())[number % len(JOBS)]]:
                 if job in ("partitioned", "leased") and "solver.kind=subspace" in kind:
                     continue
                 with self.subTest(kind=name, job=job):
@@ -111,8 +113,9 @@ class CombinationsTest(ProgramTest):
 
     @unittest.skipUnless(os.path.isfile(f"{PROGRAM}-emulated"), "this build has no program with the GPU emulator")
     def test_every_kind_stops_early_on_a_simulated_gpu_as_on_a_cpu(self):
-        for name in ("non-negative ALS with features", "iALS++ with features", "ALS with time", "softmax with time",
-                     "ratings with features", "non-negative SGD"):
+        for name in variants("ALS with time",
+                             long=["non-negative ALS with features", "iALS++ with features", "softmax with time",
+                                   "ratings with features", "non-negative SGD"]):
             with self.subTest(name):
                 settings = [*KINDS[name], "data.validation=0.1", "data.split.test=0.1", "solver.stop_after=2",
                             "model.rank=6", "solver.epochs=2"]
@@ -133,7 +136,7 @@ class CombinationsTest(ProgramTest):
 
     def test_synchronous_jobs_converge_in_the_epoch_of_one_process(self):
         weighted = [CLICKS[1], "model.alpha=2"]
-        for kind in (CLICKS, weighted, ["solver.inner=pcg"]):
+        for kind in variants(CLICKS, long=[weighted, ["solver.inner=pcg"]]):
             self.train(*kind, "solver.tolerance=0.01")
             alone = self.report()
             self.assertTrue(alone["final"]["converged"])

@@ -16,6 +16,7 @@ import subprocess
 import sys
 import unittest
 
+from long_runs import long_only
 from ports import reserved_port
 from program import PROGRAM, SECONDS, SOURCE, ProgramTest
 
@@ -134,6 +135,7 @@ class ManualTest(ProgramTest):
     @unittest.skipUnless(
         MOVIELENS.exists(), "SKIPPED: MovieLens 1M is absent, so the tutorial's numbers are not checked"
     )
+    @long_only
     def test_tutorial_on_movielens(self):
         self.follow_tutorial(gzip.decompress(MOVIELENS.read_bytes()).decode(), has_numbers_of)
 

@@ -11,6 +11,7 @@ import sys
 import tempfile
 import unittest
 
+from long_runs import long_only
 from program import PROGRAM, SECONDS, SOURCE, ProgramTest
 
 sys.path.insert(0, str(SOURCE / "bench/end_to_end"))
@@ -74,6 +75,7 @@ class SnapshotDiskTest(ProgramTest):
     def test_a_snapshot_that_cannot_be_read_gives_way(self):
         self.assertIn("cannot read: Input/output error", self.scene.resume(FIRST, f"unreadable 1 {SECOND}").stderr)
 
+    @long_only
     def test_the_script_of_damage(self):
         subprocess.run([sys.executable, SOURCE / "bench/damage", "--tries", "24", "--out", "result.json", "--programs",
                         pathlib.Path(PROGRAM).parent], cwd=self.scratch, check=True, timeout=SECONDS)

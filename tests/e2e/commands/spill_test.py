@@ -9,6 +9,7 @@ import subprocess
 import time
 import unittest
 
+from long_runs import long_only
 from program import PROGRAM, SECONDS, ProgramTest
 
 THROUGH_DISK = "spilled to disk"
@@ -92,6 +93,7 @@ class SpillTest(ProgramTest):
         self.expect_named_limit_holds(r"3\d\d\d")
 
     @unsanitized
+    @long_only
     def test_ids_of_twice_the_limit_that_is_named_stay_within_it(self):
         rows = (f"u{user * 7919:0200},{user % 9},1,1\n" for user in range(400_000))
         self.write("train.csv", self.HEADER + "".join(rows))

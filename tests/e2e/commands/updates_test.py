@@ -15,6 +15,7 @@ import unittest
 
 from catalogs import write_catalog
 from elastic_jobs import fault_library
+from long_runs import long_only
 from program import PROGRAM, SECONDS, ProgramTest
 from serving import Server
 
@@ -300,6 +301,7 @@ class OverlapTest(ModelTest):
         said = [self.call(*self.update_of(user, "versioned", "versioned@first")).stderr for user in "ab"]
         self.assertEqual(["is not the current version" in text for text in said], [False, True])
 
+    @long_only
     def test_a_killed_update_loses_no_other(self):
         if not shutil.which("g++"):
             print("SKIPPED: no g++ for the library that kills at a call")

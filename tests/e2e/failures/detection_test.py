@@ -13,6 +13,7 @@ import unittest
 from elastic_jobs import ElasticJobsTest, Launcher
 from etcd_process import Etcd, base64_of, why_not
 from launching import children_of, clean_environment
+from long_runs import long_only
 from training_jobs import train_command
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "support"))
@@ -54,6 +55,7 @@ class StallTest(ElasticJobsTest):
             job.await_line("training continues with 2 workers")
             job.await_epoch()
 
+    @long_only
     def test_it_is_found_also_when_the_others_wait_for_it_to_connect_anew(self):
         job = self.start_job(3, *self.HANGS, "cluster.stalled_after_ms=8000", options=self.SURVIVING)
         job.await_line("completed the rendezvous")  # A slow build hangs before its first epoch has ended.

@@ -4,6 +4,7 @@ import unittest
 
 from elastic_jobs import ElasticJobsTest
 from launching import PROGRAM
+from long_runs import long_only
 
 CONFIG = """
 data = {train = "large/train.txt", test = "large/test.txt"}
@@ -37,6 +38,7 @@ class LongStepsTest(ElasticJobsTest):
         self.assertAlmostEqual(self.final()["loss"] / expected, 1, delta=1e-3)
         return log
 
+    @long_only
     def test_a_worker_that_dies_while_the_workers_connect_is_replaced(self):
         for call in (3, 4, 5):  # The first two connections go to the store.
             with self.subTest(call):
@@ -74,6 +76,7 @@ class LongStepsTest(ElasticJobsTest):
                    'output.publish_if=["recall@20 >= 0.9999 * previous", "recall@20 <= 1.0001 * previous"]')
         self.assertAlmostEqual(self.final()["metrics"]["recall@20"], sampled["metrics"]["recall@20"], places=5)
 
+    @long_only
     def test_an_equal_model_ties_with_the_previous_one(self):
         for _ in range(2):
             self.train(3, 'output.publish_if=["ndcg@20 >= previous", "ndcg@20 <= previous"]')
@@ -92,6 +95,7 @@ class LongStepsTest(ElasticJobsTest):
                 self.assertAlmostEqual(self.final()["loss"] / expected, 1, delta=tolerance)
         self.call(PROGRAM, "recommend", "out/model", "--users", 1)
 
+    @long_only
     def test_leases_outlast_a_refit_with_other_blocks(self):
         # The validation set takes all interactions of some users. With them, the users have larger chunks.
         lines = (f"u{k % 16390},i{k * k % 499}\n" for k in range(30000))

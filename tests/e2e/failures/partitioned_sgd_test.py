@@ -6,6 +6,7 @@ import unittest
 
 from elastic_jobs import ElasticJobsTest
 from launching import PROGRAM
+from long_runs import long_only
 from training_jobs import CONFIG
 
 SGD = ("solver.kind=sgd", "solver.learning_rate=0.05", "replication.layout=partitioned")
@@ -83,6 +84,7 @@ class TooFewWorkersTest(PartitionedSgdTest):
             pass
         return job
 
+    @long_only
     def test_survivors_wait_for_the_restarted_workers(self):
         job = self.start_tight_job(*BOUNDED)
         for ranks in ((1,), (0, 2)):
@@ -102,6 +104,7 @@ class TooFewWorkersTest(PartitionedSgdTest):
         self.assertEqual(self.read_json("report.json")["membership"]["ranks_lost"], 3)
         self.assertEqual(self.zero_users(rank=512), self.users_without_data)
 
+    @long_only
     def test_without_a_replacement_the_job_saves_its_last_epoch(self):
         job = self.start_tight_job(*BOUNDED)
         self.signal_rank(1)
@@ -110,6 +113,7 @@ class TooFewWorkersTest(PartitionedSgdTest):
         self.assertIn("no other worker has joined", job.await_end(2))
         self.assertTrue(self.read_json("out/model/manifest.json")["trained"]["failed_run"])
 
+    @long_only
     def test_a_worker_may_leave_only_after_another_has_joined(self):
         job = self.start_tight_job(*BOUNDED)
         self.assertIn("would not have enough memory for the model, which needs 3 workers",

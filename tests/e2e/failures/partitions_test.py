@@ -12,6 +12,7 @@ import unittest
 from elastic_jobs import ElasticJobsTest, Launcher
 from etcd_process import why_not as why_no_etcd
 from launching import LAUNCHER, clean_environment
+from long_runs import long_only
 from training_jobs import train_command
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "support"))
@@ -94,6 +95,7 @@ class PartitionsTest(ElasticJobsTest):
         self.expect_one_model(near, lost=[2, 3])
         self.expect_undisturbed_factors()
 
+    @long_only
     def test_a_machine_that_is_not_heard_ends_by_itself(self):
         near, far = self.start_both(1, "replication.level=bounded", "cluster.collectives=channel")
         self.machines.drop_arrivals(0)
@@ -101,6 +103,7 @@ class PartitionsTest(ElasticJobsTest):
         far.await_end(1)
         self.expect_one_model(near, lost=[1])
 
+    @long_only
     def test_a_machine_that_hears_nothing_is_left_behind(self):
         near, far = self.start_both(2, "replication.level=eventual", "replication.replicas=all")
         self.machines.drop_arrivals(1)
@@ -122,6 +125,7 @@ class PartitionsTest(ElasticJobsTest):
         self.cut_between_ranks("30000-30099", "no heartbeat")
         self.expect_undisturbed_factors()
 
+    @long_only
     def test_so_it_does_where_no_port_is_left_for_heartbeats(self):
         self.cut_between_ranks("30000-30003", "alive, but no traffic on its data", "replication.level=bounded",
                                "cluster.dead_after_ms=4000", "cluster.stalled_after_ms=15000")

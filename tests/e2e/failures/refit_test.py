@@ -6,6 +6,7 @@ import unittest
 
 from elastic_jobs import ElasticJobsTest
 from launching import PROGRAM
+from long_runs import long_only
 from spill_test import IS_SANITIZED
 
 REFIT = ("data.train=text/train.txt", "data.test=text/test.txt", "data.validation=0.3", "solver.refit=true")
@@ -41,6 +42,7 @@ class RefitTest(ElasticJobsTest):
         self.lose_workers(*EXACT, "model.warm_start=start")
         self.assert_as_in_one_process(LONG[0], "model.warm_start=start")
 
+    @long_only
     def test_asynchronous_workers_are_lost(self):
         self.lose_workers("solver.inner=cholesky", "replication.level=bounded")
         self.train(0, *REFIT, *EXACT, LONG[0], "output.model=alone", "output.report=alone.json")
@@ -54,6 +56,7 @@ class RefitTest(ElasticJobsTest):
         job.await_epoch()
         self.assertNotIn("refitting", job.stop())
 
+    @long_only
     def test_an_interrupted_refit_replaces_no_model(self):
         self.train(0, "solver.epochs=1")
         before = self.factors()
@@ -63,6 +66,7 @@ class RefitTest(ElasticJobsTest):
         job.await_end(4)
         self.assertTrue(self.factors() == before)
 
+    @long_only
     def test_a_worker_joins_after_the_warm_start_has_been_removed(self):
         self.train(0, "solver.epochs=1", "output.model=start")
         job = self.start_job(2, *REFIT, *LONG, "model.warm_start=start",

@@ -9,6 +9,7 @@ import unittest
 
 from elastic_jobs import ElasticJobsTest, fault_library
 from launching import LAUNCHER, PROGRAM, clean_environment
+from long_runs import long_only
 from training_jobs import train_command
 
 # Refuses RENAME_EXCHANGE as NFS does, and kills the process after the rename with the number KILL_AFTER.
@@ -52,6 +53,7 @@ class StatusesTest(ElasticJobsTest):
         self.assertTrue(self.factors() != self.old)
         self.train(0, "solver.epochs=1")
 
+    @long_only
     def test_a_full_disk_for_any_other_output_is_a_warning(self):
         for ranks in (0, 2):
             for name in ("report.json", "run.html", "snaps"):

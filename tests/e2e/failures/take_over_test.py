@@ -5,6 +5,7 @@ import signal
 import unittest
 
 from elastic_jobs import ElasticJobsTest
+from long_runs import long_only
 
 PACED = "emulation.pace=40"
 BOUNDED = ("replication.level=bounded", "replication.max_lag=1", PACED)
@@ -82,6 +83,7 @@ class TakeOverTest(ElasticJobsTest):
         job.await_line(r"all replicas of (\d+) of the blocks of users were lost: \1 restored .*, 0 recomputed")
         self.finish(job, *SGD)
 
+    @long_only
     def test_a_fifth_rank_takes_its_share_and_no_more(self):
         solver = ("solver.kind=subspace", "solver.slice=3")
         job = self.start_trained(4, *BOUNDED, *solver, "output.versions=versions")

@@ -6,6 +6,7 @@ import unittest
 from elastic_jobs import ElasticJobsTest
 from etcd_process import Etcd, why_not
 from launching import clean_environment
+from long_runs import long_only
 
 EPOCHS = 400
 SETTINGS = (f"solver.epochs={EPOCHS}", "solver.kind=als", "solver.inner=cholesky", "output.snapshots=out/snapshots",
@@ -59,6 +60,7 @@ class DrainTest(ElasticJobsTest):
         self.assertTrue(self.factors() == self.factors("out/alone"))
         return stopped
 
+    @long_only
     def test_with_etcd_each_launcher_is_replaced_in_turn_and_then_all_at_once(self):
         self.use_etcd()
         launchers = self.start_all("emulation.pace=200")
@@ -76,12 +78,14 @@ class DrainTest(ElasticJobsTest):
             self.replace(launchers, node)
         self.assertEqual(self.stop_and_retry(launchers, [0])["membership"]["ranks_left"], 3)
 
+    @long_only
     def test_without_etcd_all_are_stopped_at_once(self):
         self.use_first_launcher()
         launchers = self.start_all("emulation.pace=200")
         launchers[0].await_epoch()
         self.stop_and_retry(launchers, [2, 1, 0])
 
+    @long_only
     def test_a_job_that_needs_the_worker_is_retried(self):
         self.use_first_launcher("--min-ranks", 3)
         launchers = self.start_all("emulation.pace=200")

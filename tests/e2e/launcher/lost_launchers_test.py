@@ -11,6 +11,7 @@ import unittest
 from elastic_jobs import ElasticJobsTest
 from etcd_process import Etcd, base64_of, start_cluster, why_not
 from launching import PROGRAM, children_of, clean_environment
+from long_runs import long_only
 
 PACED = ("emulation.pace=10", "cluster.dead_after_ms=60000")
 
@@ -34,6 +35,7 @@ class LostLaunchersTest(ElasticJobsTest):
         token = self.launch("--new-join-token").stdout.strip()
         return f"127.0.0.1:{holder.getsockname()[1]}", clean_environment(CONCERTO_JOIN_TOKEN=token)
 
+    @long_only
     def test_a_job_that_is_suspended_whole_loses_none(self):
         address, token = self.embedded_store()
         first, second = (self.start_node(node, address, environment=token) for node in (0, 1))
@@ -92,6 +94,7 @@ class LostLaunchersTest(ElasticJobsTest):
         self.assertEqual(self.read_json("report.json")["membership"]["ranks_lost"], 1)
         self.assertEqual(etcd.keys(), [])
 
+    @long_only
     def test_with_etcd_a_successor_keeps_the_audit_log_once_the_frozen_first_launcher_is_gone(self):
         self.require_etcd()
         etcd = Etcd()
@@ -123,6 +126,7 @@ class LostLaunchersTest(ElasticJobsTest):
         self.assertEqual([event for event, by, _ in events if by == "the ranks"],
                          ["founded", "stage", "lost", "stage", "stage"])
 
+    @long_only
     def test_the_leader_of_etcd_and_the_first_launcher_are_killed(self):
         self.require_etcd()
         members = start_cluster(3)

@@ -8,6 +8,8 @@ import subprocess
 import tempfile
 import unittest
 
+from long_runs import long_only
+
 BUILD = pathlib.Path(os.environ["CONCERTO"]).parent.parent
 SOURCE = pathlib.Path(os.environ["CONCERTO_SOURCE"])
 IS_RELEASE = "CMAKE_BUILD_TYPE:STRING=Release" in (BUILD / "CMakeCache.txt").read_text()
@@ -48,6 +50,7 @@ class LibraryTest(unittest.TestCase):
         run("cmake", "--build", self.folder / "build")
         self.check(self.folder / "build/recommend")
 
+    @long_only
     def test_pkg_config(self):
         run("g++", self.folder / "examples/recommend.cpp", "-o", self.folder / "by_pkg_config", *self.flags())
         self.check(self.folder / "by_pkg_config")

@@ -15,6 +15,7 @@ import unittest
 import etcd_process
 from elastic_jobs import ElasticJobsTest
 from launching import PROGRAM
+from long_runs import long_only, variants
 from read_history import Read, judge, read_states
 from serving import Server, meanwhile
 
@@ -103,12 +104,14 @@ class ServeJobTest(ElasticJobsTest):
     def test_reads_keep_their_level_under_bounded(self):
         self.assertLessEqual(max(self.read_amid_a_kill("bounded", *EXACT)["bounded=2"]), 2)
 
+    @long_only
     def test_reads_keep_their_level_under_eventual_sgd(self):
         self.read_amid_a_kill("eventual", "solver.kind=sgd")  # items have many states an epoch
 
     def test_under_collectives_a_version_is_the_model_of_that_epoch(self):
-        for ranks, *settings in ((1, *EXACT), (2, *EXACT), (2, *EXACT, "replication.collective=grams"),
-                                 (2, "solver.kind=sgd", "compute.deterministic=true")):
+        for ranks, *settings in variants((2, *EXACT),
+                                         long=[(1, *EXACT), (2, *EXACT, "replication.collective=grams"),
+                                               (2, "solver.kind=sgd", "compute.deterministic=true")]):
             with self.subTest(settings):
                 job = self.start_job(ranks, PACED, *settings, "output.model=stopped")
                 server = self.serve(job)

@@ -10,6 +10,7 @@ import unittest
 import unittest.mock
 import uuid
 
+from long_runs import variants
 from object_store import restart_with_pyarrow
 from program import HAS_ARROW, ProgramTest
 
@@ -212,7 +213,8 @@ class ParquetTest(ProgramTest):
         commands = {"rating": [("train",), ("train", "--auto"), ("prepare",)], "item": [("train",)],
                     "timestamp": [("train", "--split", 0.1, "--split-by", "time")]}
         writers = {"parquet": self.write_parquet, "csv": self.write_csv, "json": self.write_json}
-        for kind, rows, column, odd in itertools.product(writers, map(interactions, (50, 6000)), commands, range(2)):
+        tables = map(interactions, variants(50, long=[6000]))
+        for kind, rows, column, odd in itertools.product(writers, tables, commands, range(2)):
             for part in range(3):
                 writers[kind](f"{kind}/part-{part}", {name: cells for name, cells in rows.items()
                                                       if part != odd or name != column})

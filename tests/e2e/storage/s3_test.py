@@ -13,6 +13,7 @@ import unittest.mock
 
 from catalogs import write_catalog
 from launching import LAUNCHER, PROGRAM, SECONDS, LaunchingTest, children_of, clean_environment
+from long_runs import long_only
 from model_kinds import KINDS, write_dated_clicks
 from object_store import CREDENTIALS, MINIO, NO_MINIO, PORT, Proxy, minio, restart_with_pyarrow, restart_without_network
 from program import HAS_ARROW
@@ -118,6 +119,7 @@ class S3Test(LaunchingTest):
         self.assertEqual(self.factors("copy"), expected)
         self.assertIn("already exists", self.train("data.csv", f"{self.s3}/tree", status=2).stderr)
 
+    @long_only
     def test_every_kind_of_model_is_trained_and_updated_as_on_a_disk(self):
         write_catalog(self.scratch)
         write_dated_clicks(self.scratch)
@@ -355,6 +357,7 @@ class S3Test(LaunchingTest):
         self.assertEqual(self.objects("model/.claims"), {})
         return any(request.startswith("GET") and ".claims" in request for request in proxy.requests)
 
+    @long_only
     def test_large_models_and_many_parts_take_few_requests(self):
         self.write_data(200_000, 150_000)
         large = ("--set", "model.rank=64", "--set", "solver.epochs=1", "--objective", "implicit")
@@ -372,6 +375,7 @@ class S3Test(LaunchingTest):
         self.assertIn("100 interactions", said)
         self.assertTrue(self.factors(f"{self.s3}/model") == self.local_factors(*large))
 
+    @long_only
     def test_only_a_server_that_needs_the_store_is_unready_without_it(self):
         self.write_data(40_000, 20_000)
         self.train("data.csv", f"{self.s3}/model", "--set", "model.rank=32", "--set", "solver.epochs=1")
