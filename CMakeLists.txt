@@ -1,7 +1,11 @@
 # The build of Concerto: a static library for each layer, the program, and, by option, tests, benchmarks and fuzzers.
 cmake_minimum_required(VERSION 3.25)
+find_program(any_compiler NAMES c++ g++ clang++ NO_CACHE)
+if(NOT any_compiler AND NOT CMAKE_CXX_COMPILER AND NOT CMAKE_TOOLCHAIN_FILE AND NOT DEFINED ENV{CXX})
+  message(FATAL_ERROR "There is no C++ compiler. scripts/install-dependencies installs one, and all other dependencies.")
+endif()
 # The programs, the Debian package and the wheel (see pyproject.toml) all take their version from here.
-project(concerto VERSION 0.4.0 LANGUAGES CXX DESCRIPTION "Matrix factorization for recommender systems")
+project(concerto VERSION 0.5.0 LANGUAGES CXX DESCRIPTION "Matrix factorization for recommender systems")
 
 option(CONCERTO_PROGRAMS "Build the programs concerto and concerto-launch" ${PROJECT_IS_TOP_LEVEL})
 option(CONCERTO_LIBRARY "Build the library for C++ programs" ON)
@@ -14,6 +18,7 @@ option(CONCERTO_BUILD_FUZZERS "Build the libFuzzer harnesses (clang only)" OFF)
 option(CONCERTO_QUICK_BUILD "Optimize only the code that computes, for a shorter build" OFF)
 option(CONCERTO_WARNINGS_AS_ERRORS "Treat compiler warnings as errors" OFF)
 
+set(CONCERTO_GLOO AUTO CACHE STRING "Connect workers through Gloo: ON, OFF, or AUTO (if Gloo is found)")
 set(CONCERTO_CUDA AUTO CACHE STRING "Build the cuda backend: ON, OFF, or AUTO (where there is nvcc)")
 set(CONCERTO_CUDA_ARCHITECTURES "75-real;80-real;90-real;90-virtual" CACHE STRING "GPU architectures to compile for")
 
@@ -26,23 +31,7 @@ if(NOT DEFINED CMAKE_POSITION_INDEPENDENT_CODE)
 endif()
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
 
-find_package(Threads REQUIRED)
-find_package(PkgConfig REQUIRED)
-find_package(fmt REQUIRED)
-find_package(nlohmann_json REQUIRED)
-find_package(ZLIB REQUIRED)
-find_package(BZip2 REQUIRED)
-find_package(LibLZMA REQUIRED)
-find_package(Iconv REQUIRED)
-pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash)
-pkg_check_modules(ZSTD REQUIRED IMPORTED_TARGET libzstd)
-pkg_check_modules(SIMDJSON REQUIRED IMPORTED_TARGET simdjson)
-pkg_check_modules(UTF8PROC REQUIRED IMPORTED_TARGET libutf8proc)
-# Only the headers are needed here, because an event store loads these libraries on demand.
-find_path(SQLITE_HEADERS sqlite3.h REQUIRED)
-find_path(LIBPQ_HEADERS libpq-fe.h PATH_SUFFIXES postgresql pgsql REQUIRED)
-pkg_check_modules(HWY REQUIRED IMPORTED_TARGET libhwy)
-
+include(cmake/dependencies.cmake)
 include(cmake/layers.cmake)
 include(cmake/one_machine.cmake)
 include(cmake/arrow_module.cmake)

@@ -1,6 +1,5 @@
 # Benchmarks in C++; those that drive whole programs are scripts in end_to_end/.
 set(CMAKE_UNITY_BUILD OFF)  # kernels are compiled as their own builds compile them
-find_package(benchmark REQUIRED)
 
 # The kernels are headers compiled for each instruction set, so this program compiles them again, under the same limits.
 add_executable(bench_kernels kernels/kernels_bench.cpp kernels/sgd_bench.cpp kernels/reader_bench.cpp

@@ -24,8 +24,10 @@ elseif(CONCERTO_PYARROW AND NOT CMAKE_CROSSCOMPILING)
     ${CONCERTO_PYARROW}/libarrow.so.* ${CONCERTO_PYARROW}/libarrow_s3.so.* ${CONCERTO_PYARROW}/libparquet.so.*)
   set(arrow_libraries ${bundled})
 endif()
-if(NOT arrow_libraries)
-  set(advice "Parquet and S3 need Apache Arrow; install it, or run scripts/fetch-arrow")
+find_package(CURL QUIET)
+find_package(OpenSSL 3 QUIET)
+if(NOT arrow_libraries OR NOT CURL_FOUND OR NOT OpenSSL_FOUND)
+  set(advice "Parquet and S3 need Apache Arrow, libcurl and OpenSSL; run scripts/install-dependencies")
   if(NOT CONCERTO_ARROW STREQUAL "AUTO")
     message(FATAL_ERROR "${advice}")
   endif()
@@ -38,8 +40,6 @@ add_library(concerto_arrow MODULE ${module_sources} $<TARGET_OBJECTS:concerto_ar
 add_library(concerto_arrow_errors OBJECT src/base/error.cpp)  # The module throws the engine's errors.
 set_target_properties(concerto_arrow_errors PROPERTIES EXPORT_COMPILE_COMMANDS OFF)
 target_link_libraries(concerto_arrow_errors PRIVATE concerto_flags)
-find_package(CURL REQUIRED)
-find_package(OpenSSL 3 REQUIRED)
 # pyarrow's libparquet exports another OpenSSL. Ours must come first, or libcurl would mix the two.
 target_link_libraries(concerto_arrow PRIVATE concerto_flags ${OPENSSL_CRYPTO_LIBRARY} ${arrow_libraries} CURL::libcurl
   OpenSSL::Crypto)

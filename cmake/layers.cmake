@@ -8,9 +8,11 @@ if(CMAKE_UNITY_BUILD AND (CONCERTO_BUILD_TESTS OR CONCERTO_QUICK_BUILD))
   # g++ collects no garbage below 1 GiB, which saves about a tenth of its time and costs about 300 MiB for each process.
   target_compile_options(concerto_flags INTERFACE $<$<COMPILE_LANG_AND_ID:CXX,GNU>:--param=ggc-min-heapsize=1048576>)
 endif()
+# Looking for warnings takes time, so a quick build does it only if they are errors.
+set(looks_for_warnings $<OR:$<BOOL:${CONCERTO_WARNINGS_AS_ERRORS}>,$<NOT:$<BOOL:${CONCERTO_QUICK_BUILD}>>>)
 target_compile_options(concerto_flags INTERFACE
   $<$<COMPILE_LANGUAGE:CXX>:-ffile-prefix-map=${PROJECT_SOURCE_DIR}/=>  # messages of bugs name files of the project
-  $<$<AND:$<COMPILE_LANGUAGE:CXX>,$<NOT:$<BOOL:${CONCERTO_QUICK_BUILD}>>>:-Wall -Wextra -Wpedantic -Wshadow -Wconversion
+  $<$<AND:$<COMPILE_LANGUAGE:CXX>,${looks_for_warnings}>:-Wall -Wextra -Wpedantic -Wshadow -Wconversion
   -Wno-sign-conversion -Wnon-virtual-dtor -Woverloaded-virtual -Wcast-qual>
   # Nothing reads errno after mathematics: square roots may be instructions.
   $<$<COMPILE_LANGUAGE:CXX>:-fno-math-errno>
@@ -48,12 +50,37 @@ list(APPEND sources_compiled_alone src/base/thread_pool.cpp)  # bench_imbalance 
 list(TRANSFORM sources_compiled_alone PREPEND ${PROJECT_SOURCE_DIR}/)
 set_source_files_properties(${sources_compiled_alone} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 
-# Most files need these, and reading them is two thirds of the time that compiling one takes.
+# Most files need these, and reading them is two thirds of the time that compiling one takes. Larger headers,
+# such as that of JSON, do not pay: every unit would instantiate the templates that their inline functions use.
 set(precompiled_headers <algorithm> <array> <atomic> <chrono> <cmath> <condition_variable> <cstdint> <cstring> <deque>
   <filesystem> <fstream> <functional> <limits> <map> <memory> <mutex> <numeric> <optional> <random> <set> <span> <sstream>
-  <stop_token> <string> <string_view> <thread> <utility> <variant> <vector> <fmt/format.h>)
+  <stop_token> <string> <string_view> <thread> <utility> <variant> <vector> <fmt/format.h> <fmt/ranges.h>)
 set(empty_source ${PROJECT_BINARY_DIR}/generated/empty.cpp)  # for targets that only hold a precompiled header
 file(CONFIGURE OUTPUT ${empty_source} CONTENT "")
+
+# With g++, -Og compiles faster than -O0, and about 8 % faster again without these passes.
+set(fewer_passes -fno-tree-fre -fno-tree-ccp -fno-tree-copy-prop -fno-forward-propagate -fno-cprop-registers -fno-dce
+  -fno-lifetime-dse -fno-shrink-wrap -fno-ipa-pure-const -fno-guess-branch-probability -Wno-maybe-uninitialized)
+list(TRANSFORM fewer_passes REPLACE ".+" "$<$<CXX_COMPILER_ID:GNU>:\\0>")
+
+# Compiles a target with the precompiled headers, at the optimization LEVEL or else at that of the build type. Each level
+# has its own copy of the headers, because compilers reject one from another level, or silently change to its level.
+#   concerto_precompile(TARGET [LEVEL])
+function(concerto_precompile target)
+  set(headers concerto_headers${ARGN})
+  set(options ${ARGN})
+  if(ARGN STREQUAL "-Og")
+    list(APPEND options ${fewer_passes})
+  endif()
+  if(NOT TARGET ${headers})
+    add_library(${headers} OBJECT EXCLUDE_FROM_ALL ${empty_source})
+    target_compile_options(${headers} PRIVATE ${options})
+    target_link_libraries(${headers} PRIVATE concerto_flags)
+    target_precompile_headers(${headers} PRIVATE ${precompiled_headers})
+  endif()
+  target_compile_options(${target} PRIVATE ${options})
+  target_precompile_headers(${target} REUSE_FROM ${headers})
+endfunction()
 
 # Sets OUT to the absolute paths of sources. Each PLACE is a source, or a folder that stands for all sources below it.
 #   concerto_sources(OUT PLACE... [EXCEPT PLACE...])
@@ -82,11 +109,9 @@ function(concerto_layer name)
   concerto_sources(sources ${arg_UNPARSED_ARGUMENTS})
   add_library(concerto_${name} STATIC ${sources})
   target_link_libraries(concerto_${name} PUBLIC concerto_flags PRIVATE ${arg_USES})
-  if(name STREQUAL "base")
-    target_precompile_headers(concerto_base PRIVATE ${precompiled_headers})
-  else()
+  concerto_precompile(concerto_${name})
+  if(NOT name STREQUAL "base")
     target_link_libraries(concerto_${name} PRIVATE concerto_base)
-    target_precompile_headers(concerto_${name} REUSE_FROM concerto_base)
   endif()
 endfunction()
 
@@ -100,30 +125,20 @@ endif()
 # Lowers the optimization of libraries that mostly parse, decide and wait. A release build uses RELEASE, or QUICK if
 # CONCERTO_QUICK_BUILD is on; with g++ 12, -O1 compiles in about 65 % of the time of -O3, and -Og in 55 %. The short run
 # under AddressSanitizer does not optimize them at all.
-#   concerto_optimize(NAME... [RELEASE option] QUICK option)
+#   concerto_optimize(NAME... [RELEASE option] [QUICK option])
 function(concerto_optimize)
   cmake_parse_arguments(PARSE_ARGV 0 arg "" "RELEASE;QUICK" "")
   list(TRANSFORM arg_UNPARSED_ARGUMENTS PREPEND concerto_ OUTPUT_VARIABLE targets)
   foreach(target ${targets})
     if(CMAKE_BUILD_TYPE STREQUAL "Release" AND CONCERTO_QUICK_BUILD)
-      target_compile_options(${target} PRIVATE ${arg_QUICK})
+      concerto_precompile(${target} ${arg_QUICK})
     elseif(CMAKE_BUILD_TYPE STREQUAL "Release" AND arg_RELEASE)
-      target_compile_options(${target} PRIVATE ${arg_RELEASE})
+      concerto_precompile(${target} ${arg_RELEASE})
     elseif(is_short_sanitizer_run)
-      target_compile_options(${target} PRIVATE -O0)
-      set_target_properties(${target} PROPERTIES PRECOMPILE_HEADERS_REUSE_FROM concerto_unoptimized_headers)
-      add_dependencies(${target} concerto_unoptimized_headers)
+      concerto_precompile(${target} -O0)
     endif()
   endforeach()
 endfunction()
-
-# A precompiled header fits only code that is optimized as it was.
-if(is_short_sanitizer_run)
-  add_library(concerto_unoptimized_headers OBJECT ${empty_source})
-  target_compile_options(concerto_unoptimized_headers PRIVATE -O0)
-  target_link_libraries(concerto_unoptimized_headers PRIVATE concerto_flags)
-  target_precompile_headers(concerto_unoptimized_headers PRIVATE ${precompiled_headers})
-endif()
 
 # Gives libraries with slow sources smaller unity batches, so that a change to one source recompiles in half a minute.
 #   concerto_small_batches(SIZE NAME...)

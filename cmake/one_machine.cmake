@@ -11,6 +11,12 @@ concerto_layer(model src/model USES concerto_data nlohmann_json::nlohmann_json)
 concerto_layer(kernels_reference kernels/reference USES concerto_model concerto_data)
 concerto_layer(kernels_cpu kernels/cpu USES concerto_model concerto_data PkgConfig::HWY)
 target_include_directories(concerto_kernels_cpu PRIVATE ${PROJECT_SOURCE_DIR}/kernels/cpu)
+if(CMAKE_SYSTEM_PROCESSOR MATCHES "x86_64")  # Each of the many sources would spend a second on the intrinsics.
+  add_library(concerto_kernel_headers OBJECT EXCLUDE_FROM_ALL ${empty_source})
+  target_link_libraries(concerto_kernel_headers PRIVATE concerto_flags)
+  target_precompile_headers(concerto_kernel_headers PRIVATE ${precompiled_headers} <immintrin.h>)
+  target_precompile_headers(concerto_kernels_cpu REUSE_FROM concerto_kernel_headers)
+endif()
 # A source with vector code includes itself once for each instruction set, so it cannot be part of a unity batch.
 get_target_property(cpu_sources concerto_kernels_cpu SOURCES)
 foreach(source ${cpu_sources})
@@ -19,20 +25,19 @@ foreach(source ${cpu_sources})
     set_source_files_properties(${source} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
   endif()
 endforeach()
-# Instruction sets compiled for: AVX-512 (HWY_AVX3), AVX2 and portable code. Left out to bound compile time, by their bits
-# in hwy/detect_targets.h: AVX3_DL (7), SSE4 (11), SSSE3 (12).
-set(disabled_targets 0x1880)
-if(CMAKE_CXX_FLAGS_DEBUG MATCHES "-fsanitize=" AND NOT CONCERTO_LONG_TESTS)
-  set(disabled_targets 0x1980)  # AVX-512 too, a third of the time: the code is the same
+# The instruction sets that the manual names and the tests run. All others that Highway knows are disabled. The portable
+# code is EMU128 or SCALAR, depending on the compiler, and AVX3 is AVX-512.
+set(instruction_sets "HWY_EMU128|HWY_SCALAR|HWY_NEON|HWY_AVX2")
+if(CONCERTO_LONG_TESTS OR NOT CMAKE_CXX_FLAGS_DEBUG MATCHES "-fsanitize=")
+  string(APPEND instruction_sets "|HWY_AVX3")
 endif()
 if(CMAKE_SYSTEM_PROCESSOR MATCHES "aarch64|arm64")
-  set(disabled_targets 0xF000000)  # SVE (24 to 27), whose vectors cannot be elements of arrays. NEON remains.
   # Highway compiles NEON code with this extension, and g++ would leave it out of implicit constructors. The kernels use
   # none of its instructions.
   target_compile_options(concerto_kernels_cpu PRIVATE -march=armv8-a+crypto)
   set_target_properties(concerto_kernels_cpu PROPERTIES DISABLE_PRECOMPILE_HEADERS ON)
 endif()
-target_compile_definitions(concerto_kernels_cpu PRIVATE HWY_DISABLED_TARGETS=${disabled_targets})
+target_compile_definitions(concerto_kernels_cpu PRIVATE "HWY_DISABLED_TARGETS=(~(${instruction_sets}))")
 if(is_short_sanitizer_run)
   # Checks for undefined behavior in every vector operation would double the compile time. Addresses are still checked.
   target_compile_options(concerto_kernels_cpu PRIVATE -fno-sanitize=undefined)
@@ -49,7 +54,8 @@ concerto_layer(tune src/tune USES concerto_settings nlohmann_json::nlohmann_json
 concerto_embed_page(tune page_skeleton.hpp tune::page_skeleton=index.html)
 concerto_layer(library src/library USES concerto_pipeline concerto_recommend concerto_tune concerto_setup)
 concerto_small_batches(6 model)
-concerto_optimize(model setup QUICK -O1)
+concerto_optimize(kernels_reference train)
+concerto_optimize(model pipeline recommend setup QUICK -O1)
 concerto_optimize(library QUICK -Og)
 concerto_optimize(settings tune RELEASE -O1 QUICK -Og)
 
@@ -58,6 +64,5 @@ add_library(concerto_results INTERFACE ${CMAKE_CURRENT_LIST_FILE})
 target_link_libraries(concerto_results INTERFACE concerto_pipeline concerto_recommend)
 add_dependencies(concerto_results concerto_pipeline concerto_recommend)
 
-pkg_check_modules(TOMLPLUSPLUS REQUIRED IMPORTED_TARGET tomlplusplus)
 concerto_layer(config src/config/toml USES concerto_settings concerto_train PkgConfig::TOMLPLUSPLUS)
 concerto_optimize(config RELEASE -O1 QUICK -Og)

@@ -1,11 +1,17 @@
 # The programs concerto and concerto-launch. All but their main functions is in libraries, so that tests can call it.
-find_package(spdlog REQUIRED)
-find_package(CLI11 REQUIRED)
+
+set(spdlog_library spdlog::spdlog)
+if(SKBUILD)  # The compiled spdlog of conda-forge needs a newer libstdc++ than a portable wheel may.
+  set(spdlog_library spdlog::spdlog_header_only)
+endif()
 
 # Ninja starts libraries in about this order, so the slowest come first and the build ends with all cores busy.
 concerto_layer(app src/app EXCEPT src/app/main.cpp USES concerto_serve concerto_library concerto_sweep concerto_doctor
-  concerto_runtime concerto_monitor concerto_http CLI11::CLI11 spdlog::spdlog nlohmann_json::nlohmann_json ZLIB::ZLIB)
-add_executable(concerto src/app/main.cpp)
+  concerto_runtime concerto_monitor concerto_http CLI11::CLI11 ${spdlog_library} nlohmann_json::nlohmann_json ZLIB::ZLIB)
+# The linker keeps the first copy of each inline function, so the most optimized libraries come first.
+set(optimized_objects base kernels_cpu train data serve http recommend model pipeline setup cluster_train replication comm)
+list(TRANSFORM optimized_objects REPLACE ".+" "$<TARGET_OBJECTS:concerto_\\0>")
+add_executable(concerto src/app/main.cpp ${optimized_objects})
 target_link_libraries(concerto PRIVATE concerto_app)
 if(TARGET concerto_arrow)
   add_dependencies(concerto concerto_arrow)
@@ -31,10 +37,6 @@ concerto_embed_page(serve pages.hpp serve::api_description=openapi.json serve::a
 concerto_layer(relay src/sweep/relay USES Threads::Threads)
 concerto_layer(sweep src/sweep EXCEPT src/sweep/relay
   USES concerto_relay concerto_setup concerto_config concerto_comm nlohmann_json::nlohmann_json)
-find_file(CONCERTO_CHART_JS chart.min.js PATHS /usr/share/javascript/chart.js /usr/share/javascript/Chart.js NO_DEFAULT_PATH)
-if(NOT EXISTS "${CONCERTO_CHART_JS}")
-  message(FATAL_ERROR "There is no chart.min.js: install libjs-chart.js, or say where it is by -DCONCERTO_CHART_JS=PATH")
-endif()
 concerto_embed_page(sweep page_skeleton.hpp bench::page_skeleton=index.html)
 
 concerto_small_batches(7 serve)

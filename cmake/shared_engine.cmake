@@ -2,7 +2,7 @@
 # are built in the folder `package`, with the layout that they have in the wheel.
 set(package_folder ${PROJECT_BINARY_DIR}/package)
 
-# The Python module, the launcher and Gloo call into these libraries, so all their code is included and exported.
+# The Python module and the launcher call into these libraries, so all their code is included and exported.
 set(exported_layers app library pipeline recommend setup settings train kernels_cpu model data base
   monitor node replication comm comm_audit comm_embedded comm_etcd comm_gloo comm_tls)
 list(TRANSFORM exported_layers PREPEND concerto_)

@@ -1,10 +1,12 @@
 # The module concerto_mf._engine. scikit-build-core puts it into the wheel, with the shared engine and the programs.
-find_package(Python 3.10 REQUIRED COMPONENTS Interpreter Development.Module)
 find_package(nanobind CONFIG REQUIRED)
 
 file(GLOB engine_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/engine/*.cpp)
 # One binary for all versions of Python: what depends on them is in the package nanobind-backend.
 nanobind_add_module(_engine BACKEND_MODULE nanobind_backend NOMINSIZE NB_SUPPRESS_WARNINGS ${engine_sources})
+if(CONCERTO_QUICK_BUILD)
+  target_compile_options(_engine PRIVATE -Og)
+endif()
 set_target_properties(_engine PROPERTIES BUILD_WITH_INSTALL_RPATH ON INSTALL_RPATH "$ORIGIN/lib")
 set(CONCERTO_BUILT_PACKAGE "" CACHE PATH "The folder `package` of another build, to use instead of compiling the engine")
 if(CONCERTO_BUILT_PACKAGE)

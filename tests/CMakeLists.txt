@@ -1,12 +1,10 @@
 # The test programs and scripts. Unit tests have the path of their source below tests/unit, and each program takes all
 # sources below its folders. schedule.cmake says which tests run when.
-find_package(GTest REQUIRED)
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
 
 # Compiling tests takes longer than running most of them: with a sanitizer twice as long with -O1 as with -O0.
 set(test_options -Wno-conversion ${uncounted_branches})
 if(CMAKE_BUILD_TYPE STREQUAL "Release")
-  list(APPEND test_options -Og -g0 $<$<CXX_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)
+  list(APPEND test_options -Og -g0 ${fewer_passes})
 elseif(CMAKE_CXX_FLAGS_DEBUG MATCHES "-fsanitize=")
   list(APPEND test_options -O0)
 endif()
@@ -75,10 +73,10 @@ set_source_files_properties(${PROJECT_SOURCE_DIR}/kernels/cuda/runtime/transfers
   "-fno-optimize-sibling-calls;-fno-inline-functions" SKIP_PRECOMPILE_HEADERS ON)
 target_compile_options(concerto_kernels_cuda_on_host PRIVATE -Wno-conversion -Wno-unknown-pragmas
   -fno-strict-aliasing)  # as nvcc compiles kernels
-target_precompile_headers(concerto_kernels_cuda_on_host REUSE_FROM concerto_base)
+concerto_precompile(concerto_kernels_cuda_on_host)
 set_target_properties(concerto_kernels_cuda_on_host PROPERTIES UNITY_BUILD OFF)  # as nvcc compiles kernels
 target_link_libraries(concerto_kernels_cuda_on_host PUBLIC concerto_flags PRIVATE concerto_data concerto_model
-  concerto_base fmt::fmt boost_context fake_cudart)
+  concerto_base fmt::fmt ${BOOST_CONTEXT} fake_cudart)
 
 concerto_test(base unit/base)
 concerto_test(data unit/data concerto_data)
@@ -90,9 +88,9 @@ target_link_options(replication_test PRIVATE -Wl,-z,muldefs)  # ThreadSanitizer 
 # The simulation of clusters: nodes as they are, over a replicator in which bugs can be planted.
 concerto_sources(sim_sources tests/sim)
 add_executable(concerto-sim ${sim_sources} ${state_machines})
-target_precompile_headers(concerto-sim REUSE_FROM concerto_base)
+concerto_precompile(concerto-sim -O1)
 target_include_directories(concerto-sim PRIVATE ${CMAKE_CURRENT_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/sim/planted)
-target_compile_options(concerto-sim PRIVATE -Wno-conversion $<$<CONFIG:Release>:-O1 -g0>)
+target_compile_options(concerto-sim PRIVATE -Wno-conversion)
 target_link_libraries(concerto-sim PRIVATE concerto_cluster_train concerto_train concerto_kernels_reference concerto_model concerto_data
   concerto_base fmt::fmt CLI11::CLI11)
 # Two halves, for two cores; with a sanitizer a seed takes twenty times as long. It ends with what it found.
@@ -152,8 +150,9 @@ foreach(name node_test runtime_test)
 endforeach()
 concerto_test(app "unit/app;unit/doctor;unit/pipeline;unit/recommend;unit/setup;unit/sweep;unit/tune;EXCEPT;unit/app/cuda;unit/sweep/relay"
   concerto_app concerto_comm_inproc)
+target_compile_definitions(app_test PRIVATE CONCERTO_HAS_CHART_JS=$<BOOL:${CONCERTO_CHART_JS}>)
 concerto_test(library unit/library concerto_library)
-add_executable(library_front_end support/library_front_end/main.cpp)
+add_executable(library_front_end EXCLUDE_FROM_ALL support/library_front_end/main.cpp)  # for scripts/test-python
 target_compile_options(library_front_end PRIVATE -O0)
 target_link_libraries(library_front_end PRIVATE concerto_flags concerto_library nlohmann_json::nlohmann_json)
 concerto_test(serve "unit/serve;unit/monitor" concerto_monitor concerto_http concerto_node concerto_serve
@@ -243,7 +242,7 @@ foreach(script ${scripts})
   list(APPEND script_tests ${name})
   add_test(NAME ${name} COMMAND Python3::Interpreter ${script})
   set_tests_properties(${name} PROPERTIES LABELS ${label} TIMEOUT 900 ENVIRONMENT
-    "PYTHONPATH=${CMAKE_CURRENT_SOURCE_DIR}/e2e:${CMAKE_CURRENT_SOURCE_DIR}/e2e/commands;CONCERTO=$<TARGET_FILE:concerto>;CONCERTO_EMULATED=$<TARGET_FILE:concerto-emulated>;CONCERTO_LAUNCH=$<TARGET_FILE:concerto-launch>;CONCERTO_SOURCE=${PROJECT_SOURCE_DIR};CONCERTO_TEST_DATA=${PROJECT_SOURCE_DIR}/../shared/data;CONCERTO_FAKE_NCCL=$<TARGET_FILE:fake_nccl>;CONCERTO_FAKE_CUDART=$<TARGET_FILE:fake_cudart>;${sanitizer_settings}")
+    "PYTHONPATH=${CMAKE_CURRENT_SOURCE_DIR}/e2e:${CMAKE_CURRENT_SOURCE_DIR}/e2e/commands;CONCERTO=$<TARGET_FILE:concerto>;CONCERTO_EMULATED=$<TARGET_FILE:concerto-emulated>;CONCERTO_LAUNCH=$<TARGET_FILE:concerto-launch>;CONCERTO_SOURCE=${PROJECT_SOURCE_DIR};CONCERTO_TEST_DATA=${PROJECT_SOURCE_DIR}/../shared/data;CONCERTO_FAKE_NCCL=$<TARGET_FILE:fake_nccl>;CONCERTO_FAKE_CUDART=$<TARGET_FILE:fake_cudart>;CONCERTO_TCP_TRANSPORT=$<IF:$<BOOL:${Gloo_FOUND}>,gloo,channel>;${sanitizer_settings}")
 endforeach()
 
 # Kernels against their budgets of registers: a script that reads what the device compiler said of every object. Where

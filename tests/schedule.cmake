@@ -14,7 +14,7 @@ endfunction()
 # hold workers to limits of a second.
 set(emulation conformance_cuda_on_host conformance_cuda_on_host_more kernels_cuda_solvers)
 set_tests_properties(${emulation} conformance sim sim_more cluster_async cluster_sync configs_test container_test
-  joining_test outages_test simulated_gpu_test gpu_defaults_test PROPERTIES PROCESSORS 2)
+  firewall_test joining_test outages_test simulated_gpu_test gpu_defaults_test PROPERTIES PROCESSORS 2)
 # A new build knows no times. This order alternates between tests that compute and tests that wait, so that the
 # processors stay busy, and it leaves the short tests for the end.
 set(cost 1000)
@@ -60,23 +60,29 @@ if(CONCERTO_LONG_TESTS)
   return()
 endif()
 
-# The rest of this file leaves out what a merge need not wait for. First: more orders of threads, groups of eight
-# workers, a second thousand seeds, a minute of kills, the files in configs/, and the benchmark scripts.
-set_property(TEST conformance conformance_cuda_on_host conformance_cuda_on_host_more APPEND PROPERTY ENVIRONMENT
-  CONCERTO_SHORT_TESTS=1)
+# The rest of this file leaves out what a merge need not wait for. First: more orders of threads, larger groups of
+# workers, a second thousand seeds, a minute of kills, the files in configs/, the benchmark scripts, and what the scripts
+# mark with the help of e2e/long_runs.py.
+set_property(TEST conformance conformance_cuda_on_host conformance_cuda_on_host_more ${script_tests} APPEND PROPERTY
+  ENVIRONMENT CONCERTO_SHORT_TESTS=1)
 set_property(TEST write_history_test APPEND PROPERTY ENVIRONMENT CONCERTO_KILLS=12)
-concerto_cases(conformance_communicator SKIP Groups/*8)
+concerto_cases(conformance_communicator SKIP Groups/*8 Groups/*4)
+concerto_cases(data SKIP SpillTest.GivesTheSameBytesUnderAllSettings SpillTest.MatchesTheIdsOfATestFileOfAnyKind)
+concerto_cases(cluster_sync SKIP *PartitionedUsersAreSolvedAgainFromTheLastCompleteItems)
 set_tests_properties(bench_test configs_test gpu_check_test sim_more stress_test PROPERTIES DISABLED ON)
 
 if(NOT CMAKE_BUILD_TYPE STREQUAL "Debug")
-  # The simulated GPU runs each operation on one explicit and one implicit objective, one in each precision. The cases
-  # that train for many epochs or at the largest ranks are left out.
+  # The kernels run each operation on one explicit and two implicit objectives. The simulated GPU takes one of each kind,
+  # one in each precision. The cases that train for many epochs or at the largest ranks are left out.
+  set(other_objectives *Nu0 *Nu05 *ExplicitNu1 *AlphaOnePlus *AlphaProductNu1 *UnobservedIgnored *UnobservedWeights)
+  concerto_cases(conformance SKIP ${other_objectives} *AlsLargeRank.Cholesky* *LargeRank*Unobserved)
   concerto_cases(conformance_cuda_on_host conformance_cuda_on_host_more
-    SKIP *Nu0 *Nu05 *ExplicitNu1 *AlphaOnePlus *AlphaProductNu1 *Unobserved *UnobservedIgnored *UnobservedWeights
-    *Fp32AlphaProduct *Bf16BiasedNu1 *AlsLargeRank* *RanksOfManyTiles*AlphaProduct *TheLossNeverRises* *FullRuns*)
+    SKIP ${other_objectives} *Unobserved *Fp32AlphaProduct *Bf16BiasedNu1 *LargeRank* *RanksOfManyTiles*AlphaProduct
+    *TheLossNeverRises* *FullRuns* *FoldingInATrainingUser* *Sgd.ManyBlocks* *TopK.ManyQueries*)
   concerto_cases(kernels_cuda_solvers RUN ${solver_cases}
     SKIP *CudaAlsLargest* *CudaAlsLarge.*Nu0* *CudaAlsLarge.*/Explicit* *CudaAlsLarge.*/Unobserved* *CudaAlsLarge.*/AlphaOnePlus
-    *CudaAlsLarge.*/AlphaProductNu1 *TrainOnCuda*Fp32 *DefaultModeReachesTheQuality*)
+    *CudaAlsLarge.*/AlphaProductNu1 *TrainOnCuda*Fp32 *DefaultModeReachesTheQuality* *HoweverLateItsStreamsAre
+    SgdOnCuda.ReachesTheErrorOfTheReference *InEveryOrderOfThreads)
   return()
 endif()
 
@@ -97,11 +103,11 @@ set_tests_properties(${emulation} PROPERTIES DISABLED ON)
 # messages, and ten scripts. Those cover bad input, the commands, the launcher, and jobs at each consistency level.
 if(is_short_sanitizer_run)
   concerto_leave_out(app cluster_control cluster_sync compatibility_headers conformance_channel conformance_communicator
-    conformance_store kernels_cpu launcher train)
-  concerto_cases(model SKIP *EveryFlippedBit* Stores/RemoteWriters.*/1 Stores/RemoteWriters.*/2)
-  concerto_cases(data SKIP Grouping.InPlace* SpillTest.GivesTheSameBytesUnderAllSettings)
+    conformance_store comm_nccl kernels_cpu launcher library relay train)
+  concerto_cases(model SKIP *EveryFlippedBit* *RemoteWriters*)
+  concerto_cases(data SKIP Grouping.InPlace* SpillTest.GivesTheSameBytes* SpillTest.MatchesTheIds*)
   list(REMOVE_ITEM script_tests bad_input_test hot_rows_test ids_test launcher_test lists_test pipeline_test rebuilding_test
     sentinel_test spreadsheet_test values_test versions_test)
-  set_target_properties(concerto-sim PROPERTIES EXCLUDE_FROM_ALL ON)
+  set_target_properties(concerto-sim relay PROPERTIES EXCLUDE_FROM_ALL ON)
   set_tests_properties(${script_tests} ${scenario_tests} ptxas_budget_test sim PROPERTIES DISABLED ON)
 endif()

@@ -89,7 +89,7 @@ std::string rank_name(Rank rank, const std::vector<std::string>& hosts) {
 
 Failure not_connected(Rank caller, Rank listener, const std::vector<std::string>& hosts, const std::string& address,
                       const std::string& why) {
-  const std::string refused = std::make_error_code(std::errc::connection_refused).message();  // Gloo gives no errno.
+  const std::string refused = std::make_error_code(std::errc::connection_refused).message();
   return {FailureKind::kUnreachable,
           fmt::format("{} could not connect to {} at {}: {}{}", rank_name(caller, hosts), rank_name(listener, hosts),
                       address, why, why.ends_with(refused) ? " (the worker may have exited)" : "")};

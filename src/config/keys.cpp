@@ -435,7 +435,7 @@ const std::vector<KeyRule>& rules() {
        "The transport between workers: \"gloo\" uses TCP, \"channel\" uses TLS, and \"nccl\" needs a GPU for each "
        "worker (not yet run on a GPU). \"auto\" chooses \"channel\" if links between machines must be encrypted. "
        "Otherwise it chooses \"nccl\" if each worker has its own GPU and NCCL is found, and \"gloo\" in all other "
-       "cases."},
+       "cases. If a worker was built without Gloo, unencrypted channels take its place."},
       {"cluster.network_interface", TextKey{at<&Config::cluster, &ClusterConfig::network_interface>},
        "The network interface for Gloo and TLS channels, such as \"eth0\". The default is the one that the host name "
        "resolves to, or loopback on a single machine. NCCL chooses its own interface, unless NCCL_SOCKET_IFNAME is "

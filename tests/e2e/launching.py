@@ -12,6 +12,7 @@ import unittest
 LAUNCHER = os.environ["CONCERTO_LAUNCH"]
 PROGRAM = os.environ["CONCERTO"]
 SOURCE = pathlib.Path(os.environ["CONCERTO_SOURCE"])
+GLOO = os.environ.get("CONCERTO_TCP_TRANSPORT", "gloo")  # What a job reports; "channel" in a build without Gloo.
 TIMEOUT_FACTOR = int(os.environ.get("CONCERTO_TIMEOUT_FACTOR", "1"))
 SECONDS = 120 * TIMEOUT_FACTOR
 

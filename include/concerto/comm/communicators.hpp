@@ -46,7 +46,7 @@ struct GlooOptions {
   std::string address;
   /// Below which the group's ranks meet in the store: another one for each membership epoch, used once.
   std::string prefix = "collectives/0";
-  std::optional<PortRange> ports{};  ///< of which two are taken while ranks connect; nothing: any
+  std::optional<PortRange> ports{};  ///< of which a worker takes one; nothing: any
   std::vector<std::string> hosts{};  ///< names of machines by rank of the run, for messages; may be empty
   Formation formation{};
 };
@@ -55,11 +55,16 @@ struct GlooOptions {
 /// address that is not this machine's. Blocks as long as the resolver does.
 [[nodiscard]] std::string gloo_address(const GlooOptions& options);
 
+/// Returns whether this build includes Gloo.
+[[nodiscard]] bool has_gloo() noexcept;
+
 /// Connects rank `rank` of `size` with all others over TCP; blocks until all have come, at most for limits.connect.
 /// Nothing is encrypted and nobody is asked who they are: for networks that are trusted. kTimeout naming the ranks that
 /// did not come; kUnreachable, within seconds and naming the port; kConflict where the rank is taken; what the store
 /// answers. Error{kBadInput} for an interface or address that is not this machine's. Two connections a peer; at most
 /// six threads, one more for each direction of each peer that is sent to or received from.
+///
+/// If any worker was built without Gloo, all use unencrypted channels instead, and the name is "channel".
 [[nodiscard]] Result<std::unique_ptr<Communicator>> make_gloo_communicator(Store& store, Rank rank, Rank size,
                                                                            const GlooOptions& options,
                                                                            const CommLimits& limits);

@@ -63,7 +63,7 @@ CommLimits comm_limits(const ClusterConfig& cluster, bool is_first) {
 }  // namespace
 
 std::uint32_t ports_of_rank(const Config& config) {
-  return (config.cluster.collectives == "channel" ? 1U : 2U) + (config.replication.is_asynchronous() ? 1U : 0U);
+  return config.replication.is_asynchronous() ? 2U : 1U;
 }
 
 std::string firewall_remedy(const ClusterConfig& cluster, const RankLinks& links) {
@@ -134,9 +134,12 @@ RankConnections::RankConnections(const Group& group, const Roster& roster, const
   plan.limits.last_progress = [&group] { return group.last_progress(); };
   if (plan.links.collectives == "channel") network_ = std::make_unique<AbandonableNetwork>(group.make_network(), stop);
   connect(setup.job, setup.meeting_place.store(), setup.config.cluster, plan);
+  if (!has_gloo() && plan.links.collectives != "channel" && plan.size > 1) {
+    setup.log.info("this build has no Gloo, so the workers use unencrypted channels in its place");
+  }
   if (!nccl_failure_.empty() && plan.place == 0) {
     setup.log.warn(
-        fmt::format("NCCL could not connect the workers, so they use Gloo, which is slower: {}; set "
+        fmt::format("NCCL could not connect the workers, so they use TCP, which is slower: {}; set "
                     "NCCL_DEBUG=INFO for details",
                     nccl_failure_));
   }

@@ -86,8 +86,8 @@ void RankedTraining::gather_facts(const Roster& roster, Communicator& communicat
 
 /// The communicator of GPUs passes host memory on to Gloo.
 std::string RankedTraining::transport_name(Communicator& communicator) const {
-  return std::string(origin_.has_left_gpu && device_collectives(communicator) != nullptr ? "gloo"
-                                                                                         : communicator.name());
+  const DeviceCollectives* devices = origin_.has_left_gpu ? device_collectives(communicator) : nullptr;
+  return std::string(devices != nullptr ? devices->host_transport() : communicator.name());
 }
 
 void RankedTraining::measure_critical_path(RankSteps& steps) {

@@ -198,7 +198,7 @@ void RankedTraining::run(const TrainObserver& shown, const Publish& publish) {
     log_.info(fmt::format("rank {} of {} completed the rendezvous; communicating over {}", job_.rank, founders_,
                           describe_transport(links, facts_.collectives, is_asynchronous())));
     if (job_.rank == 0 && founders_ > 1 && links.are_all_on_gpus && !links.why_not_nccl.empty() && !is_asynchronous())
-      log_.warn("the GPUs exchange their factors through Gloo and host memory, which is much slower than NCCL: " +
+      log_.warn("the GPUs exchange their factors through TCP and host memory, which is much slower than NCCL: " +
                 links.why_not_nccl);
   }
   bool has_nccl = facts_.collectives == "nccl";

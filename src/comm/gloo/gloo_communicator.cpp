@@ -3,6 +3,7 @@
 #include <chrono>
 #include <memory>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -15,11 +16,15 @@
 #include "comm/collectives/scheduled_communicator.hpp"
 #include "comm/gloo/gloo_transport.hpp"
 #include "comm/gloo/introductions.hpp"
+#include "comm/gloo/plain_channels.hpp"
 #include "comm/rendezvous.hpp"
 #include "comm/threads.hpp"
 
 namespace concerto {
 namespace {
+
+/// A worker that was built without Gloo appends this to the address that it announces.
+constexpr std::string_view kWithoutGloo = " without Gloo";
 
 /// Where each rank is called, once all have said it as "SIZE HOST:PORT".
 Result<std::vector<std::string>> trade_addresses(Store& store, Rank rank, Rank size, const GlooOptions& options,
@@ -40,7 +45,16 @@ Result<std::vector<std::string>> trade_addresses(Store& store, Rank rank, Rank s
   return all;
 }
 
-/// All ranks go through their peers in ascending order, which takes twice as many turns as there are ranks.
+/// Waits until both ends have reached this connection. The bytes that follow belong to Gloo.
+Result<void> greet(const Socket& connection, Deadline deadline, const std::stop_token& stop) {
+  if (Result<void> said = connection.write("+"); !said) return said;
+  const Result<std::string> heard = connection.read(1, deadline, stop);
+  if (!heard) return heard.failure();
+  return {};
+}
+
+/// All ranks go through their peers in ascending order, which takes twice as many turns as there are ranks. Returns
+/// null to all workers if one of them has no Gloo.
 Result<std::unique_ptr<Transport>> connect_all(Store& store, Rank rank, Rank size, std::uint64_t group,
                                                const GlooOptions& options, const CommLimits& limits) {
   const Formation& formation = options.formation;
@@ -48,26 +62,34 @@ Result<std::unique_ptr<Transport>> connect_all(Store& store, Rank rank, Rank siz
   const auto reach_limit = std::min(limits.connect, limits.reach);
   const std::string address = gloo_address(options);
   const ReservedPort own_port(address, options.ports);
-  const ReservedPort gloo_port(address, options.ports);
-  auto transport = GlooTransport::open(rank, size, address, gloo_port.number(), reach_limit);
   Introductions introductions(host_and_port(address, own_port.number()), group, rank, formation.stop);
-  const auto addresses = trade_addresses(store, rank, size, options, introductions.address(), deadline);
+  const std::string mine = fmt::format("{}{}", introductions.address(), has_gloo() ? "" : kWithoutGloo);
+  const auto addresses = trade_addresses(store, rank, size, options, mine, deadline);
   if (!addresses) return addresses.failure();
+  if (std::ranges::any_of(addresses.value(), [](const std::string& one) { return one.ends_with(kWithoutGloo); })) {
+    return std::unique_ptr<Transport>();
+  }
+  auto transport = GlooTransport::open(rank, size);
   deadline = std::min(deadline, std::chrono::steady_clock::now() + limits.connect);
   const PipeSignalBlock block;
   for (Rank peer = 0; peer < size; ++peer) {
     if (peer == rank) continue;
     const Rank lower = std::min(peer, rank);
     const std::string& place = addresses.value()[lower];
-    const Result<Socket> introduced = peer < rank
-                                          ? introductions.call(place, std::chrono::steady_clock::now() + reach_limit)
-                                          : introductions.await(peer, deadline);
-    if (!introduced) {
-      return not_connected(formation.rank_at(std::max(peer, rank)), formation.rank_at(lower), options.hosts, place,
-                           introduced.failure().message);
-    }
-    if (const auto made = transport->connect(peer, introduced.value(), options, deadline); !made) {
-      return made.failure();
+    for (std::uint8_t way = 0; way < GlooTransport::kWays; ++way) {
+      Result<Socket> connection = peer < rank
+                                      ? introductions.call(place, way, std::chrono::steady_clock::now() + reach_limit)
+                                      : introductions.await(peer, way, deadline);
+      if (!connection) {
+        return not_connected(formation.rank_at(std::max(peer, rank)), formation.rank_at(lower), options.hosts, place,
+                             connection.failure().message);
+      }
+      Result<void> made = greet(connection.value(), deadline, formation.stop);
+      if (made) made = transport->adopt(peer, way, std::move(connection).value());
+      if (made) continue;
+      const std::string name = rank_name(formation.rank_at(peer), options.hosts);
+      return Failure{.kind = made.failure().kind,
+                     .message = fmt::format("cannot connect to {}: {}", name, made.failure().message)};
     }
   }
   return std::unique_ptr<Transport>(std::move(transport));
@@ -80,13 +102,18 @@ Result<std::unique_ptr<Communicator>> make_gloo_communicator(Store& store, Rank 
   CONCERTO_CHECK(rank < size, "a rank outside its group");
   const std::uint64_t group = checksum(std::as_bytes(std::span(options.prefix)));
   std::unique_ptr<Transport> transport = no_transport();
+  bool uses_gloo = has_gloo();
   if (size > 1) {
     auto connected = connect_all(store, rank, size, group, options, limits);
+    if (connected && !connected.value()) {
+      uses_gloo = false;
+      connected = connect_plain_channels(store, rank, size, options, limits);
+    }
     if (!connected) return options.formation.stop.stop_requested() ? called_off() : connected.failure();
     transport = std::move(connected).value();
   }
   return std::unique_ptr<Communicator>(std::make_unique<ScheduledCommunicator>(
-      "gloo", rank, size, group, std::move(transport), limits, options.formation));
+      uses_gloo ? "gloo" : "channel", rank, size, group, std::move(transport), limits, options.formation));
 }
 
 }  // namespace concerto

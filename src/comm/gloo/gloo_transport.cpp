@@ -8,8 +8,8 @@
 // - A wait that runs into its own time limit ends every connection and wakes waits for other reasons too. Waits here
 //   have none: the communicator's deadlines interrupt them.
 // - Destroying a buffer waits until its memory is not touched any more; closing connections does not.
-// - Its wait for an incoming connection cannot be interrupted, so the listening end enters that wait only after the
-//   caller has reported that it is connected.
+// - Its ways of connecting differ between revisions. None accepts a port or can be interrupted, and some abort the
+//   process if the peer dies meanwhile. Concerto therefore opens the connections itself and hands them to Gloo.
 // - A message that is larger than its place ends the process. Headers are compared before places are made.
 // - A message goes when its receiver has told of a place for it, and that notice waits in line behind what the receiver
 //   itself sends on the same connection: two ranks that give each other much would take turns. Each pair of ranks
@@ -21,42 +21,30 @@
 #include <algorithm>
 #include <array>
 #include <cstdint>
-#include <cstring>
 #include <deque>
 #include <limits>
 #include <mutex>
-#include <stop_token>
 #include <string_view>
 #include <utility>
 
-#include <fmt/format.h>
-#include <gloo/transport/address.h>
 #include <gloo/transport/context.h>
-#include <gloo/transport/pair.h>
 #include <gloo/transport/tcp/address.h>
 #include <gloo/transport/tcp/device.h>
 #include <gloo/transport/tcp/loop.h>
-#include <netinet/in.h>
+#include <gloo/transport/tcp/pair.h>
 #include <sys/epoll.h>
 #include <sys/timerfd.h>
 #include <unistd.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/ports.hpp"
+#include "concerto/comm/communicators.hpp"
 
 #include "comm/threads.hpp"
-
-// Replaces the function in Gloo's shared library, which throws on Gloo's own thread, and so aborts the process, if the
-// peer has already reset the connection. Gloo needs the address only for messages, and its next read reports the loss.
-[[gnu::weak]] gloo::transport::tcp::Address gloo::transport::tcp::Address::fromPeerName(int fd) {
-  concerto::SocketAddress peer;
-  (void)::getpeername(fd, reinterpret_cast<sockaddr*>(&peer.storage), &peer.size);
-  return Address(peer.storage);
-}
 
 namespace concerto {
 namespace {
 
+namespace tcp = gloo::transport::tcp;
 using Buffer = gloo::transport::UnboundBuffer;
 
 /// A slot on which nothing is ever sent.
@@ -84,7 +72,7 @@ std::unique_ptr<Buffer> listening_buffer(gloo::transport::Context& context, int 
 /// The connections of a pair of ranks, as contexts.
 constexpr std::size_t kUp = 0;    ///< payload from the lower rank to the higher
 constexpr std::size_t kDown = 1;  ///< payload from the higher rank to the lower
-constexpr std::size_t kWays = 2;
+constexpr std::size_t kWays = GlooTransport::kWays;
 using Contexts = std::array<std::shared_ptr<gloo::transport::Context>, kWays>;
 
 /// On which connection a message goes that is sent from `from` to `to`.
@@ -168,39 +156,22 @@ class GlooLink final : public Link {
   std::string loss_;
 };
 
-/// Pairs listen at the address of their device. While the device is made that must have no port, or Gloo finds no
-/// interface for it: so its attributes are replaced afterwards.
-class DeviceAtPort final : public gloo::transport::tcp::Device {
- public:
-  DeviceAtPort(gloo::transport::tcp::attr where, const SocketAddress& place) : Device(where) {
-    where.ai_addr = place.storage;
-    auto* const own = const_cast<gloo::transport::tcp::attr*>(&attr_);
-    std::destroy_at(own);
-    std::construct_at(own, std::move(where));
+/// Reaches the members that a pair offers to its subclasses, which are the same in all revisions of Gloo.
+struct PairAccess : tcp::Pair {
+  /// Makes a new pair use `connection`. Throws if the peer has already reset it.
+  static void adopt(tcp::Pair& pair, tcp::Device& device, Socket connection) {
+    const std::scoped_lock lock(pair.*&PairAccess::m_);
+    pair.*& PairAccess::peer_ = tcp::Address::fromPeerName(connection.descriptor());
+    int& descriptor = pair.*&PairAccess::fd_;
+    if (descriptor >= 0) {  // Before 2023, each pair listened on a socket of its own.
+      device.unregisterDescriptor(descriptor, &pair);
+      (void)::close(std::exchange(descriptor, -1));
+    }
+    device.registerDescriptor(connection.descriptor(), EPOLLIN, &pair);
+    descriptor = connection.release();
+    pair.*& PairAccess::state_ = CONNECTED;
   }
 };
-
-SocketAddress socket_address(const std::vector<char>& of_pair) {
-  return {gloo::transport::tcp::Address(of_pair).getSockaddr()};
-}
-
-/// Of a pair Gloo lets the lower address listen, and of equal ones the lower port, as its bytes lie in memory.
-bool is_listening_end(const SocketAddress& end, const SocketAddress& other) {
-  const auto order = [](const SocketAddress& of) {
-    sockaddr_in four{};
-    sockaddr_in6 six{};
-    std::memcpy(&four, &of.storage, sizeof four);
-    std::memcpy(&six, &of.storage, sizeof six);
-    std::array<unsigned char, sizeof six.sin6_addr> host{};
-    if (of.storage.ss_family == AF_INET) {
-      std::memcpy(host.data(), &four.sin_addr, sizeof four.sin_addr);
-    } else {
-      std::memcpy(host.data(), &six.sin6_addr, sizeof six.sin6_addr);
-    }
-    return std::pair(host, four.sin_port);
-  };
-  return order(end) < order(other);
-}
 
 /// Whenever Gloo gives up a socket it waits for the next turn of its loop, which takes 10 ms while nothing happens:
 /// once for each connection that is made or ended. A timer makes it turn sooner meanwhile. Outlives the device.
@@ -215,12 +186,15 @@ class LoopTicker final : public gloo::transport::tcp::Handler {
   LoopTicker(const LoopTicker&) = delete;
   LoopTicker& operator=(const LoopTicker&) = delete;
 
+  /// Stopping leaves one last tick, which lets the loop notice that its device is being destroyed.
   void set_running(bool runs) const noexcept {
-    const timespec period{0, runs ? 250'000 : 0};
-    const itimerspec setting{period, period};
+    const timespec period{.tv_sec = 0, .tv_nsec = 250'000};
+    const itimerspec setting{.it_interval = runs ? period : timespec{}, .it_value = period};
     (void)::timerfd_settime(timer_, 0, &setting, nullptr);
   }
-  void handleEvents(int /*events*/) override {
+  // The revision of Gloo decides which of these two overrides the handler's function.
+  void handleEvents(tcp::Loop& /*loop*/, int events) { handleEvents(events); }  // NOLINT
+  void handleEvents(int /*events*/) {                                           // NOLINT
     std::uint64_t ticks = 0;
     [[maybe_unused]] const ssize_t got = ::read(timer_, &ticks, sizeof ticks);
   }
@@ -229,23 +203,26 @@ class LoopTicker final : public gloo::transport::tcp::Handler {
   int timer_ = ::timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK);
 };
 
-class Mesh final : public GlooTransport {
+class GlooMesh final : public GlooTransport {
  public:
-  Mesh(Rank rank, Rank size, const std::shared_ptr<DeviceAtPort>& device, std::chrono::milliseconds connect_limit)
+  GlooMesh(Rank rank, Rank size, const std::shared_ptr<tcp::Device>& device)
       : rank_(rank), size_(size), ticker_(*device), device_(device) {
     for (std::size_t way = 0; way < kWays; ++way) {
       contexts_[way] = device_->createContext(static_cast<int>(rank), static_cast<int>(size));
-      // A connection is waited for five times as long as this.
-      contexts_[way]->setTimeout(std::max(connect_limit / 5, std::chrono::milliseconds{1}));
       listeners_[way].resize(size);
     }
   }
-  ~Mesh() override { close(); }
+  ~GlooMesh() override { close(); }
 
-  [[nodiscard]] Result<void> connect(Rank peer, const Socket& introduced, const GlooOptions& options,
-                                     Deadline deadline) override {
-    for (std::size_t way = 0; way < kWays; ++way) {
-      if (Result<void> made = connect_way(way, peer, introduced, options, deadline); !made) return made;
+  [[nodiscard]] Result<void> adopt(Rank peer, std::uint8_t way, Socket connection) override {
+    try {
+      auto& pair = dynamic_cast<tcp::Pair&>(*contexts_[way]->createPair(static_cast<int>(peer)));
+      ticker_.set_running(true);
+      PairAccess::adopt(pair, *device_, std::move(connection));
+      ticker_.set_running(false);
+      listeners_[way][peer] = listening_buffer(*contexts_[way], static_cast<int>(peer));
+    } catch (const std::exception& error) {
+      return Failure{.kind = FailureKind::kLost, .message = words(error)};
     }
     return {};
   }
@@ -271,47 +248,11 @@ class Mesh final : public GlooTransport {
     for (auto& of_way : listeners_) of_way.clear();
     // The last user of a context ends the connections after what was sent; closing its pairs would reset them.
     for (auto& context : contexts_) context.reset();
+    ticker_.set_running(false);  // In newer revisions, the loop ends only when it has no more events.
     device_.reset();
-    ticker_.set_running(false);
   }
 
  private:
-  [[nodiscard]] Result<void> connect_way(std::size_t way, Rank peer, const Socket& introduced,
-                                         const GlooOptions& options, Deadline deadline) {
-    constexpr std::string_view kThrough = "+";
-    const std::stop_token& stop = options.formation.stop;
-    const Rank self = options.formation.rank_at(rank_);
-    const Rank other = options.formation.rank_at(peer);
-    std::vector<char> mine;
-    std::vector<char> theirs;
-    const auto listens = [&] { return is_listening_end(socket_address(mine), socket_address(theirs)); };
-    const auto left_alone = [&](const Failure& why) {
-      return Failure{why.kind, fmt::format("cannot connect to {}: {}", rank_name(other, options.hosts), why.message)};
-    };
-    const auto not_reached = [&](const std::string& why) {
-      return listens() ? not_connected(other, self, options.hosts, socket_address(mine).text(), why)
-                       : not_connected(self, other, options.hosts, socket_address(theirs).text(), why);
-    };
-    try {
-      gloo::transport::Pair& pair = *contexts_[way]->createPair(static_cast<int>(peer));
-      mine = pair.address().bytes();
-      if (const auto told = introduced.write({mine.data(), mine.size()}); !told) return left_alone(told.failure());
-      const Result<std::string> heard = introduced.read(mine.size(), deadline, stop);
-      if (!heard) return left_alone(heard.failure());
-      theirs.assign(heard.value().begin(), heard.value().end());
-      if (listens() && !introduced.read(kThrough.size(), deadline, stop)) return not_reached("no answer");
-      ticker_.set_running(true);
-      pair.connect(theirs);
-      ticker_.set_running(false);
-      listeners_[way][peer] = listening_buffer(*contexts_[way], static_cast<int>(peer));
-      if (!listens()) (void)introduced.write(kThrough);  // a peer that is gone is missed by the first operation
-    } catch (const std::exception& error) {
-      if (theirs.empty()) return left_alone({FailureKind::kLost, words(error)});
-      return not_reached(words(error).starts_with("Connect timeout") ? "no answer" : words(error));
-    }
-    return {};
-  }
-
   /// A wait that is interrupted before it begins: it only throws, where the connection has ended.
   [[nodiscard]] static bool has_ended(Buffer& listener) {
     try {
@@ -327,7 +268,7 @@ class Mesh final : public GlooTransport {
   const Rank size_;
   std::mutex mutex_;
   LoopTicker ticker_;
-  std::shared_ptr<gloo::transport::Device> device_;
+  std::shared_ptr<tcp::Device> device_;
   Contexts contexts_;
   /// By rank: what hears of its connection's end.
   std::array<std::vector<std::unique_ptr<Buffer>>, kWays> listeners_;
@@ -335,20 +276,19 @@ class Mesh final : public GlooTransport {
 
 }  // namespace
 
-std::unique_ptr<GlooTransport> GlooTransport::open(Rank rank, Rank size, const std::string& address, std::uint16_t port,
-                                                   std::chrono::milliseconds connect_limit) {
-  gloo::transport::tcp::attr where;
-  where.hostname = address;
+bool has_gloo() noexcept {
+  return true;
+}
+
+std::unique_ptr<GlooTransport> GlooTransport::open(Rank rank, Rank size) {
   try {
-    const SocketAddress place = SocketAddress::resolve(host_and_port(address, port)).value();
-    std::shared_ptr<DeviceAtPort> device;
-    {
-      const AsynchronousSignalBlock block;  // it starts a thread
-      device = std::make_shared<DeviceAtPort>(gloo::transport::tcp::CreateDeviceAttr(where), place);
-    }
-    return std::make_unique<Mesh>(rank, size, std::move(device), connect_limit);
+    const AsynchronousSignalBlock block;  // The device starts a thread.
+    // Gloo always listens somewhere. No worker connects there, so it gets an address that other machines cannot reach.
+    return std::make_unique<GlooMesh>(rank, size,
+                                      std::static_pointer_cast<tcp::Device>(tcp::CreateDevice("127.0.0.1")));
   } catch (const std::exception& error) {
-    throw Error(ErrorCode::kBadInput, fmt::format("cannot listen for workers on '{}'", address), "", words(error));
+    throw Error(ErrorCode::kIo, R"(cannot start Gloo; set cluster.collectives = "channel" to train without it)", "",
+                words(error));
   }
 }
 

@@ -1,4 +1,4 @@
-// A caller says its group and its rank, in one write.
+// A caller says its group, its rank and the number of the connection, in one write.
 #include "comm/gloo/introductions.hpp"
 
 #include <chrono>
@@ -18,25 +18,27 @@ Introductions::Introductions(const std::string& address, std::uint64_t group, Ra
   listener_ = std::move(listener).value();
 }
 
-Result<Socket> Introductions::call(const std::string& address, Deadline deadline) const {
+Result<Socket> Introductions::call(const std::string& address, std::uint8_t way, Deadline deadline) const {
   Result<Socket> connection = Socket::connect(address, deadline, stop_);
   if (!connection) return connection;
   std::vector<std::byte> name;
-  append_numbers(name, group_, self_);
+  append_numbers(name, group_, self_, way);
   const Result<void> said = connection.value().write({reinterpret_cast<const char*>(name.data()), name.size()});
   if (!said) return said.failure();
   return connection;
 }
 
 void Introductions::hear_out(Socket caller) {
-  const Result<std::string> name = caller.read(sizeof group_ + sizeof self_, std::chrono::steady_clock::now());
+  const Result<std::string> name = caller.read(sizeof group_ + sizeof self_ + 1, std::chrono::steady_clock::now());
   if (!name) return;
   LittleEndianReader in(std::as_bytes(std::span(name.value())));
-  if (in.number<std::uint64_t>() == group_) waiting_.try_emplace(in.number<Rank>(), std::move(caller));
+  if (in.number<std::uint64_t>() != group_) return;
+  const auto peer = in.number<Rank>();
+  waiting_.try_emplace({peer, in.number<std::uint8_t>()}, std::move(caller));
 }
 
-Result<Socket> Introductions::await(Rank peer, Deadline deadline) {
-  while (!waiting_.contains(peer)) {
+Result<Socket> Introductions::await(Rank peer, std::uint8_t way, Deadline deadline) {
+  while (!waiting_.contains({peer, way})) {
     std::vector<const Socket*> sockets;
     sockets.reserve(silent_.size() + 1);
     for (const Socket& caller : silent_) sockets.push_back(&caller);
@@ -53,7 +55,7 @@ Result<Socket> Introductions::await(Rank peer, Deadline deadline) {
     if (!caller) return caller;
     silent_.push_back(std::move(caller).value());
   }
-  return std::move(waiting_.extract(peer).mapped());
+  return std::move(waiting_.extract({peer, way}).mapped());
 }
 
 }  // namespace concerto

@@ -1,12 +1,12 @@
-// How two ranks find the moment to connect. Gloo listens once for each connection, and takes whoever comes. So each
-// rank has one listening socket of its own, at which the higher ranks say who they are and wait for their turn. Then
-// Gloo needs one port, however many ranks there are, and the store one address of each.
+// Opens the TCP connections that Gloo then uses. Each worker listens on one port. Workers with higher rank numbers
+// connect to it, say who they are and which of their connections this is, and wait for their turn.
 #pragma once
 
 #include <cstdint>
 #include <map>
 #include <stop_token>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "concerto/base/ids.hpp"
@@ -25,9 +25,9 @@ class Introductions {
   [[nodiscard]] std::string address() const { return listener_.address().text(); }
 
   /// A connection with the lower rank at `address`, which the system makes however busy that rank is.
-  [[nodiscard]] Result<Socket> call(const std::string& address, Deadline deadline) const;
+  [[nodiscard]] Result<Socket> call(const std::string& address, std::uint8_t way, Deadline deadline) const;
   /// The connection of the higher rank `peer`, once it has called. Strangers hold nobody up.
-  [[nodiscard]] Result<Socket> await(Rank peer, Deadline deadline);
+  [[nodiscard]] Result<Socket> await(Rank peer, std::uint8_t way, Deadline deadline);
 
  private:
   void hear_out(Socket caller);
@@ -37,7 +37,7 @@ class Introductions {
   std::stop_token stop_;
   Socket listener_;
   std::vector<Socket> silent_;  ///< have not said who they are
-  std::map<Rank, Socket> waiting_;
+  std::map<std::pair<Rank, std::uint8_t>, Socket> waiting_;
 };
 
 }  // namespace concerto

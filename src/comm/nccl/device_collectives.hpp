@@ -31,6 +31,8 @@ class DeviceCollectives {
   [[nodiscard]] virtual OperationHandle receive_in_place(const OperationTag& tag, Rank from,
                                                          std::span<std::byte> buffer, StreamOrder order) = 0;
 
+  /// Returns the name of the communicator that carries host memory.
+  [[nodiscard]] virtual std::string_view host_transport() const noexcept = 0;
   /// Whether the GPU has lately been waiting for other workers. From any thread.
   [[nodiscard]] virtual bool is_waiting_for_peers() const noexcept = 0;
 };

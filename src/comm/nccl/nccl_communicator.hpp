@@ -66,6 +66,7 @@ class NcclCommunicator final : public Communicator, public DeviceCollectives {
                                               StreamOrder order) override;
   [[nodiscard]] OperationHandle receive_in_place(const OperationTag& tag, Rank from, std::span<std::byte> buffer,
                                                  StreamOrder order) override;
+  [[nodiscard]] std::string_view host_transport() const noexcept override { return hosts_->name(); }
   [[nodiscard]] bool is_waiting_for_peers() const noexcept override { return lane_.is_waiting_for_peers(); }
 
  private:

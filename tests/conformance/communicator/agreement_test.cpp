@@ -24,7 +24,8 @@ TEST_P(Communicators, KnowTheirPlace) {
   for (Rank rank = 0; rank < size(); ++rank) {
     EXPECT_EQ(group.ranks[rank]->rank(), rank);
     EXPECT_EQ(group.ranks[rank]->size(), size());
-    EXPECT_EQ(group.ranks[rank]->name(), name_of(GetParam().kind));
+    EXPECT_EQ(group.ranks[rank]->name(),
+              GetParam().kind == Kind::kGloo && !has_gloo() ? "channel" : name_of(GetParam().kind));
     EXPECT_FALSE(group.ranks[rank]->failure());
   }
 }

@@ -1,15 +1,14 @@
 // What only the communicator over TCP can meet: ranks that do not come, addresses that are not there.
-#include <csignal>
 #include <future>
 
-#include <gloo/transport/tcp/address.h>
 #include <gmock/gmock.h>
-#include <sys/wait.h>
-#include <unistd.h>
 
+#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 
+#include "comm/collectives/scheduled_communicator.hpp"
 #include "comm/gloo/gloo_transport.hpp"
+#include "comm/gloo/plain_channels.hpp"
 #include "groups.hpp"
 
 namespace concerto {
@@ -42,41 +41,40 @@ TEST_F(Gloo, ARankThatAnnouncedItselfAndIsGoneCannotBeReached) {
   EXPECT_THAT(made.failure().message, HasSubstr("rank 0"));
 }
 
-// This process plays the peer. It stops the worker, so that the reset arrives before Gloo accepts the connection.
 TEST_F(Gloo, APeerThatDiesWhileConnectingDoesNotAbortTheProcess) {
-  using gloo::transport::tcp::Address;
-  const milliseconds limit(60'000);
-  const Deadline deadline = std::chrono::steady_clock::now() + limit;
+  if (!has_gloo()) GTEST_SKIP() << "SKIPPED: this build has no Gloo";
+  const Deadline deadline = std::chrono::steady_clock::now() + patient().connect;
   const Socket listener = Socket::listen("127.0.0.1:0").value();
-  const pid_t worker = ::fork();
-  ASSERT_GE(worker, 0);
-  if (worker == 0) {
-    (void)std::signal(SIGPIPE, SIG_IGN);
-    const Socket introduced = Socket::connect(listener.address().text(), deadline).value();
-    const bool is_connected =
-        GlooTransport::open(0, 2, "127.0.0.1", 0, limit)->connect(1, introduced, {}, deadline).ok();
-    ::_exit(is_connected ? 1 : 0);
-  }
-  // Gloo lets the end with the lower address listen.
-  const std::vector<char> own =
-      Address(SocketAddress::resolve("127.0.0.2:1").value_or(SocketAddress{}).storage).bytes();
+  Socket connection = Socket::connect(listener.address().text(), deadline).value();
   ASSERT_TRUE(Socket::await_any({&listener}, deadline));
-  const Socket introduced = listener.accept().value();
-  const std::string announced = introduced.read(own.size(), deadline).value();
-  const SocketAddress place{.storage = Address(std::vector<char>(announced.begin(), announced.end())).getSockaddr()};
-  int status = 0;
-  ASSERT_EQ(::kill(worker, SIGSTOP), 0);
-  EXPECT_EQ(::waitpid(worker, &status, WUNTRACED), worker);
   {
-    const Socket connection = Socket::connect(place.text(), deadline).value();
+    const Socket peer = listener.accept().value();
     const linger reset{.l_onoff = 1, .l_linger = 0};
-    EXPECT_EQ(::setsockopt(connection.descriptor(), SOL_SOCKET, SO_LINGER, &reset, sizeof reset), 0);
+    ASSERT_EQ(::setsockopt(peer.descriptor(), SOL_SOCKET, SO_LINGER, &reset, sizeof reset), 0);
   }
-  EXPECT_TRUE(introduced.write(std::string(own.begin(), own.end()) + "+"));
-  EXPECT_EQ(::shutdown(introduced.descriptor(), SHUT_WR), 0);
-  EXPECT_EQ(::kill(worker, SIGCONT), 0);
-  ASSERT_EQ(::waitpid(worker, &status, 0), worker);
-  EXPECT_EQ(status, 0);
+  ASSERT_TRUE(Socket::await_any({&connection}, deadline));
+  const Result<void> adopted = GlooTransport::open(0, 2)->adopt(1, 0, std::move(connection));
+  ASSERT_FALSE(adopted);
+  EXPECT_EQ(adopted.failure().kind, FailureKind::kLost);
+}
+
+// This thread plays a worker that was built without Gloo.
+TEST_F(Gloo, AllUseChannelsIfOneWorkerHasNoGloo) {
+  GlooOptions options;
+  options.address = "127.0.0.1";
+  auto other = std::async(std::launch::async, [&] { return make(0, 2, options, patient().connect); });
+  FolderStore store(folder.path());
+  ASSERT_TRUE(store.put(rendezvous_key(1, options.prefix), "2 127.0.0.1:1 without Gloo", 0));
+  auto channels = connect_plain_channels(store, 1, 2, options, patient());
+  ASSERT_TRUE(channels) << channels.failure().message;
+  ScheduledCommunicator own("channel", 1, 2, checksum(std::as_bytes(std::span(options.prefix))),
+                            std::move(channels).value(), patient());
+  const auto made = other.get();
+  ASSERT_TRUE(made) << made.failure().message;
+  EXPECT_EQ(made.value()->name(), "channel");
+  const OperationHandle there = made.value()->barrier(tag(0));
+  EXPECT_TRUE(own.wait(own.barrier(tag(0))));
+  EXPECT_TRUE(made.value()->wait(there));
 }
 
 TEST_F(Gloo, ATakenRankIsRefused) {

@@ -10,7 +10,8 @@ import socket
 import subprocess
 import unittest
 
-from launching import PROGRAM, LaunchingTest, children_of, clean_environment
+from launching import GLOO, PROGRAM, LaunchingTest, children_of, clean_environment
+from long_runs import variants
 
 CONFIG = """
 [data]
@@ -74,14 +75,14 @@ class ClusterTest(LaunchingTest):
             self.assertEqual(files[name], expected[name], name)
 
     def test_any_number_of_ranks_writes_the_model_of_one_process(self):
-        for kind, objective, momentum in (("als", "explicit", 0.0), ("als", "implicit", 0.0), ("als", "explicit", 0.3),
-                                          ("subspace", "explicit", 0.0)):
+        for kind, objective, momentum in variants(("als", "implicit", 0.0), ("subspace", "explicit", 0.0),
+                                                  long=[("als", "explicit", 0.0), ("als", "explicit", 0.3)]):
             self.configure(kind=kind, objective=objective, momentum=momentum)
             self.run_well("train", "run.toml")
             expected = self.files_of_model()
             self.assertGreaterEqual(len(expected), 5)
             popularity = json.loads((self.scratch / "report.json").read_text())["final"]["popularity"]
-            for ranks in (1, 2, 3, 4):
+            for ranks in variants(3, long=[1, 2, 4]):
                 with self.subTest(kind=kind, objective=objective, momentum=momentum, ranks=ranks):
                     finished = self.train(ranks)
                     self.assertEqual(finished.returncode, 0, finished.stderr)
@@ -97,17 +98,19 @@ class ClusterTest(LaunchingTest):
                     self.assertEqual((replication["encrypted"], replication["links_in_the_clear"]), (True, []))
 
     def test_channels_write_the_model_that_gloo_writes(self):
-        for kind in ("als", "sgd"):
+        for kind in variants("als", long=["sgd"]):
             self.configure(kind=kind)
             models = {}
             for collectives, plain in (("gloo", "false"), ("channel", "false"), ("channel", "true")):
                 finished = self.train(2, "--set", f"cluster.collectives={collectives}", "--set",
                                       f"security.plain_channel={plain}")
                 self.assertEqual(finished.returncode, 0, finished.stderr)
-                self.assertIn(f"communicating over {collectives}", finished.stderr)
+                used = GLOO if collectives == "gloo" else collectives
+                self.assertIn(f"communicating over {used}", finished.stderr)
+                self.assertEqual("this build has no Gloo" in finished.stderr, used != collectives, finished.stderr)
                 self.assertEqual("is NOT encrypted" in finished.stderr, plain == "true", finished.stderr)
                 replication = json.loads((self.scratch / "report.json").read_text())["replication"]
-                self.assertEqual((replication["collectives"], replication["encrypted"]), (collectives, True))
+                self.assertEqual((replication["collectives"], replication["encrypted"]), (used, True))
                 models[collectives, plain] = self.files_of_model()
             for files in models.values():
                 self.assert_same_factors(files, models["gloo", "false"])
@@ -169,7 +172,7 @@ class ClusterTest(LaunchingTest):
         self.run_well("train", "run.toml", *options)
         report = self.scratch / "report.json"
         alone = json.loads(report.read_text())["final"]["metrics"]["rmse"]
-        for ranks in (1, 2, 3, 4):
+        for ranks in variants(3, long=[1, 2, 4]):
             with self.subTest(ranks=ranks):
                 finished = self.train(ranks, *options)
                 self.assertEqual(finished.returncode, 0, finished.stderr)
@@ -188,7 +191,7 @@ class ClusterTest(LaunchingTest):
         self.run_well("synth", "--users", 20000, "--items", 60, "--entries", 120000, "--rank", 4, "--out", "tall")
         self.run_well("prepare", "tall/train.txt", "--test", "tall/test.txt", "--out", "data/tall")
         report = self.scratch / "report.json"
-        for objective, inner in (("explicit", "cholesky"), ("implicit", "cholesky"), ("explicit", "cg")):
+        for objective, inner in variants(("implicit", "cholesky"), long=[("explicit", "cholesky"), ("explicit", "cg")]):
             self.configure(objective=objective)
             options = ("--set", "data.train=data/tall", "--set", "data.test=data/tall", "--set",
                        "compute.deterministic=false", "--set", f"solver.inner={inner}")

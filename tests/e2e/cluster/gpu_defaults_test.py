@@ -5,6 +5,7 @@ import re
 import subprocess
 import unittest
 
+from long_runs import long_only, variants
 from mock_gpus import EMULATED, EVENTUAL, IMPLICIT, PARTITIONED, REPLICATED, SGD, SOFTMAX, SimulatedJobs
 
 TESTED = ("data.train=text/train.txt", "data.test=text/test.txt", "output.keep_seen=true")
@@ -18,6 +19,7 @@ class GpuDefaultsTest(SimulatedJobs):
         return subprocess.run([EMULATED, *arguments], cwd=self.scratch, env=environment, capture_output=True, text=True,
                               check=False)
 
+    @long_only
     def test_nothing_large_returns_to_the_host(self):
         self.make_data(users=160000, items=4000, entries=400000)
         features = (*TESTED, *IMPLICIT, *self.make_features(160000, 4000))
@@ -42,7 +44,7 @@ class GpuDefaultsTest(SimulatedJobs):
         with open(self.scratch / "text/test.txt", "a") as test:
             test.write("3 900 2\n900 3 4\n901 901 1\n")
         names = (*RANKINGS, "rmse", "mae")
-        for workers, settings in ((1, SGD), (2, PARTITIONED), (2, EVENTUAL)):
+        for workers, settings in variants((2, EVENTUAL), long=[(1, SGD), (2, PARTITIONED)]):
             with self.subTest(settings=settings):
                 self.train(workers, *TESTED, *settings, "model.biases=true", f"evaluate.metrics={json.dumps(names)}")
                 done = self.run_alone("evaluate", "model", "--data", "text/test.txt", "--backend", "cpu", "--metrics",
@@ -54,7 +56,7 @@ class GpuDefaultsTest(SimulatedJobs):
 
     def test_deltas_and_priors_of_asynchronous_workers_give_the_loss_of_cpus(self):
         self.make_data()
-        for settings in ((*SGD[:1], "model.biases=true"), (*IMPLICIT, *self.make_features())):
+        for settings in variants((*SGD[:1], "model.biases=true"), long=[(*IMPLICIT, *self.make_features())]):
             with self.subTest(settings=settings):
                 settings = (*TESTED, *settings, "replication.control=manual", "solver.epochs=6")
                 on_cpus = self.train(2, *settings, "compute.backend=cpu")[1]
@@ -62,8 +64,9 @@ class GpuDefaultsTest(SimulatedJobs):
 
     def test_the_layout_depends_on_the_backend_and_the_links(self):
         self.make_data(users=160000, items=4000, entries=300000)
-        for setting, layout in (("cluster.collectives=auto", "replicated"), ("cluster.collectives=gloo", "partitioned"),
-                                ("compute.backend=cpu", "partitioned")):
+        for setting, layout in variants(("cluster.collectives=auto", "replicated"),
+                                        long=[("cluster.collectives=gloo", "partitioned"),
+                                              ("compute.backend=cpu", "partitioned")]):
             self.train(2, *IMPLICIT, "model.rank=64", "solver.epochs=1", "replication.digest_every=0", setting,
                        gpu="late,no_kernels")
             self.assertEqual(self.read("report.json")["replication"]["layout"], layout, setting)
@@ -97,6 +100,7 @@ class GpuDefaultsTest(SimulatedJobs):
                 if arguments[0] != "train":
                     self.assertEqual(done.stdout, self.run_alone(*arguments, "--backend", "cpu").stdout)
 
+    @long_only
     def test_doctor_says_how_many_gpus_are_enough(self):
         self.make_data(users=160000, items=400, entries=300000)
         gpu = f"late,no_kernels,memory={400 << 20}"
@@ -110,8 +114,8 @@ class GpuDefaultsTest(SimulatedJobs):
         self.make_data()
         (self.scratch / "lib/libnccl.so.2").unlink()  # A library without its functions takes its place.
         (self.scratch / "lib/libnccl.so.2").symlink_to(self.scratch / "lib/libcudart.so.13")
-        self.assertRegex(self.attempt(2, *REPLICATED).stderr, "warning: .*through Gloo.*libnccl")
-        self.assertNotIn("through Gloo", self.attempt(2, *REPLICATED, "cluster.collectives=gloo").stderr)
+        self.assertRegex(self.attempt(2, *REPLICATED).stderr, "warning: .*through TCP.*libnccl")
+        self.assertNotIn("through TCP", self.attempt(2, *REPLICATED, "cluster.collectives=gloo").stderr)
 
 
 if __name__ == "__main__":

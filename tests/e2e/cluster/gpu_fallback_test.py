@@ -5,7 +5,7 @@ import os
 import pathlib
 import unittest
 
-from launching import LaunchingTest
+from launching import GLOO, LaunchingTest
 from mock_gpus import mock_environment
 
 EMULATED = os.environ.get("CONCERTO_EMULATED", "")
@@ -56,12 +56,12 @@ class GpuFallbackTest(LaunchingTest):
         transport, expected = self.result(self.train())
         self.assertEqual(transport, "nccl")
         finished = self.train(FAKE_NCCL_REFUSED_RANK="1")
-        self.assertEqual(self.result(finished), ("gloo", expected))
-        self.assertRegex(finished.stderr, r"warning: .*NCCL could not connect the workers, so they use Gloo.*"
+        self.assertEqual(self.result(finished), (GLOO, expected))
+        self.assertRegex(finished.stderr, r"warning: .*NCCL could not connect the workers, so they use TCP.*"
                                           r"rank 1: .*ncclGetLastError: the fake refused this rank")
-        self.assertIn("communicating over gloo (not NCCL: it could not connect)", finished.stderr)
+        self.assertIn(f"communicating over {GLOO} (not NCCL: it could not connect)", finished.stderr)
         fails_in_first_transfer = self.train(FAKE_NCCL_BROKEN_RANK="2")
-        self.assertEqual(self.result(fails_in_first_transfer), ("gloo", expected))
+        self.assertEqual(self.result(fails_in_first_transfer), (GLOO, expected))
 
     def test_nccl_by_name_fails_with_the_cause_and_the_remedy(self):
         finished = self.train("cluster.collectives=nccl", FAKE_NCCL_REFUSED_RANK="1")
@@ -71,7 +71,7 @@ class GpuFallbackTest(LaunchingTest):
     def test_a_worker_on_the_cpu_is_named_with_its_reason(self):
         named = r"rank 1 on \S+ runs on the CPU \(not on the GPU: it failed its self-check\), but other workers"
         finished = self.train(wrapper=FAULTY_RANK)
-        self.assertEqual(self.result(finished)[0], "gloo")
+        self.assertEqual(self.result(finished)[0], GLOO)
         self.assertRegex(finished.stderr, "warning: .*" + named)
         self.assertRegex(finished.stderr, r"no kernel image.*compute capability 9.0, driver for CUDA \S+ runtime ")
         finished = self.train("compute.deterministic=true", wrapper=FAULTY_RANK)

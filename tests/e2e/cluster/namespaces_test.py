@@ -7,7 +7,7 @@ import subprocess
 import sys
 import unittest
 
-from launching import LAUNCHER, PROGRAM, LaunchingTest, clean_environment
+from launching import GLOO, LAUNCHER, PROGRAM, LaunchingTest, clean_environment
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "support"))
 from two_machines import TwoMachines, obstacle  # noqa: E402
@@ -98,7 +98,7 @@ class TwoMachinesTest(LaunchingTest):
         factors = []
         for options, expected in (((), ("channel", 2, True, [])),
                                   (("--set", "security.trusted_fabric=true"),
-                                   ("gloo", 2, False, ["198.18.77.1 - 198.18.77.2"]))):
+                                   (GLOO, 2, False, ["198.18.77.1 - 198.18.77.2"]))):
             for status, _, err in self.on_both(*wanted, *options):
                 self.assertEqual(status, 0, err)
             replication = json.loads((self.scratch / "report").read_text())["replication"]

@@ -8,7 +8,8 @@ import re
 import signal
 import unittest
 
-from launching import PROGRAM, LaunchingTest, children_of, clean_environment
+from launching import GLOO, PROGRAM, LaunchingTest, children_of, clean_environment
+from long_runs import variants
 
 CONFIG = """
 [data]
@@ -81,13 +82,14 @@ class NcclTest(LaunchingTest):
         return files, json.loads((self.scratch / "report.json").read_text())
 
     def test_the_model_is_that_of_gloo(self):
-        for ranks, how in ((2, {}), (3, {}), (2, {"collective": "grams"}), (2, {"kind": "subspace"}),
-                           (2, {"kind": "sgd"}), (6, {"kind": "sgd"})):
+        for ranks, how in variants((3, {}), (2, {"kind": "sgd"}),
+                                   long=[(2, {}), (2, {"collective": "grams"}), (2, {"kind": "subspace"}),
+                                         (6, {"kind": "sgd"})]):
             with self.subTest(ranks=ranks, **how):
                 expected, by_gloo = self.trained(ranks, "--set", "cluster.collectives=gloo", **how)
                 files, by_nccl = self.trained(ranks, *NCCL, **how)
                 self.assertEqual(files, expected)
-                self.assertEqual(by_gloo["replication"]["collectives"], "gloo")
+                self.assertEqual(by_gloo["replication"]["collectives"], GLOO)
                 self.assertEqual(by_nccl["replication"]["collectives"], "nccl")
                 self.assertEqual(by_nccl["replication"]["ranks"], ranks)
                 self.assertGreater(sum(by_nccl["replication"]["bytes_sent"]), 0)
@@ -95,7 +97,7 @@ class NcclTest(LaunchingTest):
     def test_auto_is_gloo_where_ranks_compute_on_the_cpu(self):
         finished = self.train(2)
         self.assertEqual(finished.returncode, 0, finished.stderr)
-        self.assertRegex(finished.stderr, "communicating over gloo")
+        self.assertRegex(finished.stderr, f"communicating over {GLOO}")
 
     def test_ranks_that_share_a_device_say_so(self):
         finished = self.train(2, *NCCL, devices="none")

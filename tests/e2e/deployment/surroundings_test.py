@@ -230,7 +230,7 @@ class NothingSharedTest(SurroundingsTest):
         page, _ = self.on_both(*DOCTOR, "--set", "cluster.ports=4711-4715", ranks=2)
         self.assertIn("  ranks 2-3 on second\n", page)
         self.assertIn(f"first resolves to 127.0.1.1; other machines connect to {self.machines.addresses[0]}\n", page)
-        self.assertRegex(page, r"ok +ports +2 workers need up to 4 ports in 4711-4715, ")
+        self.assertRegex(page, r"ok +ports +2 workers need up to 2 ports in 4711-4715, ")
         self.assertRegex(page, r"warning +output +ranks 2-3: cannot access /.*/out on first; ")
         self.assertNotIn("is shared", page)
 
@@ -249,7 +249,8 @@ class NothingSharedTest(SurroundingsTest):
         self.assertRegex(page, r"problem +links .*first.*471[2-9].*\n.* fix: .*firewall")
 
     def test_doctor_counts_free_ports(self):
-        page = self.call(*self.machines.within(0), *DOCTOR, "--set", "cluster.ports=4712-4712", status=1)
+        page = self.call(*self.machines.within(0), *DOCTOR, "--set", "cluster.ports=4712-4712",
+                         "--set", "replication.level=eventual", status=1)
         self.assertRegex(page, r"problem +ports +a worker needs up to 2 ports in 4712-4712, which has 1 free\n")
 
 

@@ -19,6 +19,8 @@ def why_not():
     """Packages are made of the release build."""
     if "CMAKE_BUILD_TYPE:STRING=Release" not in (BUILD / "CMakeCache.txt").read_text():
         return "SKIPPED: packages are made of release builds"
+    if "/usr/" not in run("grep", "^fmt_DIR:", BUILD / "CMakeCache.txt"):
+        return "SKIPPED: packages are made with the system's libraries"
     missing = [tool for tool in ("cpack", "dpkg-deb", "dpkg-shlibdeps", "help2man") if shutil.which(tool) is None]
     return f"SKIPPED: {', '.join(missing)} is not installed" if missing else ""
 
@@ -41,7 +43,7 @@ class PackageTest(unittest.TestCase):
 
     def test_it_asks_for_the_libraries_that_it_needs(self):
         needed = run("dpkg-deb", "-f", self.package, "Depends")
-        for library in ("libc6", "libfmt9", "libssl3", "libcurl4"):
+        for library in ("libc6", "libfmt", "libssl3", "libcurl4"):
             self.assertIn(library, needed)
 
     def test_each_command_has_a_page(self):

@@ -123,10 +123,10 @@ TEST(Doctor, PortsOfAllRanksOfAMachine) {
     facts.ports = "7000-7003";
   }
   EXPECT_THAT(judge(expecting(2), ranks),
-              Contains(finding(Level::kOk, "ports", {0, 1}, "up to 4 ports in 7000-7003", "")));
+              Contains(finding(Level::kOk, "ports", {0, 1}, "up to 2 ports in 7000-7003", "")));
   ranks[0].ports_lacking = 1;
   EXPECT_THAT(trouble(expecting(2), ranks),
-              ElementsAre(finding(Level::kProblem, "ports", {0, 1}, "has 3 free", "cluster.ports")));
+              ElementsAre(finding(Level::kProblem, "ports", {0, 1}, "has 1 free", "cluster.ports")));
 }
 
 TEST(Doctor, TheStore) {

@@ -65,7 +65,7 @@ TEST(BenchPageTest, ItLoadsNothing) {
 
 TEST(BenchPageTest, ItHoldsChartJsWithItsLicense) {
   const std::string page = page_of(results("\"a sweep\"", kRun));
-  EXPECT_THAT(page, HasSubstr("Chart.js v"));
+  EXPECT_EQ(count(page, "Chart.js v") > 0, CONCERTO_HAS_CHART_JS == 1);
   EXPECT_THAT(page, HasSubstr("Permission is hereby granted, free of charge"));
   EXPECT_THAT(page, Not(HasSubstr("{{")));
   EXPECT_EQ(count(page, "<script"), 5U);

@@ -12,7 +12,7 @@ file(GLOB test_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*_test.cpp)
 add_executable(bench_cuda_test ${test_sources} ${bench_sources})
 target_include_directories(bench_cuda_test PRIVATE ${bench} ${bench}/on_host ${PROJECT_SOURCE_DIR}/tests)
 target_compile_options(bench_cuda_test PRIVATE -Wno-conversion -Wno-unknown-pragmas)
-target_precompile_headers(bench_cuda_test REUSE_FROM concerto_base)  # as it is optimized, which tests are not
+concerto_precompile(bench_cuda_test)  # as it is optimized, which tests are not
 target_link_libraries(bench_cuda_test PRIVATE concerto_kernels_cuda_on_host concerto_kernels_reference concerto_train
   concerto_model concerto_data concerto_base nlohmann_json::nlohmann_json GTest::gmock GTest::gtest_main fmt::fmt)
 add_test(NAME bench_cuda COMMAND bench_cuda_test)
