@@ -23,3 +23,17 @@ processors() { nproc 2>/dev/null || echo 1; }
 # Seconds since the epoch with milliseconds, and the difference of two such as "12.3".
 now() { date +%s.%3N; }
 elapsed_since() { awk -v begin="$1" -v end="$(now)" 'BEGIN { printf "%.1f", end - begin }'; }
+
+has_nvcc() { command -v "${CUDACXX:-nvcc}" >/dev/null; }
+
+# Whether the active conda environment is one of environment.yml.
+uses_conda() { [ -n "${CONDA_PREFIX:-}" ] && [ -x "$CONDA_PREFIX/bin/g++" ] && [ -d "$CONDA_PREFIX/include/hwy" ]; }
+
+# Once scripts/install-dependencies has created build/environment, all scripts use its compiler and tools.
+activate_environment() {
+  local prefix
+  prefix=$(concerto_root)/build/environment
+  [ ! -e "$prefix/environment.yml" ] || export CONDA_PREFIX=$prefix PATH=$prefix/bin:$PATH
+  ! uses_conda || export CXX=$CONDA_PREFIX/bin/g++
+}
+activate_environment

@@ -1,0 +1,52 @@
+# Creates the environment of environment.yml in build/environment. Source it after common.sh, which activates it.
+# shellcheck shell=bash
+
+# Prints the first of micromamba, mamba and conda that is installed. A shell that has one of them only as a function
+# names its program in a variable.
+conda_program() {
+  local name
+  for name in micromamba "${MAMBA_EXE:-mamba}" "${CONDA_EXE:-conda}"; do
+    type -P "$name" && return 0
+  done
+  return 1
+}
+
+# Runs that program without questions, and shows its output only if it fails.
+run_conda() {
+  local program output
+  program=$(conda_program) || die "this needs conda, mamba or micromamba; put one of them on the PATH"
+  output=$(CONDA_ALWAYS_YES=true MAMBA_ALWAYS_YES=true "$program" "$@" --quiet 2>&1 </dev/null) && return 0
+  tail -n 20 <<<"$output" >&2
+  die "$(basename "$program") could not install the dependencies"
+}
+
+install_environment() {
+  local root prefix
+  root=$(concerto_root)
+  prefix=$root/build/environment
+  if cmp -s "$root/environment.yml" "$prefix/environment.yml"; then
+    say "the dependencies are in build/environment"
+  elif [ ! -e "$prefix/environment.yml" ] && uses_conda; then
+    say "the dependencies are in the active environment $CONDA_PREFIX"
+  else
+    conda_program >/dev/null || die "this needs conda, mamba or micromamba; put one of them on the PATH"
+    say "installing the compiler and the libraries from conda-forge in build/environment (a download of about 400 MB)"
+    rm -rf "$prefix"
+    run_conda env create --prefix "$prefix" --file "$root/environment.yml"
+    rm -f "$root"/build/*/CMakeCache.txt  # They name the libraries that were found before.
+    cp "$root/environment.yml" "$prefix"
+    activate_environment
+  fi
+}
+
+# Adds nvcc, cuBLAS and NCCL to the environment in use, unless there is an nvcc. Most drivers can run CUDA 12.
+install_cuda_in_environment() {
+  if has_nvcc || ! uses_conda; then return 0; fi
+  say "installing the CUDA toolkit from conda-forge in $CONDA_PREFIX (a download of about 1 GB)"
+  run_conda install --prefix "$CONDA_PREFIX" --override-channels --channel conda-forge \
+    cuda-version=12.9 cuda-nvcc libcublas-dev nccl
+}
+
+# Installs a program for link_tool.
+#   create_conda_tool FOLDER PACKAGE
+create_conda_tool() (run_conda create --prefix "$1" --override-channels --channel conda-forge "$2" 2>/dev/null)
