@@ -4,6 +4,19 @@
 # The second test finds the driver under WSL.
 has_gpu_driver() { [ -e /proc/driver/nvidia/version ] || nvidia-smi -L >/dev/null 2>&1; }
 
+# Prints the value that a CMake variable has in a build folder, or nothing.
+#   configured FOLDER NAME
+configured() { sed -n "s/^$2:[A-Z]*=//p" "$1/CMakeCache.txt" 2>/dev/null || true; }
+
+# Configures FOLDER and starts its log. The scripts share compiled objects, because all of them configure in this way.
+#   configure FOLDER PRESET [OPTION...]
+configure() {
+  mkdir -p "$1"
+  cmake --preset "$2" --no-warn-unused-cli -DCMAKE_{CXX,CUDA}_COMPILER_LAUNCHER="$PWD/scripts/lib/cached_compiler" "${@:3}" \
+    >"$1/build.log" 2>&1 || { sed -n '/^CMake Error/,$p; /not found$/p' "$1/build.log" >&2; die "cmake failed; see $1/build.log"; }
+  sed -n 's/^-- \(Building without\|Parquet and S3\)/   \1/p' "$1/build.log"
+}
+
 minutes_and_seconds() { printf '%d:%02d' $(($1 / 60)) $(($1 % 60)); }
 
 # Prints how long the rest of the work takes at the rate so far, once a sixth of it is done.

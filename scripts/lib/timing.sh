@@ -18,14 +18,14 @@ print_stage_times() {
   awk '{ seconds = $1; $1 = ""; printf "  %3d:%02d %s\n", seconds / 60, seconds % 60, $0 }' "$CONCERTO_STAGE_TIMES"
 }
 
-# Prints the ten tests that took longest in the last run of these presets.
+# Prints the ten tests that took longest in the last run in these folders of build.
 print_slowest_tests() {
-  local preset log
+  local folder log
   say "the ten slowest tests"
-  for preset in "$@"; do
-    log=build/$preset/Testing/Temporary/LastTest.log
-    [ ! -e "$log" ] || awk -v preset="$preset" '
+  for folder in "$@"; do
+    log=build/$folder/Testing/Temporary/LastTest.log
+    [ ! -e "$log" ] || awk -v folder="$folder" '
       /^[0-9]+\/[0-9]+ Test: / { name = $3 }
-      /^Test time = / { printf "  %6.1f s  %s (%s)\n", $4, name, preset }' "$log"
+      /^Test time = / { printf "  %6.1f s  %s (%s)\n", $4, name, folder }' "$log"
   done | sort -rn | sed -n 1,10p
 }
