@@ -42,6 +42,7 @@ not_in_nav: |
 nav:
   - Home: README.md
   - Getting started:
+      - docs/installing.md
       - Shop tutorial: docs/shop.md
       - MovieLens tutorial: docs/tutorial.md
       - docs/settings.md
