@@ -27,9 +27,9 @@ foreach(source ${cpu_sources})
 endforeach()
 # The instruction sets that the manual names and the tests run. All others that Highway knows are disabled. The portable
 # code is EMU128 or SCALAR, depending on the compiler, and AVX3 is AVX-512.
-set(instruction_sets "HWY_EMU128|HWY_SCALAR|HWY_NEON|HWY_AVX2")
-if(CONCERTO_LONG_TESTS OR NOT CMAKE_CXX_FLAGS_DEBUG MATCHES "-fsanitize=")
-  string(APPEND instruction_sets "|HWY_AVX3")
+set(instruction_sets "HWY_EMU128|HWY_SCALAR")
+if(NOT is_short_sanitizer_run)
+  string(APPEND instruction_sets "|HWY_NEON|HWY_AVX2|HWY_AVX3")
 endif()
 if(CMAKE_SYSTEM_PROCESSOR MATCHES "aarch64|arm64")
   # Highway compiles NEON code with this extension, and g++ would leave it out of implicit constructors. The kernels use

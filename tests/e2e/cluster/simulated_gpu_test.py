@@ -6,7 +6,7 @@ import signal
 import unittest
 
 from launching import children_of
-from long_runs import long_only, sized, variants
+from long_runs import long_only, variants
 from mock_gpus import (
     EVENTUAL,
     IMPLICIT,
@@ -117,10 +117,10 @@ class SimulatedGpuTest(SimulatedJobs):
         self.assertEqual(unnoticed, [])
 
     def test_an_epoch_moves_no_factors_to_or_from_the_host(self):
-        # The items take 1 MB, and the users 8 MB or 41 MB.
-        self.make_data(users=sized(32000, long=160000), items=4000, entries=sized(60000, long=300000))
-        for workers, settings in variants((3, (*REPLICATED, *IMPLICIT)), (3, (*PARTITIONED, *IMPLICIT)),
-                                          long=[(1, ()), (3, SYSTEMS), (3, ("solver.kind=sgd",))]):
+        self.make_data(users=160000, items=4000, entries=300000)  # The items take 1 MB, and the users 41 MB.
+        for workers, settings in variants((3, (*PARTITIONED, *IMPLICIT)),
+                                          long=[(1, ()), (3, (*REPLICATED, *IMPLICIT)), (3, SYSTEMS),
+                                                (3, ("solver.kind=sgd",))]):
             with self.subTest(workers=workers, settings=settings):
                 counts = self.counts_per_epoch(workers, *settings)
                 self.assertLess(counts["bytes_to_device"] + counts["bytes_to_host"], 50000)
