@@ -37,8 +37,7 @@ concerto_layer(comm_etcd src/comm/etcd USES concerto_comm nlohmann_json::nlohman
 target_include_directories(concerto_comm_etcd SYSTEM PRIVATE ${CURL_INCLUDE_DIRS})  # libcurl is loaded when it is needed
 if(Gloo_FOUND)
   concerto_layer(comm_gloo src/comm/gloo EXCEPT src/comm/gloo/absent.cpp USES concerto_comm_tls concerto_comm gloo)
-  target_include_directories(concerto_comm_gloo SYSTEM PRIVATE ${GLOO_INCLUDE_DIRS})
-  target_compile_options(concerto_comm_gloo PRIVATE -idirafter ${PROJECT_SOURCE_DIR}/src/comm/gloo/uninstalled)
+  target_include_directories(concerto_comm_gloo SYSTEM PRIVATE ${GLOO_INCLUDE_DIRS} src/comm/gloo/uninstalled)
 else()
   concerto_layer(comm_gloo src/comm/gloo EXCEPT src/comm/gloo/gloo_transport.cpp USES concerto_comm_tls concerto_comm)
 endif()

@@ -122,7 +122,7 @@ if(PROJECT_IS_TOP_LEVEL AND CMAKE_BUILD_TYPE STREQUAL "Debug" AND NOT CONCERTO_L
   set(is_short_sanitizer_run ON)
 endif()
 
-# Lowers the optimization of libraries that mostly parse, decide and wait. A release build uses RELEASE, or QUICK if
+# Lowers the optimization of libraries, to shorten their compilation. A release build uses RELEASE, or QUICK if
 # CONCERTO_QUICK_BUILD is on; with g++ 12, -O1 compiles in about 65 % of the time of -O3, and -Og in 55 %. The short run
 # under AddressSanitizer does not optimize them at all.
 #   concerto_optimize(NAME... [RELEASE option] [QUICK option])
@@ -130,7 +130,7 @@ function(concerto_optimize)
   cmake_parse_arguments(PARSE_ARGV 0 arg "" "RELEASE;QUICK" "")
   list(TRANSFORM arg_UNPARSED_ARGUMENTS PREPEND concerto_ OUTPUT_VARIABLE targets)
   foreach(target ${targets})
-    if(CMAKE_BUILD_TYPE STREQUAL "Release" AND CONCERTO_QUICK_BUILD)
+    if(CMAKE_BUILD_TYPE STREQUAL "Release" AND CONCERTO_QUICK_BUILD AND arg_QUICK)
       concerto_precompile(${target} ${arg_QUICK})
     elseif(CMAKE_BUILD_TYPE STREQUAL "Release" AND arg_RELEASE)
       concerto_precompile(${target} ${arg_RELEASE})

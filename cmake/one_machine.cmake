@@ -11,8 +11,9 @@ concerto_layer(model src/model USES concerto_data nlohmann_json::nlohmann_json)
 concerto_layer(kernels_reference kernels/reference USES concerto_model concerto_data)
 concerto_layer(kernels_cpu kernels/cpu USES concerto_model concerto_data PkgConfig::HWY)
 target_include_directories(concerto_kernels_cpu PRIVATE ${PROJECT_SOURCE_DIR}/kernels/cpu)
-if(CMAKE_SYSTEM_PROCESSOR MATCHES "x86_64")  # Each of the many sources would spend a second on the intrinsics.
-  add_library(concerto_kernel_headers OBJECT EXCLUDE_FROM_ALL ${empty_source})
+# The kernels also precompile the intrinsics of x86, on which each of their many sources would spend a second.
+add_library(concerto_kernel_headers OBJECT EXCLUDE_FROM_ALL ${empty_source})
+if(CMAKE_SYSTEM_PROCESSOR MATCHES "x86_64")
   target_link_libraries(concerto_kernel_headers PRIVATE concerto_flags)
   target_precompile_headers(concerto_kernel_headers PRIVATE ${precompiled_headers} <immintrin.h>)
   target_precompile_headers(concerto_kernels_cpu REUSE_FROM concerto_kernel_headers)
@@ -39,8 +40,9 @@ if(CMAKE_SYSTEM_PROCESSOR MATCHES "aarch64|arm64")
 endif()
 target_compile_definitions(concerto_kernels_cpu PRIVATE "HWY_DISABLED_TARGETS=(~(${instruction_sets}))")
 if(is_short_sanitizer_run)
-  # Checks for undefined behavior in every vector operation would double the compile time. Addresses are still checked.
-  target_compile_options(concerto_kernels_cpu PRIVATE -fno-sanitize=undefined)
+  # That run is about the code that reads input. Checks in the kernels would triple their compile time.
+  target_compile_options(concerto_kernels_cpu PRIVATE -fno-sanitize=all)
+  target_compile_options(concerto_kernel_headers PRIVATE -fno-sanitize=all)
 endif()
 add_subdirectory(kernels/cuda)
 

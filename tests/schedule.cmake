@@ -100,14 +100,16 @@ set_target_properties(concerto_conformance concerto_kernels_cuda_on_host concert
 set_tests_properties(${emulation} PROPERTIES DISABLED ON)
 
 # The short run under AddressSanitizer keeps the fuzzing harnesses, the unit tests of the code that reads files and
-# messages, and ten scripts. Those cover bad input, the commands, the launcher, and jobs at each consistency level.
+# messages, and some scripts. Those cover bad input, the commands, the launcher, and the messages of jobs.
 if(is_short_sanitizer_run)
   concerto_leave_out(app cluster_control cluster_sync compatibility_headers conformance_channel conformance_communicator
     conformance_store comm_nccl kernels_cpu launcher library relay train)
   concerto_cases(model SKIP *EveryFlippedBit* *RemoteWriters*)
   concerto_cases(data SKIP Grouping.InPlace* SpillTest.GivesTheSameBytes* SpillTest.MatchesTheIds*)
-  list(REMOVE_ITEM script_tests bad_input_test hot_rows_test ids_test launcher_test lists_test pipeline_test rebuilding_test
+  concerto_cases(base comm_embedded comm_tls replication serve SKIP RemoteDirectory.ThePointerAlways* *Simulation.*
+    Roles.EveryCell* Placement.* *AllocatesNothing* Ledger.ReadsKeep* Replica.EveryAnswer*)
+  list(REMOVE_ITEM script_tests bad_input_test hot_rows_test ids_test launcher_test lists_test pipeline_test
     sentinel_test spreadsheet_test values_test versions_test)
-  set_target_properties(concerto-sim relay PROPERTIES EXCLUDE_FROM_ALL ON)
+  set_target_properties(concerto-sim fake_cudart fake_nccl relay PROPERTIES EXCLUDE_FROM_ALL ON)
   set_tests_properties(${script_tests} ${scenario_tests} ptxas_budget_test sim PROPERTIES DISABLED ON)
 endif()
