@@ -105,10 +105,11 @@ if(is_short_sanitizer_run)
   concerto_leave_out(app cluster_control cluster_sync compatibility_headers conformance_channel conformance_communicator
     conformance_store comm_nccl kernels_cpu launcher library relay train)
   concerto_cases(model SKIP *EveryFlippedBit* *RemoteWriters*)
-  concerto_cases(data SKIP Grouping.InPlace* SpillTest.GivesTheSameBytes* SpillTest.MatchesTheIds*)
+  concerto_cases(data SKIP Grouping.InPlace* SpillTest.GivesTheSameBytes* SpillTest.MatchesTheIds* SpillTest.Caps*)
+  concerto_cases(cluster_async SKIP Asynchronous.* *WhatAFullQueueRefuses*)
   concerto_cases(base comm_embedded comm_tls replication serve SKIP RemoteDirectory.ThePointerAlways* *Simulation.*
     Roles.EveryCell* Placement.* *AllocatesNothing* Ledger.ReadsKeep* Replica.EveryAnswer*)
-  list(REMOVE_ITEM script_tests bad_input_test hot_rows_test ids_test launcher_test lists_test pipeline_test
+  list(REMOVE_ITEM script_tests bad_input_test hot_rows_test ids_test launcher_test lists_test
     sentinel_test spreadsheet_test values_test versions_test)
   set_target_properties(concerto-sim fake_cudart fake_nccl relay PROPERTIES EXCLUDE_FROM_ALL ON)
   set_tests_properties(${script_tests} ${scenario_tests} ptxas_budget_test sim PROPERTIES DISABLED ON)

@@ -4,6 +4,7 @@ import signal
 import unittest
 
 from elastic_jobs import ElasticJobsTest
+from long_runs import long_only
 
 WITHIN_MS = 1000
 MAX_DRIFT = 1e-7  # which every step of SGD exceeds
@@ -52,6 +53,7 @@ class SentinelTest(ElasticJobsTest):
         self.assertLessEqual(sentinel["measured"]["max_drift"], MAX_DRIFT)
         self.assertLessEqual(sentinel["measured"]["longest_ms"], WITHIN_MS)
 
+    @long_only
     def test_where_nothing_is_overdue_it_samples_for_under_a_hundredth_of_the_bytes(self):
         self.train(2, "replication.control=sentinel", "replication.level=bounded", "solver.epochs=250",
                    "replication.sentinel.within_ms=600000", "replication.sample_seconds=0.001", "evaluate.every=0")

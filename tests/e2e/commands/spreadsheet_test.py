@@ -9,6 +9,7 @@ import unittest
 import zipfile
 from xml.etree import ElementTree
 
+from long_runs import long_only
 from program import PROGRAM, ProgramTest
 
 MAIN = "{http://schemas.openxmlformats.org/spreadsheetml/2006/main}"
@@ -67,6 +68,7 @@ class SpreadsheetTest(ProgramTest):
             self.assertIn(message, self.refused(*command, "--users", user, "--out", "other.xlsx"))
         self.assertNotIn("other.xlsx", self.names())
 
+    @long_only
     def test_more_rows_than_a_sheet_holds(self):
         self.train([f"u{k}" for k in range(1025)], [f"i{k}" for k in range(1024)])
         said = self.refused("recommend", "m", "--users", "all", "--top", 1024, "--format", "excel", "--out", "top.xlsx")
