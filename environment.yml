@@ -8,7 +8,7 @@ dependencies:
   # Tools. CUDA 12.4 and later accept this compiler.
   - gxx=13
   - binutils
-  - sysroot_linux-64=2.28
+  - sysroot_linux-64=2.28  # On Arm, this has no effect, and conda follows the machine's glibc.
   - cmake>=3.25
   - ninja
   - pkg-config

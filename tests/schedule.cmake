@@ -72,17 +72,19 @@ concerto_cases(cluster_sync SKIP *PartitionedUsersAreSolvedAgainFromTheLastCompl
 set_tests_properties(bench_test configs_test gpu_check_test sim_more stress_test PROPERTIES DISABLED ON)
 
 if(NOT CMAKE_BUILD_TYPE STREQUAL "Debug")
-  # The kernels run each operation on one explicit and two implicit objectives. The simulated GPU takes one of each kind,
-  # one in each precision. The cases that train for many epochs or at the largest ranks are left out.
-  set(other_objectives *Nu0 *Nu05 *ExplicitNu1 *AlphaOnePlus *AlphaProductNu1 *UnobservedIgnored *UnobservedWeights)
-  concerto_cases(conformance SKIP ${other_objectives} *AlsLargeRank.Cholesky* *LargeRank*Unobserved)
+  # The kernels of the CPU run each kind of objective with one exponent of the regularization. The simulated GPU takes
+  # one explicit and one implicit objective, one in each precision. The cases that train for many epochs or at the
+  # largest ranks are left out.
+  set(similar_objectives *Nu0 *Nu05 *AlphaProductNu1 *UnobservedIgnored)
+  concerto_cases(conformance SKIP ${similar_objectives} *AlsLargeRank.Cholesky* *LargeRank*AlphaProduct)
   concerto_cases(conformance_cuda_on_host conformance_cuda_on_host_more
-    SKIP ${other_objectives} *Unobserved *Fp32AlphaProduct *Bf16BiasedNu1 *LargeRank* *RanksOfManyTiles*AlphaProduct
-    *TheLossNeverRises* *FullRuns* *FoldingInATrainingUser* *Sgd.ManyBlocks* *TopK.ManyQueries*)
+    SKIP ${similar_objectives} *ExplicitNu1 *AlphaOnePlus *Unobserved *UnobservedWeights *Fp32AlphaProduct *Bf16BiasedNu1
+    *LargeRank* *RanksOfManyTiles*AlphaProduct *TheLossNeverRises* *FullRuns* *FoldingInATrainingUser* *Sgd.ManyBlocks*
+    *TopK.ManyQueries*)
   concerto_cases(kernels_cuda_solvers RUN ${solver_cases}
     SKIP *CudaAlsLargest* *CudaAlsLarge.*Nu0* *CudaAlsLarge.*/Explicit* *CudaAlsLarge.*/Unobserved* *CudaAlsLarge.*/AlphaOnePlus
     *CudaAlsLarge.*/AlphaProductNu1 *TrainOnCuda*Fp32 *DefaultModeReachesTheQuality* *HoweverLateItsStreamsAre
-    SgdOnCuda.ReachesTheErrorOfTheReference *InEveryOrderOfThreads)
+    SgdOnCuda.ReachesTheErrorOfTheReference)
   return()
 endif()
 

@@ -4,6 +4,10 @@
 # The second test finds the driver under WSL.
 has_gpu_driver() { [ -e /proc/driver/nvidia/version ] || nvidia-smi -L >/dev/null 2>&1; }
 
+require_system_libraries() {
+  ! uses_conda || die "$1 needs the packages of apt; use a checkout without build/environment, outside conda"
+}
+
 # Prints the value that a CMake variable has in a build folder, or nothing.
 #   configured FOLDER NAME
 configured() { sed -n "s/^$2:[A-Z]*=//p" "$1/CMakeCache.txt" 2>/dev/null || true; }
@@ -11,6 +15,8 @@ configured() { sed -n "s/^$2:[A-Z]*=//p" "$1/CMakeCache.txt" 2>/dev/null || true
 # Configures FOLDER and starts its log. The scripts share compiled objects, because all of them configure in this way.
 #   configure FOLDER PRESET [OPTION...]
 configure() {
+  [ "$2 $(configured "$1" CONCERTO_QUICK_BUILD)" != "quickstart OFF" ] ||
+    say "this replaces the fully optimized build in $1; scripts/test --preset release would keep it"
   mkdir -p "$1"
   cmake --preset "$2" --no-warn-unused-cli -DCMAKE_{CXX,CUDA}_COMPILER_LAUNCHER="$PWD/scripts/lib/cached_compiler" "${@:3}" \
     >"$1/build.log" 2>&1 || { sed -n '/^CMake Error/,$p; /not found$/p' "$1/build.log" >&2; die "cmake failed; see $1/build.log"; }

@@ -26,7 +26,11 @@ install_environment() {
   prefix=$root/build/environment
   if cmp -s "$root/environment.yml" "$prefix/environment.yml"; then
     say "the dependencies are in build/environment"
-  elif [ ! -e "$prefix/environment.yml" ] && uses_conda; then
+  elif [ -e "$prefix/environment.yml" ]; then
+    say "updating build/environment, because environment.yml has changed"
+    run_conda env update --prefix "$prefix" --file "$root/environment.yml"
+    cp "$root/environment.yml" "$prefix"
+  elif uses_conda; then
     say "the dependencies are in the active environment $CONDA_PREFIX"
   else
     conda_program >/dev/null || die "this needs conda, mamba or micromamba; put one of them on the PATH"
@@ -39,12 +43,15 @@ install_environment() {
   fi
 }
 
-# Adds nvcc, cuBLAS and NCCL to the environment in use, unless there is an nvcc. Most drivers can run CUDA 12.
+# Adds nvcc, cuBLAS and NCCL to the environment in use, unless there is an nvcc that accepts its compiler. Most drivers
+# can run CUDA 12.
 install_cuda_in_environment() {
-  if has_nvcc || ! uses_conda; then return 0; fi
+  uses_conda || return 0
+  [[ ! $("${CUDACXX:-nvcc}" --version 2>/dev/null) =~ release\ (12\.[4-9]|1[3-9]) ]] || return 0
   say "installing the CUDA toolkit from conda-forge in $CONDA_PREFIX (a download of about 1 GB)"
   run_conda install --prefix "$CONDA_PREFIX" --override-channels --channel conda-forge \
     cuda-version=12.9 cuda-nvcc libcublas-dev nccl
+  export CUDACXX=$CONDA_PREFIX/bin/nvcc
 }
 
 # Installs a program for link_tool.

@@ -84,7 +84,7 @@ void RankedTraining::gather_facts(const Roster& roster, Communicator& communicat
   if (pace_) facts_.pacing = pacing_of_all(pacing, *pace_);
 }
 
-/// The communicator of GPUs passes host memory on to Gloo.
+/// The communicator of GPUs passes host memory on to another communicator.
 std::string RankedTraining::transport_name(Communicator& communicator) const {
   const DeviceCollectives* devices = origin_.has_left_gpu ? device_collectives(communicator) : nullptr;
   return std::string(devices != nullptr ? devices->host_transport() : communicator.name());

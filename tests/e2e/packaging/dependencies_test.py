@@ -75,7 +75,7 @@ class InstallerTest(unittest.TestCase):
                 self.assertEqual((status, calls), (1, []), said)
                 self.assertRegex(said, f"{reason}.*Install micromamba.*libfmt-dev")
 
-    def test_the_environment_is_created_again_only_if_its_file_has_changed(self):
+    def test_the_environment_is_updated_only_if_its_file_has_changed(self):
         self.install(apt=False)
         self.assertEqual(self.again("test")[::2], (0, []))
         (self.root / "environment.yml").write_text("name: other\n")
