@@ -6,6 +6,8 @@ cmake_path(SET compiler_prefix NORMALIZE "${CMAKE_CXX_COMPILER}/../..")
 if(PROJECT_IS_TOP_LEVEL AND EXISTS "${compiler_prefix}conda-meta")
   list(APPEND CMAKE_PREFIX_PATH ${compiler_prefix})
   list(APPEND CMAKE_IGNORE_PREFIX_PATH / /usr /usr/local)
+  # Those libraries may need the newer libstdc++ that the environment has at run time.
+  add_link_options(LINKER:--allow-shlib-undefined)
   if(NOT DEFINED ENV{PKG_CONFIG_LIBDIR})
     set(ENV{PKG_CONFIG_LIBDIR} "${compiler_prefix}lib/pkgconfig")
   endif()
