@@ -15,7 +15,7 @@ conda_program() {
 run_conda() {
   local program output
   program=$(conda_program) || die "this needs conda, mamba or micromamba; put one of them on the PATH"
-  output=$(CONDA_ALWAYS_YES=true MAMBA_ALWAYS_YES=true "$program" "$@" --quiet 2>&1 </dev/null) && return 0
+  output=$(CONDA_ALWAYS_YES=true MAMBA_ALWAYS_YES=true "$program" "$@" 2>&1 </dev/null) && return 0
   tail -n 20 <<<"$output" >&2
   die "$(basename "$program") could not install the dependencies"
 }
