@@ -60,13 +60,13 @@ if(CONCERTO_LONG_TESTS)
   return()
 endif()
 
-# The rest of this file leaves out what a merge need not wait for. First: more orders of threads, larger groups of
-# workers, a second thousand seeds, a minute of kills, the files in configs/, the benchmark scripts, and what the scripts
-# mark with the help of e2e/long_runs.py.
+# The rest of this file leaves out what a merge need not wait for. First: more orders of threads, groups of
+# other sizes, a second thousand seeds, a minute of kills, the files in configs/, the benchmark scripts, and what the
+# scripts mark with the help of e2e/long_runs.py.
 set_property(TEST conformance conformance_cuda_on_host conformance_cuda_on_host_more ${script_tests} APPEND PROPERTY
   ENVIRONMENT CONCERTO_SHORT_TESTS=1)
 set_property(TEST write_history_test APPEND PROPERTY ENVIRONMENT CONCERTO_KILLS=12)
-concerto_cases(conformance_communicator SKIP Groups/*8 Groups/*4)
+concerto_cases(conformance_communicator SKIP Groups/*8 Groups/*4 Groups/*2)
 concerto_cases(data SKIP SpillTest.GivesTheSameBytesUnderAllSettings SpillTest.MatchesTheIdsOfATestFileOfAnyKind)
 concerto_cases(cluster_sync SKIP *PartitionedUsersAreSolvedAgainFromTheLastCompleteItems)
 set_tests_properties(bench_test configs_test gpu_check_test sim_more stress_test PROPERTIES DISABLED ON)
@@ -80,7 +80,7 @@ if(NOT CMAKE_BUILD_TYPE STREQUAL "Debug")
   concerto_cases(conformance_cuda_on_host conformance_cuda_on_host_more
     SKIP ${similar_objectives} *ExplicitNu1 *AlphaOnePlus *Unobserved *UnobservedWeights *Fp32AlphaProduct *Bf16BiasedNu1
     *LargeRank* *RanksOfManyTiles*AlphaProduct *TheLossNeverRises* *FullRuns* *FoldingInATrainingUser* *Sgd.ManyBlocks*
-    *TopK.ManyQueries*)
+    *TopK.ManyQueries* *Subspace.RowsAgree*BiasedNu1 *SolvedExactly*AlphaProduct *TopK.ScoresAgree*Bf16*)
   concerto_cases(kernels_cuda_solvers RUN ${solver_cases}
     SKIP *CudaAlsLargest* *CudaAlsLarge.*Nu0* *CudaAlsLarge.*/Explicit* *CudaAlsLarge.*/Unobserved* *CudaAlsLarge.*/AlphaOnePlus
     *CudaAlsLarge.*/AlphaProductNu1 *TrainOnCuda*Fp32 *DefaultModeReachesTheQuality* *HoweverLateItsStreamsAre

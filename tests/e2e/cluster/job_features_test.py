@@ -4,7 +4,7 @@ import unittest
 from catalogs import write_catalog
 from elastic_jobs import ElasticJobsTest
 from launching import PROGRAM
-from long_runs import variants
+from long_runs import long_only, variants
 
 CONFIG = """
 data = {train = "train.csv", test = "test.csv", item_features = "items.csv", user_features = "users.csv"}
@@ -57,6 +57,7 @@ class JobFeaturesTest(ElasticJobsTest):
                 self.assertGreater(self.final()["parts"]["cold_items"]["metrics"]["recall@10"], 0.9)
                 self.check_cold_rows()
 
+    @long_only
     def test_a_job_survives_a_lost_worker(self):
         self.train(0, "solver.epochs=40")
         loss = self.final()["loss"]
@@ -85,6 +86,7 @@ class JobFeaturesTest(ElasticJobsTest):
         self.train(2, "data.train=prepared")
         self.assertEqual(self.final()["parts"]["cold_items"]["interactions"], 1200)
 
+    @long_only
     def test_conditions_compare_models_with_their_cold_rows(self):
         condition = 'output.publish_if=["recall@20 >= 0.9 * previous"]'
         cold = ("model.cold_share=0.3", "data.test=cold.csv")

@@ -9,6 +9,7 @@ import unittest
 import etcd_process
 from elastic_jobs import ElasticJobsTest
 from launching import PROGRAM, SECONDS, clean_environment
+from long_runs import long_only
 
 PACED = ("emulation.pace=20", "cluster.dead_after_ms=60000")
 MANUAL = (*PACED, "replication.control=manual")
@@ -79,6 +80,7 @@ class JobLevelTest(ElasticJobsTest):
         replication = self.stop_for_report(job)["replication"]
         self.assertEqual((replication["level"], replication["final_level"]), ("bounded", setting))
 
+    @long_only
     def test_changes_and_requests_outlive_the_coordinator_and_a_rollback(self):
         job = self.start_training(3, *MANUAL, "output.snapshots=snaps", "output.snapshot_every=2",
                                   "output.snapshot_keep=1000", options=("--max-restarts", 1, "--min-ranks", 1))

@@ -7,7 +7,7 @@ import unittest
 
 from elastic_jobs import ElasticJobsTest
 from launching import PROGRAM
-from long_runs import variants
+from long_runs import long_only, variants
 
 CONFIG = """
 data = {train = "train.csv"}
@@ -79,6 +79,7 @@ class PreparingTest(ElasticJobsTest):
         (self.scratch / "train.csv").write_text(HEADER[:-1] + ",note\n" + "".join(notes))
         self.expect_same()
 
+    @long_only
     def test_compressed_files_are_shared_whole(self):
         (self.scratch / "parts").mkdir()
         texts = {f"parts/{k}.csv.gz": self.lines[k::4] for k in range(4)} | {"one.csv.gz": self.lines}

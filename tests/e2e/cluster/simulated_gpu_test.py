@@ -50,6 +50,7 @@ class SimulatedGpuTest(SimulatedJobs):
                 on_cpus = self.train(3, *settings, "compute.backend=cpu")[1]
                 self.assertAlmostEqual(loss / on_cpus, 1, delta=0.02 if "solver.kind=sgd" in settings else 1e-4)
 
+    @long_only
     def test_partitioned_items_give_the_loss_of_one_cpu(self):
         self.make_data(users=130, items=260)
         for settings in variants(PRECONDITIONED, long=[("model.biases=true",)]):
@@ -67,6 +68,7 @@ class SimulatedGpuTest(SimulatedJobs):
                 on_cpu = self.train(1, *features, *settings, "compute.backend=cpu")[1]
                 self.assertAlmostEqual(self.train(workers, *features, *settings)[1] / on_cpu, 1, delta=1e-3)
 
+    @long_only
     def test_rows_that_the_gpu_rounds_agree_between_workers(self):
         self.make_data()
         settings = ("data.train=text/train.txt", "data.test=text/test.txt", "model.biases=true", "solver.epochs=10",
@@ -103,6 +105,7 @@ class SimulatedGpuTest(SimulatedJobs):
                 self.assertRegex(finished.stderr, "resuming from checkpoint .*: 3 of 5 epochs")
                 self.assertEqual(self.factors(), expected)
 
+    @long_only
     def test_every_wait_is_needed(self):
         self.make_data()
         expected = self.train(2, *REPLICATED)
@@ -182,6 +185,7 @@ class SimulatedGpuTest(SimulatedJobs):
                 if REPLICATED[0] in settings:
                     self.assertEqual(self.factors(), factors)
 
+    @long_only
     def test_a_failed_job_saves_a_complete_epoch(self):
         self.make_data()
         settings = (*REPLICATED, "solver.accelerate=false")

@@ -59,6 +59,7 @@ class SoftmaxTest(ElasticJobsTest):
                 self.train(3, *settings, "solver.epochs=30")
                 self.assertGreater(self.recall(), 0.95)
 
+    @long_only
     def test_a_job_survives_a_lost_worker(self):
         for settings in variants(PARTITIONED, long=[REPLICATED, ("replication.level=bounded",)]):
             with self.subTest(settings=settings):

@@ -8,7 +8,7 @@ import sys
 import unittest
 
 from catalogs import group_of, write_catalog
-from long_runs import IS_LONG, variants
+from long_runs import IS_LONG, long_only, variants
 from model_kinds import CLICKS, KINDS, write_dated_clicks
 from program import PROGRAM, SECONDS, SOURCE, ProgramTest
 from serving import Server
@@ -112,10 +112,10 @@ class CombinationsTest(ProgramTest):
                         self.assertAlmostEqual(self.report()["final"]["loss"] / alone["final"]["loss"], 1, delta=0.02)
 
     @unittest.skipUnless(os.path.isfile(f"{PROGRAM}-emulated"), "this build has no program with the GPU emulator")
+    @long_only
     def test_every_kind_stops_early_on_a_simulated_gpu_as_on_a_cpu(self):
-        for name in variants("ALS with time",
-                             long=["non-negative ALS with features", "iALS++ with features", "softmax with time",
-                                   "ratings with features", "non-negative SGD"]):
+        for name in ("ALS with time", "non-negative ALS with features", "iALS++ with features", "softmax with time",
+                     "ratings with features", "non-negative SGD"):
             with self.subTest(name):
                 settings = [*KINDS[name], "data.validation=0.1", "data.split.test=0.1", "solver.stop_after=2",
                             "model.rank=6", "solver.epochs=2"]

@@ -10,6 +10,7 @@ import subprocess
 import sys
 import unittest
 
+from long_runs import long_only
 from program import PROGRAM, SECONDS, SOURCE, ProgramTest
 from serving import Server
 
@@ -290,6 +291,7 @@ class AutoTest(ShopTest):
             model = self.report()["config"]["model"]
             self.assertEqual((model["objective"], model["auto"]), expected)
 
+    @long_only
     def test_jobs_and_resumed_runs_make_the_same_choices(self):
         options = ("--auto", *CATALOG, "--split", "14d")
         checkpoints = ("--set", "output.snapshots=checkpoints", "--set", "output.snapshot_every=4")
@@ -308,6 +310,7 @@ class AutoTest(ShopTest):
         self.assertEqual(manifest["trained"]["entries"], len({row[:2] for row in self.orders}))
         self.assertTrue(manifest["config"]["model"]["trend"])
 
+    @long_only
     def test_tune_writes_the_choices(self):
         self.run_well("tune", "orders.csv", "--auto", "--factors", 16, "--validation", "14d", "--budget", "10 epochs",
                       "--out", "tuned.toml")

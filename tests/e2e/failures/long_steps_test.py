@@ -44,6 +44,7 @@ class LongStepsTest(ElasticJobsTest):
             with self.subTest(call):
                 self.run_with({2: f"kill {call} <peer>"})
 
+    @long_only
     def test_a_worker_that_dies_while_preparing_is_replaced(self):
         for rank, fault in ((1, "kill 6 .concerto-data"), (0, "kill 1 prepared.bin")):
             with self.subTest(fault):

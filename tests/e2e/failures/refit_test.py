@@ -37,6 +37,7 @@ class RefitTest(ElasticJobsTest):
         self.signal_rank(0)
         job.await_end(0)
 
+    @long_only
     def test_workers_are_lost_before_and_during_the_refit(self):
         self.train(0, "solver.epochs=1", "output.model=start")
         self.lose_workers(*EXACT, "model.warm_start=start")

@@ -7,6 +7,8 @@ import subprocess
 import tempfile
 import unittest
 
+from long_runs import IS_LONG, long_only
+
 BUILD = pathlib.Path(os.environ["CONCERTO"]).parent.parent
 SOURCE = pathlib.Path(os.environ["CONCERTO_SOURCE"])
 
@@ -32,7 +34,9 @@ class PackageTest(unittest.TestCase):
         cls.scratch = tempfile.TemporaryDirectory(prefix="concerto_package_")
         cls.addClassCleanup(cls.scratch.cleanup)
         folder = pathlib.Path(cls.scratch.name)
-        run("cpack", "--config", BUILD / "CPackConfig.cmake", "-B", folder, cwd=folder)
+        # Looking up the packages of the libraries takes most of the time.
+        options = [] if IS_LONG else ["-D", "CPACK_DEBIAN_PACKAGE_SHLIBDEPS=OFF"]
+        run("cpack", "--config", BUILD / "CPackConfig.cmake", "-B", folder, *options, cwd=folder)
         cls.package = next(folder.glob("concerto_*.deb"))
         cls.root = folder / "root"
         run("dpkg-deb", "-x", cls.package, cls.root)
@@ -41,6 +45,7 @@ class PackageTest(unittest.TestCase):
         self.assertRegex(run(self.root / "usr/bin/concerto", "--version"), r"^concerto \d")
         self.assertIn("PROGRAM", run(self.root / "usr/bin/concerto-launch", "--help"))
 
+    @long_only
     def test_it_asks_for_the_libraries_that_it_needs(self):
         needed = run("dpkg-deb", "-f", self.package, "Depends")
         for library in ("libc6", "libfmt", "libssl3", "libcurl4"):
