@@ -36,8 +36,9 @@ def main():
     print(f"{data['train_entries']:,} ratings, {data['users']:,} users, {data['items']:,} items; "
           f"{len(report['epochs'])} epochs in {final['train_seconds']:.1f} s on {report['machine']['threads']} threads")
     print("\n".join(["", *metric_lines(report, truth), "", *list_lines(lists), ""]))
-    for name, place in (("data", "data"), ("model", "model"), ("report", "report.json"), ("program", "build/bin/concerto")):
+    for name, place in (("data", "data"), ("model", "model"), ("report", "report.json")):
         print(f"  {name:<9}{folder / place}")
+    print("  program  build/release/bin/concerto")
 
 
 if __name__ == "__main__":
