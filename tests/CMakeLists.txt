@@ -220,7 +220,7 @@ concerto_test(relay unit/sweep/relay concerto_relay)
 target_compile_options(relay PRIVATE -Wno-conversion)
 # One suite for all communicators; its own program, because it forks.
 concerto_test(conformance_communicator conformance/communicator concerto_comm_gloo concerto_comm_inproc concerto_comm_nccl
-  concerto_comm_tls concerto_comm)
+  concerto_comm_tls concerto_comm rt)
 target_sources(conformance_communicator_test PRIVATE support/thread_sanitizer_settings.cpp)
 if(CMAKE_CXX_FLAGS_DEBUG MATCHES "fsanitize=thread")
   target_sources(concerto PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/support/thread_sanitizer_settings.cpp)
