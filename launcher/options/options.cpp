@@ -5,6 +5,7 @@
 #include <cmath>
 #include <cstdlib>
 #include <filesystem>
+#include <memory>
 
 #include <CLI/CLI.hpp>
 #include <fmt/format.h>
@@ -15,6 +16,7 @@
 #include "concerto/comm/join.hpp"
 #include "concerto/comm/trust.hpp"
 
+#include "base/help_formatter.hpp"
 #include "monitor/log/events.hpp"
 #include "options/variables.hpp"
 
@@ -239,6 +241,7 @@ std::optional<LauncherOptions> parse_options(const std::vector<std::string>& wor
   LauncherOptions options;
   CLI::App program{kAbout, "concerto-launch"};
   program.set_version_flag("--version", std::string("concerto-launch ") + CONCERTO_VERSION);
+  program.formatter(std::make_shared<HelpFormatter>());
   program.footer(kFooter);
   declare(program, options);
   try {

@@ -19,6 +19,7 @@
 #include "app/commands/snapshot.hpp"
 #include "app/output/wrapping.hpp"
 #include "app/process/log.hpp"
+#include "base/help_formatter.hpp"
 
 namespace concerto {
 namespace {
@@ -125,9 +126,9 @@ int run_chosen(const CLI::App& program, AllArguments& arguments, Console& consol
   return name == "doctor" ? run_doctor(arguments.doctor, console) : 0;
 }
 
-/// Wraps the descriptions of options, so that help fits 100 columns. Shows only the first name of an option or a
-/// command, because the others are former names.
-class WrappingFormatter : public CLI::Formatter {
+/// Wraps the descriptions of options, so that help fits 100 columns. Shows only the first name of an option,
+/// because the others are former names.
+class WrappingFormatter : public HelpFormatter {
  public:
   [[nodiscard]] std::string make_option_desc(const CLI::Option* option) const override {
     constexpr std::size_t kLineWidth = 100;
@@ -135,9 +136,6 @@ class WrappingFormatter : public CLI::Formatter {
   }
   [[nodiscard]] std::string make_option_name(const CLI::Option* option, bool is_positional) const override {
     return option->get_lnames().size() > 1 ? option->get_name() : Formatter::make_option_name(option, is_positional);
-  }
-  [[nodiscard]] std::string make_subcommand(const CLI::App* command) const override {
-    return fmt::format("{:<{}}{}\n", "  " + command->get_name(), get_column_width(), command->get_description());
   }
 };
 

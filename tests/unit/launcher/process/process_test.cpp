@@ -62,8 +62,8 @@ TEST(Process, ProgramsAreFoundAsAShellDoes) {
 }
 
 TEST(Process, HasItsStreamsEnvironmentAndGroup) {
-  auto started =
-      start_process(shell("echo $GREETING; echo oops >&2; [ $(ps -o pgid= $$) = $$ ] || echo other group; exit 3"));
+  auto started = start_process(
+      shell("echo $GREETING; echo oops >&2; [ $(cut -d ' ' -f 5 /proc/$$/stat) = $$ ] || echo other group; exit 3"));
   ASSERT_TRUE(started.ok());
   EXPECT_EQ(read_all(started.value().out), "hello\n");
   EXPECT_EQ(read_all(started.value().err), "oops\n");

@@ -1,0 +1,55 @@
+// The layout of --help. CLI11's own layout differs between its releases, and shell completion and the manual read ours.
+#pragma once
+
+#include <string>
+#include <utility>
+
+#include <CLI/CLI.hpp>
+#include <fmt/format.h>
+
+namespace concerto {
+
+/// Keeps the line breaks of all texts. Commands and options appear in the order of their declaration, by group.
+class HelpFormatter : public CLI::Formatter {
+ public:
+  std::string make_help(const CLI::App* command, std::string name, CLI::AppFormatMode /*mode*/) const override {
+    const std::string usage = make_usage(command, name);
+    const std::size_t begin = usage.find(name);
+    std::string help = command->get_description() + "\nUsage: " + usage.substr(begin, usage.find('\n', begin) - begin);
+    std::string heading;
+    const auto add = [&](const std::string& group, const std::string& term, const std::string& description) {
+      if (group.empty()) return;  // This is how CLI11 hides an entry.
+      if (std::exchange(heading, group) != group) help += "\n\n" + group + ":";
+      const std::string next_line = "\n" + std::string(get_column_width(), ' ');
+      help += fmt::format("\n{:<{}}", "  " + term, get_column_width());
+      if (term.size() + 2 >= get_column_width()) help += next_line;
+      for (const char letter : description) help += letter == '\n' ? next_line : std::string(1, letter);
+    };
+    for (const CLI::Option* option : command->get_options()) {
+      if (option->get_positional()) add("Positionals", term_of(option), make_option_desc(option));
+    }
+    for (const std::string& group : command->get_groups()) {
+      for (const CLI::Option* option : command->get_options()) {
+        if (option->get_positional() || option->get_group() != group) continue;
+        add(group == "OPTIONS" ? "Options" : group, term_of(option), make_option_desc(option));
+      }
+    }
+    for (const CLI::App* part : command->get_subcommands({})) {
+      add(part->get_group() == "SUBCOMMANDS" ? "Subcommands" : part->get_group(), part->get_name(),
+          part->get_description());
+    }
+    return help + "\n\n" + command->get_footer() + "\n";
+  }
+
+ private:
+  /// Returns, for example, "--top UINT=10".
+  [[nodiscard]] std::string term_of(const CLI::Option* option) const {
+    std::string term = make_option_name(option, option->get_positional()) + make_option_opts(option);
+    const std::string bracketed = " [" + option->get_default_str() + "] ";
+    const std::size_t place = term.find(bracketed);
+    if (place != std::string::npos) term.replace(place, bracketed.size(), "=" + option->get_default_str());
+    return term;
+  }
+};
+
+}  // namespace concerto
