@@ -16,7 +16,7 @@
 #include "concerto/comm/join.hpp"
 #include "concerto/comm/trust.hpp"
 
-#include "base/help_formatter.hpp"
+#include "base/help/formatter.hpp"
 #include "monitor/log/events.hpp"
 #include "options/variables.hpp"
 

@@ -19,7 +19,7 @@
 #include "app/commands/snapshot.hpp"
 #include "app/output/wrapping.hpp"
 #include "app/process/log.hpp"
-#include "base/help_formatter.hpp"
+#include "base/help/formatter.hpp"
 
 namespace concerto {
 namespace {

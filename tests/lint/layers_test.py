@@ -62,6 +62,7 @@ FOLDERS = {
     "include": (ORDER, [], []),
     "src/base": (["base"], ["fmt", "xxhash", "posix", "loader", "allocator", "intrinsics"], []),
     "src/base/storage": (["base"], ["fmt", "posix", "loader"], []),
+    "src/base/help": ([], ["fmt", "CLI11"], []),
     "src/base/progress": (["base"], ["fmt", "posix"], []),
     "src/arrow_module": (["base"], ["arrow", "boost", "curl", "openssl", "posix"], []),
     "src/data": (["base", "data"], ["fmt", "zlib", "xxhash", "posix"],
@@ -138,7 +139,7 @@ FOLDERS = {
     "src/sweep": (ORDER, ["fmt", "nlohmann", "boost", "posix"], ["src/setup", "src/sweep/relay"]),
     "src/sweep/relay": (["base"], ["fmt", "boost"], []),
     "src/app": (ORDER, ["fmt", "CLI11", "spdlog", "posix"],
-                ["src/app/commands", "src/app/output", "src/config", "src/monitor/log",
+                ["src/app/commands", "src/app/output", "src/base/help", "src/config", "src/monitor/log",
                  "src/data/event_store"]),
     "src/app/output": (ORDER, ["fmt", "nlohmann", "zlib"],
                        ["src/app", "src/base", "src/cluster/metrics", "src/monitor/log", "src/pipeline", "src/setup",
@@ -149,7 +150,7 @@ FOLDERS = {
                           "src/recommend", "src/serve", "src/http/access", "src/http", "src/serve/sources",
                           "src/comm/etcd", "src/data/npz", "src/setup", "src/sweep", "src/tune",
                           "src/data/event_store", "src/data/text"]),
-    "launcher": (ORDER, EVERYTHING, ["src/monitor", "src/monitor/log", "src/http"]),
+    "launcher": (ORDER, EVERYTHING, ["src/base/help", "src/monitor", "src/monitor/log", "src/http"]),
 }
 
 # The tables of losses and solvers are constants that every layer from the model up may read.
