@@ -1,11 +1,13 @@
 // The layout of --help. CLI11's own layout differs between its releases, and shell completion and the manual read ours.
 #pragma once
 
+#include <set>
 #include <string>
 #include <utility>
 
 #include <CLI/CLI.hpp>
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 namespace concerto {
 
@@ -25,11 +27,15 @@ class HelpFormatter : public CLI::Formatter {
       if (term.size() + 2 >= get_column_width()) help += next_line;
       for (const char letter : description) help += letter == '\n' ? next_line : std::string(1, letter);
     };
-    for (const CLI::Option* option : command->get_options()) {
+    auto options = command->get_options();
+    if (const CLI::App* parent = command->get_parent()) {
+      for (const CLI::Option* inherited : parent->get_options()) std::erase(options, inherited);
+    }
+    for (const CLI::Option* option : options) {
       if (option->get_positional()) add("Positionals", term_of(option), make_option_desc(option));
     }
     for (const std::string& group : command->get_groups()) {
-      for (const CLI::Option* option : command->get_options()) {
+      for (const CLI::Option* option : options) {
         if (option->get_positional() || option->get_group() != group) continue;
         add(group == "OPTIONS" ? "Options" : group, term_of(option), make_option_desc(option));
       }
@@ -48,7 +54,16 @@ class HelpFormatter : public CLI::Formatter {
     const std::string bracketed = " [" + option->get_default_str() + "] ";
     const std::size_t place = term.find(bracketed);
     if (place != std::string::npos) term.replace(place, bracketed.size(), "=" + option->get_default_str());
-    return term;
+    return with_sorted(with_sorted(term, "Needs: ", option->get_needs()), "Excludes: ", option->get_excludes());
+  }
+
+  /// Sorts the names after `label`, which older releases order by their addresses in memory.
+  static std::string with_sorted(std::string term, const std::string& label, const std::set<CLI::Option*>& options) {
+    std::set<std::string> names;
+    for (const CLI::Option* option : options) names.insert(option->get_name());
+    const std::string list = fmt::format("{}{}", label, fmt::join(names, " "));
+    const std::size_t place = term.find(label);
+    return place == std::string::npos ? term : term.replace(place, list.size(), list);
   }
 };
 
