@@ -52,7 +52,7 @@ ReservedPort::ReservedPort(const std::string& address, const std::optional<PortR
     return;
   }
   throw Error(ErrorCode::kIo,
-              fmt::format("no free port in the range {}-{} on {} ({}); allow two ports for each worker on a machine",
+              fmt::format("no free port in the range {}-{} on {} ({}); widen it: a worker may need four ports",
                           range->first, range->last, address, why),
               "cluster.ports");
 }

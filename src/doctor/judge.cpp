@@ -11,6 +11,7 @@
 
 #include "concerto/base/error.hpp"
 #include "concerto/base/processors.hpp"
+#include "concerto/comm/communicators.hpp"
 
 #include "cluster/membership/connections.hpp"
 #include "config/gpu_name.hpp"
@@ -100,6 +101,7 @@ class Judge {
     }
     if (expected_.has_config) output();
     all_links();
+    if (!has_gloo()) found_.ok("gloo", 0, "this build has no Gloo, so jobs use unencrypted channels in its place");
     encryption();
     return found_.take();
   }

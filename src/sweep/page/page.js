@@ -324,6 +324,7 @@ function settingsTable(one, looks) {
 }
 
 function caseSection(one, index, looks, within, toDraw) {
+  const encryption = {true: ", encrypted (at strong only with the transport channel)", false: ", unencrypted"};
   const pace = number(one.pace);
   const ratio = number(one.compute_to_bytes);
   const network = object(one.network).phases ? phasesText(networkPhases(one)) : networkText(one.network);
@@ -331,14 +332,7 @@ function caseSection(one, index, looks, within, toDraw) {
   return element(
       "section", {class: "case", id: anchor(index)}, element("h2", {}, titleOf(one)),
       text(one.about) === "" ? null : element("p", {}, text(one.about)), factList([
-        [
-          "Workers",
-          number(one.ranks) === null ? "" :
-                                       `${one.ranks}${
-                                           one.encrypted === true      ? ", encrypted connections" :
-                                               one.encrypted === false ? ", unencrypted connections" :
-                                                                         ""}`
-        ],
+        ["Workers", number(one.ranks) === null ? "" : `${one.ranks}${encryption[one.encrypted] ?? ""}`],
         [
           "Workload",
           [

@@ -7,7 +7,7 @@ import subprocess
 import unittest
 
 import etcd_process
-from launching import PROGRAM, LaunchingTest, clean_environment
+from launching import GLOO, PROGRAM, LaunchingTest, clean_environment
 from ports import reserved_port
 
 CONFIG = """
@@ -63,6 +63,7 @@ class DoctorTest(LaunchingTest):
                       "output", "disk"):
             self.assertRegex(page, rf"(?m)^ok       {check:<13} \S")
         self.assertRegex(page, r"\n0 problems, \d warnings?\n\Z")
+        self.assertEqual("has no Gloo" in page, GLOO != "gloo")
         bare = self.call("doctor")
         self.assertEqual(bare.returncode, 0, bare.stderr)
         self.assertNotIn("output", bare.stdout)
