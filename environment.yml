@@ -3,13 +3,13 @@
 name: concerto
 channels:
   - conda-forge
-  - nodefaults
 dependencies:
   # Tools. CUDA 12.4 and later accept this compiler.
   - gxx=13
   - binutils
   - sysroot_linux-64=2.28  # On Arm, this has no effect, and conda follows the machine's glibc.
   - cmake>=3.25
+  - make
   - ninja
   - pkg-config
   - python=3.12

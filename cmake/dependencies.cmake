@@ -120,6 +120,6 @@ if(missing_names)
     "On Debian 12, Ubuntu 24.04 or later, install them with:\n"
     "  sudo apt-get install ${packages}\n"
     "On other systems or without root, run this in Concerto's source folder:\n"
-    "  conda env create -f environment.yml && conda activate concerto\n"
+    "  scripts/install-dependencies --conda && conda activate ./build/environment  # or micromamba activate\n"
     "After changing to that environment, remove ${PROJECT_BINARY_DIR}, which remembers the compiler.")
 endif()

@@ -15,6 +15,7 @@ configured() { sed -n "s/^$2:[A-Z]*=//p" "$1/CMakeCache.txt" 2>/dev/null || true
 # Configures FOLDER and starts its log. The scripts share compiled objects, because all of them configure in this way.
 #   configure FOLDER PRESET [OPTION...]
 configure() {
+  command -v cmake >/dev/null || die "cmake is missing; run scripts/install-dependencies"
   [ "$2 $(configured "$1" CONCERTO_QUICK_BUILD)" != "quickstart OFF" ] ||
     say "this replaces the fully optimized build in $1; scripts/test --preset release would keep it"
   mkdir -p "$1"

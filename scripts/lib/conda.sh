@@ -11,24 +11,36 @@ conda_program() {
   return 1
 }
 
-# Runs that program without questions, and shows its output only if it fails.
+# Runs that program without questions and without the user's other channels, and shows its output only if it fails.
+#   run_conda create | install PREFIX PACKAGE...
 run_conda() {
   local program output
   program=$(conda_program) || die "this needs conda, mamba or micromamba; put one of them on the PATH"
-  output=$(CONDA_ALWAYS_YES=true MAMBA_ALWAYS_YES=true "$program" "$@" 2>&1 </dev/null) && return 0
+  output=$("$program" "$1" --yes --prefix "$2" --override-channels --channel conda-forge "${@:3}" 2>&1 </dev/null) &&
+    return 0
   tail -n 20 <<<"$output" >&2
   die "$(basename "$program") could not install the dependencies"
 }
 
+# has_packages PREFIX PACKAGE...
+has_packages() {
+  local package records
+  for package in "${@:2}"; do
+    records=("$1/conda-meta/${package%%[=<>]*}"-[0-9]*.json)
+    [ -e "${records[0]}" ] || return 1
+  done
+}
+
 install_environment() {
-  local root prefix
+  local root prefix packages
   root=$(concerto_root)
   prefix=$root/build/environment
-  if cmp -s "$root/environment.yml" "$prefix/environment.yml"; then
+  mapfile -t packages < <(sed -nE '/^dependencies:/,$s/^  - ([^ ]+).*/\1/p' "$root/environment.yml")
+  if cmp -s "$root/environment.yml" "$prefix/environment.yml" && has_packages "$prefix" "${packages[@]}"; then
     say "the dependencies are in build/environment"
   elif [ -e "$prefix/environment.yml" ]; then
-    say "updating build/environment, because environment.yml has changed"
-    run_conda env update --prefix "$prefix" --file "$root/environment.yml"
+    say "updating build/environment, because it differs from environment.yml"
+    run_conda install "$prefix" "${packages[@]}"
     cp "$root/environment.yml" "$prefix"
   elif uses_conda; then
     say "the dependencies are in the active environment $CONDA_PREFIX"
@@ -36,7 +48,7 @@ install_environment() {
     conda_program >/dev/null || die "this needs conda, mamba or micromamba; put one of them on the PATH"
     say "installing the compiler and the libraries from conda-forge in build/environment (a download of about 400 MB)"
     rm -rf "$prefix"
-    run_conda env create --prefix "$prefix" --file "$root/environment.yml"
+    run_conda create "$prefix" "${packages[@]}"
     rm -f "$root"/build/*/CMakeCache.txt  # They name the libraries that were found before.
     cp "$root/environment.yml" "$prefix"
     activate_environment
@@ -49,11 +61,10 @@ install_cuda_in_environment() {
   uses_conda || return 0
   [[ ! $("${CUDACXX:-nvcc}" --version 2>/dev/null) =~ release\ (12\.[4-9]|1[3-9]) ]] || return 0
   say "installing the CUDA toolkit from conda-forge in $CONDA_PREFIX (a download of about 1 GB)"
-  run_conda install --prefix "$CONDA_PREFIX" --override-channels --channel conda-forge \
-    cuda-version=12.9 cuda-nvcc libcublas-dev nccl
+  run_conda install "$CONDA_PREFIX" cuda-version=12.9 cuda-nvcc libcublas-dev nccl
   export CUDACXX=$CONDA_PREFIX/bin/nvcc
 }
 
 # Installs a program for link_tool.
 #   create_conda_tool FOLDER PACKAGE
-create_conda_tool() (run_conda create --prefix "$1" --override-channels --channel conda-forge "$2" 2>/dev/null)
+create_conda_tool() (run_conda create "$1" "$2" 2>/dev/null)

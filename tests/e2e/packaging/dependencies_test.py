@@ -28,7 +28,7 @@ class CMakeTest(unittest.TestCase):
         status, said = self.configure(*(f"-DCMAKE_DISABLE_FIND_PACKAGE_{name}=ON" for name in hidden))
         self.assertEqual((status, said.count("CMake Error")), (1, 1), said)
         self.assertIn("sudo apt-get install zlib1g-dev libcli11-dev On other", said)
-        self.assertIn("conda env create -f environment.yml", said)
+        self.assertIn("scripts/install-dependencies --conda", said)
 
     def test_optional_dependencies_may_be_missing(self):
         status, said = self.configure("-DCMAKE_DISABLE_FIND_PACKAGE_Gloo=ON", "-DCONCERTO_CHART_JS=OFF")
@@ -49,7 +49,8 @@ class InstallerTest(unittest.TestCase):
         if apt:
             mocks |= {"apt-get": "echo apt >>calls", "dpkg-query": "", "dpkg": f"exit {int(not recent)}"}
         if conda:
-            mocks[conda] = f'echo {conda} >>calls; mkdir -p "$4"'
+            mocks[conda] = (f'echo {conda} >>calls; mkdir -p "$4/conda-meta"; cd "$4/conda-meta"; shift 7; '
+                            'for package; do : >"${package%%[=>]*}-1-0.json"; done')
         for name, script in mocks.items():
             (self.root / "bin" / name).write_text(f"#!/bin/sh\n{script}\n")
             (self.root / "bin" / name).chmod(0o755)
@@ -75,9 +76,11 @@ class InstallerTest(unittest.TestCase):
                 self.assertEqual((status, calls), (1, []), said)
                 self.assertRegex(said, f"{reason}.*Install micromamba.*libfmt-dev")
 
-    def test_the_environment_is_updated_only_if_its_file_has_changed(self):
+    def test_the_environment_is_updated_only_if_it_differs_from_its_file(self):
         self.install(apt=False)
         self.assertEqual(self.again("test")[::2], (0, []))
+        (self.root / "build/environment/conda-meta/simdjson-1-0.json").unlink()
+        self.assertEqual(self.again()[::2], (0, ["micromamba"]))
         (self.root / "environment.yml").write_text("name: other\n")
         self.assertEqual(self.again()[::2], (0, ["micromamba"]))
 
