@@ -27,7 +27,7 @@ add_executable(packaged_concerto src/app/main.cpp)
 add_executable(packaged_concerto-launch launcher/main.cpp $<TARGET_OBJECTS:concerto_launcher>)
 target_include_directories(packaged_concerto-launch PRIVATE ${PROJECT_SOURCE_DIR}/launcher)
 foreach(program concerto concerto-launch)
-  target_link_libraries(packaged_${program} PRIVATE concerto_flags concerto_engine)
+  target_link_libraries(packaged_${program} PRIVATE concerto_flags concerto_engine Threads::Threads)
   set_target_properties(packaged_${program} PROPERTIES OUTPUT_NAME ${program} RUNTIME_OUTPUT_DIRECTORY ${package_folder}/bin
     BUILD_WITH_INSTALL_RPATH ON INSTALL_RPATH "$ORIGIN/../lib")
 endforeach()
