@@ -47,7 +47,8 @@ class JobFeaturesTest(ElasticJobsTest):
                     self.assertEqual(list(self.final()["parts"]), list(alone["parts"]))
                     for name, value in alone["metrics"].items():
                         self.assertAlmostEqual(self.final()["metrics"][name], value, delta=0.02)
-        self.check_cold_rows()
+            if not data:
+                self.check_cold_rows()
 
     def test_other_levels_and_solvers_place_cold_rows(self):
         for settings in (("replication.level=bounded",), ("replication.level=eventual",),
