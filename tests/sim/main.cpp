@@ -184,7 +184,7 @@ int run_only(const ProtocolTrial& trial, std::uint64_t first, std::uint64_t coun
 }
 
 /// These bugs show in few seeds, or only after many events. The search first tries a seed that showed each quickly.
-const std::map<std::string, std::uint64_t> kRevealingSeeds = {
+const std::map<std::string, std::uint64_t> revealing_seeds = {
     {"append-to-queue", 466}, {"equal-is-different", 6}, {"forget-redirect", 2'827}};
 
 /// `only` is the name of a trial, kMembers or kWholeRun. If it is empty, all bugs are planted.
@@ -194,8 +194,8 @@ int find_planted(std::uint64_t first, std::uint64_t count, const std::string& on
   const auto find = [&](const char* name, const std::function<void()>& plant, const auto& look) {
     ++bugs;
     std::string how;
-    const auto known = kRevealingSeeds.find(name);
-    const bool is_known = known != kRevealingSeeds.end() && known->second >= first && known->second < first + count &&
+    const auto known = revealing_seeds.find(name);
+    const bool is_known = known != revealing_seeds.end() && known->second >= first && known->second < first + count &&
                           seeds_to_find(plant, known->second, 1, look, how) > 0;
     const std::uint64_t seeds = is_known ? known->second - first + 1 : seeds_to_find(plant, first, count, look, how);
     found += seeds > 0;
