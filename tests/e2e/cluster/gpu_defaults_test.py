@@ -65,8 +65,8 @@ class GpuDefaultsTest(SimulatedJobs):
     def test_the_layout_depends_on_the_backend_and_the_links(self):
         self.make_data(users=160000, items=4000, entries=300000)
         for setting, layout in variants(("cluster.collectives=auto", "replicated"),
-                                        long=[("cluster.collectives=gloo", "partitioned"),
-                                              ("compute.backend=cpu", "partitioned")]):
+                                        ("cluster.collectives=gloo", "partitioned"),
+                                        long=[("compute.backend=cpu", "partitioned")]):
             self.train(2, *IMPLICIT, "model.rank=64", "solver.epochs=1", "replication.digest_every=0", setting,
                        gpu="late,no_kernels")
             self.assertEqual(self.read("report.json")["replication"]["layout"], layout, setting)

@@ -62,7 +62,7 @@ class JobFeaturesTest(ElasticJobsTest):
     def test_a_job_survives_a_lost_worker(self):
         self.train(0, "solver.epochs=40")
         loss = self.final()["loss"]
-        for layout, rank in variants((PARTITIONED, 1), long=[(REPLICATED, 0)]):
+        for layout, rank in ((REPLICATED, 0), (PARTITIONED, 1)):
             with self.subTest(layout=layout):
                 job = self.start_job(3, *layout, "solver.epochs=40", "emulation.pace=20", options=["--max-restarts", 1])
                 while job.await_epoch() < 5:

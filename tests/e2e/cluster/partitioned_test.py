@@ -97,7 +97,6 @@ class PartitionedTest(ElasticJobsTest):
         self.assertLess(salvaged, 1.02 * self.rmse_of("out/model"))
 
     @unittest.skipIf("asan" in str(PROGRAM) or "tsan" in str(PROGRAM), "sanitizers take memory of their own")
-    @long_only
     def test_survivors_without_room_wait_for_a_replacement(self):
         self.make_tall_data()
         limit = "compute.memory_limit_bytes=100000000"

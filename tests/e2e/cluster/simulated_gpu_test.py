@@ -39,9 +39,8 @@ class SimulatedGpuTest(SimulatedJobs):
 
     def test_nccl_gives_the_model_of_gloo_and_the_loss_of_cpus(self):
         self.make_data()
-        for settings in variants((*PARTITIONED, *PRECONDITIONED), SGD,
-                                 long=[(*PARTITIONED, "model.biases=true"), (*SYSTEMS, "model.biases=true"),
-                                       (*SYSTEMS, *IMPLICIT)]):
+        for settings in variants((*PARTITIONED, *PRECONDITIONED), SGD, (*SYSTEMS, *IMPLICIT),
+                                 long=[(*PARTITIONED, "model.biases=true"), (*SYSTEMS, "model.biases=true")]):
             with self.subTest(settings=settings):
                 settings = (*settings, "compute.gather=fp32")
                 factors, loss = self.train(3, *settings)
@@ -53,7 +52,7 @@ class SimulatedGpuTest(SimulatedJobs):
     @long_only
     def test_partitioned_items_give_the_loss_of_one_cpu(self):
         self.make_data(users=130, items=260)
-        for settings in variants(PRECONDITIONED, long=[("model.biases=true",)]):
+        for settings in (PRECONDITIONED, ("model.biases=true",)):
             with self.subTest(settings=settings):
                 loss = self.train(3, *settings, *PARTITIONED, "compute.gather=fp32")[1]
                 self.assertEqual(self.read("report.json")["replication"]["partitioned_side"], "items")

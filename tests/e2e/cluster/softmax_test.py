@@ -8,7 +8,7 @@ import unittest
 
 from elastic_jobs import ElasticJobsTest
 from launching import PROGRAM
-from long_runs import long_only, variants
+from long_runs import long_only
 
 CONFIG = """
 data = {train = "train.txt", test = "test.txt"}
@@ -61,7 +61,7 @@ class SoftmaxTest(ElasticJobsTest):
 
     @long_only
     def test_a_job_survives_a_lost_worker(self):
-        for settings in variants(PARTITIONED, long=[REPLICATED, ("replication.level=bounded",)]):
+        for settings in (REPLICATED, PARTITIONED, ("replication.level=bounded",)):
             with self.subTest(settings=settings):
                 job = self.start_job(3, *settings, "solver.epochs=30", "emulation.pace=20",
                                      options=["--max-restarts", 1])

@@ -6,7 +6,6 @@ import subprocess
 import unittest
 
 from launching import clean_environment
-from long_runs import long_only
 from training_jobs import TrainingJobsTest, train_command
 
 SNAPSHOTS = ("output.snapshots=out/snaps", "output.snapshot_every=2")
@@ -93,7 +92,6 @@ class ResumeTest(TrainingJobsTest):
         self.check_killed_level("solver.kind=sgd", "replication.level=bounded")
         self.check_killed_level("solver.kind=als", "replication.level=eventual")
 
-    @long_only
     def test_only_the_first_rank_needs_to_see_the_folder(self):
         self.require_mounts()
         blind = with_own_disk(1)

@@ -310,7 +310,6 @@ class AutoTest(ShopTest):
         self.assertEqual(manifest["trained"]["entries"], len({row[:2] for row in self.orders}))
         self.assertTrue(manifest["config"]["model"]["trend"])
 
-    @long_only
     def test_tune_writes_the_choices(self):
         self.run_well("tune", "orders.csv", "--auto", "--factors", 16, "--validation", "14d", "--budget", "10 epochs",
                       "--out", "tuned.toml")

@@ -57,7 +57,6 @@ class RefitTest(ElasticJobsTest):
         job.await_epoch()
         self.assertNotIn("refitting", job.stop())
 
-    @long_only
     def test_an_interrupted_refit_replaces_no_model(self):
         self.train(0, "solver.epochs=1")
         before = self.factors()

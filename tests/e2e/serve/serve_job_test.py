@@ -15,7 +15,7 @@ import unittest
 import etcd_process
 from elastic_jobs import ElasticJobsTest
 from launching import PROGRAM
-from long_runs import long_only, variants
+from long_runs import variants
 from read_history import Read, judge, read_states
 from serving import Server, meanwhile
 
@@ -104,7 +104,6 @@ class ServeJobTest(ElasticJobsTest):
     def test_reads_keep_their_level_under_bounded(self):
         self.assertLessEqual(max(self.read_amid_a_kill("bounded", *EXACT)["bounded=2"]), 2)
 
-    @long_only
     def test_reads_keep_their_level_under_eventual_sgd(self):
         self.read_amid_a_kill("eventual", "solver.kind=sgd")  # items have many states an epoch
 
