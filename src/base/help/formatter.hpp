@@ -57,7 +57,7 @@ class HelpFormatter : public CLI::Formatter {
     return with_sorted(with_sorted(term, "Needs: ", option->get_needs()), "Excludes: ", option->get_excludes());
   }
 
-  /// Sorts the names after `label`, which older releases order by their addresses in memory.
+  /// Sorts the names after `label`, which older releases of CLI11 order by their addresses in memory.
   static std::string with_sorted(std::string term, const std::string& label, const std::set<CLI::Option*>& options) {
     std::set<std::string> names;
     for (const CLI::Option* option : options) names.insert(option->get_name());
