@@ -17,6 +17,12 @@ if(CMAKE_SYSTEM_PROCESSOR MATCHES "x86_64")
   target_link_libraries(concerto_kernel_headers PRIVATE concerto_flags)
   target_precompile_headers(concerto_kernel_headers PRIVATE ${precompiled_headers} <immintrin.h>)
   target_precompile_headers(concerto_kernels_cpu REUSE_FROM concerto_kernel_headers)
+  # Processors from Skylake to Cascade Lake are slow at a jump on a 32-byte boundary. Without this padding, the speed
+  # of a loop would depend on where the linker puts it.
+  include(CheckCXXCompilerFlag)
+  set(padded_jumps -Wa,-mbranches-within-32B-boundaries)
+  check_cxx_compiler_flag(${padded_jumps} CONCERTO_CAN_PAD_JUMPS)
+  target_compile_options(concerto_kernels_cpu PRIVATE $<$<BOOL:${CONCERTO_CAN_PAD_JUMPS}>:${padded_jumps}>)
 endif()
 # A source with vector code includes itself once for each instruction set, so it cannot be part of a unity batch.
 get_target_property(cpu_sources concerto_kernels_cpu SOURCES)
