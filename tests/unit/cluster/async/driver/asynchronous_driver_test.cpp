@@ -123,6 +123,7 @@ class AsynchronousDriver : public ::testing::Test {
 };
 
 TEST_F(AsynchronousDriver, WhatAFullQueueRefusesIsSentWhenThereIsRoom) {
+  hub_.set_delay(20ms);  // Otherwise, a receiver can empty the queue as fast as a slow sender fills it.
   for (const SolverKind solver : {SolverKind::kAls, SolverKind::kSgd}) {
     SmallRun setup;
     setup.ranks = 3;
