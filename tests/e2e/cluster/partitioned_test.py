@@ -99,7 +99,8 @@ class PartitionedTest(ElasticJobsTest):
     @unittest.skipIf("asan" in str(PROGRAM) or "tsan" in str(PROGRAM), "sanitizers take memory of their own")
     def test_survivors_without_room_wait_for_a_replacement(self):
         self.make_tall_data()
-        limit = "compute.memory_limit_bytes=100000000"
+        # One worker needs 124 MB, and each of two about 75 MB, besides the libraries, whose size depends on the system.
+        limit = "compute.memory_limit_bytes=120000000"
         self.assertIn("use at least 2 workers", self.train(1, *WIDE, limit, status=2))
         job = self.start_job(2, *WIDE, limit, options=["--max-restarts", 1])
         job.await_epoch()

@@ -89,13 +89,14 @@ class SpillTest(ProgramTest):
 
     @unsanitized
     def test_text_of_twice_the_limit_that_is_named_stays_within_it(self):
-        self.write("train.csv", self.HEADER + lines(50_000, 1) * 64)
+        # The limit includes the libraries, so the text must be long enough for a system with large ones.
+        self.write("train.csv", self.HEADER + lines(50_000, 1) * 96)
         self.expect_named_limit_holds(r"3\d\d\d")
 
     @unsanitized
     @long_only
     def test_ids_of_twice_the_limit_that_is_named_stay_within_it(self):
-        rows = (f"u{user * 7919:0200},{user % 9},1,1\n" for user in range(400_000))
+        rows = (f"u{user * 7919:0260},{user % 9},1,1\n" for user in range(400_000))
         self.write("train.csv", self.HEADER + "".join(rows))
         self.expect_named_limit_holds(r"4000\d\d")
 
