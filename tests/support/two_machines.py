@@ -12,6 +12,10 @@ def obstacle():
         return "network namespaces need root"
     if shutil.which("ip") is None or shutil.which("tc") is None:
         return "network namespaces need the programs ip and tc (iproute2)"
+    # In a chroot, ip could not enter a namespace, and its attempt would leave /run/netns mounted.
+    unshared = subprocess.run(["unshare", "--mount", "true"], capture_output=True, text=True, check=False)
+    if unshared.returncode != 0:
+        return f"network namespaces need a mount namespace: {unshared.stderr.strip()}"
     probe = f"concerto-probe-{os.getpid()}"
     made = subprocess.run(["ip", "netns", "add", probe], capture_output=True, text=True)
     if made.returncode != 0:
