@@ -296,6 +296,13 @@ class Backend {
   [[nodiscard]] virtual std::unique_ptr<Buffer> prepare_fixed(const Buffer& table, const Objective& objective) {
     return objective.needs_gram() ? gram(table) : nullptr;
   }
+  /// Keeps `prepared`, the result of gram() or prepare_fixed(), current while some rows of `table` change. Call it with
+  /// the sign -1 before the change and with +1 after it. It takes rank^2 flops for each of `rows`. If a backend returns
+  /// false, the caller prepares the whole table again.
+  [[nodiscard]] virtual bool update_gram(Buffer& /*prepared*/, const Buffer& /*table*/, RowRange /*rows*/,
+                                         float /*sign*/) {
+    return false;
+  }
   virtual void solve_rows(const SolveStep& step) = 0;
   /// Whether solve_rows supports SolveStep::prior for such a step. Otherwise the caller adds it to summed systems.
   [[nodiscard]] virtual bool takes_prior(const SolveStep& /*step*/) const noexcept { return false; }
