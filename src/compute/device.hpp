@@ -110,7 +110,7 @@ class Device {
   virtual void pack_rows(const Buffer& table, std::span<const RowRun> runs, bool has_rates, float* to) = 0;
   virtual void unpack_rows(const float* from, std::span<const RowRun> runs, bool has_rates, Buffer& table) = 0;
 
-  // Rows in the 16-bit form of cluster/async/trainer/quantized_rows.hpp, one range after another.
+  // Rows in the 16-bit form of compute/quantized_rows.hpp, one range after another.
   /// Rounds the rows in the table. finish() fills `pinned` with their 16-bit form, and `host_moves` with two numbers
   /// for each row: its squared distance from its packed form in `before`, and its squared norm.
   virtual void round_rows(Buffer& table, std::span<const RowRange> ranges, const float* before,

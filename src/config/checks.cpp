@@ -209,7 +209,8 @@ class Checker {
                                   cause.value, cause.needed));
     }
     const std::string needs = fmt::format(" needs {} = \"{}\"", cause.key, cause.needed);
-    if (config_.solver.accelerate) fail("solver.accelerate", "solver.accelerate" + needs);
+    if (config_.solver.accelerate && config_.model.objective != "implicit")
+      fail("solver.accelerate", "solver.accelerate" + needs);
     if (config_.solver.momentum > 0.0) fail("solver.momentum", "solver.momentum" + needs);
     if (run.collective == "grams") fail("replication.collective", "replication.collective = \"grams\"" + needs);
   }

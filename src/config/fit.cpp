@@ -152,8 +152,7 @@ class Fit {
     if (!can_over_relax()) return;
     if (is_unnamed("solver.inner") && config_.model.objective == "implicit" && config_.model.rank <= kMostFactors)
       solver.inner = "pcg";
-    if (solver.inner == "pcg" && is_unnamed("solver.epochs") && !config_.replication.is_asynchronous())
-      set("solver.tolerance", solver.tolerance, 1e-3);
+    if (solver.inner == "pcg" && is_unnamed("solver.epochs")) set("solver.tolerance", solver.tolerance, 1e-3);
   }
 
   void first_users() {
@@ -185,8 +184,7 @@ class Fit {
  private:
   [[nodiscard]] bool can_over_relax() const {
     return config::solver_of(config_).kind == SolverKind::kAls && !config_.model.nonnegative &&
-           (!config_.replication.is_asynchronous() ||
-            (config_.replication.control == "auto" && config_.model.objective == "implicit"));
+           (!config_.replication.is_asynchronous() || config_.model.objective == "implicit");
   }
 
   [[nodiscard]] double typical_weight() const {

@@ -67,16 +67,14 @@ TrainOptions train_options(const Config& given) {
   options.cg_steps = config.solver.cg_steps;
   options.cg_tolerance = config.solver.cg_tolerance;
   options.accelerate = config.solver.accelerate;
-  const bool is_synchronous = !config.replication.is_asynchronous();
+  const bool shares_sweeps = !config.replication.is_asynchronous() || has_deadlines(options);
   options.preconditions = config.solver.inner == "pcg" && options.solver == SolverKind::kAls && !options.nonnegative;
   if (options.preconditions) {
     options.cg_steps = 2;
     const bool is_turned_off = !config.solver.accelerate && std::ranges::count(config.named, "solver.accelerate") > 0;
-    const bool starts_strong =
-        is_synchronous || (config.replication.control == "auto" && options.objective.is_implicit());
-    options.accelerate = starts_strong && !is_turned_off && config.solver.momentum == 0.0;
+    options.accelerate = shares_sweeps && !is_turned_off && config.solver.momentum == 0.0;
   }
-  options.tolerance = is_synchronous ? config.solver.tolerance : 0.0;
+  options.tolerance = shares_sweeps ? config.solver.tolerance : 0.0;
   options.threads = config.compute.threads;
   options.slice = config.solver.slice;
   options.momentum = config.solver.momentum;

@@ -29,13 +29,6 @@ constexpr std::uint64_t kTakerIsBusy = 8;
 constexpr std::uint64_t kAdjourns = 16;
 constexpr std::uint64_t kIsSwept = 32;  // The worker's losses include the squared scores of its users.
 
-double loss_of_zeros(const CompressedRows& entries, const Objective& objective) {
-  if (entries.values.empty()) return objective.entry_loss(1.0F, 0.0) * static_cast<double>(entries.entries());
-  double sum = 0.0;
-  for (const float value : entries.values) sum += objective.entry_loss(value, 0.0);
-  return sum;
-}
-
 bool ranks_items(const TrainOptions& options) {
   return std::ranges::any_of(options.metrics, &Metric::is_ranking) ||
          (options.stop_metric && options.stop_metric->is_ranking());
@@ -127,14 +120,12 @@ void EpochMeasures::measure(MeasurePlan plan, bool stop, StateWish wish, bool ad
   }
 }
 
-/// The swept loss is a difference of terms in fp32, so it is not accurate if it is tiny compared with them.
 bool EpochMeasures::can_use_swept_loss() {
-  constexpr double kLeastShare = 0.01;
   double sum = 0.0;
   for (const RowRange rows : run_.users.own) sum += run_.swept_loss.of(rows);
   if (std::isnan(sum)) return false;
   if (!run_.loss_of_zeros) run_.loss_of_zeros = loss_of_zeros(run_.users.entries, run_.objective);
-  return sum > kLeastShare * *run_.loss_of_zeros;
+  return is_swept_loss_accurate(sum, *run_.loss_of_zeros);
 }
 
 /// Only one process streams its data, and it measures all rows at once.

@@ -88,6 +88,11 @@ class Training {
 
   /// The host's tables are blocks of different sweeps, each of `epoch` at least. They may yet be measured.
   void keep_unmeasured(std::uint32_t epoch);
+  /// Declares that all of these blocks have completed that epoch as the last one.
+  void close_unmeasured() {
+    kept_.is_mixed = false;
+    run_.options.epochs = kept_.epoch;
+  }
   /// 0: none.
   [[nodiscard]] std::uint32_t kept_epoch() const noexcept {
     if (adopted_ && adopted_->best_epoch > 0) return adopted_->best_epoch;

@@ -157,7 +157,7 @@ struct ReplicationConfig {
   std::uint32_t rounds = 0;         ///< steps and exchanges of a rank in each half-sweep; 0: 16, or fewer where short
   std::uint32_t digest_every = 5;   ///< epochs between comparisons of all copies; 0: never
   std::uint32_t window_kib = 1024;  ///< levels but strong: on their way to one rank and not acknowledged
-  std::string precision = "int16";  ///< levels but strong, als and subspace: "int16", "fp32"
+  std::string precision = "int16";  ///< of transfers: "fp32", "int8", or "int16", which is exact under strong
   double sample_seconds = 1.0;      ///< levels but strong: between samples of the consistency index; 0: never
   TableReplicationConfig items;     ///< levels but strong
   TableReplicationConfig users;     ///< likewise
@@ -172,6 +172,7 @@ struct ReplicationConfig {
 
   /// Do ranks train by the asynchronous node, whose level can change? Else by collectives.
   [[nodiscard]] bool is_asynchronous() const {
+    if (control == "auto" && leases_between_epochs) return false;
     return level != "strong" || control != "fixed" || (placement != "ring" && !leases_between_epochs);
   }
 };

@@ -12,6 +12,10 @@
 // of them is, every step reads with lag 0, and then nothing that it reads can be newer either. A hot block
 // is worked on first, and read under its own bound at any level.
 //
+// Deadlines. With AsynchronousOptions::has_deadlines, all workers stay in one half-sweep, which ends when every block
+// has arrived or shortly after the blocks of half the workers have. The level limits how many deadlines in a row a
+// block may miss. Such a job ends with a sweep of all blocks, and what follows about drifting clocks does not apply.
+//
 // Connections. Where nodes are to be connected within a limit, no step begins and nothing ends before this rank has
 // been connected with all others: so whoever gives up for want of a connection, or is asked to stop before, leaves no
 // result.
@@ -50,6 +54,26 @@ namespace concerto {
 /// all replicas are equal) -> finished.
 enum class RunPhase : std::uint8_t { kTraining, kDraining, kSettling, kFinished };
 
+/// Numbers the half-sweeps in the order of the serial schedule, in which the items precede the users.
+[[nodiscard]] constexpr std::uint32_t half_sweep_of(SweepClock sweep, Side table) noexcept {
+  return 2 * sweep + (table == Side::kUsers ? 1 : 0);
+}
+
+/// How far a job with deadlines is. Every field only grows, so a worker keeps the largest values that it has heard.
+struct JobPosition {
+  static constexpr std::uint32_t kPartsOfEpoch = 1024;
+
+  std::uint32_t half_sweep = half_sweep_of(1, Side::kItems);
+  std::uint64_t missed = 0;  ///< The progress that late blocks have cost, in parts of an epoch.
+  SweepClock closing = 0;    ///< The last sweep if training has converged, and otherwise 0.
+
+  [[nodiscard]] SweepClock sweep() const noexcept { return half_sweep / 2; }
+  [[nodiscard]] Side table() const noexcept { return half_sweep % 2 == 0 ? Side::kItems : Side::kUsers; }
+  [[nodiscard]] SweepClock missed_epochs() const noexcept {
+    return static_cast<SweepClock>((missed + kPartsOfEpoch / 2) / kPartsOfEpoch);
+  }
+};
+
 /// What nodes say to each other besides their replicators.
 struct RunMessage {
   bool is_directive = false;                ///< of the coordinator: be in `phase`; of it or a leaver: report
@@ -59,6 +83,7 @@ struct RunMessage {
   bool asks_for_end = false;                ///< the sender has been asked to stop; of a directive: that is why it ends
   bool is_backed_up = false;                ///< a report: what the sender owns needs no leaver's copy
   bool has_caught_up = false;               ///< a report: what it has of lost ranks is trained enough
+  JobPosition position{};                   ///< It counts whatever the record is.
 };
 
 /// Blocks of one table to be worked on in one step. Their results are given by step_finished().
@@ -72,6 +97,8 @@ struct BlockStep {
   bool ends_half_sweep = false;  ///< this rank's last step on the table in this sweep
   bool ends_sweep = false;       ///< and on either table
   SweepClock skipped = 0;        ///< by so much `clock` is ahead of the epoch that the step counts as
+  bool has_deadline = false;     ///< The job has deadlines, so the step can follow the schedule of one process.
+  bool is_last = false;          ///< The step belongs to the last sweep of a job with deadlines.
 };
 
 struct AsynchronousOptions {
@@ -84,6 +111,7 @@ struct AsynchronousOptions {
   JudgeOptions judge;                    ///< of nodes that are watched
   std::array<std::uint32_t, 2> steps{};  ///< as DialSetting's, at the start; 0: steps of `blocks_per_step`
   bool is_leased = false;                ///< writers that add take turns at every level, as they do under strong
+  bool has_deadlines = false;            ///< This needs an alternating solver, and calls of time_passed().
 };
 
 /// What is to be done: first `replica`, in order, then the others.
@@ -144,6 +172,10 @@ class AsynchronousNode {
   void disk_failed(AsynchronousEffects& out);
   /// Regularly: compares some digests, and lets a coordinator see how far training is.
   void tick(AsynchronousEffects& out);
+  /// Sets the time, from any steady clock. Call it before other events, at deadline(), and regularly.
+  void time_passed(double seconds, AsynchronousEffects& out);
+  /// Makes the earliest possible sweep the last one, because training with deadlines has converged.
+  void close_soon(AsynchronousEffects& out);
   /// Stop after what is done now, as when `epochs` were over. Before all are connected the run ends with nothing kept.
   void end_training(AsynchronousEffects& out);
   /// For what is heard of the others and of the store. watch() acts on it.
@@ -168,6 +200,11 @@ class AsynchronousNode {
   // -- what is so --
   [[nodiscard]] const Replicator& replicator() const noexcept { return replicator_; }
   [[nodiscard]] RunPhase phase() const noexcept { return phase_; }
+  [[nodiscard]] const JobPosition& position() const noexcept { return position_; }
+  /// Returns the time at which this worker will end the half-sweep, if that is still ahead.
+  [[nodiscard]] std::optional<double> deadline() const noexcept {
+    return open_.deadline > seconds_ ? open_.deadline : std::nullopt;
+  }
   [[nodiscard]] bool is_full(Rank peer) const noexcept { return refused_.is_full(peer); }
   [[nodiscard]] bool is_working() const noexcept { return running_.has_value(); }
   [[nodiscard]] bool is_over() const noexcept { return is_over_; }
@@ -206,7 +243,7 @@ class AsynchronousNode {
   [[nodiscard]] double progress() const noexcept;
   /// The epoch that a sweep counts as: its clock, less what was skipped before it.
   [[nodiscard]] SweepClock epoch_of(SweepClock clock) const noexcept;
-  /// With which strong ends.
+  /// Returns the sweep with which strong, or a job with deadlines, is going to end.
   [[nodiscard]] SweepClock last_sweep() const noexcept;
   /// DialChange::skipped for a change at that sweep; nothing: the run ends before.
   [[nodiscard]] std::optional<double> skipped_by_change_at(SweepClock sweep) const;
@@ -217,6 +254,14 @@ class AsynchronousNode {
     RunPhase completed = RunPhase::kTraining;
     bool is_backed_up = false;
     bool has_caught_up = false;
+    SweepClock closing = 0;
+  };
+  /// The current half-sweep of a job with deadlines, as this worker sees it.
+  struct OpenHalfSweep {
+    BlockId first_late = 0;
+    std::optional<double> began;     ///< The start of this worker's first step.
+    std::optional<double> finished;  ///< The time at which it had nothing left to do.
+    std::optional<double> deadline;
   };
   /// Is this so of every member?
   template <class Is>
@@ -256,6 +301,22 @@ class AsynchronousNode {
   [[nodiscard]] std::optional<BlockId> first_lagging(const BlockStep& step, BlockId from) const;
   [[nodiscard]] bool is_mine_to_do(BlockId block) const noexcept;
   [[nodiscard]] SweepClock due(BlockId block) const noexcept;
+
+  // asynchronous_deadline.cpp
+  void follow_position(const JobPosition& heard, AsynchronousEffects& out);
+  /// Tells one worker, or with kNoRank all of them.
+  void announce_position(Rank whom, AsynchronousEffects& out) const;
+  void enter_half_sweep(std::uint32_t half_sweep);
+  void end_half_sweep_if_due(AsynchronousEffects& out);
+  [[nodiscard]] bool is_late(BlockId block) const noexcept;
+  [[nodiscard]] bool has_arrived(BlockId block, bool are_others_silent) const noexcept;
+  /// Returns nothing until there is a quorum.
+  [[nodiscard]] std::optional<double> choose_deadline(double began, double finished) const;
+  [[nodiscard]] TableLevel with_closing_bound(const BlockStep& step, TableLevel level) const noexcept;
+  [[nodiscard]] bool may_skip(BlockId block, SweepClock sweep) const noexcept;
+  [[nodiscard]] SweepClock due_by_deadline(BlockId block) const noexcept;
+  void put_late_blocks_first(std::vector<BlockId>& blocks) const;
+  [[nodiscard]] bool do_all_know_last_sweep() const noexcept;
 
   // asynchronous_dial.cpp
   /// By any rank, as far as is known here.
@@ -300,6 +361,12 @@ class AsynchronousNode {
   SweepClock begun_ = 0;           ///< the highest sweep
   std::optional<SweepClock> hold_;
   std::optional<double> held_progress_;  ///< at hold_soon()
+  JobPosition position_;
+  OpenHalfSweep open_;
+  std::vector<SweepClock> counted_clocks_;  ///< The clock of each block when its last half-sweep ended.
+  std::uint32_t begun_before_last_ = 0;     ///< The highest half-sweep of a step that was not BlockStep::is_last.
+  double seconds_ = 0.0;
+  double heard_at_ = 0.0;
   DialHistory history_;
   FailureJudge judge_;
   std::uint64_t progress_ = 0;  ///< messages and steps

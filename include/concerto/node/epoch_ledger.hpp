@@ -64,6 +64,8 @@ class ShareSchedule {
   SweepClock clock_ = 0;
   bool is_in_lockstep_ = false;
   bool is_adding_ = false;
+  bool has_deadlines_ = false;
+  std::uint32_t amid_ = 0;  ///< The half-sweep in which the last step has left work to do, or 0.
   bool has_published_ = false;
 };
 

@@ -32,11 +32,12 @@
 
 namespace concerto {
 
-/// How factors travel. What a step under strong has made is exact with each.
+/// How factors travel. What a step under strong has made is exact, except with kInt8Changes.
 enum class Precision : std::uint8_t {
   kFp32,
-  kInt16,  ///< rounded when they are published (train/quantized_rows.hpp); not with sgd, which adds up what travels
+  kInt16,  ///< rounded when they are published (compute/quantized_rows.hpp); not with sgd, which adds up what travels
   kInt16AfterStart,  ///< likewise, but the initial values are exact: for a run that begins under strong
+  kInt8Changes,      ///< A worker that has the previous version gets the change, and any other gets exact rows.
 };
 
 /// The rows of a table with most entries, to be taken out of their *home* blocks into blocks of their own.
@@ -73,7 +74,7 @@ struct BlockPlan {
   [[nodiscard]] std::vector<RowRange> rows_of(std::span<const BlockId> chosen, Side side) const;
 };
 
-/// Blocks of whole chunks at equal predicted work, as many that each of `ranks` has about `steps` steps of them in a
+/// Blocks of equal predicted work, as many that each of `ranks` has about `steps` steps of them in a
 /// half-sweep. `hot`: by Side; it has no effect on the users of sgd, which only their owner reads.
 [[nodiscard]] BlockPlan plan_blocks(const RowLengths& by_user, const RowLengths& by_item, const TrainOptions& options,
                                     Rank ranks, Precision precision, std::uint32_t steps = 16,
@@ -96,6 +97,8 @@ struct InspectedTables {
   std::array<const Buffer*, 2> ratings{};  ///< the same in the backend
   /// Returns what side features add to the penalty of these rows.
   std::function<double(Side, const std::vector<RowRange>&)> penalty_of_priors{};
+  /// The loss of the blocks that were asked for, if the last half-sweep has found it (SolveStep::losses).
+  std::optional<double> swept_loss{};
 };
 
 /// Which states of the table that the last step read are inspected.
@@ -155,6 +158,8 @@ class AsynchronousTrainer {
   [[nodiscard]] std::span<const std::byte> payload(const ReplicaMessage& message);
   /// The same for a queue. The messages that carry one state to several peers share its bytes.
   [[nodiscard]] SharedPayload shared_payload(const ReplicaMessage& message);
+  /// The same for a receiver that has acknowledged the version `held`, to which a change may be added.
+  [[nodiscard]] SharedPayload shared_payload(const ReplicaMessage& message, const Version& held);
   [[nodiscard]] std::uint64_t digest(BlockId block) const;
   /// Of the last kReplace or merge of a block that all read.
   [[nodiscard]] BlockMove last_move(BlockId block) const noexcept;

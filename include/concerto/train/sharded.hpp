@@ -219,6 +219,8 @@ class ShardedTrainer {
   // Where a run of several ranks cannot go on, at any point before finish().
   /// What adopt() was given is what there is: every block has been in `epoch` sweeps at least.
   void keep_adopted(std::uint32_t epoch);
+  /// After keep_adopted(), declares that all blocks have completed that epoch as the last, so nothing is solved again.
+  void close_adopted();
   /// The last epoch that was decided here, with early stopping the best; 0: none.
   [[nodiscard]] std::uint32_t kept_epoch() const noexcept;
   /// Makes the result of that epoch without the other ranks. Where users are apart, or a stop would have solved them

@@ -76,6 +76,7 @@ struct ShardedOptions {
   /// The items are partitioned instead of the users. The trainer then works on the transposed matrix: what its plan,
   /// steps and holdings call users are the model's items. Data, states, metrics and results keep the model's sides.
   bool is_transposed = false;
+  bool sends_changes = false;  ///< Whether the alternating schedule sends changes of 8 bits instead of exact rows.
 
   /// Converts a side of the trainer to that of the model, or back.
   [[nodiscard]] Side model_side(Side side) const noexcept { return is_transposed ? other_side(side) : side; }

@@ -1,5 +1,5 @@
 // Rows in the 16-bit form in which asynchronous workers send them. The bytes are those of
-// cluster/async/trainer/quantized_rows.cpp: an exponent, the factors in steps of 2^(exponent - 15), and the bias.
+// compute/quantized_rows.cpp: an exponent, the factors in steps of 2^(exponent - 15), and the bias.
 #include <vector>
 
 #include "core/bf16.cuh"

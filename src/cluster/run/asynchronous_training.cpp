@@ -22,6 +22,7 @@
 #include "cluster/reads/read_service.hpp"
 #include "cluster/run/gathered_metrics.hpp"
 #include "cluster/run/group_members.hpp"
+#include "train/solvers/row_solver.hpp"
 
 namespace concerto {
 namespace {
@@ -38,6 +39,7 @@ DialPosition dial_at(const AsynchronousSetup& setup, const Roster& start) {
 /// Factors may be rounded on their way unless what travels is added up, or must be what one process computes.
 Precision precision_of(const ReplicationConfig& config, SolverTraits solver, const DialSetting& setting) {
   if (config.precision == "fp32" || !solver.solves_rows) return Precision::kFp32;
+  if (config.precision == "int8") return Precision::kInt8Changes;
   return level_of_reads(setting, Side::kItems).level == Level::kStrong ? Precision::kInt16AfterStart
                                                                        : Precision::kInt16;
 }
@@ -101,7 +103,8 @@ AsynchronousOptions node_options(const AsynchronousSetup& setup, const BlockPlan
   node.blocks_per_step = blocks.blocks_per_step;
   node.levels = setting.levels;
   node.steps = setting.steps;
-  node.is_leased = config.placement == "leased";
+  node.has_deadlines = has_deadlines(setup.options);
+  node.is_leased = config.placement == "leased" || (config.control == "auto" && node.has_deadlines);
   node.weights = blocks.weights;
   return node;
 }
@@ -222,7 +225,7 @@ void AsynchronousTraining::Impl::make_services() {
   add(make_hot_rows_service(for_services_));
   if (setup_.readers != nullptr) add(make_read_service(for_services_, *setup_.readers, start_.epoch));
   if (node_.is_leased) add(make_lease_service(for_services_));
-  if (config().replication.control != "auto") return;
+  if (config().replication.control != "auto" || node_.has_deadlines) return;
   AutoLinks links;
   links.ask = std::bind_front(&DialService::wish, dial);
   links.is_held = [dial] { return dial->position().is_held; };

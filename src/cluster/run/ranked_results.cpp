@@ -54,9 +54,8 @@ void RankedTraining::take_result(const TrainObserver& observer) {
 }
 
 void RankedTraining::gather_facts(const Roster& roster, Communicator& communicator) {
-  const bool began_strong =
-      inputs().config.replication.control == "auto" && make_row_solver(inputs().options)->prefers_lockstep();
-  facts_.level = began_strong ? "strong" : inputs().config.replication.level;
+  const bool is_constant_auto = inputs().config.replication.control == "auto" && has_deadlines(inputs().options);
+  facts_.level = is_constant_auto ? "eventual" : inputs().config.replication.level;
   facts_.ranks = communicator.size();
   facts_.collectives = transport_name(communicator);
   facts_.is_partitioned = layout_.is_partitioned;

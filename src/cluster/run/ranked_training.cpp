@@ -23,6 +23,7 @@
 #include "cluster/run/rank_memory.hpp"
 #include "cluster/run/too_few_workers.hpp"
 #include "setup/machine.hpp"
+#include "train/convergence.hpp"
 #include "train/training.hpp"
 
 namespace concerto {
@@ -31,14 +32,14 @@ namespace {
 DialOrigin dial_origin_of(Rank founders, const RankedInputs& inputs) {
   const ReplicationConfig& config = inputs.config.replication;
   DialSetting setting = first_setting(founders > 1 ? config : ReplicationConfig{});
-  const bool chooses_strong = config.control == "auto" && make_row_solver(inputs.options)->prefers_lockstep();
-  if (chooses_strong) {
-    for (TableLevel& table : setting.levels) table.level = Level::kStrong;
+  const bool is_constant_auto = config.control == "auto" && has_deadlines(inputs.options);
+  if (is_constant_auto) {
+    for (TableLevel& table : setting.levels) table.level = Level::kEventual;
   }
   // Short steps cost more than they hide, so strong takes as many as it does by collectives.
   // Leases that alternate need short ones, to tell speeds early.
   const bool descends = !inputs.options.traits().solves_rows;
-  if (config.rounds == 0 && (config.placement == "ring" ? config.level == "strong" || chooses_strong : descends)) {
+  if (config.rounds == 0 && (config.placement == "ring" ? config.level == "strong" : descends)) {
     const Dataset& train = inputs.data.train;
     setting.steps.fill(
         descends ? kPartsPerRank * founders
@@ -67,6 +68,7 @@ void warn_of_idle_settings(const Config& config, Rank founders, const Log& log) 
 }
 
 bool has_stopped_early(const TrainingCourse& course, const TrainOptions& options) {
+  if (converged_epoch(course.epochs, options.tolerance).value_or(course.epoch) < course.epoch) return true;
   return options.stop_after > 0 && course.epoch - course.best_epoch >= options.stop_after;
 }
 
@@ -256,7 +258,8 @@ void RankedTraining::start(const Roster& roster) {
   Communicator& communicator = assembly_->of(roster);
   facts_.collectives = transport_name(communicator);
   RankSteps steps(communicator, roster.formed, Purpose::kReadiness);
-  origin_.measures_epochs |= is_first_start && measures_from_start(inputs().config);
+  origin_.measures_epochs |=
+      is_first_start && (measures_from_start(inputs().config) || inputs().options.tolerance > 0.0);
   const RunOrigin first = parse_origin(steps.text_of_first(encode_origin(origin_)));
   origin_.founder = first.founder;
   origin_.measures_epochs = first.measures_epochs;
@@ -383,13 +386,15 @@ void RankedTraining::adopt_blocks(const Roster& roster) {
   if (job_.joins) strong_->trainer().take_facts(origin_.data_facts);
   const bool concludes = roster.stage == RunStage::kConcluding;
   // Epochs are then the run's mean progress, which has come to its end.
-  if (concludes && !blocks.was_stopped && are_epochs_measured()) blocks.epoch = inputs().options.epochs;
+  const bool is_complete = concludes && !blocks.was_stopped;
+  const bool is_closed = is_complete && has_deadlines(inputs().options);
+  if (is_complete && !is_closed && are_epochs_measured()) blocks.epoch = inputs().options.epochs;
   EpochHistory history(asynchronous_->records());
   history.extend_to(blocks.epoch);
   strong_->adopt({std::move(blocks.users.factors), std::move(blocks.items.factors), blocks.users.rates,
                   blocks.items.rates,
                   blocks.are_users_apart ? std::optional(std::move(blocks.current_users)) : std::nullopt,
-                  history.course_at(blocks.epoch - 1).epochs, blocks.epoch, blocks.was_stopped});
+                  history.course_at(blocks.epoch - 1).epochs, blocks.epoch, blocks.was_stopped, is_closed});
   // What is salvaged until members have agreed.
   if (inputs().options.stop_after > 0) strong_->trainer().adopt_measured(asynchronous_->epochs().salvage());
 }

@@ -541,6 +541,9 @@ void ShardedTrainer::limit_adopted_users(std::span<const RowRange> held) {
 void ShardedTrainer::keep_adopted(std::uint32_t epoch) {
   impl_->training_->keep_unmeasured(epoch);
 }
+void ShardedTrainer::close_adopted() {
+  impl_->training_->close_unmeasured();
+}
 std::uint32_t ShardedTrainer::kept_epoch() const noexcept {
   return impl_->training_->kept_epoch();
 }

@@ -145,6 +145,7 @@ void StrongTraining::adopt(AdoptedBlocks blocks) {
   trainer().adopt(std::move(blocks.users), std::move(blocks.items), blocks.held_users.has_value());
   trainer_->adopt_course(std::move(blocks.records), blocks.user_rates, blocks.item_rates);
   trainer_->keep_adopted(blocks.epochs);
+  if (blocks.is_closed) trainer_->close_adopted();
   if (blocks.held_users) trainer_->limit_adopted_users(*blocks.held_users);
   was_stopped_ = blocks.was_stopped;
   told_epoch_ = blocks.epochs;

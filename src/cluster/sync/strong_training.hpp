@@ -68,6 +68,7 @@ struct AdoptedBlocks {
   std::vector<EpochRecord> records;  ///< of the epochs before `epochs`
   std::uint32_t epochs = 0;          ///< complete, the same on all ranks; 0: nothing is to be kept
   bool was_stopped = false;          ///< this rank was asked to
+  bool is_closed = false;            ///< See ShardedTrainer::close_adopted.
 };
 
 /// The members of a roster, connected.

@@ -58,8 +58,8 @@ class RowSweep {
  public:
   virtual ~RowSweep() = default;
   virtual void solve(const MovedSide& moved, std::span<const RowRange> ranges) = 0;
-  /// Whether this object can still serve a step of `epoch`.
-  [[nodiscard]] virtual bool is_current(std::uint32_t epoch, bool has_fixed_changed) const = 0;
+  /// Follows a change of fixed rows, as Backend::update_gram does. If it returns false, a new sweep must be begun.
+  [[nodiscard]] virtual bool update(RowRange fixed_rows, float sign) = 0;
 };
 
 /// The items against which users are folded in. They are either in `table`, or behind the two functions.
@@ -105,8 +105,6 @@ class RowSolver {
   [[nodiscard]] virtual double scheduled_momentum(std::uint32_t /*epoch*/, Side /*side*/) const { return 0.0; }
   /// Whether training from scratch begins with positive users and zero items, instead of normal values for both.
   [[nodiscard]] virtual bool starts_positive() const { return false; }
-  /// Whether the solver follows a schedule that stale or skipped sweeps spoil.
-  [[nodiscard]] virtual bool prefers_lockstep() const = 0;
   /// Whether tiles() can also solve the users, so that the items can be partitioned.
   [[nodiscard]] virtual bool is_symmetric() const = 0;
   [[nodiscard]] virtual UpdatePlan update_plan() const = 0;
@@ -136,6 +134,11 @@ class RowSolver {
   /// Names the settings to change if the model is worse than a baseline.
   [[nodiscard]] virtual std::string advice_on_quality() const = 0;
 };
+
+/// Whether the relaxed levels keep all workers in one half-sweep with a deadline. Otherwise each has its own pace.
+[[nodiscard]] inline bool has_deadlines(const TrainOptions& options) noexcept {
+  return options.objective.is_implicit() && options.traits().solves_rows;
+}
 
 [[nodiscard]] std::unique_ptr<RowSolver> make_row_solver(const TrainOptions& options);
 [[nodiscard]] std::unique_ptr<RowSolver> make_squared_solver(const TrainOptions& options);

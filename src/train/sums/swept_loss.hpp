@@ -10,8 +10,21 @@
 
 #include "concerto/base/tree_sum.hpp"
 #include "concerto/data/partition.hpp"
+#include "concerto/model/objective.hpp"
 
 namespace concerto {
+
+[[nodiscard]] inline double loss_of_zeros(const CompressedRows& entries, const Objective& objective) {
+  if (entries.values.empty()) return objective.entry_loss(1.0F, 0.0) * static_cast<double>(entries.entries());
+  double sum = 0.0;
+  for (const float value : entries.values) sum += objective.entry_loss(value, 0.0);
+  return sum;
+}
+
+/// The swept loss is a difference of terms in fp32, so it is not accurate if it is tiny compared with them.
+[[nodiscard]] inline bool is_swept_loss_accurate(double loss, double of_zeros) {
+  return loss > 0.01 * of_zeros;
+}
 
 /// Keeps a sum for each chunk, so that the total depends neither on threads nor on workers.
 class SweptLoss {

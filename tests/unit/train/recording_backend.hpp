@@ -18,6 +18,7 @@ class RecordingBackend : public Backend {
     double momentum;
   };
   RecordingBackend() : inner_(make_reference_backend()) {}
+  explicit RecordingBackend(std::unique_ptr<Backend> inner) : inner_(std::move(inner)) {}
 
   std::vector<Step> steps;
   unsigned orientations_loaded = 0;
@@ -94,6 +95,9 @@ class RecordingBackend : public Backend {
     return inner_->prediction_errors(held_out, users, items, mean, low, high);
   }
   TopKResult top_k(const TopKQuery& query) override { return inner_->top_k(query); }
+
+ protected:
+  [[nodiscard]] Backend& inner() const { return *inner_; }
 
  private:
   std::unique_ptr<Backend> inner_;

@@ -92,6 +92,7 @@ void AsynchronousLoop::watch() {
   if (watched_ - ticked_ >= kTickEvery) tick();
   tell([&](AsynchronousEffects& out) { node_.watch(now(), out); });
   if (node_.is_over()) return;
+  if (run_.node.has_deadlines) sweep_done(static_cast<SweepClock>(node_.progress()));
   for (RunService* service : run_.services) service->poll(*this);
   resume_steps();
   send_marker_if_due();
@@ -125,6 +126,13 @@ void AsynchronousLoop::send_marker_if_due() {
   for (const auto& [peer, connection] : connections_) post(peer, mesh_type::kMarker, payload);
 }
 
+std::chrono::milliseconds AsynchronousLoop::longest_sleep() const {
+  constexpr double kPollSeconds = 0.02;
+  const std::optional<double> deadline = node_.deadline();
+  const double seconds = deadline ? std::min(kPollSeconds, *deadline - meter_.seconds()) : kPollSeconds;
+  return std::chrono::ceil<std::chrono::milliseconds>(std::chrono::duration<double>(seconds));
+}
+
 SweepClock AsynchronousLoop::complete_sweeps() const {
   SweepClock sweeps = std::numeric_limits<SweepClock>::max();
   for (BlockId b = 0; b < plan_.blocks.size(); ++b) {
@@ -156,8 +164,8 @@ AsynchronousOutcome AsynchronousLoop::run() {
   mesh_ = run_.make_mesh(mesh_events());
   node_.judge().reached_at(run_.reached_at.empty() ? mesh_->address() : run_.reached_at);
   swept_at_ = meter_.seconds();
-  for (std::optional<std::function<void()>> event; follow_members();
-       event = events_.pop(std::chrono::milliseconds(20))) {
+  for (std::optional<std::function<void()>> event; follow_members(); event = events_.pop(longest_sleep())) {
+    if (run_.node.has_deadlines) tell([&](AsynchronousEffects& out) { node_.time_passed(meter_.seconds(), out); });
     if (event) (*event)();
     watch();
     if (node_.is_over()) break;

@@ -103,7 +103,7 @@ void AsynchronousLoop::step_done(const BlockStep& step, double seconds) {
   is_briefing_ = true;
   tell([&](AsynchronousEffects& out) { node_.step_finished(out); });
   for (RunService* service : run_.services) service->step_done(*this, step, seconds);
-  if (step.ends_sweep) sweep_done(node_.epoch_of(sweep));
+  if (step.ends_sweep && !step.has_deadline) sweep_done(node_.epoch_of(sweep));
   is_briefing_ = is_lane_busy_ = false;
 }
 

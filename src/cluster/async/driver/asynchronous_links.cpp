@@ -148,7 +148,7 @@ void AsynchronousLoop::send(const ReplicaEffect& effect, std::span<const Frontie
   while (!frontier.empty() && frontier.back() == FrontierEntry{}) frontier = frontier.first(frontier.size() - 1);
   const std::uint64_t digest = message.carries_digest ? trainer_.digest(effect.block) : 0;
   Outgoing outgoing(mesh_type::kReplica, membership(), encode(message, frontier, digest));
-  SharedPayload payload = trainer_.shared_payload(message);
+  SharedPayload payload = trainer_.shared_payload(message, node_.replicator().acknowledged(effect.peer, effect.block));
   outgoing.body = payload.bytes;
   outgoing.owner = std::move(payload.owner);
   const std::size_t bytes = outgoing.payload_bytes();

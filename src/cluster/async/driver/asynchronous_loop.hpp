@@ -120,6 +120,7 @@ class AsynchronousLoop final : public ServiceHost {
   void watch();
   void tick();
   void send_marker_if_due();
+  [[nodiscard]] std::chrono::milliseconds longest_sleep() const;
   /// That every block is in, less those that were skipped.
   [[nodiscard]] SweepClock complete_sweeps() const;
   void finish();

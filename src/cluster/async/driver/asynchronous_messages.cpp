@@ -1,4 +1,5 @@
-// A run's message is a byte of flags, two phases and the record; a tally is rank, life and two counts, for each life.
+// A run's message is a byte of flags, two phases, the record and the job's position.
+// A tally is rank, life and two counts, for each life.
 #include "cluster/async/driver/asynchronous_messages.hpp"
 
 #include <algorithm>
@@ -20,6 +21,7 @@ std::vector<std::byte> encode_run_message(const RunMessage& message) {
   for (std::size_t i = 0; i < kRunMessageFlags.size(); ++i) bits |= message.*kRunMessageFlags[i] ? 1U << i : 0U;
   std::vector<std::byte> bytes;
   append_numbers(bytes, static_cast<std::uint8_t>(bits), message.phase, message.complete, message.record);
+  append_numbers(bytes, message.position.half_sweep, message.position.missed, message.position.closing);
   return bytes;
 }
 
@@ -28,6 +30,7 @@ std::optional<RunMessage> parse_run_message(std::span<const std::byte> bytes) {
   unsigned bits = in.number<std::uint8_t>();
   RunMessage message;
   in.read(message.phase, message.complete, message.record);
+  in.read(message.position.half_sweep, message.position.missed, message.position.closing);
   for (const auto flag : kRunMessageFlags) {
     message.*flag = (bits & 1U) != 0;
     bits >>= 1U;

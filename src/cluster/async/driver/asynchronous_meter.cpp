@@ -102,7 +102,10 @@ void AsynchronousMeter::step_ended(const BlockStep& step, double seconds) {
   if (meter == nullptr) return;
   meter->computed(seconds);
   for (const BlockId b : step.blocks) work_of_sweep_ += static_cast<double>(plan_.weights[b]);
-  if (!step.ends_sweep) return;
+  // A worker that misses deadlines never ends a sweep, but its speed matters most.
+  const bool was_cut_off = step.has_deadline && step.clock > passed_sweep_ + 1;
+  if (!step.ends_sweep && !was_cut_off) return;
+  passed_sweep_ = step.ends_sweep ? step.clock : step.clock - 1;
   double own_users = 0.0;
   for (BlockId b = 0; run_.node.is_adding && b < outcome_.record.places.size(); ++b) {
     if (plan_.blocks[b].table == Side::kUsers && outcome_.record.places[b].owner == run_.node.replicator.self)

@@ -53,6 +53,7 @@ class AsynchronousMeter {
   ConsistencySamples samples_;
   std::optional<double> blocked_since_;
   double work_of_sweep_ = 0.0;  ///< so far
+  SweepClock passed_sweep_ = 0;
 };
 
 }  // namespace concerto

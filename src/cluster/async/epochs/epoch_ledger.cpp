@@ -46,6 +46,8 @@ ShareSchedule::ShareSchedule(std::span<const BlockId> users, const MeasuredEpoch
 void ShareSchedule::step_begins(const AsynchronousNode& node, const BlockStep& step) {
   if (step.is_recovery) return;
   is_in_lockstep_ = node.level(step).level == Level::kStrong;
+  has_deadlines_ = step.has_deadline;
+  amid_ = step.ends_half_sweep ? 0 : half_sweep_of(step.clock, step.table);
   is_adding_ = node.reads(step) == step.table;
   if (std::exchange(clock_, step.clock) == step.clock || !is_in_lockstep_) return;
   for (Users& users : users_) users.is_published = false;
@@ -65,10 +67,14 @@ std::optional<MeasuredShare> ShareSchedule::take_due(const AsynchronousNode& nod
     return !users.is_published && replicator.owns(users.block) &&
            (!is_in_lockstep_ || replicator.clock(users.block) < clock_);
   };
+  // A worker that has caught up completes its half-sweep first, because the loss is then a by-product of it.
+  if (has_deadlines_ && (clock_ == node.last_sweep() || (!is_in_lockstep_ && amid_ == node.position().half_sweep)))
+    return std::nullopt;
   if (std::ranges::any_of(users_, is_to_come)) return std::nullopt;
   has_published_ = false;
-  const auto sweep =
-      is_in_lockstep_ ? node.epoch_of(clock_) : static_cast<SweepClock>(std::max(1L, std::lround(node.progress())));
+  const auto sweep = is_in_lockstep_ || has_deadlines_
+                         ? node.epoch_of(clock_)
+                         : static_cast<SweepClock>(std::max(1L, std::lround(node.progress())));
   MeasuredShare share{std::min(epochs_.after + sweep, epochs_.last), {}};
   bool is_due = false;
   for (Users& users : users_) {

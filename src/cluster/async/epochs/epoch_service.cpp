@@ -19,6 +19,7 @@
 #include "cluster/async/driver/asynchronous_messages.hpp"
 #include "cluster/async/epochs/best_epoch.hpp"
 #include "cluster/exchange/gathered_values.hpp"
+#include "train/convergence.hpp"
 
 namespace concerto {
 namespace {
@@ -40,6 +41,7 @@ class MeasuringService final : public EpochService {
   [[nodiscard]] bool received(ServiceHost& host, Rank peer, std::span<const std::byte> payload) override;
   void reachable(ServiceHost& host, Rank peer) override;
   void follow(ServiceHost& host, const Roster& roster) override;
+  [[nodiscard]] bool allows_steps(const ServiceHost& host) const override;
   void step_begins(ServiceHost& host, const BlockStep& step) override { schedule_.step_begins(host.node(), step); }
   void step_done(ServiceHost& host, const BlockStep& step, double seconds) override;
   void performed(ServiceHost& host, const ReplicaEffect& effect) override;
@@ -58,6 +60,13 @@ class MeasuringService final : public EpochService {
     EpochFactors factors;
   };
 
+  /// Under strong, the next epoch waits for this record, which decides whether that epoch is the last.
+  struct AwaitedRecord {
+    std::uint32_t epoch = 0;
+    std::uint64_t membership = 0;
+    double until = 0.0;  ///< A share may be lost with its worker.
+  };
+
   [[nodiscard]] std::uint32_t recorded() const { return static_cast<std::uint32_t>(history_.records().size()); }
   [[nodiscard]] bool is_over() const { return diverged_in_ > 0 || (best_ && best_->has_waited_in_vain()); }
   void look(ServiceHost& host);
@@ -67,12 +76,15 @@ class MeasuringService final : public EpochService {
   bool take_own(Measurement& measurement);
   [[nodiscard]] bool take_shares(std::span<const std::byte> bytes);
   void make_records(std::uint32_t before, std::uint32_t passed);
+  void close_if_converged(ServiceHost& host);
   void follow_records();
   void send_records(ServiceHost& host, Rank peer, std::size_t from) const;
   void agree_on_records(RankSteps& steps, std::uint32_t last);
 
   Rank self_;
   MeasuredEpochs epochs_;
+  double tolerance_;
+  bool has_deadlines_;
   EpochHistory& history_;
   std::function<void(const EpochRecord&)> on_epoch_;
   SweepMeasures measures_;
@@ -86,13 +98,17 @@ class MeasuringService final : public EpochService {
   bool is_beginning_ = knows_history_;
   bool has_news_ = false;  ///< from which a record may be made
   bool has_asked_for_end_ = false;
+  bool has_converged_ = false;
+  AwaitedRecord awaited_;
   Rank coordinator_ = kNoRank;
   // The last epoch that ...
   std::uint32_t passed_ = epochs_.after;  ///< the run's progress has reached
   std::uint32_t told_ = epochs_.after;    ///< on_epoch_ has got
   std::uint32_t sent_ = epochs_.after;    ///< this rank, as the coordinator, has given to all
+  std::uint32_t shared_ = epochs_.after;  ///< this rank has measured
   std::uint32_t followed_ = 0;
   std::uint32_t diverged_in_ = 0;
+  std::uint32_t last_epoch_ = 0;             ///< It is known once training has converged.
   std::map<std::uint32_t, double> seconds_;  ///< of epochs that are passed and have no record
   double passed_at_ = 0.0;
   double looked_at_ = 0.0;
@@ -108,7 +124,9 @@ MeasuringService::MeasuringService(const ServiceSetup& setup, const EpochInputs&
                                    std::function<void(const EpochRecord&)> on_epoch)
     : self_(setup.node.replicator.self),
       epochs_{setup.epochs_before, setup.options.epochs - 1,
-              setup.options.stop_after > 0 ? 1 : setup.options.evaluate_every},
+              setup.options.stop_after > 0 || setup.options.tolerance > 0.0 ? 1 : setup.options.evaluate_every},
+      tolerance_(setup.options.tolerance),
+      has_deadlines_(setup.node.has_deadlines),
       history_(history),
       on_epoch_(std::move(on_epoch)),
       measures_({setup.trainer, setup.plan, setup.data, setup.options, inputs.test, inputs.validation},
@@ -122,6 +140,7 @@ MeasuringService::MeasuringService(const ServiceSetup& setup, const EpochInputs&
   }
   if (knows_history_) history_.extend_to(epochs_.after);
   if (is_measuring_) follow_records();
+  has_converged_ = converged_epoch(history_.records(), tolerance_).has_value();
 }
 
 // ---- events ----
@@ -149,6 +168,12 @@ void MeasuringService::follow(ServiceHost& host, const Roster& roster) {
   }
 }
 
+bool MeasuringService::allows_steps(const ServiceHost& host) const {
+  if (has_converged_ && host.node().position().closing == 0) return false;
+  return awaited_.epoch != recorded() + 1 || awaited_.membership != host.record().epoch ||
+         host.seconds() > awaited_.until;
+}
+
 void MeasuringService::performed(ServiceHost& /*host*/, const ReplicaEffect& effect) {
   if (effect.kind == ReplicaEffectKind::kReplace && is_measuring_) schedule_.published(effect.block);
 }
@@ -158,7 +183,7 @@ void MeasuringService::step_done(ServiceHost& host, const BlockStep& /*step*/, d
 }
 
 void MeasuringService::poll(ServiceHost& host) {
-  if (is_measuring_ && (has_news_ || host.seconds() - looked_at_ >= kSecondsBetweenLooks)) look(host);
+  if (is_measuring_ && (has_news_ || has_deadlines_ || host.seconds() - looked_at_ >= kSecondsBetweenLooks)) look(host);
 }
 
 void MeasuringService::finish(ServiceHost& host) {
@@ -192,8 +217,13 @@ void MeasuringService::reachable(ServiceHost& host, Rank peer) {
 void MeasuringService::measure_if_due(ServiceHost& host) {
   std::optional<MeasuredShare> due = schedule_.take_due(host.node());
   if (!due || is_over()) return;
-  // Out of lockstep a share may serve for any epoch.
-  const bool evaluates = !best_ || !schedule_.is_in_lockstep() || measures_.is_evaluated(due->epoch);
+  // A share that follows a gap also serves for the epochs in the gap. Without deadlines, it may serve for any.
+  bool evaluates = !schedule_.is_in_lockstep() && !has_deadlines_;
+  for (std::uint32_t epoch = std::min(shared_ + 1, due->epoch); epoch <= due->epoch; ++epoch)
+    evaluates |= measures_.is_evaluated(epoch);
+  shared_ = due->epoch;
+  if (tolerance_ > 0.0 && schedule_.is_in_lockstep() && host.node().is_in_place())
+    awaited_ = {due->epoch, host.record().epoch, host.seconds() + 1.0 + 2.0 * (host.seconds() - passed_at_)};
   const auto own = under_way_.emplace_back(std::make_shared<Measurement>());
   own->share = *std::move(due);
   // Others may not yet have solved the hot users among its own.
@@ -244,6 +274,7 @@ void MeasuringService::look(ServiceHost& host) {
     sent_ = 0;
     if (coordinator_ != self_) reachable(host, coordinator_);
   }
+  close_if_converged(host);
   if (!std::exchange(has_news_, false)) return;
   follow_records();
   if (coordinator_ != self_) return;
@@ -253,7 +284,8 @@ void MeasuringService::look(ServiceHost& host) {
     if (r != self_ && host.record().has(r)) peers.push_back(r);
   }
   knows_history_ |= peers.empty();
-  if (knows_history_) make_records(epochs_.last + 1, passed_);
+  if (knows_history_) make_records(last_epoch_ > 0 ? last_epoch_ : epochs_.last + 1, passed_);
+  close_if_converged(host);
   if (const std::uint32_t from = std::exchange(sent_, recorded()); from < recorded()) {
     for (const Rank peer : peers) send_records(host, peer, from);
   }
@@ -264,9 +296,16 @@ void MeasuringService::look(ServiceHost& host) {
   });
 }
 
+void MeasuringService::close_if_converged(ServiceHost& host) {
+  const AsynchronousNode& node = host.node();
+  if (has_converged_ && node.position().closing == 0) host.act(&AsynchronousNode::close_soon);
+  if (node.position().closing > 0) last_epoch_ = epochs_.after + node.epoch_of(node.last_sweep());
+}
+
 void MeasuringService::make_records(std::uint32_t before, std::uint32_t passed) {
   for (std::uint32_t epoch = recorded() + 1; epoch < before && epoch <= passed && !is_over(); ++epoch) {
     EpochRecord record;
+    bool is_fresh = false;
     if (epoch > epochs_.after && epochs_.every > 0 && epoch % epochs_.every == 0) {
       const auto shares = ledger_.cover(epoch, passed);
       if (!shares && passed != kAllEpochsPassed) return;
@@ -276,10 +315,16 @@ void MeasuringService::make_records(std::uint32_t before, std::uint32_t passed) 
         return;
       }
       record = *std::move(measured);
+      is_fresh = shares && std::ranges::min(*shares, {}, &MeasuredShare::epoch).epoch + 1 >= epoch;
     }
     record.epoch = epoch;
     record.seconds = seconds_[epoch];
     history_.offer(std::move(record));
+    // The loss also stops falling while a worker stands still, which is no sign of convergence.
+    const std::span<const EpochRecord> newest = std::span(history_.records()).last(std::min(recorded(), 4U));
+    if (is_fresh && passed < epochs_.last && converged_epoch(newest, tolerance_) &&
+        !std::exchange(has_converged_, true))
+      last_epoch_ = passed + 1;
     follow_records();
   }
 }
@@ -287,7 +332,8 @@ void MeasuringService::make_records(std::uint32_t before, std::uint32_t passed) 
 /// Whoever has made them.
 void MeasuringService::follow_records() {
   for (; followed_ < std::min(recorded(), epochs_.last); ++followed_) {
-    const EpochRecord& record = history_.records()[followed_];
+    EpochRecord record = history_.records()[followed_];
+    record.last_epoch = last_epoch_;
     if (record.loss) last_loss_ = record.loss;
     if (best_) best_->judge(record);
     if (on_epoch_ && knows_history_ && record.epoch > told_) on_epoch_(record);

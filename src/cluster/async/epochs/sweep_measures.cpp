@@ -24,6 +24,14 @@ namespace {
 constexpr auto kOfUsers = static_cast<std::size_t>(Side::kUsers);
 constexpr auto kOfItems = static_cast<std::size_t>(Side::kItems);
 
+/// Prepared data is read in whole chunks, but a block may end within one.
+HeldOut part_of(const SharedHeldOut& whole, const std::vector<RowRange>& users, bool takes_unknown) {
+  const std::vector<RowRange> chunks = whole_chunks(users, whole.facts().users);
+  HeldOut part = whole.of_users(chunks, takes_unknown);
+  if (chunks == users) return part;
+  return {keep_rows(part.known.view(), users), unknown_of_users(part.unknown, users, takes_unknown)};
+}
+
 }  // namespace
 
 struct SweepMeasures::Rules {
@@ -39,6 +47,7 @@ struct SweepMeasures::Entries {
   std::vector<RowRange> users;
   std::vector<RowRange> items;
   std::vector<EntryIndex> item_counts;
+  double loss_of_zeros = 0.0;
   HeldOut test;
   HeldOut validation;
   ResidentTestSet resident_test;
@@ -114,8 +123,8 @@ void SweepMeasures::load(std::span<const BlockId> users, Backend& backend) {
   entries->blocks.assign(users.begin(), users.end());
   entries->users = rows_of(users);
   const bool takes_unknown = users.front() == user_blocks_.front();
-  if (setup_.test.is_there()) entries->test = setup_.test.of_users(entries->users, takes_unknown);
-  if (setup_.validation.is_there()) entries->validation = setup_.validation.of_users(entries->users, takes_unknown);
+  if (setup_.test.is_there()) entries->test = part_of(setup_.test, entries->users, takes_unknown);
+  if (setup_.validation.is_there()) entries->validation = part_of(setup_.validation, entries->users, takes_unknown);
 
   const RowIndex user_count = data.lengths(Side::kUsers).rows;
   const RowLengths lengths = data.lengths(Side::kItems);
@@ -143,6 +152,8 @@ double SweepMeasures::loss_of_users(const InspectedTables& tables, std::uint32_t
   const Buffer& users = *tables.tables[kOfUsers];
   const Buffer& items = *tables.tables[kOfItems];
   const Objective objective = make_row_solver(setup_.options)->objective_of_epoch(epoch);
+  if (tables.swept_loss && is_swept_loss_accurate(*tables.swept_loss, entries_->loss_of_zeros))
+    return *tables.swept_loss + tables.penalty_of_priors(Side::kItems, entries_->items);
   double sum = 0.0;
   if (Device* const device = device_of(tables.backend)) {
     const std::size_t count = entries_->users.size();
@@ -190,9 +201,13 @@ std::vector<std::byte> SweepMeasures::measure(std::span<const BlockId> users, bo
   const bool is_resident =
       is_loaded && entries_->resident_test.is_loaded() && entries_->resident_validation.is_loaded();
   setup_.trainer.inspect(read, freshness, copy != nullptr || !is_resident, [&](const InspectedTables& tables) {
-    if (!is_loaded) load(users, tables.backend);
+    if (!is_loaded) {
+      load(users, tables.backend);
+      entries_->loss_of_zeros = loss_of_zeros(tables.entries[kOfUsers], setup_.options.objective);
+    }
     if (copy != nullptr) copy_factors(tables, *copy);
-    loss = penalty_of_items(*tables.host[kOfItems]) + (evaluates ? loss_of_users(tables, epoch) : 0.0);
+    const bool needs_loss = evaluates || setup_.options.tolerance > 0.0;
+    loss = penalty_of_items(*tables.host[kOfItems]) + (needs_loss ? loss_of_users(tables, epoch) : 0.0);
     if (!std::isfinite(loss)) return;  // the run ends here
     Scorer scorer = rules_->scorer;
     scorer.backend = &tables.backend;
@@ -238,8 +253,8 @@ std::optional<EpochRecord> SweepMeasures::add_up(std::uint32_t epoch, std::span<
   const bool runs_away = evaluates && !stop_metric_ && loss > rules_->highest_loss && loss > last_loss.value_or(loss);
   if (!std::isfinite(loss) || runs_away) return std::nullopt;
   const MetricValues validated = validation.values(setup_.validation.facts());
+  if (evaluates || setup_.options.tolerance > 0.0) record.loss = loss;
   if (evaluates) {
-    record.loss = loss;
     record.test = test.values(setup_.test.facts()).values;
     record.validation = validated.values;
     record.ranked_one_in = rules_->plan.test_one_in;

@@ -9,6 +9,7 @@
 
 #include "concerto/base/check.hpp"
 
+#include "cluster/async/protocol/deadline_bugs.hpp"
 #include "planted_node.hpp"
 
 namespace concerto {
@@ -28,6 +29,7 @@ AsynchronousNode::AsynchronousNode(AsynchronousOptions options, std::span<const 
       record_{0, std::vector<Incarnation>(options_.replicator.ranks), {}},
       standings_(options_.replicator.ranks),
       shifts_(blocks.size()),
+      counted_clocks_(blocks.size()),
       history_({options_.levels, options_.steps}),
       judge_(options_.replicator.self, options_.replicator.ranks, options_.judge, now) {
   CONCERTO_CHECK(options_.weights.size() == blocks.size(), "a weight for each block");
@@ -71,6 +73,7 @@ bool AsynchronousNode::received(Rank peer, const ReplicaMessage& message, std::s
     waits_for_.reset();
   }
   ++progress_;
+  heard_at_ = seconds_;
   judge_.exchanged(peer);
   const bool is_sound = replicator_.received(peer, message, frontier, out.replica);
   go_on(out);
@@ -78,8 +81,13 @@ bool AsynchronousNode::received(Rank peer, const ReplicaMessage& message, std::s
 }
 
 void AsynchronousNode::received(Rank peer, const RunMessage& message, AsynchronousEffects& out) {
-  if (message.record != record_.epoch) return;
   Standing& standing = standings_[peer];
+  if (options_.has_deadlines) {
+    standing.closing = std::max(standing.closing, message.position.closing);
+    follow_position(message.position, out);
+    if (message.record != record_.epoch) go_on(out);
+  }
+  if (message.record != record_.epoch) return;
   standing.is_backed_up |= message.is_backed_up;
   standing.has_caught_up |= message.has_caught_up;
   is_asked_to_end_ |= message.asks_for_end;  // the request outlives the rank that got it
@@ -167,6 +175,7 @@ void AsynchronousNode::met_at_end(AsynchronousEffects& out) {
 
 void AsynchronousNode::go_on(AsynchronousEffects& out) {
   follow_change(out);
+  if (options_.has_deadlines && replicator_.is_member() && phase_ == RunPhase::kTraining) end_half_sweep_if_due(out);
   end_if_due(out);
   if (phase_ != RunPhase::kTraining) replicator_.put_deferred(out.replica);
   if (running_ || phase_ != RunPhase::kTraining || !replicator_.is_member() || !judge_.has_met_all()) return;
@@ -208,7 +217,7 @@ bool AsynchronousNode::has_trained_enough() const noexcept {
   for (BlockId b = 0; b < blocks_.size(); ++b) {
     if ((!options_.is_adding || blocks_[b].has_many_writers) && replicator_.clock(b) < least) return false;
   }
-  return ends_strong || progress() >= options_.epochs;
+  return ends_strong ? do_all_know_last_sweep() : progress() >= options_.epochs;
 }
 
 /// Whether all that `phase` asks of this rank is done.
@@ -247,6 +256,7 @@ void AsynchronousNode::end_if_due(AsynchronousEffects& out) {
 }
 
 void AsynchronousNode::tell(Rank peer, AsynchronousEffects& out) {
+  if (!planted(DeadlineBug::kForgetsPosition)) announce_position(peer, out);
   if (record_.epoch == 0) return;
   if (is_coordinator() || is_leaving()) direct(peer, out);
   if (peer == coordinator() || record_.is_leaving(peer)) report(out);
@@ -256,7 +266,7 @@ void AsynchronousNode::report(AsynchronousEffects& out) {
   Standing& mine = standings_[options_.replicator.self];
   mine.completed = reported_;
   const RunMessage message{
-      false, record_.epoch, phase_, reported_, is_asked_to_end_, mine.is_backed_up, mine.has_caught_up};
+      false, record_.epoch, phase_, reported_, is_asked_to_end_, mine.is_backed_up, mine.has_caught_up, position_};
   if (!is_coordinator()) out.sends.push_back({coordinator(), message});
   for (const Rank leaver : record_.leaving) {
     if (leaver != options_.replicator.self && leaver != coordinator()) out.sends.push_back({leaver, message});
@@ -268,7 +278,7 @@ void AsynchronousNode::direct(Rank whom, AsynchronousEffects& out) {
   for (Rank r = 0; r < record_.members.size(); ++r) {
     const bool is_meant = whom == kNoRank || whom == r;
     if (record_.members[r] != 0 && r != options_.replicator.self && is_meant) {
-      out.sends.push_back({r, {true, record_.epoch, phase_, reported_, was_stopped_}});
+      out.sends.push_back({r, {true, record_.epoch, phase_, reported_, was_stopped_, false, false, position_}});
     }
   }
 }

@@ -53,6 +53,7 @@ SweepClock AsynchronousNode::hold_soon(SweepClock earliest) {
 
 std::optional<double> AsynchronousNode::skipped_by_change_at(SweepClock sweep) const {
   if (phase_ != RunPhase::kTraining || is_asked_to_end_) return std::nullopt;
+  if (options_.has_deadlines) return sweep <= last_sweep() ? std::optional(0.0) : std::nullopt;
   DialHistory skipping = history_;
   skipping.append(sweep, setting(), 1.0);
   SweepClock lowest = sweep;
@@ -114,6 +115,7 @@ double AsynchronousNode::mean_clock(const DialHistory& history) const noexcept {
 }
 
 double AsynchronousNode::progress() const noexcept {
+  if (options_.has_deadlines) return epoch_of(position_.sweep()) - (position_.table() == Side::kItems ? 1.0 : 0.5);
   // Others may have read of the change already, and their clocks include skips that are not known here.
   if (held_progress_) return *held_progress_;
   if (planted(DialBug::kCountSkippedSweeps)) return mean_clock(history_);
@@ -121,13 +123,17 @@ double AsynchronousNode::progress() const noexcept {
 }
 
 SweepClock AsynchronousNode::epoch_of(SweepClock clock) const noexcept {
+  // The first epoch is never repeated, because solvers start from scratch in it.
+  if (options_.has_deadlines) return std::max(std::min(clock, 2U), lag_of(clock, position_.missed_epochs()));
   // The sweep that is skipped to is the last before the change.
   const auto skipped = static_cast<SweepClock>(std::ceil(history_.at(clock + 1).skipped));
   return clock - std::min(clock, skipped);
 }
 
 SweepClock AsynchronousNode::last_sweep() const noexcept {
-  return options_.epochs + static_cast<SweepClock>(std::ceil(history_.last().skipped));
+  const SweepClock planned =
+      options_.epochs + position_.missed_epochs() + static_cast<SweepClock>(std::ceil(history_.last().skipped));
+  return position_.closing > 0 ? std::min(planned, position_.closing) : planned;
 }
 
 }  // namespace concerto

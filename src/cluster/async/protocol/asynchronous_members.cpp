@@ -33,6 +33,7 @@ void AsynchronousNode::membership(const Membership& record, AsynchronousEffects&
     if (!blocks_[b].has_many_writers && record.places[b].owner == own.self) is_idle_writer_ = false;
   }
   // What was said under this record before it was read here has been ignored; so whoever reads it last speaks again.
+  announce_position(kNoRank, out);
   report(out);
   go_on(out);
   if (is_coordinator() || is_leaving()) direct(kNoRank, out);
@@ -106,6 +107,7 @@ void AsynchronousNode::follow_ownership(AsynchronousEffects& out) {
 }
 
 bool AsynchronousNode::is_unbounded() const noexcept {
+  if (options_.has_deadlines) return false;
   const auto is_eventual = [&](Side table) { return level_of_reads(setting(), table).level == Level::kEventual; };
   if (!options_.is_adding) return is_eventual(Side::kItems) && is_eventual(Side::kUsers);
   // A hot block's clock is that of its slowest writer.

@@ -15,11 +15,6 @@
 namespace concerto {
 namespace {
 
-/// Its place in the serial schedule: items before users.
-std::uint64_t half_sweep_number(SweepClock sweep, Side table) {
-  return std::uint64_t{sweep} * 2 + (table == Side::kUsers ? 1 : 0);
-}
-
 /// Blocks up to the next cut, where `all` are cut into `steps` even parts and `done` of them are behind.
 std::size_t blocks_to_next_cut(std::size_t all, std::size_t done, std::size_t steps) {
   const std::size_t cut = ((done + 1) * steps + all - 1) / all;
@@ -41,6 +36,7 @@ bool AsynchronousNode::is_mine_to_do(BlockId block) const noexcept {
 }
 
 SweepClock AsynchronousNode::due(BlockId block) const noexcept {
+  if (options_.has_deadlines) return due_by_deadline(block);
   const SweepClock done = options_.is_adding ? replicator_.written(block) : replicator_.clock(block);
   return blocks_[block].max_lag ? done + 1 : history_.next(done);  // a step that skips still waits for hot blocks
 }
@@ -56,7 +52,7 @@ std::optional<BlockStep> AsynchronousNode::next_step() const {
     if (!is_mine_to_do(b)) continue;
     const Side table = blocks_[b].table;
     ++mine[static_cast<std::size_t>(table)];
-    const std::uint64_t order = half_sweep_number(turn(b), table);
+    const std::uint64_t order = half_sweep_of(turn(b), table);
     if (table == Side::kUsers) lowest_of_users = std::min(lowest_of_users, order);
     if (order < lowest) step.blocks.clear();
     lowest = std::min(lowest, order);
@@ -71,6 +67,7 @@ std::optional<BlockStep> AsynchronousNode::next_step() const {
   step.table = blocks_[step.blocks.front()].table;
   step.clock = due(step.blocks.front());
   std::erase_if(step.blocks, [&](BlockId b) { return due(b) != step.clock; });
+  if (options_.has_deadlines) put_late_blocks_first(step.blocks);
 
   const auto side = static_cast<std::size_t>(step.table);
   const std::uint32_t steps = history_.at(step.clock).setting.steps[side];
@@ -88,11 +85,11 @@ std::optional<BlockStep> AsynchronousNode::next_step() const {
 /// block that waits for its turn here.
 std::optional<BlockStep> AsynchronousNode::hot_step_before(const BlockStep& step) const {
   std::optional<BlockStep> earliest;
-  std::uint64_t lowest = half_sweep_number(step.clock, step.table);
+  std::uint64_t lowest = half_sweep_of(step.clock, step.table);
   for (BlockId b = 0; b < blocks_.size(); ++b) {
-    if (!blocks_[b].max_lag || !is_mine_to_do(b) || half_sweep_number(due(b), blocks_[b].table) >= lowest) continue;
+    if (!blocks_[b].max_lag || !is_mine_to_do(b) || half_sweep_of(due(b), blocks_[b].table) >= lowest) continue;
     earliest = BlockStep{blocks_[b].table, due(b), {b}};
-    lowest = half_sweep_number(due(b), blocks_[b].table);
+    lowest = half_sweep_of(due(b), blocks_[b].table);
   }
   return earliest;
 }
@@ -125,7 +122,7 @@ TableLevel AsynchronousNode::permission(const BlockStep& step, BlockId block) co
   if (is_idle_writer_ && level(step).level == Level::kEventual && replicator_.written(block) == need(step)) {
     return {Level::kBounded, 0};
   }
-  return level(step, block);
+  return with_closing_bound(step, level(step, block));
 }
 
 bool AsynchronousNode::takes_turns(Level level) const noexcept {
@@ -134,7 +131,7 @@ bool AsynchronousNode::takes_turns(Level level) const noexcept {
 
 bool AsynchronousNode::is_lock_step(SweepClock sweep) const noexcept {
   const Level level = level_of_reads(history_.at(sweep).setting, Side::kItems).level;
-  return level == Level::kStrong || takes_turns(level);
+  return options_.has_deadlines || level == Level::kStrong || takes_turns(level);
 }
 
 bool AsynchronousNode::is_ready(const BlockStep& step, BlockId block) const {
@@ -166,7 +163,7 @@ void AsynchronousNode::allow_steps(bool are_allowed, AsynchronousEffects& out) {
 void AsynchronousNode::begin_if_allowed(AsynchronousEffects& out) {
   // Most events leave a waiting step as it is, and the search goes on where it stopped.
   if (waits_for_ && options_.is_adding && due(*waits_for_) != waiting_.clock) waits_for_.reset();
-  if (waits_for_ && waits_since_ == replicator_.ownership_changes()) {
+  if (waits_for_ && !options_.has_deadlines && waits_since_ == replicator_.ownership_changes()) {
     if (!is_ready(waiting_, *waits_for_)) return;
     waits_for_ = first_lagging(waiting_, *waits_for_);
     if (waits_for_) return;
@@ -177,6 +174,11 @@ void AsynchronousNode::begin_if_allowed(AsynchronousEffects& out) {
   if (!step) return;
   // Strong is the serial run to its last sweep; the others go on until all together have done enough.
   if (is_lock_step(step->clock) && step->clock > last_sweep()) return;
+  if (options_.has_deadlines && half_sweep_of(step->clock, step->table) > position_.half_sweep) {
+    waits_for_ = open_.first_late;
+    waiting_ = *std::move(step);
+    return;
+  }
   waits_for_ = first_lagging(*step, 0);
   const auto hot = waits_for_ ? hot_step_before(*step) : std::nullopt;
   if (hot) {
@@ -199,6 +201,11 @@ void AsynchronousNode::begin_if_allowed(AsynchronousEffects& out) {
 void AsynchronousNode::begin(BlockStep step, AsynchronousEffects& out) {
   begun_ = std::max(begun_, step.clock);
   step.skipped = step.clock - epoch_of(step.clock);
+  step.has_deadline = options_.has_deadlines;
+  step.is_last = options_.has_deadlines && step.clock == last_sweep();
+  const std::uint32_t half_sweep = half_sweep_of(step.clock, step.table);
+  if (!step.is_last) begun_before_last_ = std::max(begun_before_last_, half_sweep);
+  if (half_sweep == position_.half_sweep && !open_.began) open_.began = seconds_;
   if (options_.is_adding) {
     const auto read = takes_turns(level(step).level) ? &Replicator::reads_in_turn : &Replicator::reads;
     for (const BlockId b : step.blocks) (replicator_.*read)(b);

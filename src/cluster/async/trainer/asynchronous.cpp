@@ -102,7 +102,8 @@ void AsynchronousTrainer::Impl::begin_with(Side side, TableState state) {
 }
 
 bool AsynchronousTrainer::Impl::is_to_be_rounded(BlockId block, bool is_exact_wanted) const noexcept {
-  return plan_.precision != Precision::kFp32 && (!is_exact_wanted || exact_bytes(block) > plan_.most_payload_bytes);
+  if (plan_.precision == Precision::kFp32 || plan_.precision == Precision::kInt8Changes) return false;
+  return !is_exact_wanted || exact_bytes(block) > plan_.most_payload_bytes;
 }
 
 Floats AsynchronousTrainer::Impl::view(BlockId block, const Replicator& replicator) const {
@@ -124,7 +125,7 @@ Floats AsynchronousTrainer::Impl::unpack(BlockId block, std::span<const std::byt
   return rows;
 }
 
-void AsynchronousTrainer::Impl::publish(BlockId block, bool is_in_backend) {
+void AsynchronousTrainer::Impl::publish(BlockId block, const Version& version, bool is_in_backend) {
   BlockStates& table = states_of(block);
   if (descends() && is_in_backend) {  // own users, which steps leave there
     if (!table.store().is_shared()) {
@@ -140,13 +141,42 @@ void AsynchronousTrainer::Impl::publish(BlockId block, bool is_in_backend) {
     mine.move = mine.rounded_move;
     return table.write_packed(block, std::exchange(mine.rounded, {}), true);
   }
+  const Floats before = table.read(block);
   Floats made = table.lent_rows(block);
+  const bool sends_change = plan_.precision == Precision::kInt8Changes && is_in_backend;
   mine.is_rounded = is_to_be_rounded(block, is_strong_);
-  if (mine.is_rounded) quantized_.round(made);  // to what the others will have
-  mine.move = move_between(table.read(block), made, row_values(), state_row_floats(options_));
-  if (is_in_backend && !mine.is_rounded) return table.accept(block);
+  // The owner keeps the rows that the others will decode, and the queues share the bytes that it has encoded.
+  std::vector<std::byte> encoded(sends_change || mine.is_rounded ? plan_.blocks[block].bytes : 0);
+  if (sends_change) {
+    changes_.encode(before, made, encoded);
+    changes_.apply(encoded, made = before);
+    mine.change = share(std::move(encoded));
+    mine.changed_to = version;
+  } else if (mine.is_rounded) {
+    quantized_.pack(made, encoded);
+    quantized_.unpack(encoded, made);
+    payload_ = {block, share(std::move(encoded))};
+  }
+  mine.move = move_between(before, made, row_values(), state_row_floats(options_));
+  if (is_in_backend && !mine.is_rounded && !sends_change) {
+    payload_ = {block, share(std::move(made))};
+    return table.accept(block);
+  }
   table.take_back(block);
   table.write(block, std::move(made));
+}
+
+bool AsynchronousTrainer::Impl::install(BlockId block, std::span<const std::byte> payload) {
+  const bool is_exact = payload.size() == exact_bytes(block);
+  if (!is_exact && payload.size() != plan_.blocks[block].bytes) return false;
+  blocks_[block].change = {};
+  if (!is_exact && plan_.precision == Precision::kInt8Changes) {
+    states_of(block).decode_into(block, payload, std::bind_front(&RowChanges::apply, &changes_));
+  } else {
+    blocks_[block].is_rounded = !is_exact;
+    states_of(block).write_packed(block, payload, false);
+  }
+  return true;
 }
 
 /// Merges a contribution. Ranks that have not seen each other's correct the same errors, so that the sum of what many
@@ -179,19 +209,14 @@ bool AsynchronousTrainer::Impl::perform(const ReplicaEffect& effect, std::span<c
   const BlockId b = effect.block;
   Block& mine = blocks_[b];
   if (payload_.block == b) payload_.block.reset();
-  if (effect.kind == Kind::kInstall) {
-    if (payload.size() != exact_bytes(b) && payload.size() != plan_.blocks[b].bytes) return false;
-    mine.is_rounded = payload.size() != exact_bytes(b);
-    states_of(b).write_packed(b, payload, false);
-    return true;
-  }
+  if (effect.kind == Kind::kInstall) return install(b, payload);
   const bool has_rows = effect.kind == Kind::kMergeReceived;
   Floats received = has_rows ? unpack(b, payload) : Floats();
   if (has_rows && received.empty()) return false;
   switch (effect.kind) {
     case Kind::kReplace:
     case Kind::kRecover:
-      publish(b, effect.kind == Kind::kReplace);
+      publish(b, effect.message.version, effect.kind == Kind::kReplace);
       break;
     case Kind::kMergeReceived:
       merge(effect, std::move(received));
@@ -230,10 +255,13 @@ SharedPayload AsynchronousTrainer::Impl::state_to_send(BlockId block) const {
   return share(std::move(packed));
 }
 
-SharedPayload AsynchronousTrainer::Impl::shared_payload(const ReplicaMessage& message) {
+SharedPayload AsynchronousTrainer::Impl::shared_payload(const ReplicaMessage& message, const Version& held) {
   const BlockId b = message.block;
   if (message.kind == ReplicaMessageKind::kDelta) return share(blocks_[b].sealed);
   if (message.kind != ReplicaMessageKind::kPut && message.kind != ReplicaMessageKind::kState) return {};
+  // A replica never returns to an older version, so the receiver either has `held` or ignores this message.
+  const bool has_base = Version{held.term, held.serial + 1} == message.version && !message.is_forced;
+  if (has_base && blocks_[b].changed_to == message.version && blocks_[b].change.owner) return blocks_[b].change;
   if (std::exchange(payload_.block, b) != b) payload_.state = state_to_send(b);
   return payload_.state;
 }
@@ -346,6 +374,9 @@ std::span<const std::byte> AsynchronousTrainer::payload(const ReplicaMessage& me
 }
 SharedPayload AsynchronousTrainer::shared_payload(const ReplicaMessage& message) {
   return impl_->shared_payload(message);
+}
+SharedPayload AsynchronousTrainer::shared_payload(const ReplicaMessage& message, const Version& held) {
+  return impl_->shared_payload(message, held);
 }
 std::vector<float> AsynchronousTrainer::copy_state(BlockId block) const {
   return impl_->copy_state(block);

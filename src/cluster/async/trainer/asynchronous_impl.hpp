@@ -19,7 +19,8 @@
 #include "concerto/train/asynchronous.hpp"
 
 #include "cluster/async/trainer/block_states.hpp"
-#include "cluster/async/trainer/quantized_rows.hpp"
+#include "compute/quantized_rows.hpp"
+#include "compute/row_changes.hpp"
 #include "train/features/row_priors.hpp"
 #include "train/solvers/row_solver.hpp"
 
@@ -42,7 +43,7 @@ class AsynchronousTrainer::Impl {
   bool perform(const ReplicaEffect& effect, std::span<const std::byte> payload);
   void copy_row(BlockId block, RowIndex row, std::span<float> to) const;
   [[nodiscard]] std::size_t row_values() const noexcept { return quantized_.row_floats(); }
-  [[nodiscard]] SharedPayload shared_payload(const ReplicaMessage& message);
+  [[nodiscard]] SharedPayload shared_payload(const ReplicaMessage& message, const Version& held = {});
   std::span<const std::byte> payload(const ReplicaMessage& message);
   [[nodiscard]] std::uint64_t digest(BlockId block) const;
   [[nodiscard]] BlockMove last_move(BlockId block) const noexcept { return blocks_[block].move; }
@@ -74,7 +75,11 @@ class AsynchronousTrainer::Impl {
     BlockMove move;
     std::span<const std::byte> rounded;  ///< what a GPU has made of it in the last step, in `rounded_`
     BlockMove rounded_move;
-    Floats shown;  ///< by state()
+    Floats shown;          ///< by state()
+    SharedPayload change;  ///< It leads from the version before `changed_to` to that one.
+    Version changed_to;
+    double loss = 0.0;  ///< The step of sweep `loss_clock` found it. NaN means that it is unknown.
+    SweepClock loss_clock = 0;
   };
   /// The entries of own users and one step's items, for sgd.
   struct Grid {
@@ -87,7 +92,10 @@ class AsynchronousTrainer::Impl {
   struct BegunSweep {
     Side fixed = Side::kUsers;
     std::uint64_t changes = 0;
+    std::uint32_t epoch = 0;
     std::unique_ptr<RowSweep> sweep;
+    std::vector<RowRange> taken_out;  ///< The sweep has given up these fixed rows, and needs their new values.
+    bool is_current = false;
   };
   /// The last state that was sent: it goes to many peers in a row.
   struct Payload {
@@ -110,7 +118,8 @@ class AsynchronousTrainer::Impl {
   /// Empty where the length is wrong.
   [[nodiscard]] Floats unpack(BlockId block, std::span<const std::byte> payload) const;
   /// What the step has made of the block becomes its state.
-  void publish(BlockId block, bool is_in_backend);
+  void publish(BlockId block, const Version& version, bool is_in_backend);
+  [[nodiscard]] bool install(BlockId block, std::span<const std::byte> payload);
   [[nodiscard]] SharedPayload state_to_send(BlockId block) const;
   void merge(const ReplicaEffect& effect, Floats delta);
   /// What steps are to read of the block.
@@ -118,15 +127,19 @@ class AsynchronousTrainer::Impl {
   void read_row(BlockId home, RowIndex row, std::span<float> to) const;
 
   // asynchronous_steps.cpp
-  void prepare_solving(const BlockStep& step);
+  void prepare_solving(const BlockStep& step, const Replicator& replicator);
+  void take_out_replaced_rows(const BlockStep& step);
+  [[nodiscard]] bool starts_positive() const;
+  [[nodiscard]] std::optional<double> swept_loss(std::span<const BlockId> blocks) const;
   void prepare_descent(const BlockStep& step, const Replicator& replicator);
   [[nodiscard]] std::uint32_t epoch_of(const BlockStep& step) const noexcept {
-    return epochs_before_ + step.clock - std::min(step.skipped, step.clock - 1);
+    return step.is_last ? options_.epochs : epochs_before_ + step.clock - std::min(step.skipped, step.clock - 1);
   }
   [[nodiscard]] RowSweep& sweep_of(const BlockStep& step);
   [[nodiscard]] bool are_priors_stale(const BlockStep& step) const;
   void fit_priors(const BlockStep& step);
   void solve(const BlockStep& step);
+  void solve_with_losses(const BlockStep& step, RowSweep& sweep, MovedSide moved);
   void solve_and_round(const BlockStep& step, RowSweep& sweep, const MovedSide& moved);
   void descend(const BlockStep& step);
   void descend_on_device(const BlockStep& step, const SgdStep& pass);
@@ -147,16 +160,18 @@ class AsynchronousTrainer::Impl {
   TrainOptions options_;
   const BlockPlan& plan_;
   QuantizedRows quantized_;
+  RowChanges changes_{options_.rank, options_.objective, options_.nonnegative};
   std::array<TableSide, 2> sides_;
   std::vector<Block> blocks_;
   Payload payload_;
   std::unique_ptr<DeviceMemory> rounded_;  ///< in pinned host memory
   bool is_strong_ = false;                 ///< the last step
+  SweepClock clock_ = 0;                   ///< of the last step
   BegunSweep begun_;
   bool starts_warm_;
   std::vector<BlockId> loaded_;          ///< whose entries are here, ascending
   std::vector<BlockId> wanted_;          ///< whose entries the next step is to have
-  std::vector<SweepClock> held_clocks_;  ///< of the blocks that are being recovered
+  std::vector<SweepClock> held_clocks_;  ///< of the blocks of the step, before it
   std::list<Grid> grids_;
   std::uint32_t epochs_before_ = 0;
 };

@@ -3,11 +3,13 @@
 #include <cmath>
 #include <functional>
 #include <mutex>
+#include <numeric>
 #include <span>
 #include <vector>
 
 #include "cluster/async/trainer/asynchronous_impl.hpp"
 #include "train/solvers/sgd_step.hpp"
+#include "train/sums/swept_loss.hpp"
 
 namespace concerto {
 namespace {
@@ -20,23 +22,50 @@ constexpr std::size_t kCallsOfStep = 4;
 
 void AsynchronousTrainer::Impl::prepare(const BlockStep& step, const Replicator& replicator, Level level) {
   is_strong_ = level == Level::kStrong;
+  clock_ = step.clock;
   note_owners(replicator);
   for (const TableSide& side : sides_) {
     // Only the users of sgd are worked on for longer than a step.
     for (const BlockId b : side.states->lent()) {
       if (!descends() || !replicator.is_at_work(b)) side.states->take_back(b);
     }
+  }
+  take_out_replaced_rows(step);
+  for (const TableSide& side : sides_) {
     side.states->set_frozen(false);
     side.states->settle();
   }
   if (descends() && !step.is_recovery) return prepare_descent(step, replicator);
-  prepare_solving(step);
+  prepare_solving(step, replicator);
   held_clocks_.clear();
   for (const BlockId b : step.blocks) held_clocks_.push_back(replicator.clock(b));
 }
 
-void AsynchronousTrainer::Impl::prepare_solving(const BlockStep& step) {
+/// The Gram matrix must match the rows that a step reads. If few blocks have arrived, only their part is summed again.
+void AsynchronousTrainer::Impl::take_out_replaced_rows(const BlockStep& step) {
+  const BlockStates& fixed = states(begun_.fixed);
+  begun_.is_current &= begun_.fixed != step.table && begun_.epoch == epoch_of(step) && !step.is_recovery &&
+                       begun_.changes == fixed.changes() && begun_.taken_out.empty();
+  if (!begun_.is_current) return;
+  const std::vector<BlockId> arrived = fixed.unsettled();
+  begun_.taken_out = plan_.rows_of(arrived, begun_.fixed);
+  const auto take_out = [this](RowRange rows) { return begun_.sweep->update(rows, -1.0F); };
+  begun_.is_current = 2 * arrived.size() < fixed.blocks().size() && std::ranges::all_of(begun_.taken_out, take_out);
+}
+
+bool AsynchronousTrainer::Impl::starts_positive() const {
+  return epochs_before_ == 0 && !starts_warm_ && make_row_solver(options_)->starts_positive();
+}
+
+void AsynchronousTrainer::Impl::prepare_solving(const BlockStep& step, const Replicator& replicator) {
   BlockStates& fixed = states(across(step.table));
+  if (step.has_deadline && step.table == Side::kItems && step.clock > 1 && starts_positive()) {
+    // Users that are still random would mislead the items, so the step reads them as zero.
+    for (const BlockId b : fixed.blocks()) {
+      if (replicator.clock(b) == 0) fixed.lend(b, Floats(exact_bytes(b) / sizeof(float)));
+    }
+  }
+  begun_.changes = fixed.changes();
   fixed.set_frozen(true);  // until the next step, for Freshness::kAsLastRead
   fixed.plan_upload(fixed.blocks());
   if (are_priors_stale(step)) states(step.table).plan_upload(states(step.table).blocks());
@@ -68,11 +97,12 @@ void AsynchronousTrainer::Impl::run(const BlockStep& step) {
 
 RowSweep& AsynchronousTrainer::Impl::sweep_of(const BlockStep& step) {
   const Side fixed = across(step.table);
-  const std::uint64_t changes = states(fixed).changes();
-  if (!begun_.sweep || begun_.fixed != fixed || !begun_.sweep->is_current(epoch_of(step), begun_.changes != changes)) {
+  const auto put_in = [this](RowRange rows) { return begun_.sweep->update(rows, 1.0F); };
+  if (!begun_.is_current || !std::ranges::all_of(std::exchange(begun_.taken_out, {}), put_in)) {
     begun_.sweep.reset();  // The next one may reuse its memory.
     const FixedSide whole = whole_side(data_, fixed, states(fixed).store().buffer(), &sides_[index(fixed)].ahead);
-    begun_ = {fixed, changes, make_row_solver(options_)->begin(backend_, whole, epoch_of(step))};
+    const std::uint32_t epoch = epoch_of(step);
+    begun_ = {fixed, begun_.changes, epoch, make_row_solver(options_)->begin(backend_, whole, epoch), {}, true};
   }
   return *begun_.sweep;
 }
@@ -95,18 +125,21 @@ void AsynchronousTrainer::Impl::solve(const BlockStep& step) {
   BlockStates& target = states(step.table);
   const TableSide& mine = sides_[index(step.table)];
   if (are_priors_stale(step)) fit_priors(step);
-  const std::unique_ptr<RowSolver> solver = make_row_solver(options_);
-  if (step.table == Side::kUsers && epoch_of(step) == 1 && !starts_warm_ && solver->starts_positive()) {
+  const bool is_first_update = epochs_before_ == 0 && held_clocks_.front() == 0;
+  if (step.table == Side::kUsers && is_first_update && starts_positive()) {
     for (const RowRange rows : plan_.rows_of(step.blocks, step.table)) target.store().forget(rows);
   }
-  const double momentum =
-      is_strong_ && options_.preconditions ? solver->scheduled_momentum(epoch_of(step), step.table) : 0.0;
-  MovedSide moved{&target.store().buffer(), ratings_of(step.table), mine.entries.view(), nullptr, momentum, is_strong_};
+  MovedSide moved{&target.store().buffer(), ratings_of(step.table), mine.entries.view()};
+  moved.is_whole_sweep = is_strong_ || step.has_deadline;
+  if (moved.is_whole_sweep && !is_first_update)
+    moved.momentum = make_row_solver(options_)->scheduled_momentum(epoch_of(step), step.table);
   mine.priors->give_to(moved, plan_.rows_of(step.blocks, step.table));
   RowSweep& sweep = sweep_of(step);
   const auto is_rounded = [this](BlockId b) { return is_to_be_rounded(b, is_strong_); };
   if (device_of(backend_) != nullptr && std::ranges::all_of(step.blocks, is_rounded))
     return solve_and_round(step, sweep, moved);
+  if (step.table == Side::kUsers && options_.preconditions && target.store().is_shared() && plan_.scattered.empty())
+    return solve_with_losses(step, sweep, moved);
   const std::size_t count = step.blocks.size();
   const std::size_t most = backend_.reads_beside_work() ? (count + kCallsOfStep - 1) / kCallsOfStep : count;
   for (std::size_t i = 0; i < count; i += most) {
@@ -116,6 +149,22 @@ void AsynchronousTrainer::Impl::solve(const BlockStep& step) {
     for (const RowRange rows : ranges) target.store().begin_download(rows);
   }
   backend_.finish_reads();
+}
+
+void AsynchronousTrainer::Impl::solve_with_losses(const BlockStep& step, RowSweep& sweep, MovedSide moved) {
+  for (const BlockId b : step.blocks) {
+    Floats losses(plan_.row_count(b), SweptLoss::kUnknown);
+    moved.losses = losses;
+    sweep.solve(moved, plan_.pieces(b));
+    blocks_[b].loss = std::accumulate(losses.begin(), losses.end(), 0.0);
+    blocks_[b].loss_clock = step.clock;
+  }
+}
+
+std::optional<double> AsynchronousTrainer::Impl::swept_loss(std::span<const BlockId> blocks) const {
+  double sum = 0.0;
+  for (const BlockId b : blocks) sum += blocks_[b].loss_clock == clock_ ? blocks_[b].loss : SweptLoss::kUnknown;
+  return std::isnan(sum) ? std::nullopt : std::optional(sum);
 }
 
 std::vector<RowRange> AsynchronousTrainer::Impl::pieces_of(const BlockStep& step) const {
@@ -227,6 +276,7 @@ void AsynchronousTrainer::Impl::inspect(std::span<const BlockId> blocks, Freshne
     for (const RowRange rows : ranges) sum += sides_[index(side)].priors->penalty_change(rows, ranges);
     return sum;
   };
+  seen.swept_loss = swept_loss(blocks);
   look(seen);
   for (std::size_t i = 0; i < sides_.size(); ++i) sides_[i].states->set_frozen(was_read[i]);
 }

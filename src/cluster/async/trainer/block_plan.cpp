@@ -9,7 +9,8 @@
 #include "concerto/train/shards.hpp"
 
 #include "cluster/async/trainer/block_states.hpp"
-#include "cluster/async/trainer/quantized_rows.hpp"
+#include "compute/quantized_rows.hpp"
+#include "compute/row_changes.hpp"
 #include "train/solvers/row_solver.hpp"
 #include "train/table_cut.hpp"
 
@@ -19,7 +20,7 @@ namespace {
 /// A hot block has at most one over this of a rank's work, so that ranks can be balanced with it.
 constexpr double kHotBlocksOfShare = 16.0;
 /// In the key of a block's place; no chunk's number has it.
-constexpr std::uint64_t kHotKeyBit = std::uint64_t{1} << 31U;
+constexpr std::uint64_t kIdKeyBit = std::uint64_t{1} << 31U;
 
 struct CutBlock {
   RowRange stored;  ///< empty: it is hot
@@ -70,9 +71,27 @@ std::vector<CutBlock> cut_hot_blocks(const RowLengths& lengths, const std::vecto
   return blocks;
 }
 
-std::vector<CutBlock> cut_with_hot_rows(const RowLengths& lengths, const WorkModel& work, double hot_share,
-                                        Rank ranks) {
-  const std::vector<RowRange> homes = cut_table(lengths, work).blocks;
+/// Deadlines need equal shares of several blocks. Whole chunks of a small matrix would be too few for that, or else so
+/// short that their messages cost more than their rows.
+std::vector<RowRange> cut_for_deadlines(const RowLengths& lengths, const WorkModel& work, Rank workers) {
+  constexpr RowIndex kBlocksOfWorker = 8;
+  constexpr RowIndex kLongBlock = 4096;
+  const RowIndex count = kBlocksOfWorker * std::clamp<RowIndex>(workers, 4, kBlocksPerTable / kBlocksOfWorker);
+  if (lengths.rows / count > kLongBlock) return cut_table(lengths, work).blocks;
+  const double total = predicted_work(work, lengths.entries(), lengths.rows);
+  std::vector<RowRange> blocks;
+  for (RowIndex begin = 0, end = 1; end <= lengths.rows; ++end) {
+    const double share = static_cast<double>(blocks.size() + 1) / count;
+    if (end == lengths.rows || predicted_work(work, lengths.offsets[end], end) >= share * total)
+      blocks.push_back({std::exchange(begin, end), end});
+  }
+  return blocks;
+}
+
+std::vector<CutBlock> cut_with_hot_rows(const RowLengths& lengths, const WorkModel& work, double hot_share, Rank ranks,
+                                        bool has_deadlines) {
+  const std::vector<RowRange> homes =
+      has_deadlines ? cut_for_deadlines(lengths, work, ranks) : cut_table(lengths, work).blocks;
   std::vector<CutBlock> blocks;
   if (hot_share <= 0.0) {
     for (const RowRange home : homes) blocks.push_back({home, {home}});
@@ -102,7 +121,9 @@ void add_to_plan(BlockPlan& plan, CutBlock cut, ReplicatedBlock row, const RowLe
   block.is_hot = cut.stored.size() == 0;
   if (!block.is_hot) block.max_lag.reset();
   const double weight = predicted_work(work, plan.entries(id, lengths), plan.row_count(id));
-  const std::uint64_t key = block.is_hot ? kHotKeyBit | id : cut.stored.begin / chunk_rows(lengths.rows);
+  const RowIndex chunk = chunk_rows(lengths.rows);
+  const bool begins_chunk = !block.is_hot && cut.stored.begin % chunk == 0;
+  const std::uint64_t key = begins_chunk ? cut.stored.begin / chunk : kIdKeyBit | id;
   plan.placed.push_back({static_cast<std::uint64_t>(block.table) << 32U | key, weight});
   plan.weights.push_back(std::max<std::uint64_t>(1, static_cast<std::uint64_t>(weight)));
 }
@@ -115,7 +136,9 @@ BlockPlan plan_blocks(const RowLengths& by_user, const RowLengths& by_item, cons
   CONCERTO_CHECK(precision == Precision::kFp32 || !is_adding, "what is added up is not rounded");
   const WorkModel work = make_row_solver(options)->work();
   const std::size_t exact_bytes = state_row_floats(options) * sizeof(float);
-  const std::size_t rounded_bytes = QuantizedRows(options.rank, options.objective.biases).row_bytes();
+  const std::size_t rounded_bytes = precision == Precision::kInt8Changes
+                                        ? RowChanges(options.rank, options.objective, options.nonnegative).row_bytes()
+                                        : QuantizedRows(options.rank, options.objective.biases).row_bytes();
   BlockPlan plan;
   // A payload's length tells its precision; at rank 1 it could not, and nothing would be saved.
   plan.precision = rounded_bytes < exact_bytes ? precision : Precision::kFp32;
@@ -128,7 +151,8 @@ BlockPlan plan_blocks(const RowLengths& by_user, const RowLengths& by_item, cons
     const HotRows& wish = hot[static_cast<std::size_t>(side)];
     ReplicatedBlock row{side, row_bytes, is_adding && is_item, is_item || !is_adding};
     row.max_lag = wish.max_lag;
-    std::vector<CutBlock> cut = cut_with_hot_rows(lengths, work, row.is_read_by_all ? wish.share : 0.0, ranks);
+    std::vector<CutBlock> cut =
+        cut_with_hot_rows(lengths, work, row.is_read_by_all ? wish.share : 0.0, ranks, has_deadlines(options));
     if (row.is_read_by_all) most = std::max(most, cut.size());
     for (CutBlock& block : cut) add_to_plan(plan, std::move(block), row, lengths, work);
   }

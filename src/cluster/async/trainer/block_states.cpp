@@ -48,10 +48,14 @@ void BlockStates::fill_rows(BlockId block, const Floats& from) {
   for (const RowRange rows : plan_.pieces(block)) next = unpack_rows(next, rows, store_.factors(), store_.rates());
 }
 
+void BlockStates::expand_rows(std::span<const std::byte> packed, std::span<float> rows) const {
+  if (packed.size() != rows.size_bytes()) return quantized_.unpack(packed, rows);
+  std::memcpy(rows.data(), packed.data(), packed.size());
+}
+
 BlockStates::Floats BlockStates::expand(BlockId block, std::span<const std::byte> packed) const {
   Floats state(plan_.row_count(block) * row_floats_);
-  is_exact(block, packed) ? (void)std::memcpy(state.data(), packed.data(), packed.size())
-                          : quantized_.unpack(packed, state);
+  expand_rows(packed, state);
   return state;
 }
 
@@ -78,8 +82,32 @@ void BlockStates::settle_packed(Block& mine) {
   ++changes_;
 }
 
+void BlockStates::decode_into(BlockId block, std::span<const std::byte> encoded,
+                              const std::function<void(std::span<const std::byte>, std::span<float>)>& decode) {
+  std::unique_lock lock(mutex_);
+  Block& mine = blocks_[block];
+  if (is_frozen_ || mine.is_lent || mine.packed || !mine.apart.empty() || row_floats_ != store_.shape().rank) {
+    lock.unlock();
+    Floats state = read(block);
+    decode(encoded, state);
+    return write(block, std::move(state));
+  }
+  FactorTable& table = store_.factors();
+  const std::size_t row_bytes = encoded.size() / plan_.row_count(block);
+  for (const RowRange rows : plan_.pieces(block)) {
+    const RowIndex run = table.stride() == table.rank() ? rows.size() : 1;  // Padding separates the rows.
+    for (RowIndex row = rows.begin; row < rows.end; row += run, encoded = encoded.subspan(run * row_bytes))
+      decode(encoded.first(run * row_bytes), {table.row(row).data(), run * row_floats_});
+  }
+  mine.needs_upload = true;
+  ++changes_;
+}
+
 void BlockStates::write_packed(BlockId block, std::span<const std::byte> state, bool is_in_backend) {
-  if (!is_in_backend && (device_ == nullptr || side_ == Side::kItems)) return write(block, expand(block, state));
+  if (!is_in_backend && (device_ == nullptr || side_ == Side::kItems)) {
+    if (row_floats_ != store_.shape().rank) return write(block, expand(block, state));
+    return decode_into(block, state, std::bind_front(&BlockStates::expand_rows, this));
+  }
   const auto copy = std::make_shared<Bytes>(state.size());
   std::ranges::copy(state, copy->begin());
   keep_packed(block, copy, is_in_backend);
@@ -227,6 +255,15 @@ void BlockStates::settle() {
     settle_packed(blocks_[b]);
     if (!blocks_[b].apart.empty()) scatter(b, std::exchange(blocks_[b].apart, Floats()));
   }
+}
+
+std::vector<BlockId> BlockStates::unsettled() const {
+  const std::scoped_lock lock(mutex_);
+  std::vector<BlockId> unsettled;
+  std::ranges::copy_if(ids_, std::back_inserter(unsettled), [this](BlockId b) {
+    return !blocks_[b].is_lent && (blocks_[b].is_pending || !blocks_[b].apart.empty());
+  });
+  return unsettled;
 }
 
 void BlockStates::upload(std::span<const BlockId> blocks) {

@@ -10,6 +10,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -18,7 +19,7 @@
 
 #include "concerto/train/asynchronous.hpp"
 
-#include "cluster/async/trainer/quantized_rows.hpp"
+#include "compute/quantized_rows.hpp"
 #include "train/row_store.hpp"
 
 namespace concerto {
@@ -51,6 +52,9 @@ class BlockStates {
   /// A state as exact floats, or in the form of QuantizedRows. `is_in_backend`: it is what a step has left in the lent
   /// rows of a GPU.
   void write_packed(BlockId block, std::span<const std::byte> state, bool is_in_backend);
+  /// Lets `decode` change the state, given equal numbers of encoded and stored rows. It works in the table if it can.
+  void decode_into(BlockId block, std::span<const std::byte> encoded,
+                   const std::function<void(std::span<const std::byte>, std::span<float>)>& decode);
   /// Null unless the state is packed.
   [[nodiscard]] SharedBytes read_packed(BlockId block) const;
   /// Fills the host's rows of those of the blocks that are packed and not lent.
@@ -74,6 +78,8 @@ class BlockStates {
   bool set_frozen(bool is_frozen);
   /// Puts all states that are apart into their rows, but for those that are lent. While nobody reads the table.
   void settle();
+  /// Returns the blocks whose rows settle() would change.
+  [[nodiscard]] std::vector<BlockId> unsettled() const;
   /// The backend gets what it lacks of these blocks' rows.
   void upload(std::span<const BlockId> blocks);
   /// The same in two parts, so that the thread of the step does the copying. The first part chooses the states. The
@@ -107,6 +113,7 @@ class BlockStates {
   [[nodiscard]] std::vector<RowRun> runs_of(BlockId block) const;
   void keep_packed(BlockId block, SharedBytes state, bool is_in_backend);
   [[nodiscard]] Floats expand(BlockId block, std::span<const std::byte> packed) const;
+  void expand_rows(std::span<const std::byte> packed, std::span<float> rows) const;
   void decode_locked(BlockId block);
   void settle_packed(Block& mine);
   void upload_packed(const std::map<BlockId, SharedBytes>& blocks);

@@ -12,14 +12,12 @@
 #include "concerto/node/rank_figures.hpp"
 
 #include "cluster/async/driver/asynchronous_messages.hpp"
-#include "train/solvers/row_solver.hpp"
 
 namespace concerto {
 namespace {
 
 constexpr double kFiguresASweep = 4.0;
-constexpr double kMostFiguresASecond = 400.0;   ///< at the coordinator
-constexpr double kEpochsWithoutLockstep = 2.5;  ///< measured for ALS with `bench/large-jobs levels`
+constexpr double kMostFiguresASecond = 400.0;  ///< at the coordinator
 
 AutoDialOptions auto_dial_options(const ServiceSetup& setup) {
   return {.start = {setup.node.levels, setup.node.steps},
@@ -29,8 +27,7 @@ AutoDialOptions auto_dial_options(const ServiceSetup& setup) {
           // A step of sgd visits all own users, and one of an implicit objective makes a Gram matrix.
           .has_step_overhead = setup.node.is_adding || setup.options.objective.is_implicit(),
           .may_change_steps = setup.config.replication.rounds == 0,
-          .window_bytes = static_cast<double>(setup.node.replicator.window_bytes),
-          .stale_epochs = make_row_solver(setup.options)->prefers_lockstep() ? kEpochsWithoutLockstep : 1.0};
+          .window_bytes = static_cast<double>(setup.node.replicator.window_bytes)};
 }
 
 class AutoService final : public RunService {

@@ -124,7 +124,8 @@ void DialProtocol::conclude(const DialContext& context) {
   const auto skipped = context.node.skipped_by_change_at(sweep);
   if (!skipped) return refuse(true, context);
   DialChange change{wishes_.front(), sweep, context.seconds, *skipped};
-  const double all_skipped = std::ceil(context.node.history().last().skipped + *skipped);
+  const double all_skipped =
+      std::ceil(context.node.history().last().skipped + *skipped) + context.node.position().missed_epochs();
   change.offset = static_cast<std::int32_t>(context.epochs_before - all_skipped);
   proposed_ = encode_dial_change(change);
   stage_ = Stage::kProposed;

@@ -21,14 +21,11 @@ class SoftmaxSweep final : public RowSweep {
   SoftmaxSweep(Backend& backend, const TrainOptions& options, const FixedSide& fixed, std::uint32_t epoch)
       : backend_(backend),
         fixed_(fixed.table),
-        epoch_(epoch),
         terms_(softmax_terms(options, fixed.side == Side::kUsers ? Side::kItems : Side::kUsers, epoch)),
         negatives_(draw_negatives(backend, options, fixed, epoch)) {}
 
   /// Negatives serve a whole epoch, although their rows change.
-  [[nodiscard]] bool is_current(std::uint32_t epoch, bool /*has_fixed_changed*/) const override {
-    return epoch == epoch_;
-  }
+  [[nodiscard]] bool update(RowRange /*fixed_rows*/, float /*sign*/) override { return true; }
 
   void solve(const MovedSide& moved, std::span<const RowRange> ranges) override {
     SoftmaxStep step{moved.ratings, fixed_, negatives_.get(), moved.table, {}, terms_};
@@ -43,7 +40,6 @@ class SoftmaxSweep final : public RowSweep {
  private:
   Backend& backend_;
   const Buffer* fixed_;
-  std::uint32_t epoch_;
   SoftmaxTerms terms_;
   std::unique_ptr<Buffer> negatives_;
 };

@@ -22,7 +22,6 @@ class SoftmaxSolver final : public RowSolver {
   void begin_tiles(const FixedSide& own_users, std::uint32_t epoch, TileInputs& inputs) const override;
   [[nodiscard]] Objective objective_of_epoch(std::uint32_t epoch) const override;
   [[nodiscard]] Collapse collapse_of(const FactorTable& items) const override;
-  [[nodiscard]] bool prefers_lockstep() const override { return true; }
   /// The negatives of each user are sampled from all items.
   [[nodiscard]] bool is_symmetric() const override { return false; }
   [[nodiscard]] UpdatePlan update_plan() const override { return {.epochs = 12, .rare_item_entries = 3}; }

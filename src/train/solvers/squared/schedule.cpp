@@ -6,8 +6,7 @@
 
 namespace concerto {
 
-/// The leading singular vector of implicit feedback is positive, and normal values take up to two epochs to find it. An
-/// asynchronous worker could solve its users from items that are still zero, so it keeps the normal values.
+/// The leading singular vector of implicit feedback is positive, and normal values take up to two epochs to find it.
 bool SquaredSolver::starts_positive() const {
   return options_.preconditions && options_.accelerate && options_.objective.is_implicit();
 }

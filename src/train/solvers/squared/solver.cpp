@@ -24,8 +24,10 @@ class SquaredSweep final : public RowSweep {
     }
   }
 
-  [[nodiscard]] bool is_current(std::uint32_t /*epoch*/, bool has_fixed_changed) const override {
-    return !has_fixed_changed;
+  [[nodiscard]] bool update(RowRange fixed_rows, float sign) override {
+    was_updated_ = true;
+    packed_gram_.clear();
+    return gram_ == nullptr || backend_.update_gram(*gram_, *fixed_.table, fixed_rows, sign);
   }
 
   void solve(const MovedSide& moved, std::span<const RowRange> ranges) override {
@@ -41,7 +43,7 @@ class SquaredSweep final : public RowSweep {
                    .cg_steps = options_.cg_steps,
                    .momentum = moved.momentum,
                    .cg_tolerance = options_.cg_tolerance,
-                   .is_of_half_sweep = moved.is_whole_sweep,
+                   .is_of_half_sweep = moved.is_whole_sweep && !was_updated_,
                    .prior = moved.prior,
                    .variant = is_training ? variant_ : CgVariant(),
                    .losses = moved.losses};
@@ -88,6 +90,7 @@ class SquaredSweep final : public RowSweep {
   CgVariant variant_;
   std::unique_ptr<Buffer> gram_;
   std::vector<float> packed_gram_;
+  bool was_updated_ = false;
 };
 
 }  // namespace

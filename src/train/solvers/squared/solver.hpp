@@ -23,7 +23,6 @@ class SquaredSolver final : public RowSolver {
   [[nodiscard]] WorkModel work() const override;
   [[nodiscard]] std::string advice_on_quality() const override;
   [[nodiscard]] MemoryShape::Solver kernel() const override;
-  [[nodiscard]] bool prefers_lockstep() const override { return options_.accelerate; }
   [[nodiscard]] bool is_symmetric() const override { return true; }
   [[nodiscard]] UpdatePlan update_plan() const override { return {.epochs = 2}; }
   [[nodiscard]] Objective objective_of_epoch(std::uint32_t /*epoch*/) const override { return options_.objective; }

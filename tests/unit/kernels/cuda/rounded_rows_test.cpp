@@ -7,7 +7,7 @@
 
 #include "concerto/compute/backends.hpp"
 
-#include "cluster/async/trainer/quantized_rows.hpp"
+#include "compute/quantized_rows.hpp"
 #include "train/row_store.hpp"
 
 namespace concerto {

@@ -1,5 +1,5 @@
 // What rounding to 16 bits a value keeps, and that what was rounded once travels without loss.
-#include "cluster/async/trainer/quantized_rows.hpp"
+#include "compute/quantized_rows.hpp"
 
 #include <algorithm>
 #include <cmath>

@@ -1,5 +1,5 @@
 // Steps, their exponents, and how they are laid out (see quantized_rows.hpp).
-#include "cluster/async/trainer/quantized_rows.hpp"
+#include "compute/quantized_rows.hpp"
 
 #include <algorithm>
 #include <bit>
@@ -15,7 +15,7 @@ namespace {
 
 constexpr int kBits = 15;  // and a sign
 constexpr float kMost = (1 << kBits) - 1;
-constexpr std::int16_t kNotFinite = std::numeric_limits<std::int16_t>::max();
+constexpr std::int16_t kNotFiniteExponent = std::numeric_limits<std::int16_t>::max();
 /// So that a step and its inverse are both normal numbers. Rows that are smaller are zero.
 constexpr int kLeastExponent = -100;
 
@@ -24,7 +24,7 @@ std::int16_t exponent_of(std::span<const float> factors) {
   std::uint32_t largest = 0;
   for (const float value : factors) largest = std::max(largest, std::bit_cast<std::uint32_t>(value) & 0x7FFF'FFFFU);
   const int biased = static_cast<int>(largest >> 23U);
-  if (biased == 0xFF) return kNotFinite;
+  if (biased == 0xFF) return kNotFiniteExponent;
   return static_cast<std::int16_t>(std::max(biased - 126, kLeastExponent));
 }
 
@@ -52,11 +52,11 @@ void QuantizedRows::pack(std::span<const float> rows, std::span<std::byte> to) c
   for (std::size_t at = 0; at < rows.size(); at += row_floats()) {
     const std::span<const float> factors = rows.subspan(at, rank_);
     const std::int16_t exponent = exponent_of(factors);
-    const float steps_in_one = exponent == kNotFinite ? 0.0F : 1.0F / step_of(exponent);
+    const float steps_in_one = exponent == kNotFiniteExponent ? 0.0F : 1.0F / step_of(exponent);
     std::memcpy(next, &exponent, sizeof exponent);
     next += sizeof exponent;
     for (const float value : factors) {
-      const std::int16_t steps = exponent == kNotFinite ? std::int16_t{0} : steps_of(value, steps_in_one);
+      const std::int16_t steps = exponent == kNotFiniteExponent ? std::int16_t{0} : steps_of(value, steps_in_one);
       std::memcpy(next, &steps, sizeof steps);
       next += sizeof steps;
     }
@@ -73,7 +73,7 @@ void QuantizedRows::unpack(std::span<const std::byte> from, std::span<float> row
     std::int16_t exponent = 0;
     std::memcpy(&exponent, next, sizeof exponent);
     next += sizeof exponent;
-    const float step = exponent == kNotFinite ? std::numeric_limits<float>::quiet_NaN() : step_of(exponent);
+    const float step = exponent == kNotFiniteExponent ? std::numeric_limits<float>::quiet_NaN() : step_of(exponent);
     for (float& value : rows.subspan(at, rank_)) {
       std::int16_t steps = 0;
       std::memcpy(&steps, next, sizeof steps);

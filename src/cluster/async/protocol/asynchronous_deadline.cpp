@@ -1,0 +1,174 @@
+// Keeps all workers in the same half-sweep, and ends it at a deadline. The README of src/cluster/async has the design.
+#include <algorithm>
+#include <cmath>
+#include <cstdint>
+#include <limits>
+#include <optional>
+#include <vector>
+
+#include "concerto/node/asynchronous.hpp"
+
+#include "cluster/async/protocol/deadline_bugs.hpp"
+#include "planted_node.hpp"
+
+namespace concerto {
+namespace {
+
+/// The grace period is this share of the time that the quorum has taken.
+constexpr double kGrace = 0.15;
+/// The first epoch decides much of the later progress, and its times vary most.
+constexpr double kGraceOfFirstEpoch = 1.0;
+/// A shorter delay says more about the operating system's scheduler than about the worker.
+constexpr double kLeastGraceSeconds = 0.005;
+/// If nobody has answered for this long beyond the time of a half-sweep, a slow link is not the reason.
+constexpr double kSilentSeconds = 0.3;
+/// A half-sweep counts for at least this much, so that a job always ends.
+constexpr double kLeastProgress = 0.25;
+
+}  // namespace
+
+// ---- events ----
+
+void AsynchronousNode::time_passed(double seconds, AsynchronousEffects& out) {
+  seconds_ = seconds;
+  if (options_.has_deadlines && !running_) go_on(out);
+}
+
+void AsynchronousNode::close_soon(AsynchronousEffects& out) {
+  if (position_.closing == 0) follow_position({.closing = (position_.half_sweep + 1) / 2}, out);
+  go_on(out);
+}
+
+void AsynchronousNode::follow_position(const JobPosition& heard, AsynchronousEffects& out) {
+  position_.missed = std::max(position_.missed, heard.missed);
+  if (heard.half_sweep > position_.half_sweep) enter_half_sweep(heard.half_sweep);
+  if (heard.closing <= position_.closing) return;
+  // The users of the last sweep are solved in a different way, so it is too late for a sweep in which they have begun.
+  const SweepClock earliest = planted(DeadlineBug::kClosesInThePast) ? 0 : (begun_before_last_ + 1) / 2;
+  position_.closing = std::max(heard.closing, earliest);
+  announce_position(kNoRank, out);
+}
+
+void AsynchronousNode::announce_position(Rank whom, AsynchronousEffects& out) const {
+  for (Rank r = 0; options_.has_deadlines && r < connected_.size(); ++r) {
+    if (connected_[r] != 0 && (whom == kNoRank || whom == r)) out.sends.push_back({r, {.position = position_}});
+  }
+}
+
+// ---- the end of a half-sweep ----
+
+bool AsynchronousNode::is_late(BlockId block) const noexcept {
+  return blocks_[block].table == position_.table() && replicator_.clock(block) < position_.sweep();
+}
+
+void AsynchronousNode::enter_half_sweep(std::uint32_t half_sweep) {
+  for (BlockId b = 0; b < blocks_.size(); ++b) {
+    if (blocks_[b].table == position_.table()) counted_clocks_[b] = replicator_.clock(b);
+  }
+  position_.half_sweep = half_sweep;
+  open_ = {};
+}
+
+void AsynchronousNode::end_half_sweep_if_due(AsynchronousEffects& out) {
+  while (position_.sweep() <= last_sweep()) {
+    while (open_.first_late < blocks_.size() && !is_late(open_.first_late)) ++open_.first_late;
+    if (open_.first_late < blocks_.size()) break;
+    enter_half_sweep(position_.half_sweep + 1);
+  }
+  // Only a worker that has done its own part knows how long the half-sweep should take.
+  if (running_ || !open_.began) return;
+  for (BlockId b = open_.first_late; !open_.finished && b < blocks_.size(); ++b) {
+    if (replicator_.owns(b) && is_late(b)) return;
+  }
+  if (!open_.finished) open_.finished = seconds_;
+  if (!open_.deadline) open_.deadline = choose_deadline(*open_.began, *open_.finished);
+  if (!open_.deadline || seconds_ < *open_.deadline) return;
+  double all = 0.0;
+  double updated = 0.0;
+  for (BlockId b = 0; b < blocks_.size(); ++b) {
+    if (blocks_[b].table != position_.table()) continue;
+    if (is_late(b) && !may_skip(b, position_.sweep())) return;
+    all += static_cast<double>(options_.weights[b]);
+    if (replicator_.clock(b) > counted_clocks_[b]) updated += static_cast<double>(options_.weights[b]);
+  }
+  // Late blocks also hold back the rows that read them, so the progress is less than the share that was updated.
+  const double progress = std::max(kLeastProgress, std::pow(updated / all, 2.0));
+  if (position_.closing == 0) position_.missed += std::llround((1.0 - progress) * JobPosition::kPartsOfEpoch / 2);
+  enter_half_sweep(position_.half_sweep + 1);
+  announce_position(kNoRank, out);
+}
+
+/// An own block has arrived when another worker has acknowledged it. Otherwise workers would outrun a slow network.
+bool AsynchronousNode::has_arrived(BlockId block, bool are_others_silent) const noexcept {
+  if (is_late(block)) return false;
+  if (!replicator_.owns(block) || (are_others_silent && !planted(DeadlineBug::kWaitsForAnswer))) return true;
+  for (Rank r = 0; r < connected_.size(); ++r) {
+    if (connected_[r] != 0 && replicator_.acknowledged(r, block) >= replicator_.version(block)) return true;
+  }
+  return false;
+}
+
+std::optional<double> AsynchronousNode::choose_deadline(double began, double finished) const {
+  enum class Owner : std::uint8_t { kNone, kDone, kLate };
+  const bool are_others_silent = seconds_ - heard_at_ > kSilentSeconds + (finished - began);
+  std::vector<Owner> owners(record_.members.size());
+  double all = 0.0;
+  double arrived = 0.0;
+  for (BlockId b = 0; b < blocks_.size(); ++b) {
+    // A change of owner needs an answer from every worker, so the quorum cannot depend on such a block.
+    if (blocks_[b].table != position_.table() || replicator_.version(b).term < record_.places[b].term) continue;
+    const bool is_there = has_arrived(b, are_others_silent);
+    Owner& owner = owners[record_.places[b].owner];
+    owner = std::max(owner, is_there ? Owner::kDone : Owner::kLate);
+    all += static_cast<double>(options_.weights[b]);
+    if (is_there) arrived += static_cast<double>(options_.weights[b]);
+  }
+  const auto done = std::ranges::count(owners, Owner::kDone);
+  const auto late = std::ranges::count(owners, Owner::kLate) + (planted(DeadlineBug::kNeedsMajority) ? 1 : 0);
+  if (done == 0 || (done < late && !planted(DeadlineBug::kNeedsNoQuorum))) return std::nullopt;
+  // A quorum that has less than half of the work must not hurry the others.
+  const double taken = (seconds_ - began) * std::max(1.0, 0.5 * all / arrived);
+  return began + taken + std::max(kLeastGraceSeconds, taken * (position_.sweep() == 1 ? kGraceOfFirstEpoch : kGrace));
+}
+
+// ---- what late blocks may skip ----
+
+/// In the last third of a job, a block may be no more sweeps behind than half-sweeps are left.
+TableLevel AsynchronousNode::with_closing_bound(const BlockStep& step, TableLevel level) const noexcept {
+  if (!options_.has_deadlines || level.level == Level::kStrong || planted(DeadlineBug::kClosesWithoutAll)) return level;
+  const std::uint32_t left = lag_of(half_sweep_of(last_sweep(), Side::kUsers), half_sweep_of(step.clock, step.table));
+  if (left / 2 > (options_.epochs - 1) / 3) return level;
+  const auto bound = static_cast<std::uint32_t>(left * 1.0);
+  return {Level::kBounded, level.level == Level::kBounded ? std::min(level.max_lag, bound) : bound};
+}
+
+bool AsynchronousNode::may_skip(BlockId block, SweepClock sweep) const noexcept {
+  const JobPosition next{half_sweep_of(sweep, blocks_[block].table) + 1};
+  return allows(permission({next.table(), next.sweep(), {}}, block), sweep, replicator_.clock(block));
+}
+
+/// A block skips the half-sweeps that are over, except those that a reader waits for. The earliest step of the job is
+/// therefore never blocked, even if a failure has taken back some versions.
+SweepClock AsynchronousNode::due_by_deadline(BlockId block) const noexcept {
+  SweepClock sweep = replicator_.clock(block) + 1;
+  while (half_sweep_of(sweep, blocks_[block].table) < position_.half_sweep &&
+         (may_skip(block, sweep) || planted(DeadlineBug::kSkipsNeededSweep)))
+    ++sweep;
+  return sweep;
+}
+
+/// The first update of a block has no momentum, so such blocks get a step of their own.
+void AsynchronousNode::put_late_blocks_first(std::vector<BlockId>& blocks) const {
+  const auto clock = [this](BlockId b) { return replicator_.clock(b); };
+  if (!planted(DeadlineBug::kLateGoLast)) std::ranges::stable_sort(blocks, {}, clock);
+  if (clock(blocks.front()) == 0) std::erase_if(blocks, [&](BlockId b) { return clock(b) > 0; });
+}
+
+bool AsynchronousNode::do_all_know_last_sweep() const noexcept {
+  for (Rank r = 0; r < standings_.size() && !planted(DeadlineBug::kEndsWithoutAnswers); ++r) {
+    if (r != options_.replicator.self && record_.has(r) && standings_[r].closing != position_.closing) return false;
+  }
+  return true;
+}
+
+}  // namespace concerto

@@ -1,0 +1,21 @@
+// Mistakes that the simulation plants in the deadlines of half-sweeps, to show that it finds them.
+#pragma once
+
+#include <cstdint>
+
+namespace concerto {
+
+enum class DeadlineBug : std::uint8_t {
+  kNone,
+  kNeedsMajority,       ///< A job of two then waits for either worker.
+  kWaitsForAnswer,      ///< Own blocks count only when they are acknowledged, even if all others are silent.
+  kNeedsNoQuorum,       ///< The fastest worker sets the deadline.
+  kSkipsNeededSweep,    ///< An owner skips a sweep that a reader has to wait for.
+  kLateGoLast,          ///< The same blocks miss every deadline.
+  kClosesWithoutAll,    ///< The last sweep reads late blocks.
+  kClosesInThePast,     ///< A sweep that has begun as an ordinary one becomes the last.
+  kEndsWithoutAnswers,  ///< The coordinator ends the job before all agree on the last sweep.
+  kForgetsPosition,     ///< A new connection does not learn how far the job is.
+};
+
+}  // namespace concerto
