@@ -38,6 +38,14 @@ std::unique_ptr<Buffer> ReferenceBackend::gram(const Buffer& table) {
   return std::make_unique<Gram>(values.rank(), gram_of_chunks(values, 0, chunk_count(values.rows())));
 }
 
+std::unique_ptr<Buffer> ReferenceBackend::load_gram(std::uint32_t rank, std::span<const float> packed) {
+  std::vector<double> values(std::size_t{rank} * rank);
+  for (std::size_t a = 0, k = 0; a < rank; ++a) {
+    for (std::size_t b = a; b < rank; ++b) values[a * rank + b] = values[b * rank + a] = packed[k++];
+  }
+  return std::make_unique<Gram>(rank, std::move(values));
+}
+
 bool ReferenceBackend::update_gram(Buffer& prepared, const Buffer& table, RowRange rows, float sign) {
   const std::vector<double> part = gram_of_rows(as<Table>(table).values, rows);
   for (std::size_t k = 0; k < part.size(); ++k) as<Gram>(prepared).values[k] += sign * part[k];

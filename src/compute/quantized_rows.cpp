@@ -14,28 +14,29 @@ namespace concerto {
 namespace {
 
 constexpr int kBits = 15;  // and a sign
-constexpr float kMost = (1 << kBits) - 1;
+constexpr int kMost = (1 << kBits) - 1;
 constexpr std::int16_t kNotFiniteExponent = std::numeric_limits<std::int16_t>::max();
 /// So that a step and its inverse are both normal numbers. Rows that are smaller are zero.
 constexpr int kLeastExponent = -100;
 
 /// The least e with every |value| < 2^e, from the largest bit pattern without its sign: a loop that vectorizes.
 std::int16_t exponent_of(std::span<const float> factors) {
-  std::uint32_t largest = 0;
-  for (const float value : factors) largest = std::max(largest, std::bit_cast<std::uint32_t>(value) & 0x7FFF'FFFFU);
-  const int biased = static_cast<int>(largest >> 23U);
+  std::int32_t largest = 0;
+  for (const float value : factors) largest = std::max(largest, std::bit_cast<std::int32_t>(std::fabs(value)));
+  const int biased = largest >> 23U;
   if (biased == 0xFF) return kNotFiniteExponent;
   return static_cast<std::int16_t>(std::max(biased - 126, kLeastExponent));
 }
 
 /// How many steps a value is, ties away from zero.
 std::int16_t steps_of(float value, float steps_in_one) {
-  const float steps = std::clamp(value * steps_in_one, -kMost, kMost);
-  return static_cast<std::int16_t>(static_cast<std::int32_t>(steps + std::copysign(0.5F, steps)));
+  const float steps = value * steps_in_one;
+  const auto rounded = static_cast<std::int32_t>(steps + std::copysign(0.5F, steps));
+  return static_cast<std::int16_t>(rounded - (rounded > kMost ? 1 : 0) + (rounded < -kMost ? 1 : 0));
 }
 
 float step_of(std::int16_t exponent) {
-  return std::ldexp(1.0F, exponent - kBits);
+  return std::bit_cast<float>(static_cast<std::uint32_t>(exponent - kBits + 127) << 23U);
 }
 
 }  // namespace
@@ -55,10 +56,14 @@ void QuantizedRows::pack(std::span<const float> rows, std::span<std::byte> to) c
     const float steps_in_one = exponent == kNotFiniteExponent ? 0.0F : 1.0F / step_of(exponent);
     std::memcpy(next, &exponent, sizeof exponent);
     next += sizeof exponent;
-    for (const float value : factors) {
-      const std::int16_t steps = exponent == kNotFiniteExponent ? std::int16_t{0} : steps_of(value, steps_in_one);
-      std::memcpy(next, &steps, sizeof steps);
-      next += sizeof steps;
+    if (exponent == kNotFiniteExponent) {
+      next = std::fill_n(next, factors.size() * sizeof(std::int16_t), std::byte{0});
+    } else {
+      for (const float value : factors) {
+        const std::int16_t steps = steps_of(value, steps_in_one);
+        std::memcpy(next, &steps, sizeof steps);
+        next += sizeof steps;
+      }
     }
     if (!has_biases_) continue;
     std::memcpy(next, &rows[at + rank_], sizeof(float));

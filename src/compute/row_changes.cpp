@@ -6,6 +6,8 @@
 #include <cmath>
 #include <cstring>
 #include <limits>
+#include <numeric>
+#include <vector>
 
 #include "concerto/base/check.hpp"
 
@@ -70,6 +72,23 @@ void RowChanges::apply(std::span<const std::byte> changes, std::span<float> rows
     }
     std::memcpy(values + count, multiples + count, (floats_ - count) * sizeof(float));
   }
+}
+
+/// The sums are by column, so that the loop vectorizes.
+std::pair<double, double> distance_and_norm(std::span<const float> before, std::span<const float> after,
+                                            std::size_t values, std::size_t floats) {
+  std::vector<float> distances(values);
+  std::vector<float> norms(values);
+  for (std::size_t row = 0; row < after.size(); row += floats) {
+    for (std::size_t k = 0; k < values; ++k) {
+      const float value = after[row + k];
+      const float change = value - before[row + k];
+      distances[k] += change * change;
+      norms[k] += value * value;
+    }
+  }
+  const auto root = [](const std::vector<float>& sums) { return std::sqrt(std::accumulate(sums.begin(), sums.end(), 0.0)); };
+  return {root(distances), root(norms)};
 }
 
 }  // namespace concerto

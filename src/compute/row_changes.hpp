@@ -8,6 +8,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <span>
+#include <utility>
 
 #include "concerto/model/objective.hpp"
 
@@ -36,5 +37,9 @@ class RowChanges {
   std::size_t rounded_;
   bool is_nonnegative_;
 };
+
+/// Returns the Frobenius norms of the change and of `after`, over the first `values` of each row's `floats`.
+[[nodiscard]] std::pair<double, double> distance_and_norm(std::span<const float> before, std::span<const float> after,
+                                                          std::size_t values, std::size_t floats);
 
 }  // namespace concerto

@@ -55,6 +55,34 @@ TEST_P(GramMatrix, EveryElementIsExactOnWholeNumbers) {
   }
 }
 
+TEST_P(GramMatrix, AnUpdateByBlockGivesTheMatrixOfTheNewRows) {
+  const RowRange changed{70, 201};
+  for (const std::uint32_t rank : {7U, 67U}) {
+    run_on(GetParam(), [&](Backend& backend) {
+      const auto table = upload(backend, integer_table({300, rank, false}, 1));
+      const auto gram = backend.prepare_fixed(*table, {.kind = ObjectiveKind::kImplicitUnobserved});
+      if (!backend.update_gram(*gram, *table, changed, -1.0F)) return Outcome{};
+      backend.write_rows(*table, changed, integer_table({300, rank, false}, 2));
+      EXPECT_TRUE(backend.update_gram(*gram, *table, changed, 1.0F));
+      const auto probe = backend.gram(*upload(backend, integer_table({5, rank, false}, 3)));
+      EXPECT_EQ(backend.inner_product(*gram, *probe), backend.inner_product(*backend.gram(*table), *probe));
+      return Outcome{};
+    });
+  }
+}
+
+TEST_P(GramMatrix, ALoadedTriangleIsSymmetric) {
+  run_on(GetParam(), [&](Backend& backend) {
+    FactorTable probe({1, 3, false});
+    std::ranges::copy(std::vector{1.0F, 10.0F, 100.0F}, probe.row(0).begin());
+    if (const auto gram = backend.load_gram(3, std::vector{1.0F, 2.0F, 3.0F, 4.0F, 5.0F, 6.0F})) {
+      EXPECT_EQ(backend.inner_product(*gram, *backend.gram(*upload(backend, probe))),
+                1 + 2 * 20 + 2 * 300 + 400 + 2 * 5'000 + 60'000);
+    }
+    return Outcome{};
+  });
+}
+
 TEST_P(GramMatrix, OfOneRowAndOfZeros) {
   const FactorTable one = integer_table({1, 17, false}, 3);
   run_on(GetParam(), [&](Backend& backend) {

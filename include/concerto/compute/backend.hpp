@@ -296,6 +296,10 @@ class Backend {
   [[nodiscard]] virtual std::unique_ptr<Buffer> prepare_fixed(const Buffer& table, const Objective& objective) {
     return objective.needs_gram() ? gram(table) : nullptr;
   }
+  /// Makes what prepare_fixed() returns from the upper triangle of a Gram matrix, row by row. A backend may return null.
+  [[nodiscard]] virtual std::unique_ptr<Buffer> load_gram(std::uint32_t /*rank*/, std::span<const float> /*packed*/) {
+    return nullptr;
+  }
   /// Keeps `prepared`, the result of gram() or prepare_fixed(), current while some rows of `table` change. Call it with
   /// the sign -1 before the change and with +1 after it. It takes rank^2 flops for each of `rows`. If a backend returns
   /// false, the caller prepares the whole table again.

@@ -172,7 +172,6 @@ struct ReplicationConfig {
 
   /// Do ranks train by the asynchronous node, whose level can change? Else by collectives.
   [[nodiscard]] bool is_asynchronous() const {
-    if (control == "auto" && leases_between_epochs) return false;
     return level != "strong" || control != "fixed" || (placement != "ring" && !leases_between_epochs);
   }
 };

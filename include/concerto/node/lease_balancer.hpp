@@ -36,7 +36,7 @@ struct WeightedBlocks {
 
 class SpeedMeter {
  public:
-  SpeedMeter(const WeightedBlocks& work, Rank self) : work_(work), self_(self) {}
+  SpeedMeter(const WeightedBlocks& work, Rank self, bool has_deadlines = false) : work_(work), self_(self), has_deadlines_(has_deadlines) {}
 
   /// A step over `blocks`, in this rank's sweep `sweep`, took `seconds`. Linear in the blocks for a new record.
   [[nodiscard]] std::optional<SpeedReport> step_done(const Membership& record, SweepClock sweep,
@@ -58,6 +58,7 @@ class SpeedMeter {
 
   WeightedBlocks work_;
   Rank self_;
+  bool has_deadlines_;
   std::uint64_t record_ = 0;
   std::array<Table, 2> tables_;      ///< by the Side of steps
   std::vector<double> first_costs_;  ///< by step

@@ -97,7 +97,7 @@ struct InspectedTables {
   std::array<const Buffer*, 2> ratings{};  ///< the same in the backend
   /// Returns what side features add to the penalty of these rows.
   std::function<double(Side, const std::vector<RowRange>&)> penalty_of_priors{};
-  /// The loss of the blocks that were asked for, if the last half-sweep has found it (SolveStep::losses).
+  /// The loss of the blocks that were asked for, if their last steps have found it (SolveStep::losses).
   std::optional<double> swept_loss{};
 };
 
@@ -141,6 +141,11 @@ class AsynchronousTrainer {
   /// Between prepare() and run(), where blocks may have changed hands: reads the entries that are missing, as own().
   void load(const BlockStep& step);
   void run(const BlockStep& step);
+  /// After run(), returns this worker's part of a Gram matrix if the step has completed one, and otherwise no bytes.
+  /// Give it to every worker, this one included, ahead of the step's blocks. It only saves work, so it may be lost.
+  [[nodiscard]] std::vector<std::byte> gram_part(const BlockStep& step) const;
+  /// Returns false if the bytes are not such a part.
+  [[nodiscard]] bool take_gram_part(Rank from, std::span<const std::byte> part);
   /// In place of load() and run(), for a step that is_recovery: takes the blocks from `snapshot` unless that is null or
   /// older than what is held, else solves them against the other table. Items of sgd then stay as they were drawn.
   [[nodiscard]] Recovery recover(const BlockStep& step, const TrainingState* snapshot);

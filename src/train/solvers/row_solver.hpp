@@ -26,6 +26,12 @@ enum class Effort : std::uint8_t {
   kRefine,       ///< Moves trained rows after their interactions have changed.
 };
 
+/// The Gram matrix of all but some rows, as PackedGram has it. If `sum` is empty, nothing is known.
+struct KnownGram {
+  std::vector<float> sum;
+  std::vector<RowRange> lacking;
+};
+
 /// The matrix that a sweep reads.
 struct FixedSide {
   const Buffer* table = nullptr;
@@ -35,6 +41,7 @@ struct FixedSide {
   RowIndex cold_rows = 0;   ///< So many rows are zero, and do not count in the penalties.
   /// If it is set, the solver may keep work for later epochs there. It must always come with the same `lengths`.
   std::any* ahead = nullptr;
+  KnownGram known{};
 };
 
 /// Describes a whole matrix of the data, under its global row numbers.

@@ -101,6 +101,7 @@ void AsynchronousLoop::begin(const BlockStep& step) {
 void AsynchronousLoop::step_done(const BlockStep& step, double seconds) {
   const SweepClock sweep = node_.sweep();
   is_briefing_ = true;
+  send_gram_part(step);
   tell([&](AsynchronousEffects& out) { node_.step_finished(out); });
   for (RunService* service : run_.services) service->step_done(*this, step, seconds);
   if (step.ends_sweep && !step.has_deadline) sweep_done(node_.epoch_of(sweep));

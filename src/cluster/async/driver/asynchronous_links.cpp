@@ -89,6 +89,8 @@ bool AsynchronousLoop::take(Rank peer, const Message& message) {
              (!is_timely || run_.snapshots->receive(peer, message.payload, node_, snapshot_sender()));
     case mesh_type::kEpochs:
       return run_.epochs != nullptr && run_.epochs->merge(message.payload);
+    case mesh_type::kGramPart:
+      return trainer_.take_gram_part(peer, message.payload);
     case mesh_type::kSignOfLife:
       return outcome_.recovered.merge(message.payload);
     default:
@@ -123,6 +125,17 @@ bool AsynchronousLoop::send(Rank peer, Outgoing outgoing) {
 
 void AsynchronousLoop::post(Rank peer, std::uint16_t type, std::vector<std::byte> payload) {
   if (!send(peer, Outgoing(type, membership(), std::move(payload)))) node_.refused(peer);
+}
+
+void AsynchronousLoop::send_gram_part(const BlockStep& step) {
+  const std::vector<std::byte> part = trainer_.gram_part(step);
+  if (part.empty() || !trainer_.take_gram_part(self_, part)) return;
+  const BlockId block = step.blocks.front();
+  for (const auto& [peer, connection] : connections_) {
+    // Parts must not pile up in the queue of a worker that has stopped reading.
+    if (node_.replicator().acknowledged(peer, block) < node_.replicator().version(block)) continue;
+    if (send(peer, mesh_type::kGramPart, part)) meter_.sent(ReplicaMessageKind::kPut, part.size());
+  }
 }
 
 bool AsynchronousLoop::send(Rank peer, std::uint16_t type, std::vector<std::byte> payload) {

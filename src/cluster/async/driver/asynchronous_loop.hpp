@@ -90,6 +90,7 @@ class AsynchronousLoop final : public ServiceHost {
   [[nodiscard]] bool send(Rank peer, Outgoing outgoing);
   /// Where the queue is full it is lost.
   void post(Rank peer, std::uint16_t type, std::vector<std::byte> payload);
+  void send_gram_part(const BlockStep& step);
   void send_sign_of_life(Rank peer) { post(peer, mesh_type::kSignOfLife, outcome_.recovered.encode()); }
   [[nodiscard]] BlockSnapshots::Send snapshot_sender() {
     return [this](Rank peer, std::vector<std::byte> message) { post(peer, mesh_type::kSnapshot, std::move(message)); };

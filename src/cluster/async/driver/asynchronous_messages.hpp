@@ -21,6 +21,7 @@ inline constexpr std::uint16_t kMarker = 0x5202;      ///< the number of a sampl
 inline constexpr std::uint16_t kSnapshot = 0x5203;    ///< block_snapshots.hpp
 inline constexpr std::uint16_t kEpochs = 0x5204;      ///< to a newcomer: asynchronous_epochs.hpp
 inline constexpr std::uint16_t kSignOfLife = 0x5205;  ///< a RecoveryTally
+inline constexpr std::uint16_t kGramPart = 0x520b;    ///< gram_parts.hpp
 // Each of one RunService.
 inline constexpr std::uint16_t kDial = 0x5206;
 inline constexpr std::uint16_t kEpochSums = 0x5207;

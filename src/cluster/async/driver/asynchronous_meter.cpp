@@ -64,9 +64,13 @@ void AsynchronousMeter::published(BlockId block, const Version& version) {
   }
 }
 
-void AsynchronousMeter::sent(Rank peer, const ReplicaMessage& message, std::size_t bytes) {
-  outcome_.bytes_sent[static_cast<std::size_t>(message.kind)] += bytes;
+void AsynchronousMeter::sent(ReplicaMessageKind kind, std::size_t bytes) {
+  outcome_.bytes_sent[static_cast<std::size_t>(kind)] += bytes;
   if (run_.watch.meter != nullptr) run_.watch.meter->sent(bytes);
+}
+
+void AsynchronousMeter::sent(Rank peer, const ReplicaMessage& message, std::size_t bytes) {
+  sent(message.kind, bytes);
   if (message.kind == ReplicaMessageKind::kPut) propagation_.sent(message.block, peer);
 }
 

@@ -28,6 +28,7 @@ class AsynchronousMeter {
   void owners_changed();
   /// This rank, the owner, has made a version.
   void published(BlockId block, const Version& version);
+  void sent(ReplicaMessageKind kind, std::size_t bytes);
   void sent(Rank peer, const ReplicaMessage& message, std::size_t bytes);
   void received(Rank peer, const ReplicaMessage& message);
   void step_begins(const AsynchronousNode& node, const BlockStep& step);

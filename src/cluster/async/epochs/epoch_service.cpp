@@ -3,6 +3,7 @@
 #include "cluster/async/epochs/epoch_service.hpp"
 
 #include <algorithm>
+#include <cmath>
 #include <cstddef>
 #include <cstdint>
 #include <limits>
@@ -76,6 +77,7 @@ class MeasuringService final : public EpochService {
   bool take_own(Measurement& measurement);
   [[nodiscard]] bool take_shares(std::span<const std::byte> bytes);
   void make_records(std::uint32_t before, std::uint32_t passed);
+  [[nodiscard]] bool has_loss_converged() const;
   void close_if_converged(ServiceHost& host);
   void follow_records();
   void send_records(ServiceHost& host, Rank peer, std::size_t from) const;
@@ -106,10 +108,12 @@ class MeasuringService final : public EpochService {
   std::uint32_t told_ = epochs_.after;    ///< on_epoch_ has got
   std::uint32_t sent_ = epochs_.after;    ///< this rank, as the coordinator, has given to all
   std::uint32_t shared_ = epochs_.after;  ///< this rank has measured
+  std::uint32_t disturbed_ = 0;  ///< has been repeated because of missed deadlines
   std::uint32_t followed_ = 0;
   std::uint32_t diverged_in_ = 0;
   std::uint32_t last_epoch_ = 0;             ///< It is known once training has converged.
   std::map<std::uint32_t, double> seconds_;  ///< of epochs that are passed and have no record
+  SweepClock missed_epochs_ = 0;
   double passed_at_ = 0.0;
   double looked_at_ = 0.0;
   std::optional<double> last_loss_;
@@ -259,6 +263,8 @@ bool MeasuringService::take_shares(std::span<const std::byte> bytes) {
 void MeasuringService::note_progress(const ServiceHost& host) {
   looked_at_ = host.seconds();
   const std::uint32_t passed = epochs_.after + static_cast<std::uint32_t>(host.node().progress());
+  const SweepClock missed = host.node().position().missed_epochs();
+  if (std::exchange(missed_epochs_, missed) < missed) disturbed_ = passed + 1;
   if (passed <= passed_) return;
   const double each = (looked_at_ - std::exchange(passed_at_, looked_at_)) / (passed - passed_);
   while (passed_ < passed) seconds_[std::min(++passed_, epochs_.last + 1)] += each;
@@ -296,6 +302,14 @@ void MeasuringService::look(ServiceHost& host) {
   });
 }
 
+/// Missed deadlines make the losses uneven, so the epoch before must then confirm a small change.
+bool MeasuringService::has_loss_converged() const {
+  const std::span<const EpochRecord> newest = std::span(history_.records()).last(std::min(recorded(), 4U));
+  if (!converged_epoch(newest, tolerance_)) return false;
+  const double earlier_change = newest[1].loss.value_or(0.0) / newest[2].loss.value_or(1.0) - 1.0;
+  return disturbed_ < newest[1].epoch || std::fabs(earlier_change) < 2.0 * tolerance_;
+}
+
 void MeasuringService::close_if_converged(ServiceHost& host) {
   const AsynchronousNode& node = host.node();
   if (has_converged_ && node.position().closing == 0) host.act(&AsynchronousNode::close_soon);
@@ -321,9 +335,7 @@ void MeasuringService::make_records(std::uint32_t before, std::uint32_t passed) 
     record.seconds = seconds_[epoch];
     history_.offer(std::move(record));
     // The loss also stops falling while a worker stands still, which is no sign of convergence.
-    const std::span<const EpochRecord> newest = std::span(history_.records()).last(std::min(recorded(), 4U));
-    if (is_fresh && passed < epochs_.last && converged_epoch(newest, tolerance_) &&
-        !std::exchange(has_converged_, true))
+    if (is_fresh && passed < epochs_.last && has_loss_converged() && !std::exchange(has_converged_, true))
       last_epoch_ = passed + 1;
     follow_records();
   }

@@ -37,20 +37,10 @@ void add(const Floats& from, std::span<float> to) {
   for (std::size_t i = 0; i < from.size(); ++i) to[i] += from[i];
 }
 
-/// Over the first `values` of each row's `floats`. Sums are by column, so that the loop vectorizes.
+/// Over the first `values` of each row's `floats`.
 BlockMove move_between(const Floats& before, const Floats& after, std::size_t values, std::size_t floats) {
-  Floats distances(values);
-  Floats norms(values);
-  for (std::size_t row = 0; row < after.size(); row += floats) {
-    for (std::size_t k = 0; k < values; ++k) {
-      const float value = after[row + k];
-      const float change = value - before[row + k];
-      distances[k] += change * change;
-      norms[k] += value * value;
-    }
-  }
-  const auto root = [](const Floats& sums) { return std::sqrt(std::accumulate(sums.begin(), sums.end(), 0.0)); };
-  return {root(distances), root(norms)};
+  const auto [distance, norm] = distance_and_norm(before, after, values, floats);
+  return {distance, norm};
 }
 
 }  // namespace
@@ -125,6 +115,26 @@ Floats AsynchronousTrainer::Impl::unpack(BlockId block, std::span<const std::byt
   return rows;
 }
 
+void AsynchronousTrainer::Impl::encode(BlockId block, bool is_of_step) {
+  BlockStates& table = states_of(block);
+  const Floats before = table.read(block);
+  Floats made = table.lent_rows(block);
+  const bool is_change = plan_.precision == Precision::kInt8Changes && is_of_step;
+  const bool is_exact = !is_change && !is_to_be_rounded(block, is_strong_);
+  std::vector<std::byte> encoded(is_exact ? 0 : plan_.blocks[block].bytes);
+  if (is_change) {
+    changes_.encode(before, made, encoded);
+    made = before;
+    changes_.apply(encoded, made);
+  } else if (!is_exact) {
+    quantized_.pack(made, encoded);
+    quantized_.unpack(encoded, made);
+  }
+  if (!is_exact || !is_of_step) table.change_lent(block, made);
+  blocks_[block].rounded_move = move_between(before, made, row_values(), state_row_floats(options_));
+  blocks_[block].encoded = is_exact ? share(std::move(made)) : share(std::move(encoded));
+}
+
 void AsynchronousTrainer::Impl::publish(BlockId block, const Version& version, bool is_in_backend) {
   BlockStates& table = states_of(block);
   if (descends() && is_in_backend) {  // own users, which steps leave there
@@ -141,29 +151,16 @@ void AsynchronousTrainer::Impl::publish(BlockId block, const Version& version, b
     mine.move = mine.rounded_move;
     return table.write_packed(block, std::exchange(mine.rounded, {}), true);
   }
-  const Floats before = table.read(block);
-  Floats made = table.lent_rows(block);
-  const bool sends_change = plan_.precision == Precision::kInt8Changes && is_in_backend;
+  if (!is_in_backend) encode(block, false);
   mine.is_rounded = is_to_be_rounded(block, is_strong_);
-  // The owner keeps the rows that the others will decode, and the queues share the bytes that it has encoded.
-  std::vector<std::byte> encoded(sends_change || mine.is_rounded ? plan_.blocks[block].bytes : 0);
-  if (sends_change) {
-    changes_.encode(before, made, encoded);
-    changes_.apply(encoded, made = before);
-    mine.change = share(std::move(encoded));
+  mine.move = mine.rounded_move;
+  if (plan_.precision == Precision::kInt8Changes && is_in_backend) {
+    mine.change = std::exchange(mine.encoded, {});
     mine.changed_to = version;
-  } else if (mine.is_rounded) {
-    quantized_.pack(made, encoded);
-    quantized_.unpack(encoded, made);
-    payload_ = {block, share(std::move(encoded))};
+  } else {
+    payload_ = {block, std::exchange(mine.encoded, {})};
   }
-  mine.move = move_between(before, made, row_values(), state_row_floats(options_));
-  if (is_in_backend && !mine.is_rounded && !sends_change) {
-    payload_ = {block, share(std::move(made))};
-    return table.accept(block);
-  }
-  table.take_back(block);
-  table.write(block, std::move(made));
+  table.accept(block);
 }
 
 bool AsynchronousTrainer::Impl::install(BlockId block, std::span<const std::byte> payload) {
@@ -365,6 +362,12 @@ Recovery AsynchronousTrainer::recover(const BlockStep& step, const TrainingState
 }
 void AsynchronousTrainer::run(const BlockStep& step) {
   impl_->run(step);
+}
+std::vector<std::byte> AsynchronousTrainer::gram_part(const BlockStep& step) const {
+  return step.ends_half_sweep && !impl_->own_part().blocks.empty() ? impl_->own_part().encode() : std::vector<std::byte>();
+}
+bool AsynchronousTrainer::take_gram_part(Rank from, std::span<const std::byte> part) {
+  return impl_->gram_parts().take(from, part);
 }
 bool AsynchronousTrainer::perform(const ReplicaEffect& effect, std::span<const std::byte> payload) {
   return impl_->perform(effect, payload);

@@ -9,6 +9,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <limits>
 #include <list>
 #include <memory>
 #include <mutex>
@@ -19,6 +20,7 @@
 #include "concerto/train/asynchronous.hpp"
 
 #include "cluster/async/trainer/block_states.hpp"
+#include "cluster/async/trainer/gram_parts.hpp"
 #include "compute/quantized_rows.hpp"
 #include "compute/row_changes.hpp"
 #include "train/features/row_priors.hpp"
@@ -36,6 +38,8 @@ class AsynchronousTrainer::Impl {
   void prepare(const BlockStep& step, const Replicator& replicator, Level level);
   void load(const BlockStep& step);
   void run(const BlockStep& step);
+  [[nodiscard]] const GramPart& own_part() const noexcept { return own_part_; }
+  [[nodiscard]] GramParts& gram_parts() noexcept { return gram_parts_; }
   [[nodiscard]] Recovery recover(const BlockStep& step, const TrainingState* snapshot);
   void inspect(std::span<const BlockId> blocks, Freshness freshness, bool reads_host_users,
                const std::function<void(const InspectedTables&)>& look);
@@ -76,10 +80,10 @@ class AsynchronousTrainer::Impl {
     std::span<const std::byte> rounded;  ///< what a GPU has made of it in the last step, in `rounded_`
     BlockMove rounded_move;
     Floats shown;          ///< by state()
+    SharedPayload encoded;  ///< The result of the last step as it will travel, unless a GPU has rounded it.
     SharedPayload change;  ///< It leads from the version before `changed_to` to that one.
     Version changed_to;
-    double loss = 0.0;  ///< The step of sweep `loss_clock` found it. NaN means that it is unknown.
-    SweepClock loss_clock = 0;
+    double loss = std::numeric_limits<double>::quiet_NaN();  ///< as its last step here has found it
   };
   /// The entries of own users and one step's items, for sgd.
   struct Grid {
@@ -117,6 +121,8 @@ class AsynchronousTrainer::Impl {
   [[nodiscard]] bool is_to_be_rounded(BlockId block, bool is_exact_wanted) const noexcept;
   /// Empty where the length is wrong.
   [[nodiscard]] Floats unpack(BlockId block, std::span<const std::byte> payload) const;
+  /// Rounds the lent rows to what the others will decode, and keeps the bytes to send.
+  void encode(BlockId block, bool is_of_step);
   /// What the step has made of the block becomes its state.
   void publish(BlockId block, const Version& version, bool is_in_backend);
   [[nodiscard]] bool install(BlockId block, std::span<const std::byte> payload);
@@ -129,6 +135,7 @@ class AsynchronousTrainer::Impl {
   // asynchronous_steps.cpp
   void prepare_solving(const BlockStep& step, const Replicator& replicator);
   void take_out_replaced_rows(const BlockStep& step);
+  void plan_gram_part(const BlockStep& step, const Replicator& replicator);
   [[nodiscard]] bool starts_positive() const;
   [[nodiscard]] std::optional<double> swept_loss(std::span<const BlockId> blocks) const;
   void prepare_descent(const BlockStep& step, const Replicator& replicator);
@@ -166,7 +173,10 @@ class AsynchronousTrainer::Impl {
   Payload payload_;
   std::unique_ptr<DeviceMemory> rounded_;  ///< in pinned host memory
   bool is_strong_ = false;                 ///< the last step
-  SweepClock clock_ = 0;                   ///< of the last step
+  GramParts gram_parts_{plan_, options_.rank};
+  GramPart own_part_;  ///< It has no blocks unless the last step adds to it.
+  std::uint32_t half_sweep_ = 0;  ///< of the last step
+  KnownGram known_gram_;          ///< for the next sweep
   BegunSweep begun_;
   bool starts_warm_;
   std::vector<BlockId> loaded_;          ///< whose entries are here, ascending

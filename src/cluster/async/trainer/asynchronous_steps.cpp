@@ -9,6 +9,7 @@
 
 #include "cluster/async/trainer/asynchronous_impl.hpp"
 #include "train/solvers/sgd_step.hpp"
+#include "train/sums/packed_gram.hpp"
 #include "train/sums/swept_loss.hpp"
 
 namespace concerto {
@@ -22,7 +23,6 @@ constexpr std::size_t kCallsOfStep = 4;
 
 void AsynchronousTrainer::Impl::prepare(const BlockStep& step, const Replicator& replicator, Level level) {
   is_strong_ = level == Level::kStrong;
-  clock_ = step.clock;
   note_owners(replicator);
   for (const TableSide& side : sides_) {
     // Only the users of sgd are worked on for longer than a step.
@@ -53,6 +53,23 @@ void AsynchronousTrainer::Impl::take_out_replaced_rows(const BlockStep& step) {
   begun_.is_current = 2 * arrived.size() < fixed.blocks().size() && std::ranges::all_of(begun_.taken_out, take_out);
 }
 
+/// A part is sent if it is small compared with the rows. A GPU sums the whole matrix quickly, strong needs the sum that
+/// one process gets, and a link that needs 8 bits has no bytes to spare.
+void AsynchronousTrainer::Impl::plan_gram_part(const BlockStep& step, const Replicator& replicator) {
+  constexpr std::uint32_t kRowsPerFactor = 3;
+  constexpr std::uint32_t kMostFactors = 512;
+  RowIndex own_rows = 0;
+  for (const RowRange rows : plan_.rows_of(wanted_, step.table)) own_rows += rows.size();
+  const bool pays = step.has_deadline && options_.objective.needs_gram() && states(step.table).store().is_shared() &&
+                    !is_strong_ && plan_.precision != Precision::kInt8Changes && options_.rank <= kMostFactors &&
+                    own_rows >= kRowsPerFactor * options_.rank;
+  const std::uint32_t before = std::exchange(half_sweep_, half_sweep_of(step.clock, step.table));
+  if (before != half_sweep_ || !pays) own_part_ = {};
+  if (!pays) return;
+  for (const BlockId b : step.blocks)
+    own_part_.blocks.emplace_back(b, Version{replicator.version(b).term, replicator.version(b).serial + 1});
+}
+
 bool AsynchronousTrainer::Impl::starts_positive() const {
   return epochs_before_ == 0 && !starts_warm_ && make_row_solver(options_)->starts_positive();
 }
@@ -66,6 +83,8 @@ void AsynchronousTrainer::Impl::prepare_solving(const BlockStep& step, const Rep
     }
   }
   begun_.changes = fixed.changes();
+  known_gram_ = begun_.is_current || is_strong_ ? KnownGram() : gram_parts_.known(fixed.blocks(), replicator);
+  plan_gram_part(step, replicator);
   fixed.set_frozen(true);  // until the next step, for Freshness::kAsLastRead
   fixed.plan_upload(fixed.blocks());
   if (are_priors_stale(step)) states(step.table).plan_upload(states(step.table).blocks());
@@ -88,11 +107,14 @@ void AsynchronousTrainer::Impl::prepare_descent(const BlockStep& step, const Rep
 
 void AsynchronousTrainer::Impl::run(const BlockStep& step) {
   for (const TableSide& side : sides_) side.states->finish_upload();
-  if (descends()) {
-    descend(step);
-  } else {
-    solve(step);
+  if (descends()) return descend(step);
+  solve(step);
+  for (const BlockId b : step.blocks) {
+    if (blocks_[b].rounded.empty()) encode(b, true);
   }
+  if (own_part_.blocks.empty()) return;
+  const RowStore& store = states(step.table).store();
+  own_part_.add(PackedGram(backend_, store.shape(), plan_.rows_of(step.blocks, step.table)).of(store.buffer()));
 }
 
 RowSweep& AsynchronousTrainer::Impl::sweep_of(const BlockStep& step) {
@@ -100,7 +122,8 @@ RowSweep& AsynchronousTrainer::Impl::sweep_of(const BlockStep& step) {
   const auto put_in = [this](RowRange rows) { return begun_.sweep->update(rows, 1.0F); };
   if (!begun_.is_current || !std::ranges::all_of(std::exchange(begun_.taken_out, {}), put_in)) {
     begun_.sweep.reset();  // The next one may reuse its memory.
-    const FixedSide whole = whole_side(data_, fixed, states(fixed).store().buffer(), &sides_[index(fixed)].ahead);
+    FixedSide whole = whole_side(data_, fixed, states(fixed).store().buffer(), &sides_[index(fixed)].ahead);
+    whole.known = std::exchange(known_gram_, {});
     const std::uint32_t epoch = epoch_of(step);
     begun_ = {fixed, begun_.changes, epoch, make_row_solver(options_)->begin(backend_, whole, epoch), {}, true};
   }
@@ -157,13 +180,12 @@ void AsynchronousTrainer::Impl::solve_with_losses(const BlockStep& step, RowSwee
     moved.losses = losses;
     sweep.solve(moved, plan_.pieces(b));
     blocks_[b].loss = std::accumulate(losses.begin(), losses.end(), 0.0);
-    blocks_[b].loss_clock = step.clock;
   }
 }
 
 std::optional<double> AsynchronousTrainer::Impl::swept_loss(std::span<const BlockId> blocks) const {
   double sum = 0.0;
-  for (const BlockId b : blocks) sum += blocks_[b].loss_clock == clock_ ? blocks_[b].loss : SweptLoss::kUnknown;
+  for (const BlockId b : blocks) sum += blocks_[b].loss;
   return std::isnan(sum) ? std::nullopt : std::optional(sum);
 }
 

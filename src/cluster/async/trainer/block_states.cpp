@@ -212,8 +212,12 @@ void BlockStates::lend(BlockId block) {
 
 void BlockStates::lend(BlockId block, const Floats& view) {
   lend(block);
+  change_lent(block, view);
+}
+
+void BlockStates::change_lent(BlockId block, const Floats& rows) {
   const std::scoped_lock lock(mutex_);
-  scatter(block, view);
+  scatter(block, rows);
 }
 
 BlockStates::Floats BlockStates::lent_rows(BlockId block) const {

@@ -64,6 +64,8 @@ class BlockStates {
   void lend(BlockId block);
   /// Likewise, but the rows are `view`.
   void lend(BlockId block, const Floats& view);
+  /// Overwrites the rows that are lent.
+  void change_lent(BlockId block, const Floats& rows);
   /// What the host has in the rows that are lent.
   [[nodiscard]] Floats lent_rows(BlockId block) const;
   /// They become the state.

@@ -19,7 +19,7 @@ class LeaseService final : public RunService {
  public:
   explicit LeaseService(const ServiceSetup& setup)
       : work_{setup.plan.blocks, setup.plan.weights},
-        meter_(work_, setup.node.replicator.self),
+        meter_(work_, setup.node.replicator.self, setup.node.has_deadlines),
         balancer_(work_),
         epochs_before_(setup.epochs_before) {}
 

@@ -32,15 +32,17 @@ std::optional<SpeedReport> SpeedMeter::step_done(const Membership& record, Sweep
   const ReplicatedBlock& first = work_.blocks[blocks.front()];
   Table& table = tables_[static_cast<std::size_t>(first.table)];
   if (table.whole == 0.0) return std::nullopt;
-  if (std::exchange(table.sweep, sweep) != sweep) table.pass = {};
+  if (table.sweep != sweep && !has_deadlines_) table.pass = {};
+  // A worker that misses deadlines completes no pass, so a part of one has to show its speed.
+  const bool was_cut_off = std::exchange(table.sweep, sweep) != sweep && table.pass.work > 0.0;
   double work = 0.0;
   for (const BlockId b : blocks) work += static_cast<double>(work_.weights[b]);
   table.pass = {table.pass.work + work, table.pass.seconds + seconds};
 
   const Side owned = first.has_many_writers ? Side::kUsers : first.table;
   if (const auto cost = estimate(table, seconds / work)) return SpeedReport{record_, owned, *cost * table.whole, true};
-  if (table.pass.work < table.whole) return std::nullopt;
-  const Timed pass = std::exchange(table.pass, {});
+  if (table.pass.work < table.whole && !was_cut_off) return std::nullopt;
+  const Timed pass = std::exchange(table.pass, was_cut_off && work < table.whole ? Timed{work, seconds} : Timed{});
   table.unreported = {table.unreported.work + pass.work, table.unreported.seconds + pass.seconds};
   if (table.unreported.seconds < kShortestTimedSeconds) return std::nullopt;
   const Timed timed = std::exchange(table.unreported, {});

@@ -17,6 +17,9 @@ class SquaredSweep final : public RowSweep {
  public:
   SquaredSweep(Backend& backend, TrainOptions options, const FixedSide& fixed, const CgVariant& variant)
       : backend_(backend), options_(std::move(options)), fixed_(fixed), variant_(variant) {
+    if (!fixed.known.sum.empty()) gram_ = backend.load_gram(options_.rank, fixed.known.sum);
+    const auto add = [&](RowRange rows) { return backend.update_gram(*gram_, *fixed.table, rows, 1.0F); };
+    if (gram_ != nullptr && std::ranges::all_of(fixed.known.lacking, add)) return;
     if (options_.solver == SolverKind::kAls) {
       gram_ = backend.prepare_fixed(*fixed.table, options_.objective);
     } else if (options_.objective.needs_gram()) {
