@@ -65,6 +65,7 @@ ClusterShape draw_dialed_shape(std::uint64_t seed) {
       blocks[block].max_lag = max_lag;
     }
   };
+  shape.node.has_deadlines = !shape.node.is_adding && below(3) == 0;
   return shape;
 }
 
@@ -166,7 +167,7 @@ class DialedCluster final : public SmallCluster {
 
   void check_progress(Rank rank) {
     const double counted = node(rank).progress() * static_cast<double>(updates_of_epoch());
-    if (!has_same_members() || counted < static_cast<double>(updates_) + 0.5) return;
+    if (!counts_updates() || counted < static_cast<double>(updates_) + 0.5) return;
     violate(fmt::format("rank {} counts {:.1f} updates, of {} that were begun", rank, counted, updates_));
   }
 
@@ -196,6 +197,8 @@ class DialedCluster final : public SmallCluster {
   }
 
   [[nodiscard]] bool has_same_members() const { return rosters().back().formed == 1; }
+  /// With deadlines, epochs are estimated from the blocks that were late.
+  [[nodiscard]] bool counts_updates() const { return has_same_members() && !shape().node.has_deadlines; }
 
   void step_begins(Rank rank, const BlockStep& step) override {
     highest_ = std::max(highest_, step.clock);
@@ -251,7 +254,7 @@ class DialedCluster final : public SmallCluster {
 
   void check_no_replay(Rank rank, const BlockStep& step) {
     const std::size_t change = change_of(step.clock);
-    if (change >= members_.at(rank).changes || !has_same_members() || blocks()[0].is_hot || shape().node.is_leased)
+    if (change >= members_.at(rank).changes || !counts_updates() || blocks()[0].is_hot || shape().node.is_leased)
       return;
     const bool is_between = step.clock > changes_[change].sweep && step.clock + 2 < changes_[change + 1].sweep;
     if (is_between && describe(changes_[change].wish.setting) == "eventual") {
@@ -271,7 +274,7 @@ class DialedCluster final : public SmallCluster {
     if (has_open_wish && !is_proposing) return "a wish is not answered";
     if (highest_ < to_be_reached_) return fmt::format("the run ends before a change at sweep {}", to_be_reached_);
     const std::size_t of_epoch = updates_of_epoch();
-    if (has_same_members() && updates_ < of_epoch * shape().node.epochs) {
+    if (counts_updates() && updates_ < of_epoch * shape().node.epochs) {
       return fmt::format("the run ends after {} of {} updates", updates_, of_epoch * shape().node.epochs);
     }
     if (to_be_reached_ != changes_.back().sweep || promised(highest_, Side::kItems).level != Level::kStrong)

@@ -26,6 +26,7 @@ ClusterShape shape_for_epochs(std::uint64_t seed) {
   shape.items = 3;
   shape.node.epochs = kMeasuredEpochs;
   shape.node.is_adding = seed / 3 % 3 == 0;
+  shape.node.has_deadlines = seed / 3 % 3 == 1;
   const Level level = seed % 3 == 0 ? Level::kStrong : seed % 3 == 1 ? Level::kBounded : Level::kEventual;
   shape.node.levels.fill({level, level == Level::kBounded ? 2U : 0U});
   return shape;

@@ -68,6 +68,7 @@ ClusterShape drifting_shape(DriftCase drift_case, std::uint64_t seed) {
   shape.founders = 2 + static_cast<Rank>(random.below(2));
   shape.items = shape.users = 3;
   shape.node.is_adding = random.below(3) == 0;
+  shape.node.has_deadlines = !shape.node.is_adding && seed % 3 == 0;
   shape.node.replicator.defers_puts = false;
   shape.node.epochs = is_far ? 4 : 20;
   const std::uint64_t level = random.below(8);

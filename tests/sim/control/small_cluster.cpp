@@ -94,6 +94,8 @@ void SmallCluster::on(Rank rank, std::uint64_t time, std::function<void()> event
 
 void SmallCluster::happen_on(Life& life, const std::function<void()>& event) {
   const Rank rank = life.options.replicator.self;
+  if (shape_.node.has_deadlines)
+    act(rank, [this](AsynchronousNode& node, AsynchronousEffects& out) { node.time_passed(seconds(), out); });
   event();
   if (!life.is_alive) return;
   poll(rank);
