@@ -8,11 +8,12 @@
 #include <fmt/format.h>
 
 #include "cluster/sync/sharded_way.hpp"
+#include "compute/row_changes.hpp"
 
 namespace concerto {
 namespace {
 
-class AlternatingWay final : public ShardedWay {
+class AlternatingWay : public ShardedWay {
  public:
   explicit AlternatingWay(TrainingRun& run)
       : ShardedWay(run), slots_(std::max(run.sharding.rounds, kMostRoundsInPlace)) {}
@@ -88,16 +89,20 @@ class AlternatingWay final : public ShardedWay {
   }
 
   [[nodiscard]] MoveFacts facts() const override {
-    const CollectiveBytes bytes =
-        collective_bytes(run_.plan.users.rows, run_.plan.items.rows, run_.options, run_.sharding.ranks);
+    const CollectiveBytes bytes = collective_bytes(run_.plan.users.rows, run_.plan.items.rows, run_.options,
+                                                   run_.sharding.ranks, run_.sharding.sends_changes);
+    const char* const what = run_.sharding.sends_changes ? "8-bit changes" : "factors";
     return {"alternating",
             run_.options.solver == SolverKind::kAls
-                ? fmt::format("all-gather of factors: {} bytes an epoch; Gram partials would be {}",
+                ? fmt::format("all-gather of {}: {} bytes an epoch; Gram partials would be {}", what,
                               bytes.factors_epoch, bytes.grams_epoch)
-                : fmt::format("all-gather of factors: {} bytes an epoch", bytes.factors_epoch),
+                : fmt::format("all-gather of {}: {} bytes an epoch", what, bytes.factors_epoch),
             rounds_of(Side::kUsers), load_of({&run_.plan.users, &run_.plan.items}, run_.sharding.ranks),
             bytes.factors_epoch};
   }
+
+ protected:
+  std::unique_ptr<RowSweep> sweep_;
 
  private:
   /// A round, from its step until it is installed.
@@ -110,12 +115,99 @@ class AlternatingWay final : public ShardedWay {
 
   std::vector<Slot> slots_;  ///< by round
   std::vector<std::unique_ptr<ExchangeBuffer>> spare_;
-  std::unique_ptr<RowSweep> sweep_;
+};
+
+/// Sends 8-bit changes, which are encoded and applied on the host. In the first epoch they are relative to zero,
+/// because workers may have different initial factors. README.md explains why all workers share the base of later
+/// epochs.
+class RoundingWay final : public AlternatingWay {
+ public:
+  using AlternatingWay::AlternatingWay;
+
+  void fit_schedule(NodeOptions& node) override {
+    run_.has_link_failed = nullptr;  // This declines an exchange in place.
+    AlternatingWay::fit_schedule(node);
+    std::ranges::fill(rounds_, Round());
+  }
+
+  void run_step(const StepId& step) override {
+    if (run_.sharding.ranks == 1) return solve_round(step, *sweep_);
+    RowStore& store = run_.table(step.side).store;
+    Round round;
+    std::vector<RowRun> own;
+    std::size_t size = 0;
+    for (Rank rank = 0; rank < run_.sharding.ranks; ++rank) {
+      const std::size_t first = size;
+      for (const RowRange rows : rows_of_round(shards(step.side), rank, step.round)) {
+        (rank == run_.sharding.rank ? own : round.others).push_back({rows, size});
+        size += rows.size() * codec_.row_bytes();
+      }
+      round.blocks.push_back({rank, first, size - first});
+    }
+    round.changes.resize(size);
+    std::vector<std::vector<float>> bases;
+    for (const RowRun& run : own) {
+      bases.emplace_back(run.rows.size() * store.row_floats());
+      if (step.epoch > 1) pack_rows(store.factors(), {}, run.rows, bases.back().data());
+    }
+    solve_round(step, *sweep_);
+    for (std::size_t k = 0; k < own.size(); ++k) {
+      rewrite(store, own[k], round, [&](std::size_t index, std::span<float> row, std::span<std::byte> change) {
+        const auto base = std::span(bases[k]).subspan(index * row.size(), row.size());
+        codec_.encode(base, row, change);
+        std::ranges::copy(base, row.begin());
+      });
+    }
+    rounds_[step.round] = std::move(round);
+  }
+
+  Exchange rows(const StepId& step) override { return {rounds_[step.round].changes, rounds_[step.round].blocks}; }
+
+  void install(const StepId& step) override {
+    Round round = std::exchange(rounds_[step.round], {});  // After a failure, a round may come twice.
+    TrainedTable& mine = run_.table(step.side);
+    for (const RowRun& run : round.others) {
+      rewrite(mine.store, run, round, [&](std::size_t, std::span<float> row, std::span<std::byte>) {
+        if (step.epoch == 1) std::ranges::fill(row, 0.0F);
+      });
+      mine.stamp(run.rows, step.epoch);
+      run_.advance(run.rows.size());
+    }
+  }
+
+ private:
+  struct Round {
+    std::vector<std::byte> changes;
+    std::vector<GatherBlock> blocks;
+    std::vector<RowRun> others;  ///< Their offsets count bytes of `changes`.
+  };
+
+  /// Lets `to_base` turn each row of the run into its base, and then adds the row's change.
+  void rewrite(RowStore& store, const RowRun& run, Round& round, const auto& to_base) const {
+    FactorTable& table = store.factors();
+    store.for_each_part(run.rows, [&](RowRange part) {
+      std::vector<float> row(store.row_floats());
+      for (RowIndex r = part.begin; r < part.end; ++r) {
+        const std::size_t index = r - run.rows.begin;
+        const auto change =
+            std::span(round.changes).subspan(run.offset + index * codec_.row_bytes(), codec_.row_bytes());
+        pack_rows(table, {}, {r, r + 1}, row.data());
+        to_base(index, row, change);
+        codec_.apply(change, row);
+        unpack_rows(row.data(), {r, r + 1}, table, {});
+      }
+    });
+    store.upload(run.rows);
+  }
+
+  RowChanges codec_{run_.options.rank, run_.options.objective, run_.options.nonnegative};
+  std::vector<Round> rounds_{run_.sharding.rounds};
 };
 
 }  // namespace
 
 std::unique_ptr<ShardedWay> make_alternating_way(TrainingRun& run) {
+  if (run.sharding.sends_changes) return std::make_unique<RoundingWay>(run);
   return std::make_unique<AlternatingWay>(run);
 }
 

@@ -7,6 +7,8 @@
 
 #include "concerto/base/error.hpp"
 
+#include "cluster/sync/sharded_way.hpp"
+#include "compute/row_changes.hpp"
 #include "train/solvers/row_solver.hpp"
 #include "train/solvers/support.hpp"
 
@@ -46,6 +48,14 @@ CollectiveBytes collective_bytes(RowIndex users, RowIndex items, const TrainOpti
       of_others(items * ((2 * std::uint64_t{options.rank} + 1) * options.cg_steps + 3 + extra) * sizeof(float));
   if (options.objective.is_implicit()) bytes.products_epoch += (ranks - 1) * layout.gram_floats() * sizeof(float);
   bytes.grams_end = of_others(users * row);
+  return bytes;
+}
+
+CollectiveBytes collective_bytes(RowIndex users, RowIndex items, const TrainOptions& options, Rank ranks,
+                                 bool sends_changes) {
+  CollectiveBytes bytes = collective_bytes(users, items, options, ranks);
+  const std::uint64_t row = RowChanges(options.rank, options.objective, options.nonnegative).row_bytes();
+  if (sends_changes) bytes.factors_epoch = (std::uint64_t{users} + items) * row * (ranks - 1) / ranks;
   return bytes;
 }
 

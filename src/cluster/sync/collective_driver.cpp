@@ -12,6 +12,8 @@
 #include <utility>
 #include <vector>
 
+#include "concerto/base/error.hpp"
+
 #include "base/progress/activity.hpp"
 #include "cluster/checkpoint/run_snapshots.hpp"
 #include "cluster/exchange/critical_path.hpp"
@@ -45,7 +47,15 @@ class Driver {
         in_place_(run.may_exchange_in_place ? device_collectives(communicator) : nullptr),
         schedule_(run.node),
         way_(trainer.exchange_through(link_check(), schedule_)),
-        node_(schedule_, run.group.incarnation, now()) {}
+        node_(schedule_, run.group.incarnation, now()) {
+    if (in_place_ == nullptr || way_.is_in_place()) return;
+    // A job that only comes to NCCL through a change of its members continues through the host.
+    in_place_ = nullptr;
+    if (run.membership > 1 || run.node.ranks == 1) return;
+    throw Error(ErrorCode::kUnsupported,
+                R"(NCCL exchanges only exact factors; remove this setting, or set cluster.collectives = "channel")",
+                R"(replication.precision = "int8")");
+  }
   RankOutcome run();
 
  private:

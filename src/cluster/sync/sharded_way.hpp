@@ -17,6 +17,10 @@ namespace concerto {
 [[nodiscard]] std::uint32_t rounds_in_place(RowIndex rows, Rank workers);
 inline constexpr std::uint32_t kMostRoundsInPlace = 32;
 
+/// As collective_bytes(), but the factors travel as 8-bit changes if `sends_changes` is set.
+[[nodiscard]] CollectiveBytes collective_bytes(RowIndex users, RowIndex items, const TrainOptions& options, Rank ranks,
+                                               bool sends_changes);
+
 class ShardedWay : public TrainingWay {
  public:
   explicit ShardedWay(TrainingRun& run) : run_(run) {}
@@ -43,6 +47,7 @@ class ShardedWay : public TrainingWay {
   void end_epoch() override {}  // each step has read its rows
   [[nodiscard]] virtual MoveFacts facts() const = 0;
   [[nodiscard]] bool is_on_gpu() const noexcept { return run_.device != nullptr; }
+  [[nodiscard]] bool is_in_place() const noexcept { return run_.is_in_place(); }
 
  protected:
   /// The rounds of a sweep that solves rows. In place there are just so few that a kernel launch fills the GPU.
