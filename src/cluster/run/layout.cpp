@@ -89,7 +89,10 @@ ShardedOptions layout_by_users(const Config& config, const TrainOptions& options
   layout.digest_every = replication.digest_every;
   layout.only_concludes = replication.is_asynchronous() && founders > 1;
   layout.collective = choose_collective(users.rows, items.rows, options, founders, wish_of(config));
-  const CollectiveBytes bytes = collective_bytes(users.rows, items.rows, options, founders);
+  layout.sends_changes = replication.precision == "int8" && !layout.only_concludes;
+  const CollectiveBytes bytes = collective_bytes(users.rows, items.rows, options, founders, layout.sends_changes);
+  if (layout.sends_changes && (replication.layout == "replicated" || bytes.factors_epoch <= bytes.grams_epoch))
+    layout.collective = Collective::kFactors;
   const bool has_products = make_row_solver(options)->kernel() == MemoryShape::Solver::kCg;
   const bool is_faster = !options.traits().solves_rows || layout.collective == Collective::kGrams ||
                          (has_products && are_products_faster(bytes, options, users.entries() / founders,
@@ -130,7 +133,7 @@ std::string describe_layout(const Config& config, const TrainOptions& options, c
   if (layout.is_transposed) std::swap(users, items);
   if (config.replication.layout != "auto" || !options.traits().solves_rows) return head;
   if (lacks_memory) return head + "; the replicated layout would not fit in memory";
-  const CollectiveBytes bytes = collective_bytes(users, items, options, layout.ranks);
+  const CollectiveBytes bytes = collective_bytes(users, items, options, layout.ranks, layout.sends_changes);
   return fmt::format("{}; a worker sends {} per epoch instead of {}", head,
                      bytes_text(layout.collective == Collective::kProducts ? bytes.products_epoch : bytes.grams_epoch),
                      bytes_text(bytes.factors_epoch));
