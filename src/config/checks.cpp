@@ -172,6 +172,18 @@ class Checker {
     }
   }
 
+  void precision() const {
+    const ReplicationConfig& run = config_.replication;
+    const auto reject = [&](bool is_set, std::string_view setting) {
+      if (!is_set || run.precision != "int8") return;
+      fail("replication.precision",
+           fmt::format(R"(replication.precision = "int8" cannot be combined with {}; remove one of them)", setting));
+    };
+    reject(config_.compute.deterministic, "compute.deterministic = true, which needs exact transfers");
+    reject(run.layout == "partitioned", R"(replication.layout = "partitioned", which needs exact transfers)");
+    reject(run.collective == "grams", R"(replication.collective = "grams", which sends exact sums)");
+  }
+
   void replication() const {
     const std::string& level = config_.replication.level;
     const bool is_default = config_.replication.max_lag == ReplicationConfig{}.max_lag;
@@ -186,7 +198,7 @@ class Checker {
     if (!run.is_asynchronous()) {
       const ReplicationConfig usual;
       need_messages("replication.window_kib", config_.replication.window_kib == usual.window_kib);
-      need_messages("replication.precision", config_.replication.precision == usual.precision);
+      need_messages("replication.precision", run.precision != "fp32");
       need_messages("replication.sample_seconds", config_.replication.sample_seconds == usual.sample_seconds);
       need_messages("replication.items.hot.rows", config_.replication.items.hot.rows == 0.0);
       need_messages("replication.users.hot.rows", config_.replication.users.hot.rows == 0.0);
@@ -332,6 +344,7 @@ void check_consistent(const Config& config, const Places& places) {
   checker.times_and_cold_items();
   checker.support();
   checker.solver();
+  checker.precision();
   checker.replication();
   checker.cluster();
   checker.output();

@@ -28,7 +28,7 @@ constexpr std::array<Words, 3> kSolvers{"als", "subspace", "sgd"};
 constexpr std::array<Words, 3> kInners{"cg", "pcg", "cholesky"};
 constexpr std::array<Words, 4> kBackends{"auto", "reference", "cpu", "cuda"};
 constexpr std::array<Words, 3> kGathers{"auto", "bf16", "fp32"};
-constexpr std::array<Words, 2> kPrecisions{"int16", "fp32"};
+constexpr std::array<Words, 3> kPrecisions{"int16", "fp32", "int8"};
 constexpr std::array<Words, 2> kClips{"none", "range"};
 constexpr std::array<Words, 3> kLevels{"strong", "bounded", "eventual"};
 constexpr std::array<Words, 4> kTableLevels{"same", "strong", "bounded", "eventual"};
@@ -292,8 +292,9 @@ const std::vector<KeyRule>& rules() {
        "uses is set. In all other cases, and as the fixed default, it is \"als\"."},
       {"solver.inner", WordKey{at<&Config::solver, &SolverConfig::inner>, kInners},
        "How ALS solves the system of each user or item: by preconditioned (\"pcg\") or plain (\"cg\") conjugate "
-       "gradient, or exactly (\"cholesky\"). Only \"cg\" supports more than 1,024 factors. Most synchronous runs on "
-       "implicit feedback default to \"pcg\". Otherwise, and as the fixed default, it is \"cg\"."},
+       "gradient, or exactly (\"cholesky\"). Only \"cg\" supports more than 1,024 factors. Most runs on implicit "
+       "feedback default to \"pcg\", whatever the replication settings are. Otherwise, and as the fixed default, it is "
+       "\"cg\"."},
       {"solver.cg_steps", CountKey{at<&Config::solver, &SolverConfig::cg_steps>, 1, 1000},
        "The number of conjugate gradient steps for each row in each sweep. More steps take longer but come closer to "
        "the exact solution."},
@@ -308,15 +309,17 @@ const std::vector<KeyRule>& rules() {
       {"solver.momentum", RealKey{at<&Config::solver, &SolverConfig::momentum>, kBelowOne},
        "For ALS: extrapolates the factors by this fraction of their change after each sweep. 0 turns it off."},
       {"solver.accelerate", FlagKey{at<&Config::solver, &SolverConfig::accelerate>},
-       "For ALS: applies momentum on an automatic schedule, so that fewer epochs are needed."},
+       "For ALS: applies momentum on an automatic schedule, so that fewer epochs are needed. It works at every "
+       "consistency level on implicit feedback, and needs synchronous training on ratings."},
       {"solver.epochs", CountKey{at<&Config::solver, &SolverConfig::epochs>, 1, kMostEpochs},
        "The number of passes over the data. The default is 20 for SGD, 10 for other solvers on ratings, and 15 for "
        "implicit feedback, or 30 with the softmax loss. The fixed default is 15. With solver.tolerance, training can "
        "end sooner."},
       {"solver.tolerance", RealKey{at<&Config::solver, &SolverConfig::tolerance>, kBelowOne},
-       "For synchronous ALS: once an epoch lowers the loss by less than this fraction, the next epoch is the last. The "
-       "default is 0.001 if solver.inner is \"pcg\" and solver.epochs is not set. Otherwise, and as the fixed default, "
-       "it is 0, and all epochs run."},
+       "For ALS: once an epoch lowers the loss by less than this fraction, the next epoch is the last. The default is "
+       "0.001 if solver.inner is \"pcg\" and solver.epochs is not set. Otherwise, and as the fixed default, it is 0, "
+       "and all epochs run. It applies at every consistency level on implicit feedback, and only to synchronous "
+       "training on ratings."},
       {"solver.learning_rate", RealKey{at<&Config::solver, &SolverConfig::learning_rate>, kPositive},
        "The learning rate of SGD in the first epoch. The default is 0.08, or 0.25 for non-negative factors without a "
        "mean or biases. The fixed default is 0.05."},
@@ -351,9 +354,10 @@ const std::vector<KeyRule>& rules() {
        "The host memory limit of each process. A run that is predicted to exceed the limit is rejected before it "
        "starts. If 0, the limit is the available memory."},
       {"replication.level", WordKey{at<&Config::replication, &ReplicationConfig::level>, kLevels},
-       "The consistency level of distributed training. \"strong\" is synchronous: every step reads the same factors as "
-       "it would in a single process. \"bounded\" allows a staleness of up to replication.max_lag sweeps. \"eventual\" "
-       "is asynchronous: a step never waits."},
+       "The consistency level of distributed training. \"strong\" is synchronous: every step waits for the factors of "
+       "all workers. \"bounded\" allows a staleness of up to replication.max_lag sweeps, and \"eventual\" sets no "
+       "limit. On implicit feedback, these two give each half-sweep a deadline, and \"eventual\" waits for half of the "
+       "workers, but never for a particular one. On ratings, a step of \"eventual\" never waits."},
       {"replication.max_lag", CountKey{at<&Config::replication, &ReplicationConfig::max_lag>, 0, 1'000'000},
        "For level \"bounded\": the largest staleness that a worker tolerates, in sweeps. A worker waits if the factors "
        "that it needs are older. A larger value reduces the waiting for slow workers, but lets workers compute with "
@@ -381,9 +385,11 @@ const std::vector<KeyRule>& rules() {
        "of the bandwidth times twice the round-trip time is enough. With a larger window, new versions of the factors "
        "queue behind old ones in the network."},
       {"replication.precision", WordKey{at<&Config::replication, &ReplicationConfig::precision>, kPrecisions},
-       "For asynchronous ALS and iALS++: the precision in which factors are sent. \"int16\" halves the traffic, with "
-       "an error of at most 2^-15 of the largest value in each row. SGD always uses \"fp32\", and so does any factor "
-       "matrix at level \"strong\"."},
+       "The precision in which the replicated layout sends factors. \"int16\" halves the traffic of asynchronous "
+       "training, with an error of at most 2^-15 of the largest value in each row, and sends exact rows at level "
+       "\"strong\". \"int8\" sends the change of each value in 8 bits at every level, which takes about a quarter of "
+       "the bytes of \"fp32\". It cannot be combined with compute.deterministic, or with GPUs that exchange factors "
+       "through NCCL. SGD always uses \"fp32\"."},
       {"replication.sample_seconds",
        RealKey{at<&Config::replication, &ReplicationConfig::sample_seconds>, kNotNegative},
        "For asynchronous training: the interval in seconds between measurements of how much the replicas differ "
@@ -401,8 +407,10 @@ const std::vector<KeyRule>& rules() {
       {"replication.control", WordKey{at<&Config::replication, &ReplicationConfig::control>, kControls},
        "How the consistency level can change during a run. \"fixed\" makes no automatic changes. \"manual\" lets an "
        "operator change the level, even if the run starts as \"strong\". \"sentinel\" limits how far replicas may "
-       "drift from the owners' copies, and makes \"eventual\" the default level. \"auto\" starts as \"bounded\" and "
-       "chooses the level from measurements."},
+       "drift from the owners' copies, and makes \"eventual\" the default level. On implicit feedback, \"auto\" keeps "
+       "the default layout and balances the load, at level \"eventual\" if that layout is replicated and at level "
+       "\"strong\" if it is partitioned. On ratings, \"auto\" starts as \"bounded\" and chooses the level from "
+       "measurements."},
       {"replication.placement", WordKey{at<&Config::replication, &ReplicationConfig::placement>, kPlacements},
        "How blocks of rows are assigned to workers. \"ring\" gives all workers equal shares, and \"leased\" moves "
        "blocks from slow workers to fast ones."},

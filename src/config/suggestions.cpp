@@ -69,6 +69,7 @@ constexpr auto kValueSynonyms = std::to_array<ValueSynonyms>({
     {"compute.gather", R"(use "bf16")", "bfloat16"},
     {"compute.gather", R"(use "fp32")", "float32 float"},
     {"replication.precision", R"(use "fp32")", "float32 float"},
+    {"replication.precision", R"(for 8 bits use "int8")", "8bit i8 uint8 fp8 byte"},
     {".level", R"(asynchronous training is "eventual")", "async asynchronous asp hogwild"},
     {".level", R"(synchronous training is "strong")", "sync synchronous bsp"},
     {".level", R"(training with bounded staleness is "bounded")", "ssp stale staleness boundedstaleness"},

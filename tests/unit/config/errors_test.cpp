@@ -237,6 +237,21 @@ TEST(ConfigErrors, LevelsButStrongExcludeWhatRestsOnAllDoingTheSame) {
       "--set replication.precision=fp32: replication.precision needs replication.level = \"bounded\" or \"eventual\"");
 }
 
+TEST(ConfigErrors, EightBitsWorkAtEveryLevelButNotWithExactTransfers) {
+  const std::string int8 = "[replication]\nprecision = \"int8\"\n";
+  for (const std::string level : {"strong", "bounded", "eventual"})
+    EXPECT_EQ(parse(int8, {"replication.level=" + level}).replication.precision, "int8");
+  EXPECT_FALSE(parse(int8).replication.is_asynchronous());
+  for (const std::string other :
+       {"compute.deterministic=true", "replication.layout=partitioned", "replication.collective=grams"}) {
+    const std::string error = error_of(int8, {other});
+    EXPECT_TRUE(error.starts_with("run.toml:6: replication.precision = \"int8\" cannot be combined with " +
+                                  other.substr(0, other.find('='))))
+        << error;
+  }
+  EXPECT_TRUE(error_of("", {"replication.precision=fp8"}).ends_with("for 8 bits use \"int8\""));
+}
+
 TEST(ConfigErrors, LevelsOfTables) {
   EXPECT_EQ(error_of("[replication.items]\nlevel = \"bounded\"\n"),
             "run.toml:6: replication.items.level needs replication.level = \"bounded\" or \"eventual\"");

@@ -43,6 +43,20 @@ TEST(FitToData, WithARegularizationAllElseIsAsItWas) {
   }
 }
 
+TEST(FitToData, NoReplicationSettingChangesTheSolverOfImplicitFeedback) {
+  const std::string implicit = "[model]\nobjective = \"implicit\"\n";
+  const Config strong = fit_to_data(parse(implicit), ratings());
+  EXPECT_EQ(strong.solver.inner, "pcg");
+  EXPECT_EQ(strong.solver.tolerance, 1e-3);
+  for (const std::string setting :
+       {"level=bounded", "level=eventual", "control=auto", "control=manual", "placement=leased", "precision=int8"}) {
+    Config config = fit_to_data(parse(implicit, {"replication." + setting}), ratings());
+    config.replication = strong.replication;
+    EXPECT_EQ(config_to_json(config), config_to_json(strong)) << setting;
+    EXPECT_TRUE(parse(implicit, {"replication." + setting, "solver.accelerate=true"}).solver.accelerate);
+  }
+}
+
 TEST(FitToData, AConfigMadeByAProgramIsLeftAlone) {
   EXPECT_EQ(config_to_json(fit_to_data(Config{}, ratings())), config_to_json(Config{}));
 }

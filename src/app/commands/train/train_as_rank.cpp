@@ -63,6 +63,10 @@ int load_and_train(TrainRun& run, const JobEnvironment& job, bool& has_met) {
   WorkerStart start(run, job);
   RankedTraining& training = start.begin();
   has_met = true;
+  if (job.rank == 0 && run.config.replication.precision == "int8" && training.is_partitioned() &&
+      run.options.traits().solves_rows) {
+    run.console.log.warn("replication.precision has no effect, because this job is partitioned and sends exact sums");
+  }
   run.signals.cuts_short(nullptr);
   run.signals.leaves(kLeavesEpochOfAll);
   return train_and_publish(run, start.job(), training);
