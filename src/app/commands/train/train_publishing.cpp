@@ -11,6 +11,7 @@
 #include <fmt/ranges.h>
 
 #include "concerto/base/file.hpp"
+#include "concerto/base/processors.hpp"
 #include "concerto/model/succession.hpp"
 
 #include "app/commands/train/train_outcome.hpp"
@@ -22,6 +23,8 @@
 #include "cluster/checkpoint/run_snapshots.hpp"
 #include "cluster/exchange/critical_path.hpp"
 #include "cluster/exchange/gathered_values.hpp"
+#include "cluster/metrics/waiting_advice.hpp"
+#include "cluster/run/layout.hpp"
 #include "cluster/run/model_writing.hpp"
 #include "cluster/run/rank_memory.hpp"
 #include "cluster/run/share_measures.hpp"
@@ -71,6 +74,8 @@ RankPublisher::RankPublisher(TrainRun& run, const JobEnvironment& job, RankedTra
 }
 
 int RankPublisher::publish(const Roster& roster, Communicator& communicator) {
+  if (!busy_cores_)
+    busy_cores_ = static_cast<double>(std::clock() - clock_at_start_) / CLOCKS_PER_SEC / (training_.seconds() - began_);
   const storage::Patience patience;
   RankSteps steps(communicator, roster.formed, Purpose::kPublication);
   is_first_ = steps.rank() == 0;
@@ -96,6 +101,7 @@ int RankPublisher::publish(const Roster& roster, Communicator& communicator) {
   if (is_first_) {
     const WorkingThread working;
     write_report();
+    advice_ = find_advice();
   }
   (void)sum_over_ranks(steps, 0);  // nobody calls the run done before that
   return exit_status(verdict_.publication.fate);
@@ -294,6 +300,28 @@ void RankPublisher::write_report() {
   is_settled_ = has_reported_ = true;
 }
 
+std::string RankPublisher::find_advice() const {
+  const ReplicationFacts& facts = training_.replication();
+  if (facts.ranks < 2 || facts.seconds < kShortestAdvisedSeconds) return {};
+  const RankedInputs& inputs = training_.inputs();
+  monitor::JobWatch watch(job_.job, "");
+  watch.catch_up(training_.meeting_place().store());
+  Config rounded = inputs.config;
+  rounded.replication.precision = "int8";
+  const ShardedOptions layout =
+      job_layout(rounded, inputs.options, data().train.lengths(Side::kUsers), data().train.lengths(Side::kItems),
+                 facts.ranks, inputs.memory != nullptr && inputs.memory->lacks_memory, inputs.gpu_link);
+  const Processors processors = processors_of_this_process();
+  const double cores =
+      std::min<double>(run_.engine.pool().size(), processors.quota.value_or(processors.present) / job_.local_size);
+  return waiting_advice(
+      inputs.config, watch.with([](const monitor::JobHistory& history) { return history.state(); }),
+      {.has_network = job_.local_size < facts.ranks || !inputs.config.cluster.channel_reached_at.empty(),
+       .is_partitioned = facts.is_partitioned,
+       .can_send_changes = !layout.is_partitioned && (layout.only_concludes || facts.collectives != "nccl"),
+       .processor_load = busy_cores_.value_or(0.0) / cores});
+}
+
 int RankPublisher::finish() {
   if (!is_first_) return 0;  // the launcher ends a job at the first other status, and the summary is still to come
   if (!has_reported_) {
@@ -302,6 +330,7 @@ int RankPublisher::finish() {
   }
   run_.console.begin_summary();
   print_summary(run_.config, report_, run_.console);
+  if (!advice_.empty()) run_.console.log.info(advice_);
   return exit_status(verdict_.publication.fate);
 }
 

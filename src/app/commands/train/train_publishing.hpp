@@ -2,6 +2,7 @@
 // and find out how far they had come.
 #pragma once
 
+#include <ctime>
 #include <filesystem>
 #include <optional>
 #include <string>
@@ -41,6 +42,7 @@ class RankPublisher {
   void tell(const std::string& word, const std::string& writers, bool is_displaced);
   void finish_snapshots(const Roster& roster, RankSteps& steps);
   void write_report();
+  [[nodiscard]] std::string find_advice() const;
 
   TrainRun& run_;
   const JobEnvironment& job_;
@@ -56,6 +58,10 @@ class RankPublisher {
   ShardPlan plan_;                   ///< who writes which rows
   ModelVerdict verdict_;
   std::vector<std::filesystem::path> staged_;  ///< temporary directories that the members were told of
+  double began_ = training_.seconds();
+  std::clock_t clock_at_start_ = std::clock();
+  std::optional<double> busy_cores_;  ///< The mean number of cores that this process used during training.
+  std::string advice_;
   bool is_first_ = false;
   bool has_model_ = false;
   bool has_verdict_ = false;

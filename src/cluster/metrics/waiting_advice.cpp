@@ -1,0 +1,58 @@
+// A slow worker computes while the others wait. Behind a slow network, all workers wait and their cores are idle.
+#include "cluster/metrics/waiting_advice.hpp"
+
+#include <algorithm>
+#include <vector>
+
+#include <fmt/format.h>
+
+namespace concerto {
+namespace {
+
+double measured_seconds(const monitor::WorkerState& worker) {
+  return worker.progress.compute_seconds + worker.progress.waiting_seconds;
+}
+
+double busy_fraction(const monitor::WorkerState& worker) {
+  return worker.progress.compute_seconds / measured_seconds(worker);
+}
+
+bool can_switch_to_auto(const Config& config, bool is_partitioned) {
+  if (config.replication.control != "fixed" || config.replication.placement != "ring" || config.solver.momentum > 0.0)
+    return false;
+  if (config.model.objective == "implicit") return true;
+  const bool accelerates = config.solver.accelerate && std::ranges::count(config.named, "solver.accelerate") > 0;
+  return config.solver.kind == "sgd" || !(is_partitioned || accelerates);
+}
+
+}  // namespace
+
+std::string waiting_advice(const Config& config, const monitor::JobState& state, const JobCircumstances& job) {
+  std::vector<monitor::WorkerState> workers = state.workers;
+  std::erase_if(workers, [](const auto& one) { return measured_seconds(one) < kShortestAdvisedSeconds; });
+  if (workers.size() < 2 || !state.run || config.compute.deterministic || config.replication.collective == "grams")
+    return {};
+  std::ranges::sort(workers, {}, busy_fraction);
+  const monitor::WorkerState& busiest = workers.back();
+  const double most = busy_fraction(busiest);
+  const double typical = busy_fraction(workers[(workers.size() - 2) / 2]);
+  if (most >= 0.5) {
+    // A deadline shortens the waits, so the worker's recent speed must confirm a smaller difference.
+    const bool is_late = !state.run->is_synchronous && most >= std::max(0.75, typical + 0.1) && busiest.slowdown >= 2.0;
+    if (!(most >= 1.8 * typical || is_late) || !can_switch_to_auto(config, job.is_partitioned)) return {};
+    return fmt::format(R"(rank {} was slow, and the other workers waited {:.0f}% of the time; )"
+                       R"(to balance the load, set replication.control = "auto")",
+                       busiest.progress.rank, 100 * (1 - typical));
+  }
+  // Small transfers wait for the latency, and after a failure all workers wait until it is detected.
+  constexpr std::uint64_t kLeastBytesPerEpoch = 32 << 10;
+  const bool is_network = job.has_network && job.processor_load < 0.5 && !state.changes.contains(RosterChange::kLost) &&
+                          busiest.progress.bytes_sent >= kLeastBytesPerEpoch * state.run->epoch;
+  if (!is_network || !job.can_send_changes || config.replication.precision == "int8" || config.solver.kind == "sgd")
+    return {};
+  return fmt::format(R"(the workers waited for the network {:.0f}% of the time; )"
+                     R"(to send fewer bytes, set replication.precision = "int8")",
+                     100 * (1 - most));
+}
+
+}  // namespace concerto

@@ -1,0 +1,26 @@
+// Finds the setting that would help a job which waits for a slow worker or for the network.
+#pragma once
+
+#include <string>
+
+#include "concerto/config/config.hpp"
+
+#include "monitor/job_history.hpp"
+
+namespace concerto {
+
+/// The times of a shorter training are mostly noise.
+inline constexpr double kShortestAdvisedSeconds = 2.0;
+
+struct JobCircumstances {
+  bool has_network = false;  ///< Whether the workers are connected by more than the loopback interface.
+  bool is_partitioned = false;
+  bool can_send_changes = false;  ///< Whether the layout and the transport would use 8-bit changes.
+  double processor_load = 0.0;    ///< The fraction of its share of the cores that the reporting worker used.
+};
+
+/// Returns one line, or nothing if the job is healthy or the setting is in use or would be rejected.
+[[nodiscard]] std::string waiting_advice(const Config& config, const monitor::JobState& state,
+                                         const JobCircumstances& job);
+
+}  // namespace concerto
