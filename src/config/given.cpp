@@ -52,9 +52,12 @@ bool is_known_table(const Entry& entry) {
 }
 
 /// Under strong a sentinel has nothing to watch.
-void choose_first_level(ReplicationConfig& config, bool is_named) {
-  if (config.control == "sentinel" && !is_named) config.level = "eventual";
-  if (config.control == "auto") config.level = "bounded";
+void choose_first_level(Config& config, bool is_named) {
+  ReplicationConfig& run = config.replication;
+  if (run.control == "sentinel" && !is_named) run.level = "eventual";
+  if (run.control != "auto" || run.level == "bounded") return;
+  run.level = "bounded";
+  std::erase(config.named, "replication.level");  // The user has not asked for this bound.
 }
 
 void apply_periods_and_auto(Config& config, const Places& places) {
@@ -114,7 +117,7 @@ Config Given::config(ConfigUse use, std::string_view name) const {
     assign(*find_rule(entry.name), entry, result);
     result.named.emplace_back(stored_name(entry.name));
   }
-  choose_first_level(result.replication, places_.contains("replication.level"));
+  choose_first_level(result, places_.contains("replication.level"));
   apply_events(result, places_);
   apply_periods_and_auto(result, places_);
   note_unnamed(result, places_);

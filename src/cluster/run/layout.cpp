@@ -52,6 +52,15 @@ CollectiveWish wish_of(const Config& config) {
 
 }  // namespace
 
+bool level_follows_layout(const Config& config, const TrainOptions& options) {
+  return config.replication.control == "auto" && has_deadlines(options);
+}
+
+Config with_replicated_layout(Config config) {
+  config.replication.layout = "replicated";
+  return config;
+}
+
 std::string obstacle_to_partitioning(const Config& config, const TrainOptions& options, Rank founders) {
   if (!options.traits().solves_rows) return {};
   const ReplicationConfig& replication = config.replication;
@@ -60,9 +69,10 @@ std::string obstacle_to_partitioning(const Config& config, const TrainOptions& o
     if (is_lacking) changes.emplace_back(setting);
   };
   need(!supports(options.solver, "replication.layout", "partitioned"), R"(solver.kind = "als")");
-  need(founders > 1 && replication.level != "strong", R"(replication.level = "strong")");
-  need(founders > 1 && replication.control != "fixed", R"(replication.control = "fixed")");
-  need(founders > 1 && replication.is_asynchronous() && replication.placement != "ring" &&
+  const bool has_own_level = founders > 1 && !level_follows_layout(config, options);
+  need(has_own_level && replication.level != "strong", R"(replication.level = "strong")");
+  need(has_own_level && replication.control != "fixed", R"(replication.control = "fixed")");
+  need(has_own_level && replication.is_asynchronous() && replication.placement != "ring" &&
            replication.layout != "partitioned",
        R"(replication.layout = "partitioned")");
   need(replication.collective == "factors", R"(replication.collective = "auto")");
@@ -89,7 +99,7 @@ ShardedOptions layout_by_users(const Config& config, const TrainOptions& options
   layout.digest_every = replication.digest_every;
   layout.only_concludes = replication.is_asynchronous() && founders > 1;
   layout.collective = choose_collective(users.rows, items.rows, options, founders, wish_of(config));
-  layout.sends_changes = replication.precision == "int8" && !layout.only_concludes;
+  layout.sends_changes = replication.precision == "int8";
   const CollectiveBytes bytes = collective_bytes(users.rows, items.rows, options, founders, layout.sends_changes);
   if (layout.sends_changes && (replication.layout == "replicated" || bytes.factors_epoch <= bytes.grams_epoch))
     layout.collective = Collective::kFactors;
@@ -99,6 +109,8 @@ ShardedOptions layout_by_users(const Config& config, const TrainOptions& options
                                                               replication.leases_between_epochs ? 0.0 : gpu_link));
   layout.is_partitioned = replication.layout == "partitioned" ||
                           (replication.layout == "auto" && obstacle.empty() && (is_faster || lacks_memory));
+  if (layout.is_partitioned && level_follows_layout(config, options)) layout.only_concludes = false;
+  if (layout.only_concludes) layout.sends_changes = false;
   const bool gathers_factors = options.traits().solves_rows && layout.collective == Collective::kFactors;
   if (layout.is_partitioned && gathers_factors)
     layout.collective = has_products ? Collective::kProducts : Collective::kGrams;
@@ -115,7 +127,8 @@ ShardedOptions layout_by_users(const Config& config, const TrainOptions& options
 
 ShardedOptions job_layout(const Config& config, const TrainOptions& options, const RowLengths& users,
                           const RowLengths& items, Rank founders, bool lacks_memory, double gpu_link) {
-  const bool is_symmetric = make_row_solver(options)->is_symmetric() && !config.replication.is_asynchronous();
+  const bool is_symmetric = make_row_solver(options)->is_symmetric() &&
+                            (!config.replication.is_asynchronous() || level_follows_layout(config, options));
   if (items.rows > users.rows && is_symmetric && founders > 1 && !config.compute.deterministic) {
     const auto [longer, shorter] = std::pair(items, users);
     ShardedOptions layout = layout_by_users(config, options, longer, shorter, founders, lacks_memory, gpu_link);
@@ -126,14 +139,23 @@ ShardedOptions job_layout(const Config& config, const TrainOptions& options, con
 }
 
 std::string describe_layout(const Config& config, const TrainOptions& options, const ShardedOptions& layout,
-                            RowIndex users, RowIndex items, bool lacks_memory) {
-  if (!layout.is_partitioned) return {};
+                            const RowLengths& users, const RowLengths& items, bool lacks_memory, double gpu_link) {
+  if (!layout.is_partitioned) {
+    if (!has_deadlines(options) || config.replication.level == "strong") return {};
+    Config automatic = config;
+    automatic.replication.control = "auto";
+    const ShardedOptions other = job_layout(automatic, options, users, items, layout.ranks, false, gpu_link);
+    if (!other.is_partitioned) return {};
+    return fmt::format(R"(the factors stay replicated at level {}, but strong would partition the {} and send less; )"
+                       R"(replication.control = "auto" partitions them and also moves work away from slow workers)",
+                       config.replication.level, side_name(other.partitioned_side()));
+  }
   std::string head =
       fmt::format("the {} are partitioned, so each worker holds only its own", side_name(layout.partitioned_side()));
-  if (layout.is_transposed) std::swap(users, items);
   if (config.replication.layout != "auto" || !options.traits().solves_rows) return head;
   if (lacks_memory) return head + "; the replicated layout would not fit in memory";
-  const CollectiveBytes bytes = collective_bytes(users, items, options, layout.ranks, layout.sends_changes);
+  const auto [apart, shared] = layout.is_transposed ? std::pair(items, users) : std::pair(users, items);
+  const CollectiveBytes bytes = collective_bytes(apart.rows, shared.rows, options, layout.ranks, layout.sends_changes);
   return fmt::format("{}; a worker sends {} per epoch instead of {}", head,
                      bytes_text(layout.collective == Collective::kProducts ? bytes.products_epoch : bytes.grams_epoch),
                      bytes_text(bytes.factors_epoch));

@@ -8,6 +8,13 @@
 
 namespace concerto {
 
+/// Whether the job has replication.control = "auto" and needs no predictor. It then has leases and the layout of the
+/// default job. Its level is strong if that layout is partitioned, and relaxed otherwise.
+[[nodiscard]] bool level_follows_layout(const Config& config, const TrainOptions& options);
+
+/// Returns the settings that decide the layout of such a job after an operator has relaxed its level.
+[[nodiscard]] Config with_replicated_layout(Config config);
+
 /// What must change before users can be partitioned, in words that follow "to partition the users, ". Empty if they
 /// can be. replication.layout itself is not looked at.
 [[nodiscard]] std::string obstacle_to_partitioning(const Config& config, const TrainOptions& options, Rank founders);
@@ -19,9 +26,9 @@ namespace concerto {
                                         const RowLengths& items, Rank founders, bool lacks_memory,
                                         double gpu_link = 0.0);
 
-/// One line for the log on the layout and the reason for it; empty for the replicated layout.
+/// One line for the log on the layout and the reason for it. It is empty if there is nothing to explain.
 [[nodiscard]] std::string describe_layout(const Config& config, const TrainOptions& options,
-                                          const ShardedOptions& layout, RowIndex users, RowIndex items,
-                                          bool lacks_memory);
+                                          const ShardedOptions& layout, const RowLengths& users,
+                                          const RowLengths& items, bool lacks_memory, double gpu_link);
 
 }  // namespace concerto

@@ -58,7 +58,7 @@ std::optional<monitor::WorkerProgress> ProgressReporter::next_report() {
   complete_progress(progress, inputs_.snapshots, began_);
   if (!progress.run) return progress;
   for (const Roster& later : group_->rosters_after(followed_)) {
-    dial_.follow(later);
+    if (dial_.follow(later) && is_relaxed(dial_.setting)) is_synchronous_ = false;
     followed_ = later.epoch;
   }
   progress.run->level = describe(dial_.setting);

@@ -199,6 +199,20 @@ std::uint64_t more_on_device(const WorkerMemory& job, const ShardedOptions& layo
   return sum + exchange_on_device(job, layout, workers);
 }
 
+/// Returns MemoryVerdict::least_to_replicate. During the change, a worker holds one more copy of the training state.
+Rank least_to_replicate(WorkerMemory job, const ShardedOptions& from, Rank workers, const auto& has_room) {
+  if (!level_follows_layout(job.config, job.options)) return kNoRank;
+  job.config = with_replicated_layout(job.config);
+  const ShardedOptions to = layout_of(job, std::max(workers, 2U), false);
+  std::uint64_t state = 0;
+  for (const RowIndex rows : {job.shape.users, job.shape.items})
+    state += (job.options.stop_after > 0 ? 2 : 1) * FactorTable::bytes({rows, job.shape.rank, job.shape.biases});
+  Rank least = kNoRank;
+  while (workers > 0 && has_room(to, workers, state + std::max(job.bytes(from, workers), job.bytes(to, workers))))
+    least = workers--;
+  return least;
+}
+
 /// What would let a job of `workers` fit into `room`.
 std::string remedies(const WorkerMemory& job, Rank workers, std::uint64_t room) {
   std::vector<std::string> ways;
@@ -326,17 +340,17 @@ MemoryVerdict require_rank_memory(const Config& config, const TrainOptions& opti
     throw memory_error(required, room, budget_of(workers), required > need ? shrunk : what,
                        remedies(memory, workers, room));
   }
+  const auto has_room = [&](const ShardedOptions& wanted, Rank count, std::uint64_t host_bytes) {
+    return host_bytes <= memory_left(budget_of(count)) && fits_device(wanted, count);
+  };
   Rank least = workers;
-  while (least > 1 && memory.bytes(layout, least - 1) <= memory_left(budget_of(least - 1)) &&
-         fits_device(layout, least - 1)) {
-    --least;
-  }
+  while (least > 1 && has_room(layout, least - 1, memory.bytes(layout, least - 1))) --least;
   if (fewest < least) {
     throw memory_error(memory.bytes(layout, fewest), memory_left(budget_of(fewest)), budget_of(fewest), shrunk,
                        fmt::format("raise --min-ranks to {}", least));
   }
   const bool lacks_memory = layout.is_partitioned && !layout_of(memory, workers, false).is_partitioned;
-  return {std::move(memory), resident_bytes(), lacks_memory, least};
+  return {memory, resident_bytes(), lacks_memory, least, least_to_replicate(memory, layout, workers, has_room)};
 }
 
 }  // namespace concerto

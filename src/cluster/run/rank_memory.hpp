@@ -49,6 +49,8 @@ struct MemoryVerdict {
   std::uint64_t held_bytes = 0;  ///< when the prediction was made
   bool lacks_memory = false;     ///< for the replicated layout
   Rank least_workers = 1;        ///< With fewer, its share would not fit.
+  /// A partitioned job needs this many workers to change to the replicated layout. It is kNoRank if that does not fit.
+  Rank least_to_replicate = kNoRank;
 };
 
 /// Error{kOutOfMemory} if the share of this worker does not fit, also when the job has shrunk to --min-ranks. The

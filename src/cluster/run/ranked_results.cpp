@@ -1,14 +1,17 @@
 // Collects the result of a worker's training, and the facts for the report (see ranked_training.hpp).
 #include <algorithm>
 
+#include "concerto/node/dial_history.hpp"
+
 #include "cluster/control/dial/dial_service.hpp"
 #include "cluster/exchange/gather_joined.hpp"
 #include "cluster/exchange/gathered_values.hpp"
 #include "cluster/exchange/rank_steps.hpp"
+#include "cluster/metrics/level_words.hpp"
+#include "cluster/run/layout.hpp"
 #include "cluster/run/rank_memory.hpp"
 #include "cluster/run/ranked_training.hpp"
 #include "comm/nccl/device_collectives.hpp"
-#include "train/solvers/row_solver.hpp"
 
 namespace concerto {
 namespace {
@@ -54,8 +57,9 @@ void RankedTraining::take_result(const TrainObserver& observer) {
 }
 
 void RankedTraining::gather_facts(const Roster& roster, Communicator& communicator) {
-  const bool is_constant_auto = inputs().config.replication.control == "auto" && has_deadlines(inputs().options);
-  facts_.level = is_constant_auto ? "eventual" : inputs().config.replication.level;
+  facts_.level = level_follows_layout(inputs().config, inputs().options)
+                     ? std::string(word_of_level(level_of_reads(origin_.dial.setting, Side::kItems).level))
+                     : inputs().config.replication.level;
   facts_.ranks = communicator.size();
   facts_.collectives = transport_name(communicator);
   facts_.is_partitioned = layout_.is_partitioned;
@@ -73,8 +77,9 @@ void RankedTraining::gather_facts(const Roster& roster, Communicator& communicat
     if (const std::unique_ptr<VersionLog> versions = std::move(versions_)) versions->finish();
   });
   const ReplicationConfig& config = inputs().config.replication;
-  facts_.dial = gather_dial_facts(steps, config, origin_.dial.setting, group_->rosters_after(0), dial_meter_);
-  if (config.leases_between_epochs) facts_.leases = strong_->lease_facts(group_->rosters_after(0));
+  facts_.dial = gather_dial_facts(steps, origin_.dial, group_->rosters_after(0), dial_meter_);
+  if (config.leases_between_epochs || can_change_layout())
+    facts_.leases = strong_->lease_facts(group_->rosters_after(0));
   facts_.sentinel.max_drift = config.sentinel.max_drift;
   facts_.sentinel.within_ms = config.sentinel.within_ms;
   if (asynchronous_) without_copy_ = asynchronous_->gather_metrics(steps, roster, facts_);

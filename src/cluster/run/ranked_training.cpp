@@ -29,12 +29,12 @@
 namespace concerto {
 namespace {
 
-DialOrigin dial_origin_of(Rank founders, const RankedInputs& inputs) {
+DialOrigin dial_origin_of(Rank founders, const RankedInputs& inputs, bool began_partitioned) {
   const ReplicationConfig& config = inputs.config.replication;
   DialSetting setting = first_setting(founders > 1 ? config : ReplicationConfig{});
-  const bool is_constant_auto = config.control == "auto" && has_deadlines(inputs.options);
-  if (is_constant_auto) {
-    for (TableLevel& table : setting.levels) table.level = Level::kEventual;
+  if (founders > 1 && level_follows_layout(inputs.config, inputs.options)) {
+    for (TableLevel& table : setting.levels) table.level = Level::kStrong;
+    return {config.control, "leased", began_partitioned ? setting : automatic_setting(inputs.config)};
   }
   // Short steps cost more than they hide, so strong takes as many as it does by collectives.
   // Leases that alternate need short ones, to tell speeds early.
@@ -74,6 +74,14 @@ bool has_stopped_early(const TrainingCourse& course, const TrainOptions& options
 
 std::uint32_t refit_epochs_of(const Roster& roster) {
   return roster.note.empty() ? 0 : parse_origin(roster.note).refit_epochs;
+}
+
+/// Whether a rollback began the stage that `roster` belongs to.
+bool is_rolling_back(const Group& group, const Roster& roster) {
+  const std::vector<Roster> history = group.rosters_after(0);
+  std::size_t first = roster.epoch - 1;
+  while (first > 0 && history[first - 1].stage == roster.stage) --first;
+  return history[first].change == RosterChange::kRolledBack;
 }
 
 double wall_clock_seconds() {
@@ -121,8 +129,9 @@ void RankedTraining::join() {
 void RankedTraining::make_strong_training() {
   const ReplicationConfig& config = inputs().config.replication;
   const SharedData& data = inputs().data;
-  layout_ = job_layout(inputs().config, inputs().options, data.train.lengths(Side::kUsers),
-                       data.train.lengths(Side::kItems), founders_, origin_.lacks_memory, first_inputs_.gpu_link);
+  layout_ = job_layout(has_changed_layout_ ? with_replicated_layout(inputs().config) : inputs().config,
+                       inputs().options, data.train.lengths(Side::kUsers), data.train.lengths(Side::kItems), founders_,
+                       origin_.lacks_memory, first_inputs_.gpu_link);
   layout_.rank = job_.rank;
   if (inputs().snapshots != nullptr) inputs().snapshots->set_partitioned_side(layout_.partitioned_side());
   strong_.reset();
@@ -155,10 +164,12 @@ void RankedTraining::take_origin() {
   const std::vector<Roster> history = group_->rosters_after(0);
   founders_ = static_cast<Rank>(history.front().members.size());
   const auto is_training = [](const Roster& one) { return one.stage == RunStage::kTraining; };
-  origin_ = parse_origin(std::find_if(history.rbegin(), history.rend(), is_training)->note);
+  const Roster& training = *std::find_if(history.rbegin(), history.rend(), is_training);
+  origin_ = parse_origin(training.note);
   if (inputs().snapshots != nullptr) inputs().snapshots->begin_late(origin_.snapshots);
   if (origin_.refit_epochs > 0) take_refit_inputs();
   make_strong_training();
+  follow_level(last_start(*group_, training));
 }
 
 void RankedTraining::watch_steps() {
@@ -215,6 +226,7 @@ void RankedTraining::run(const TrainObserver& shown, const Publish& publish) {
         has_nccl = false;
         log_.warn("the workers have stopped using NCCL: " + group_->links(now).why_not_nccl);
       }
+      if (now.stage != RunStage::kStarting) gathered_.reset();
       if (!reporting_ && now.stage != RunStage::kStarting)
         reporting_ = reporter_.start(*group_, origin_.dial.setting, !is_asynchronous());
       if (now.stage == RunStage::kStarting) {
@@ -254,33 +266,43 @@ void RankedTraining::confirm() {
 // -- the stages --
 
 void RankedTraining::start(const Roster& roster) {
-  const bool is_first_start = roster.snapshot.empty() && !is_refitting();
+  const bool is_first_start = roster.is_first_start();
   Communicator& communicator = assembly_->of(roster);
   facts_.collectives = transport_name(communicator);
   RankSteps steps(communicator, roster.formed, Purpose::kReadiness);
+  follow_level(roster);
   origin_.measures_epochs |=
       is_first_start && (measures_from_start(inputs().config) || inputs().options.tolerance > 0.0);
   const RunOrigin first = parse_origin(steps.text_of_first(encode_origin(origin_)));
   origin_.founder = first.founder;
   origin_.measures_epochs = first.measures_epochs;
+  if (has_changed_layout_) strong_->set_least_workers(origin_.least_workers = first.least_workers);
   if (is_first_start) agree_on_layout(steps);
+  agree_on_room(steps);
   if (is_first_start && roster.epoch > 1) steps.work_together([&] { strong_->follow(*group_, roster); });
   RunSnapshots* const snapshots = inputs().snapshots;
   std::optional<TrainingState> state;
-  if (snapshots != nullptr) {  // before anything is dropped, which is kept should this fail
+  // The state is read before anything is dropped, which is kept should this fail.
+  if (snapshots != nullptr && (is_first_start || is_rolling_back(*group_, roster))) {
+    gathered_.reset();
     const RunSnapshots::NeededUsers needed = needed_users(roster);
     state = is_first_start ? snapshots->begin_together(inputs().data, trainer().share(), steps, needed)
                            : snapshots->roll_back_together(roster, steps, needed);
     origin_.snapshots = snapshots->origin();
   }
   asynchronous_.reset();
+  if (gathered_) state = gathered_;
   strong_->start(*group_, roster, communicator);
   follow_with_snapshots(roster, communicator);
   origin_.mean = trainer().objective().mean;
   origin_.data_facts = trainer().encode_progress();
   origin_.epochs_before = state ? state->course.epoch : 0;
   if (state && has_stopped_early(state->course, inputs().options)) origin_.epochs_before = inputs().options.epochs;
-  origin_.dial = dial_origin_of(founders_, inputs());
+  origin_.dial = dial_origin_of(founders_, inputs(), layout_.is_partitioned || has_changed_layout_);
+  if (is_first_start && founders_ > 1 && level_follows_layout(inputs().config, inputs().options) && steps.rank() == 0)
+    log_.info(fmt::format(R"(replication.control = "auto" uses level {} with leases)", describe(origin_.dial.setting)));
+  // Workers may differ in which keys they name.
+  if (origin_.dial.control == "auto") origin_.dial = parse_origin(steps.text_of_first(encode_origin(origin_))).dial;
   // Whoever is through this knows that all have the state.
   steps.work_together([&] {
     if (is_asynchronous()) {
@@ -313,8 +335,8 @@ void RankedTraining::agree_on_layout(RankSteps& steps) {
     });
   }
   const Dataset& train = inputs().data.train;
-  const std::string line = describe_layout(inputs().config, inputs().options, layout_, train.lengths(Side::kUsers).rows,
-                                           train.lengths(Side::kItems).rows, origin_.lacks_memory);
+  const std::string line = describe_layout(inputs().config, inputs().options, layout_, train.lengths(Side::kUsers),
+                                           train.lengths(Side::kItems), origin_.lacks_memory, inputs().gpu_link);
   if (steps.rank() == 0 && founders_ > 1 && !line.empty()) log_.info(line);
 }
 
@@ -323,20 +345,13 @@ std::optional<std::vector<RowRange>> RankedTraining::needed_users(const Roster& 
   if (!layout_.is_partitioned) return std::nullopt;
   std::vector<RowRange> users = strong_->own_users(*group_, roster);
   if (!layout_.only_concludes) return users;
-  const AsynchronousSetup setup{*group_,
-                                backend_,
-                                inputs().data.train,
-                                inputs().options,
-                                inputs().warm_start,
-                                dial_meter_,
-                                dial_origin_of(founders_, inputs()).setting};
+  const AsynchronousSetup setup = asynchronous_setup(dial_origin_of(founders_, inputs(), true).setting);
   for (const RowRange rows : users_at_start(setup, roster)) add_rows(users, rows);
   return users;
 }
 
 bool RankedTraining::is_asynchronous() const {
-  return inputs().config.replication.is_asynchronous() && founders_ > 1 &&
-         origin_.epochs_before < inputs().options.epochs;
+  return layout_.only_concludes && origin_.epochs_before < inputs().options.epochs;
 }
 
 bool RankedTraining::are_epochs_measured() const {
@@ -344,9 +359,12 @@ bool RankedTraining::are_epochs_measured() const {
   return origin_.measures_epochs || std::ranges::any_of(group_->rosters_after(0), is_dialed);
 }
 
+AsynchronousSetup RankedTraining::asynchronous_setup(const DialSetting& setting) {
+  return {*group_, backend_, inputs().data.train, inputs().options, inputs().warm_start, dial_meter_, setting};
+}
+
 void RankedTraining::make_asynchronous_training(const Roster& roster, std::optional<TrainingState> from) {
-  AsynchronousSetup setup{
-      *group_, backend_, inputs().data.train, inputs().options, inputs().warm_start, dial_meter_, origin_.dial.setting};
+  AsynchronousSetup setup = asynchronous_setup(origin_.dial.setting);
   setup.seconds = [this] { return seconds_of_training(); };
   setup.options.objective.mean = origin_.mean;
   setup.epochs_before = origin_.epochs_before;
@@ -405,10 +423,14 @@ void RankedTraining::train_by_collectives(const Roster& roster, const TrainObser
   StrongHooks hooks;
   hooks.stop = stop_;
   hooks.may_exchange_in_place = !origin_.has_left_gpu;
-  if (inputs().config.replication.leases_between_epochs) hooks.lease_clock = [this] { return seconds_of_training(); };
+  if (can_change_layout()) serve_level_requests(roster, hooks);
+  if (inputs().config.replication.leases_between_epochs || can_change_layout())
+    hooks.lease_clock = [this] { return seconds_of_training(); };
   hooks.snapshots = inputs().snapshots;
   hooks.read_snapshot = std::bind_front(&RankedTraining::last_snapshot, this);
   hooks.on_resumed = [&](Communicator& communicator, const RecoveryFacts& facts) {
+    RankSteps steps(communicator, roster.formed, Purpose::kReadiness);
+    agree_on_room(steps);
     follow_with_snapshots(roster, communicator);
     changes_->resumed(roster, {.blocks = facts.blocks,
                                .moved = facts.blocks_moved,

@@ -94,6 +94,7 @@ class RankedTraining {
 
  private:
   void make_strong_training();
+  [[nodiscard]] AsynchronousSetup asynchronous_setup(const DialSetting& setting);
   void load_as_founder();
   void take_origin();
   void watch_steps();
@@ -119,6 +120,17 @@ class RankedTraining {
   void take_result(const TrainObserver& observer);
   void gather_facts(const Roster& roster, Communicator& communicator);
 
+  // These are defined in layout_change.cpp.
+  /// Whether the job is partitioned under control = "auto".
+  [[nodiscard]] bool can_change_layout() const;
+  void agree_on_room(RankSteps& steps);
+  void serve_level_requests(const Roster& roster, StrongHooks& hooks);
+  /// Returns the change that an operator is waiting for. A request that cannot change anything is answered at once.
+  [[nodiscard]] std::optional<DialWish> take_level_request(const Roster& roster);
+  [[nodiscard]] std::string refuse_replicas(const Roster& roster, const DialSetting& setting);
+  /// Changes to the replicated layout if the level was relaxed before `start`, which is a view of the stage kStarting.
+  void follow_level(const Roster& start);
+
   const JobEnvironment& job_;
   RankedInputs first_inputs_;
   std::optional<RankedInputs> refit_inputs_;
@@ -129,6 +141,9 @@ class RankedTraining {
   Rank founders_;
   ShardedOptions layout_;
   RunOrigin origin_;
+  bool has_changed_layout_ = false;
+  Rank least_to_replicate_ = 1;            ///< This is the largest value in the MemoryVerdict of any member.
+  std::optional<TrainingState> gathered_;  ///< It is kept until the new layout trains, because a start may be repeated.
 
   std::unique_ptr<Pace> pace_;
   std::unique_ptr<VersionLog> versions_;

@@ -14,6 +14,7 @@
 #include "concerto/comm/run_keys.hpp"
 #include "concerto/node/run_records.hpp"
 
+#include "cluster/control/dial/dial_position.hpp"
 #include "cluster/exchange/record_bytes.hpp"
 
 namespace concerto {
@@ -109,8 +110,12 @@ std::optional<SettledRun> await_settled_run(Store& store, const ClusterConfig& c
     std::string choices;
     record(settings, facts, choices);
     record.require_whole("settings of the run");
-    return SettledRun{settings, parse_facts(facts), choices, parse_origin(begun->note).founder,
-                      static_cast<Rank>(rosters.front().members.size())};
+    return SettledRun{settings,
+                      parse_facts(facts),
+                      choices,
+                      parse_origin(begun->note).founder,
+                      static_cast<Rank>(rosters.front().members.size()),
+                      was_relaxed(rosters)};
   }
 }
 

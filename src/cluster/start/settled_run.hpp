@@ -29,6 +29,7 @@ struct SettledRun {
   std::string choices;   ///< The encoded comparisons of model.auto, for the report.
   FounderOrigin founder{};
   Rank founders = 1;
+  bool was_relaxed = false;  ///< Whether the level has been changed to a relaxed one since the start.
 };
 
 /// The first member calls this before training begins. Throws Error{kIo} if the store does not answer.

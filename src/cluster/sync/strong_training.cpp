@@ -16,6 +16,7 @@
 #include "cluster/membership/assembly.hpp"
 #include "cluster/membership/group.hpp"
 #include "cluster/placement/range_balancer.hpp"
+#include "train/training.hpp"
 
 namespace concerto {
 namespace {
@@ -163,7 +164,7 @@ void StrongTraining::train(Group& group, Assembly& assembly, const Roster& roste
   GroupLink link;
   link.incarnation = group.setup().job.incarnation;
   link.is_paused = [&] { return group.is_paused(); };
-  link.is_superseded = [&] { return news.is_superseded(); };
+  link.is_superseded = [&] { return news.is_superseded() || (hooks.adjourns && hooks.adjourns()); };
   link.is_void = [&] { return news.is_void(); };
   link.report = [&](const Heartbeat& heartbeat, std::string place) { group.report(heartbeat, std::move(place)); };
   link.give_up = [&](const Failure& failure, ErrorReason reason) { group.give_up({failure, rank, false, reason}); };
@@ -177,6 +178,11 @@ void StrongTraining::train(Group& group, Assembly& assembly, const Roster& roste
   }
   if (const auto end = group.end()) throw error_of(end->why, rank);
   if (ending == Ending::kHandedOver && !std::ranges::binary_search(lineup_of(roster), rank)) group.depart();
+  if (ending == Ending::kGathered) {
+    group.advance(roster, RunStage::kStarting);
+    return;
+  }
+  if (ending == Ending::kAdjourned && hooks.on_adjourned) hooks.on_adjourned();
   // Every worker proposes the order, so that it does not depend on the survival of any one.
   if (const auto order = std::exchange(order_, std::nullopt))
     group.offer(roster.epoch, RosterChange::kLeased, order_reason_, *order, true);
@@ -200,7 +206,41 @@ StrongTraining::Ending StrongTraining::train(const ConnectedRoster& formation, c
   if (standing.phase == Standing::Phase::kUnmeasured && hooks.agree_on_course) {
     trainer_->adopt_measured(hooks.agree_on_course(formation.communicator, standing.epoch));
   }
-  return drive(formation, hooks);
+  if (!hooks.take_state || standing.phase != Standing::Phase::kTraining) return drive(formation, hooks);
+  if (standing.epoch > 0) gather_state(formation, hooks);
+  return Ending::kGathered;
+}
+
+/// The trainer keeps its blocks, so an ordinary recovery can follow if a worker is lost meanwhile.
+void StrongTraining::gather_state(const ConnectedRoster& formation, const StrongHooks& hooks) {
+  RankSteps steps(formation.communicator, formation.history.back().formed, Purpose::kDataFacts);
+  TrainingCourse course = Training::parse_progress(trainer_->encode_progress()).course;
+  course.is_unsettled |= setup_.options.accelerate;
+  const ShardPlan plan = trainer_->model_plan();
+  std::optional<TrainingState> state;
+  steps.work_together([&] {
+    trainer_->suspend();
+    state.emplace(course, setup_.data, setup_.options);
+    const Holdings& held = trainer_->holdings();
+    for (const Side side : {Side::kUsers, Side::kItems}) {
+      TableState& table = state->of(trainer_->model_side(side));
+      const std::vector<Rank>& owners = trainer_->plan().of(side).owners;
+      for (std::uint32_t b = 0; b < owners.size(); ++b) {
+        if (owners[b] != steps.rank()) continue;
+        // After a failure within an epoch, only the next version of a block may be left.
+        held.load({side, b, course.epoch + (held.has({side, b, course.epoch}) ? 0 : 1)}, table.factors, {});
+        if (course.best_epoch != course.epoch) held.load({side, b, course.best_epoch}, table.best, {});
+      }
+    }
+  });
+  for (const StateArray& array : state->arrays()) {
+    const TableShards& shards = plan.of(array.side);
+    for (std::size_t b = 0; b < shards.blocks.size(); ++b) {
+      const std::span rows(array.data + shards.blocks[b].begin * array.stride, shards.blocks[b].size() * array.stride);
+      if (!rows.empty()) steps.broadcast(shards.owners[b], std::as_writable_bytes(rows));
+    }
+  }
+  steps.work_together([&] { hooks.take_state(*std::move(state)); });
 }
 
 bool StrongTraining::saves_epochs(const ConnectedRoster& formation) const {

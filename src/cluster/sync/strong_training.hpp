@@ -55,6 +55,13 @@ struct StrongHooks {
   /// Returns the time since training began. If it is set, blocks of users move from slow workers to fast ones.
   std::function<double()> lease_clock;
   bool may_exchange_in_place = true;
+  /// The compute thread calls this at the end of each epoch. If it returns true on any worker, all of them pause, and
+  /// `on_adjourned` of that worker must propose a membership view under which they connect again.
+  std::function<bool()> adjourns;
+  std::function<void()> on_adjourned;
+  /// If it is set, no further epoch is trained. Every worker gets the whole state instead, unless no epoch is complete,
+  /// and the run returns to kStarting.
+  std::function<void(TrainingState)> take_state;
 };
 
 /// What training under another level has left on this rank.
@@ -107,6 +114,7 @@ class StrongTraining {
     kFinished,     ///< every member has the result
     kAdjourned,    ///< for a newer roster, with nothing lost
     kHandedOver,   ///< those who leave may go
+    kGathered,     ///< every member has the whole state
     kInterrupted,  ///< an exchange or a step has failed, or the roster is void
   };
   /// What train() does between connecting and proposing. Error where reconciling fails.
@@ -137,6 +145,7 @@ class StrongTraining {
   void load(const ShardedOptions& sharding);
   [[nodiscard]] RecoveryFacts recover(const ConnectedRoster& formation, const StrongHooks& hooks);
   [[nodiscard]] Ending drive(const ConnectedRoster& formation, const StrongHooks& hooks);
+  void gather_state(const ConnectedRoster& formation, const StrongHooks& hooks);
   /// Returns the function for RankRun::rebalances.
   [[nodiscard]] auto make_balancer(const Roster& roster, const StrongHooks& hooks);
 

@@ -32,8 +32,9 @@ namespace {
 void place_leases(TrainingSetup& setup, const Dataset& train, Rank founders) {
   ReplicationConfig& replication = setup.config.replication;
   if (replication.placement != "leased" || replication.level != "strong" || replication.control != "fixed") return;
-  const auto needs_asynchronous_node = [](const std::string& key) {
-    constexpr std::array kKeys{"items.", "users.", "sentinel.", "precision", "window_kib", "sample_seconds"};
+  const auto needs_asynchronous_node = [&](const std::string& key) {
+    if (key == "replication.precision") return replication.precision != "int8";
+    constexpr std::array kKeys{"items.", "users.", "sentinel.", "window_kib", "sample_seconds"};
     return std::ranges::any_of(kKeys,
                                [&](const char* name) { return key.starts_with(std::string("replication.") + name); });
   };
@@ -188,7 +189,7 @@ void WorkerStart::join_training() {
     load({}, run_.signals.token());
     settle_as_founders_did(*settled);
     gpu_link_ = settled->founder.gpu_link;
-    load_start();
+    load_start(settled->was_relaxed && level_follows_layout(run_.config, run_.options));
   }
   require_like_founder(settled->facts, job_.rank, settled_facts());
   if (!group_) meet(settled_facts(), false);
@@ -281,14 +282,14 @@ void WorkerStart::settle(Rank founders, const Log& log) {
   is_settled_ = true;
 }
 
-void WorkerStart::load_start() {
+void WorkerStart::load_start(bool is_replicated) {
   const SharedData& data = data_->data;
   const Log& log = run_.console.log;
   refit_ = run_.for_refit(run_.options.epochs);
   if (refit_data_) refit_.take_data(refit_data_->data, run_.engine, Log());
-  memory_ = std::make_unique<MemoryVerdict>(require_rank_memory(run_.config, run_.options,
-                                                                refit_data_ ? refit_data_->data : data, run_.engine,
-                                                                job_, sharing_workers(), gpu_link_));
+  const Config config = is_replicated ? with_replicated_layout(run_.config) : run_.config;
+  memory_ = std::make_unique<MemoryVerdict>(require_rank_memory(
+      config, run_.options, refit_data_ ? refit_data_->data : data, run_.engine, job_, sharing_workers(), gpu_link_));
   if (is_first_)
     require_disk(predict_model_size(data.train, run_.options, run_.config), disk_of_model(run_.config.output.model),
                  log);

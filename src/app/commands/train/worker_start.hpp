@@ -38,7 +38,8 @@ class WorkerStart {
   void settle_as_leader();
   void settle_as_founders_did(const SettledRun& settled);
   void settle(Rank founders, const Log& log);
-  void load_start();
+  /// With `is_replicated`, the worker needs the memory of that layout, whichever one the job began with.
+  void load_start(bool is_replicated = false);
   void compare_workers(const data::Team& team);
   void make_training();
 

@@ -1,6 +1,7 @@
 // Words to settings (see dial_position.hpp).
 #include "cluster/control/dial/dial_position.hpp"
 
+#include <algorithm>
 #include <charconv>
 #include <cstddef>
 #include <system_error>
@@ -8,6 +9,7 @@
 #include <fmt/format.h>
 
 #include "concerto/comm/run_keys.hpp"
+#include "concerto/node/dial_history.hpp"
 
 #include "cluster/metrics/level_words.hpp"
 
@@ -40,6 +42,25 @@ DialSetting first_setting(const ReplicationConfig& config) {
   return setting;
 }
 
+DialSetting automatic_setting(const Config& config) {
+  const auto is_bound = [](const std::string& key) {
+    return key == "replication.level" || key == "replication.max_lag";
+  };
+  ReplicationConfig run = config.replication;
+  run.level = std::ranges::any_of(config.named, is_bound) ? "bounded" : "eventual";
+  return first_setting(run);
+}
+
+bool is_relaxed(const DialSetting& setting) {
+  return level_of_reads(setting, Side::kItems).level != Level::kStrong;
+}
+
+bool was_relaxed(std::span<const Roster> history) {
+  DialPosition position;
+  return std::ranges::any_of(history,
+                             [&](const Roster& one) { return position.follow(one) && is_relaxed(position.setting); });
+}
+
 std::optional<DialChange> DialPosition::follow(const Roster& roster) {
   if (roster.change != RosterChange::kDialed) return std::nullopt;
   std::optional<DialChange> change = parse_dial_change(roster.order);
@@ -65,13 +86,15 @@ std::optional<LevelRequest> parse_level_request(std::string_view words) {
 }
 
 std::variant<DialWish, std::string> judge_level_request(std::string_view words, const DialPosition& position,
-                                                        bool is_automatic) {
+                                                        bool is_automatic,
+                                                        const std::optional<DialSetting>& automatic) {
   const std::optional<LevelRequest> request = parse_level_request(words);
   if (!request) return "unrecognized request; use the same version of concerto as the job";
   DialSetting setting = position.setting;
   if (!request->level) {
     if (!is_automatic)
       return R"(automatic level selection is not enabled; start the job with replication.control = "auto")";
+    if (position.is_held && automatic) setting.levels = automatic->levels;
     if (position.is_held)
       return DialWish{setting, DialCause::kAuto, "an operator re-enabled automatic level selection"};
     return fmt::format("{}automatic level selection is already enabled; the level is {}", run_keys::kIsSoAlready,

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <variant>
@@ -20,6 +21,12 @@ inline constexpr std::uint32_t kHighestMaxLag = 1'000'000;
 
 /// With which a run of that configuration begins.
 [[nodiscard]] DialSetting first_setting(const ReplicationConfig& config);
+
+/// Returns what control = "auto" means with deadlines, which is eventual unless the user has asked for a bound.
+[[nodiscard]] DialSetting automatic_setting(const Config& config);
+[[nodiscard]] bool is_relaxed(const DialSetting& setting);
+/// Whether any of these membership views has ordered a relaxed level.
+[[nodiscard]] bool was_relaxed(std::span<const Roster> history);
 
 struct DialPosition {
   DialSetting setting;
@@ -41,8 +48,10 @@ struct LevelRequest {
 [[nodiscard]] std::optional<LevelRequest> parse_level_request(std::string_view words);
 
 /// The wish that those words are, without the request's name; or, where nothing is to change, the answer as of
-/// run_keys::answer. `is_automatic`: the run's control is "auto".
+/// run_keys::answer. `is_automatic`: the run's control is "auto". A run without a predictor passes `automatic`, whose
+/// levels a request for "auto" restores.
 [[nodiscard]] std::variant<DialWish, std::string> judge_level_request(std::string_view words,
-                                                                      const DialPosition& position, bool is_automatic);
+                                                                      const DialPosition& position, bool is_automatic,
+                                                                      const std::optional<DialSetting>& automatic = {});
 
 }  // namespace concerto

@@ -25,6 +25,7 @@ class DialOverMesh final : public DialService {
         requests_(std::move(requests)),
         meter_(meter),
         protocol_(self_) {
+    if (setup.node.has_deadlines) automatic_ = automatic_setting(setup.config);
     meter_.restart();
   }
 
@@ -75,7 +76,7 @@ class DialOverMesh final : public DialService {
 
   void serve(ServiceHost& host, const OperatorRequest& request) {
     served_ = request.name;
-    auto verdict = judge_level_request(request.level, position_, is_automatic_);
+    auto verdict = judge_level_request(request.level, position_, is_automatic_, automatic_);
     if (auto* const wish = std::get_if<DialWish>(&verdict)) {
       wish->request = request.name;
       begin_change(host, std::move(*wish));
@@ -115,6 +116,7 @@ class DialOverMesh final : public DialService {
   Rank self_;
   std::uint32_t epochs_before_;
   bool is_automatic_;
+  std::optional<DialSetting> automatic_;
   bool is_first_ = false;
   DialPosition position_;
   LevelRequests requests_;
@@ -130,10 +132,10 @@ std::unique_ptr<DialService> make_dial_service(const ServiceSetup& setup, const 
   return std::make_unique<DialOverMesh>(setup, start, std::move(requests), meter);
 }
 
-DialFacts gather_dial_facts(RankSteps& steps, const ReplicationConfig& config, const DialSetting& first,
-                            std::span<const Roster> history, const DialMeter& meter) {
-  DialFacts facts{config.control, config.placement};
-  DialPosition position{first};
+DialFacts gather_dial_facts(RankSteps& steps, const DialOrigin& origin, std::span<const Roster> history,
+                            const DialMeter& meter) {
+  DialFacts facts{origin.control, origin.placement};
+  DialPosition position{origin.setting};
   std::vector<DialMeasure> mine;
   for (const Roster& roster : history) {
     const DialSetting from = position.setting;

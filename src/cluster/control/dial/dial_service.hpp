@@ -13,6 +13,7 @@
 #include "cluster/async/driver/run_service.hpp"
 #include "cluster/control/dial/dial_meter.hpp"
 #include "cluster/control/dial/dial_position.hpp"
+#include "cluster/rendezvous/run_origin.hpp"
 
 namespace concerto {
 
@@ -38,7 +39,7 @@ class DialService : public RunService {
 
 /// Of a whole run, rollbacks included; by all its members. One exchange, and none where nothing has changed. Error{kIo}
 /// as of RankSteps.
-[[nodiscard]] DialFacts gather_dial_facts(RankSteps& steps, const ReplicationConfig& config, const DialSetting& first,
-                                          std::span<const Roster> history, const DialMeter& meter);
+[[nodiscard]] DialFacts gather_dial_facts(RankSteps& steps, const DialOrigin& origin, std::span<const Roster> history,
+                                          const DialMeter& meter);
 
 }  // namespace concerto
