@@ -28,7 +28,10 @@ namespace fs = std::filesystem;
 void require_readable(const fs::path& path, const std::string& what) {
   if (storage::set_aside_for(path)) return;
   if (!storage::is_present(path)) {
-    throw Error(ErrorCode::kBadInput, fmt::format("{} does not exist", path.string()), what);
+    std::string message = fmt::format("{} does not exist", path.string());
+    if (what.starts_with("data.") && path.is_relative() && !storage::is_remote(path))
+      message += fmt::format(" in the working directory; put the data there, or set {} to its path", what);
+    throw Error(ErrorCode::kBadInput, message, what);
   }
   if (!storage::is_remote(path) && access(path.c_str(), R_OK) != 0) {
     throw Error(ErrorCode::kBadInput, fmt::format("{} is not readable", path.string()), what);
