@@ -365,12 +365,14 @@ void add_bench(CLI::App& program, BenchArguments& arguments) {
   command.footer(
       "Runs are started with concerto-launch, one at a time. The result of a run is the time it needs to\n"
       "reach the final quality of the baseline, divided by the baseline's own time in the same repeat.\n"
+      "Quality is the test error for ratings, and the training loss for implicit feedback. Runs with the\n"
+      "softmax loss are timed to their end, and must be within 1 % of the baseline on the test set.\n"
       "DIR/results.json and DIR/index.html are updated after each run, and DIR/runs keeps the logs and\n"
       "reports. If the machine is too busy for the emulated pace, the run is marked void, ignored, and\n"
       "repeated once at the end of its case.\n\n"
       "Examples:\n"
-      "  concerto bench configs/consistency-sweep.toml\n"
-      "  concerto bench configs/consistency-sweep.toml --case one-slow --repeats 1 --out try\n\n"
+      "  concerto bench configs/levels.toml\n"
+      "  concerto bench configs/levels.toml --case one-slow --repeats 1 --out try\n\n"
       "Ctrl-C ends the current run and keeps the finished ones; a second Ctrl-C exits at once.\n"
       "The exit status is 1 if a run failed.");
 }

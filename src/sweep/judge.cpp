@@ -24,16 +24,6 @@ ComputeConfig host_compute(const Config& config) {
   return compute;
 }
 
-LoadedData load(const Config& config, Engine& engine, const Log& log, const std::stop_token& stop) {
-  const ReadingRules rules = reading_rules(config.model.objective, config.model.values, config.model.alpha.has_value());
-  LoadedData data = load_data(config.data, rules, {config.compute.memory_limit_bytes}, engine.pool(), log, stop);
-  if (!data.test) {
-    throw Error(ErrorCode::kBadInput,
-                "a benchmark needs data.test or data.split, because its runs are evaluated on a test set", "data.test");
-  }
-  return data;
-}
-
 }  // namespace
 
 Metric metric_of(const Config& config) {
@@ -42,18 +32,26 @@ Metric metric_of(const Config& config) {
 
 class Judge::Impl {
  public:
-  Impl(const Config& config, const Log& log, const std::stop_token& stop)
+  Impl(const Config& config, bool by_loss, const Log& log, const std::stop_token& stop)
       : metrics_{metric_of(config)},
+        by_loss_(by_loss),
         clips_(config.evaluate.clip == "range"),
         engine_(host_compute(config), log),
-        data_(load(config, engine_, log, stop)) {
+        data_(load_data(config.data, reading_rules(config.model), {config.compute.memory_limit_bytes}, engine_.pool(),
+                        log, stop)) {
+    if (by_loss) return;
+    if (!data_.test) {
+      throw Error(ErrorCode::kBadInput,
+                  "a benchmark needs data.test or data.split, because its runs are evaluated on a test set",
+                  "data.test");
+    }
     require_measurable(data_.test->facts(), metrics_, "the test set");
   }
 
   [[nodiscard]] Curve curve(const std::filesystem::path& folder, const std::filesystem::path& model_path,
                             std::optional<double> target) {
     const Model model = load_model(model_path);
-    const bool smaller_is_better = !metrics_.front().higher_is_better();
+    const bool smaller_is_better = by_loss_ || !metrics_.front().higher_is_better();
     VersionHistory history(folder);
     const std::vector<double> times = history.times();
     if (history.users().rows() != data_.train.users().size() || history.items().rows() != data_.train.items().size()) {
@@ -68,6 +66,17 @@ class Judge::Impl {
   }
 
  private:
+  [[nodiscard]] double loss(const Buffer& users, const Buffer& items, const Objective& objective) {
+    Backend& backend = engine_.backend();
+    const auto by_user = backend.load_ratings(data_.train.by_user());
+    const auto by_item = backend.load_ratings(data_.train.by_item());
+    const RowRange all_users{0, data_.train.users().size()};
+    return backend.entry_loss(*by_user, all_users, users, items, objective) +
+           objective.base_weight() * backend.inner_product(*backend.gram(users), *backend.gram(items)) +
+           backend.penalty(*by_user, all_users, users, objective) +
+           backend.penalty(*by_item, {0, data_.train.items().size()}, items, objective);
+  }
+
   [[nodiscard]] Curve measure(VersionHistory history, const std::vector<double>& moments, const Model& model) {
     Backend& backend = engine_.backend();
     const auto users = backend.create_table(history.users().shape());
@@ -89,20 +98,23 @@ class Judge::Impl {
       backend.write_rows(*items, {0, history.items().rows()}, history.items());
       scorer.host_users = &history.users();
       scorer.host_items = &history.items();
-      const MetricValues values = evaluate(scorer, *data_.test, data_.train.by_user(), metrics_);
-      curve.push_back({moment, values.at(metrics_.front().name)});
+      const double value =
+          by_loss_ ? loss(*users, *items, model.objective)
+                   : evaluate(scorer, *data_.test, data_.train.by_user(), metrics_).at(metrics_.front().name);
+      curve.push_back({moment, value});
     }
     return curve;
   }
 
   std::vector<Metric> metrics_;
+  bool by_loss_;
   bool clips_;
   Engine engine_;
   LoadedData data_;
 };
 
-Judge::Judge(const Config& config, const Log& log, const std::stop_token& stop)
-    : impl_(std::make_unique<Impl>(config, log, stop)) {}
+Judge::Judge(const Config& config, bool by_loss, const Log& log, const std::stop_token& stop)
+    : impl_(std::make_unique<Impl>(config, by_loss, log, stop)) {}
 Judge::~Judge() = default;
 
 Curve Judge::curve(const std::filesystem::path& folder, const std::filesystem::path& model,

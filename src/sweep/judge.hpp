@@ -21,8 +21,10 @@ namespace concerto::bench {
 /// Judges runs on the same data. Holds the data and a model in memory.
 class Judge {
  public:
-  /// Reads the data as the runs of `config` do. Errors as of load_data; Error{kBadInput} where there is no test part.
-  Judge(const Config& config, const Log& log, const std::stop_token& stop);
+  /// Reads the data as the runs of `config` do, and throws the errors of load_data. With `by_loss`, curves show the
+  /// squared training loss of implicit feedback. Otherwise they show metric_of(config), and a missing test set is
+  /// Error{kBadInput}.
+  Judge(const Config& config, bool by_loss, const Log& log, const std::stop_token& stop);
   ~Judge();
   Judge(const Judge&) = delete;
   Judge& operator=(const Judge&) = delete;

@@ -27,13 +27,20 @@ const LevelRecord* baseline_of(const CaseRecord& of) {
   return found == of.levels.end() ? nullptr : &*found;
 }
 
-void hold_against(RunRecord& run, const RunRecord* baseline, bool smaller_is_better, double within) {
+std::optional<double> time_of(const RunRecord& run, const CaseRecord& of, double target) {
+  const bool ends_at_target = reaches(run.facts.final_metric, target, of.smaller_is_better);
+  if (!ends_at_target && (of.is_timed_to_end || of.metric == kTrainingLoss)) return std::nullopt;
+  if (of.is_timed_to_end && !run.curve.empty()) return run.curve.back().seconds;
+  return time_to_target(run.curve, target, of.smaller_is_better);
+}
+
+void hold_against(RunRecord& run, const RunRecord* baseline, const CaseRecord& of, double within) {
   run.time_to_target.reset();
   run.ratio.reset();
   if (baseline == nullptr || run.ended != Ended::kDone) return;
-  const double target = target_of(baseline->facts.final_metric, within, smaller_is_better);
-  run.time_to_target = time_to_target(run.curve, target, smaller_is_better);
-  const std::optional<double> of_baseline = time_to_target(baseline->curve, target, smaller_is_better);
+  const double target = target_of(baseline->facts.final_metric, within, of.smaller_is_better);
+  run.time_to_target = time_of(run, of, target);
+  const std::optional<double> of_baseline = time_of(*baseline, of, target);
   if (run.time_to_target && of_baseline && *of_baseline > 0.0) run.ratio = *run.time_to_target / *of_baseline;
 }
 
@@ -150,6 +157,11 @@ bool is_fixed(const LevelRecord& level) {
          config.users.hot.rows == 0.0;
 }
 
+double tolerance_of(const CaseRecord& of, double target_within) {
+  constexpr double kRankingNoise = 0.01;  // Ranking metrics of equally good models differ by about this fraction.
+  return of.is_timed_to_end ? std::max(target_within, kRankingNoise) : target_within;
+}
+
 double target_of(double baseline, double within, bool smaller_is_better) {
   return baseline * (smaller_is_better ? 1.0 + within : 1.0 - within);
 }
@@ -220,7 +232,7 @@ void conclude(CaseRecord& of, double target_within) {
   for (LevelRecord& level : of.levels) {
     for (RunRecord& run : level.runs) {
       const RunRecord* beside = baseline == nullptr ? nullptr : run_of(*baseline, run.repeat);
-      hold_against(run, beside, of.smaller_is_better, target_within);
+      hold_against(run, beside, of, tolerance_of(of, target_within));
     }
   }
   for (LevelRecord& level : of.levels) summarize(of, level, baseline);

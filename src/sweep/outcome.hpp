@@ -118,7 +118,11 @@ struct CaseRecord {
   std::vector<LevelRecord> levels;
   std::optional<double> compute_to_bytes;  ///< of the baseline: seconds of computing to those that its bytes take
   std::vector<EmulationConfig::Phase> straggler_phases{};
+  bool is_timed_to_end = false;  ///< The loss follows a schedule, so only finished runs are comparable.
 };
+
+/// The value of CaseRecord::metric in a case that is judged by its training loss.
+inline constexpr const char* kTrainingLoss = "loss";
 
 /// Ranks whose steps ended later than this share of their length have not kept their pace.
 inline constexpr double kMostPacingError = 0.05;
@@ -128,6 +132,9 @@ inline constexpr std::size_t kFinePoints = 40;
 
 /// A plain level from start to end: no control, no leases, no hot rows.
 [[nodiscard]] bool is_fixed(const LevelRecord& level);
+
+/// The fraction by which the runs of a case may miss the baseline's final metric.
+[[nodiscard]] double tolerance_of(const CaseRecord& of, double target_within);
 
 /// The worst metric that counts as the baseline's.
 [[nodiscard]] double target_of(double baseline, double within, bool smaller_is_better);

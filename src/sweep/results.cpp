@@ -134,7 +134,7 @@ Json limits_json(const std::vector<SweepLimit>& limits) {
   return json;
 }
 
-Json case_json(const CaseRecord& record) {
+Json case_json(const CaseRecord& record, double target_within) {
   Json json;
   json["name"] = record.of.name;
   json["title"] = record.of.title;
@@ -143,6 +143,7 @@ Json case_json(const CaseRecord& record) {
   json["data"] = record.data;
   json["metric"] = record.metric;
   json["smaller_is_better"] = record.smaller_is_better;
+  if (record.is_timed_to_end) json["timed_to_end_within"] = tolerance_of(record, target_within);
   json["solver"] = record.solver;
   json["epochs"] = record.epochs;
   json["baseline"] = record.of.baseline;
@@ -243,17 +244,18 @@ std::string to_json(const Results& results) {
   json["repeats"] = results.repeats;
   json["target_within"] = results.target_within;
   json["cases"] = Json::array();
-  for (const CaseRecord& record : results.cases) json["cases"].push_back(case_json(record));
+  for (const CaseRecord& record : results.cases) json["cases"].push_back(case_json(record, results.target_within));
   return json.dump(2, ' ', false, Json::error_handler_t::replace) + "\n";
 }
 
 RunFacts facts_of(const std::string& report, const std::string& metric) {
   const Json json = Json::parse(report, nullptr, false);
-  const Json metrics = json.is_object() ? at(json, "/final/metrics") : Json(nullptr);
+  const Json metrics =
+      json.is_object() ? at(json, metric == kTrainingLoss ? "/final" : "/final/metrics") : Json(nullptr);
   if (!metrics.is_object()) throw Error(ErrorCode::kCorrupt, "the file is not a training report", "report.json");
   const auto found = metrics.find(metric);
   if (found == metrics.end() || !found->is_number()) {
-    throw Error(ErrorCode::kCorrupt, "the report does not contain " + metric + " for the test set", "report.json");
+    throw Error(ErrorCode::kCorrupt, "the report does not contain the final " + metric, "report.json");
   }
   RunFacts facts;
   facts.final_metric = found->get<double>();

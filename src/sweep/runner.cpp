@@ -6,7 +6,6 @@
 #include <cmath>
 #include <ctime>
 #include <optional>
-#include <set>
 #include <system_error>
 #include <utility>
 
@@ -19,7 +18,10 @@
 #include "concerto/data/dataset.hpp"
 
 #include "base/storage/storage.hpp"
+#include "model/losses.hpp"
 #include "setup/machine.hpp"
+#include "setup/memory.hpp"
+#include "setup/model/fitted_settings.hpp"
 #include "setup/paths.hpp"
 #include "sweep/child.hpp"
 #include "sweep/judge.hpp"
@@ -70,15 +72,22 @@ bool is_encrypted(const std::vector<Config>& levels) {
   return has_messages ? messages : collectives;
 }
 
-/// What tells data apart, and how they are measured.
+/// The settings that determine the data, the objective and the metrics. The default weights depend on the solver.
 std::string judged_by(const Config& config) {
   Config part;
   part.data = config.data;
-  part.model.objective = config.model.objective;
-  part.model.values = config.model.values;
-  part.model.alpha = config.model.alpha;
+  part.model = config.model;
+  part.solver.kind = config.solver.kind;
+  part.solver.inner = std::ranges::count(config.unnamed, "solver.inner") > 0 ? "pcg" : config.solver.inner;
   part.evaluate = config.evaluate;
   return config_to_json(part);
+}
+
+/// Whether all levels minimize the same squared loss of implicit feedback, and the logged factors determine its value.
+bool have_comparable_losses(const std::vector<Config>& levels) {
+  return std::ranges::all_of(levels, [&](const Config& one) {
+    return has_plain_implicit_loss(one) && judged_by(one) == judged_by(levels.front());
+  });
 }
 
 /// Ranks log their initial blocks right before their first step, and a curve's time counts from the last to do so.
@@ -124,6 +133,7 @@ class Runner::Impl {
   }
 
   void run(const std::stop_token& stop) {
+    if (sweep_.generate) generate(*sweep_.generate, stop);
     create(out_ / "runs");
     results_.begun = utc_now();
     results_.commit = commit(stop);
@@ -174,6 +184,16 @@ class Runner::Impl {
     if (error) throw Error(ErrorCode::kIo, "cannot create the directory: " + error.message(), folder.string());
   }
 
+  void generate(SynthOptions options, const std::stop_token& stop) const {
+    options.is_implicit = configs_.front().front().model.objective == "implicit";
+    require_memory(synth_bytes(options), {}, "generating the data", "lower users, items or rank in [generate]");
+    create(out_);
+    ThreadPool pool(0);
+    synthesize(options, out_ / "generated", pool, [&](std::uint64_t, std::uint64_t) {
+      if (stop.stop_requested()) throw Error(ErrorCode::kCancelled, "stopped while generating data", "concerto bench");
+    });
+  }
+
   /// What is large of a run, once it has been judged.
   static void drop_factors(const fs::path& folder) {
     std::error_code ignored;
@@ -184,12 +204,13 @@ class Runner::Impl {
   /// All but what each run has of its own.
   [[nodiscard]] std::vector<std::string> common_settings(const SweepCase& of, const SweepLevel& level) const {
     std::vector<std::string> all;
+    if (const std::string data = out_ / "generated"; sweep_.generate)
+      all = {"data.train=" + data + "/train.txt", "data.test=" + data + "/test.txt"};
     if (asks_for_pace(of)) all.push_back(fmt::format("emulation.pace={}", kTrialPace));
     append(all, sweep_.settings);
     append(all, of.settings);
     append(all, level.settings);
     append(all, options_.overrides);
-    if (plain_levels_.contains({of.name, level.name})) all.emplace_back("solver.inner=cg");
     all.emplace_back("evaluate.every=0");  // measured afterwards, of all levels alike
     return all;
   }
@@ -209,18 +230,12 @@ class Runner::Impl {
     settings.push_back("output.factor_log=" + (out_ / "versions").string());
     try {
       Config config = load_config(sweep_.train, settings);
-      require_data(config.data.train, "data.train");
-      if (!config.data.test.empty()) require_data(config.data.test, "data.test");
+      if (!sweep_.generate) require_data(config.data.train, "data.train");
+      if (!sweep_.generate && !config.data.test.empty()) require_data(config.data.test, "data.test");
       if (!config.output.snapshots.empty()) {
         throw Error(ErrorCode::kBadInput,
                     "all runs of the benchmark would share this checkpoint directory; remove the key",
                     "output.checkpoints");
-      }
-      // Prepared data may bring their test part along; the judge finds out.
-      if (config.data.test.empty() && !config.data.splits_test() && !Dataset::is_prepared(config.data.train)) {
-        throw Error(ErrorCode::kBadInput,
-                    "a benchmark needs data.test or data.split, because its runs are evaluated on a test set",
-                    "data.test");
       }
       if (config.cluster.store != "embedded") {
         throw Error(ErrorCode::kUnsupported, "a benchmark supports only the launcher's embedded store; remove the key",
@@ -241,17 +256,6 @@ class Runner::Impl {
     }
   }
 
-  /// Only synchronous levels have the preconditioned iteration as their default, which would distort a comparison.
-  void keep_one_iteration(const SweepCase& of, const std::vector<Config>& configs) {
-    if (std::ranges::none_of(configs, &ReplicationConfig::is_asynchronous, &Config::replication)) return;
-    for (std::size_t k = 0; k < configs.size(); ++k) {
-      const Config& config = configs[k];
-      if (config.model.objective == "implicit" && config.model.loss == "squared" &&
-          std::ranges::count(config.unnamed, "solver.inner") > 0)
-        plain_levels_.emplace(of.name, of.levels[k].name);
-    }
-  }
-
   void add_case(const SweepCase& of) {
     check_overrides(of);
     std::vector<Config> configs;
@@ -259,8 +263,6 @@ class Runner::Impl {
     record.of = of;
     for (const SweepLevel& level : of.levels) {
       const Config& config = configs.emplace_back(read_config(of, level));
-      if (config.data.test.empty() && !config.data.splits_test())
-        judge_for(config, {});  // refuses data without a test part
       LevelRecord& one = record.levels.emplace_back();
       one.level = level;
       one.replication = config.replication;
@@ -268,8 +270,13 @@ class Runner::Impl {
       if (config.replication.level == "bounded") one.max_lag = config.replication.max_lag;
       if (level.name == of.baseline) describe(config, record);
     }
-    keep_one_iteration(of, configs);
-    for (std::size_t k = 0; k < configs.size(); ++k) {
+    if (have_comparable_losses(configs)) {
+      record.metric = kTrainingLoss;
+      record.smaller_is_better = true;
+    }
+    for (std::size_t k = 0; k < configs.size() && record.metric != kTrainingLoss; ++k) {
+      // Prepared data may include a test set. The judge rejects data that does not.
+      if (configs[k].data.test.empty() && !configs[k].data.splits_test()) judge_for(configs[k], record, {});
       if (metric_of(configs[k]).name == record.metric) continue;
       throw Error(ErrorCode::kBadInput, "the first metric in evaluate.metrics must be the same as the baseline's",
                   fmt::format("{}: case {}, level {}", options_.sweep_file, of.name, of.levels[k].name));
@@ -284,6 +291,7 @@ class Runner::Impl {
     record.data = data_name(baseline);
     record.metric = metric.name;
     record.smaller_is_better = !metric.higher_is_better();
+    record.is_timed_to_end = loss_named(baseline.model.loss).is_annealed;
     record.solver = solver_named(baseline.model.loss, baseline.solver.kind).name;
     record.epochs = baseline.solver.epochs;
     record.pace = baseline.emulation.pace;
@@ -360,6 +368,8 @@ class Runner::Impl {
     std::optional<RunRecord> run = finished_run(at, planned, folder, stop);
     drop_factors(folder);
     if (!run) return false;
+    // The default number of epochs depends on the data and on convergence.
+    if (level.level.name == record.of.baseline && run->facts.epochs > 0) record.epochs = run->facts.epochs;
     level.runs.push_back(std::move(*run));
     conclude(record, sweep_.target_within);
     write_results();
@@ -425,14 +435,14 @@ class Runner::Impl {
       run.ended = Ended::kVoid;
       return;
     }
-    run.curve = judge_for(configs_[at][planned.level], stop)
+    run.curve = judge_for(configs_[at][planned.level], record, stop)
                     .curve(folder / "versions", folder / "model", target_for(record, planned, run));
   }
 
-  const Judge& judge_for(const Config& config, const std::stop_token& stop) {
-    if (std::string key = judged_by(config); judge_ == nullptr || key != judge_key_) {
+  const Judge& judge_for(const Config& config, const CaseRecord& record, const std::stop_token& stop) {
+    if (std::string key = record.metric + judged_by(config); judge_ == nullptr || key != judge_key_) {
       judge_.reset();  // its memory first
-      judge_ = std::make_unique<Judge>(config, log_, stop);
+      judge_ = std::make_unique<Judge>(config, record.metric == kTrainingLoss, log_, stop);
       judge_key_ = std::move(key);
     }
     return *judge_;
@@ -450,7 +460,7 @@ class Runner::Impl {
       if (const RunRecord* same = run_of(level, planned.repeat)) final_metric = same->facts.final_metric;
     }
     if (record.levels[planned.level].level.name == record.of.baseline) final_metric = run.facts.final_metric;
-    if (!final_metric) return std::nullopt;
+    if (!final_metric || record.is_timed_to_end) return std::nullopt;
     return target_of(*final_metric, sweep_.target_within, record.smaller_is_better);
   }
 
@@ -460,8 +470,8 @@ class Runner::Impl {
         fmt::format("{} / {}, repeat {} of {}: ", record.of.name, level.level.name, run.repeat + 1, sweep_.repeats);
     if (run.ended == Ended::kFailed) return log_.warn(what + "failed: " + run.why);
     if (run.ended == Ended::kVoid) return log_.warn(what + "void: " + run.why);
-    std::string line =
-        fmt::format("{}{:.2f} s, {} {:.5g}", what, run.facts.seconds, record.metric, run.facts.final_metric);
+    std::string line = fmt::format("{}{:.2f} s, {} {:.{}g}", what, run.facts.seconds, record.metric,
+                                   run.facts.final_metric, record.metric == kTrainingLoss ? 7 : 5);
     if (run.time_to_target) line += fmt::format(", reached the target after {:.2f} s", *run.time_to_target);
     if (run.ratio && level.level.name != record.of.baseline) {
       line += fmt::format(", {:.3f} of {}'s time", *run.ratio, record.of.baseline);
@@ -476,8 +486,7 @@ class Runner::Impl {
   fs::path program_;
   fs::path launcher_;
   Results results_;
-  std::set<std::pair<std::string, std::string>> plain_levels_;  // by the names of the case and the level
-  std::vector<std::vector<Config>> configs_;                    ///< by case and level
+  std::vector<std::vector<Config>> configs_;  ///< by case and level
   std::unique_ptr<Judge> judge_;
   std::string judge_key_;
 };

@@ -9,6 +9,8 @@
 #include <string_view>
 #include <vector>
 
+#include "concerto/data/synth.hpp"
+
 namespace concerto {
 
 /// For SweepLimit::against: in each repeat the fastest level that has no control, no leases and no hot rows.
@@ -71,6 +73,7 @@ struct Sweep {
   std::string train;                  ///< the configuration of each run; relative to the working directory
   std::vector<std::string> settings;  ///< of every run
   std::vector<SweepCase> cases;
+  std::optional<SynthOptions> generate{};  ///< If this is set, the benchmark generates its training and test sets.
 };
 
 /// Whether a setting is of a key that the runner decides itself: output.model, output.report, output.versions,
@@ -80,7 +83,8 @@ struct Sweep {
 /// Reads a sweep file. Every problem is Error{kBadInput} naming file and line and, for an unknown key, case or level,
 /// the nearest known one. Names of cases, and of the levels of a case, are distinct and can be those of folders;
 /// baselines and limits name levels of their case; settings name keys of the configuration that the runner does not
-/// decide, but what they say is judged where the configuration is read.
+/// decide, but what they say is judged where the configuration is read. If `train` exists relative to the folder of
+/// `file`, the result refers to that file.
 [[nodiscard]] Sweep load_sweep(const std::filesystem::path& file);
 
 /// The same from text; `name` stands for the file in messages.

@@ -15,6 +15,7 @@
 #include "app/process/signals.hpp"
 #include "base/storage/passwords.hpp"
 #include "cluster/rendezvous/job_store.hpp"
+#include "config/toml/document.hpp"
 #include "sweep/runner.hpp"
 
 namespace concerto {
@@ -102,14 +103,15 @@ void print_case(std::ostream& out, const CaseRecord& record) {
   out << fmt::format("\n{}: {}\n", record.of.name, record.of.title);
   const std::string of_baseline = "ratio to " + record.of.baseline;
   const std::size_t width = of_baseline.size();
-  out << fmt::format("  {:<16} {:>5} {:>18} {:>{}} {:>17} {:>10}  {}\n", "level", "runs", "time to target (s)",
-                     of_baseline, width, "ratio, min to max", record.metric, "limit");
+  out << fmt::format("  {:<16} {:>5} {:>18} {:>{}} {:>17} {:>10}  {}\n", "level", "runs",
+                     record.is_timed_to_end ? "time to end (s)" : "time to target (s)", of_baseline, width,
+                     "ratio, min to max", record.metric, "limit");
   for (const LevelRecord& level : record.levels) {
     const LevelSummary& summary = level.summary;
-    std::string line =
-        fmt::format("  {:<16} {:>5} {:>18} {:>{}} {:>17} {:>10}  {}", level.level.name, summary.done,
-                    spread_text(summary.time_to_target, 2), spread_text(summary.ratio, 3), width,
-                    range_text(summary.ratio), spread_text(summary.final_metric, 5), limit_text(record, level));
+    std::string line = fmt::format(
+        "  {:<16} {:>5} {:>18} {:>{}} {:>17} {:>10}  {}", level.level.name, summary.done,
+        spread_text(summary.time_to_target, 2), spread_text(summary.ratio, 3), width, range_text(summary.ratio),
+        spread_text(summary.final_metric, record.metric == bench::kTrainingLoss ? 1 : 5), limit_text(record, level));
     line.erase(line.find_last_not_of(' ') + 1);
     out << line << '\n';
     if (summary.voids > 0) out << fmt::format("  {:<16} void runs: {}\n", "", summary.voids);
@@ -138,6 +140,7 @@ int run_bench(const BenchArguments& arguments, Console& console) {
   choose_cases(sweep, arguments.cases);
   choose_levels(sweep, arguments.levels);
   if (arguments.repeats) sweep.repeats = *arguments.repeats;
+  if (std::ranges::count(arguments.overrides, "data.train", config::override_name) > 0) sweep.generate.reset();
   const std::string out = arguments.out.empty() ? sweep.name + ".bench" : arguments.out;
   bench::Runner runner(std::move(sweep), {arguments.sweep, out, arguments.overrides, command_of(arguments)},
                        console.log);

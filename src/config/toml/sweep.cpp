@@ -88,7 +88,7 @@ class Reader {
     }
   }
 
-  void count(std::string_view name, std::uint32_t lowest, std::uint32_t highest, std::uint32_t& value) const {
+  void count(std::string_view name, std::uint32_t lowest, std::uint32_t highest, auto& value) const {
     const Member* member = find(name);
     if (member == nullptr) return;
     const std::int64_t* number = std::get_if<std::int64_t>(&member->value);
@@ -311,6 +311,19 @@ SweepCase read_case(const TableNode& table, const Sweep& sweep, const std::vecto
   return one;
 }
 
+SynthOptions read_generate(const TableNode& table) {
+  static constexpr std::array<std::string_view, 5> kKnown{"users", "items", "entries", "rank", "seed"};
+  constexpr std::uint32_t kMost = std::numeric_limits<std::uint32_t>::max();
+  const Reader reader(table, "[generate]", kKnown);
+  SynthOptions options;
+  reader.count("users", 1, kMost, options.users);
+  reader.count("items", 1, kMost, options.items);
+  reader.count("entries", 1, kMost, options.entries);
+  reader.count("rank", 1, kMost, options.rank);
+  reader.count("seed", 0, kMost, options.seed);
+  return options;
+}
+
 }  // namespace
 
 bool is_decided_by_runner(const std::string& setting, bool has_network) {
@@ -320,8 +333,8 @@ bool is_decided_by_runner(const std::string& setting, bool has_network) {
 }
 
 Sweep parse_sweep(std::string_view text, std::string_view name) {
-  static constexpr std::array<std::string_view, 8> kKnown{"name",  "about",    "repeats", "target_within",
-                                                          "train", "settings", "level",   "case"};
+  static constexpr std::array<std::string_view, 9> kKnown{"name",     "about", "repeats", "target_within", "train",
+                                                          "settings", "level", "case",    "generate"};
   const TableNode document = config::read_tables(text, name);
   const Reader reader(document, "", kKnown);
   Sweep sweep;
@@ -338,6 +351,7 @@ Sweep parse_sweep(std::string_view text, std::string_view name) {
   require("train", "the configuration file of each run");
   reader.text("train", sweep.train);
   reader.settings(sweep.settings);
+  if (const TableNode* table = reader.table("generate")) sweep.generate = read_generate(*table);
   const std::vector<SweepLevel> levels = read_levels(reader, "[[level]]");
   require("case", "at least one [[case]]");
   std::set<std::string> names;
@@ -352,7 +366,10 @@ Sweep parse_sweep(std::string_view text, std::string_view name) {
 }
 
 Sweep load_sweep(const std::filesystem::path& file) {
-  return parse_sweep(config::read_document_file(file, "benchmark"), file.string());
+  Sweep sweep = parse_sweep(config::read_document_file(file, "benchmark"), file.string());
+  const std::filesystem::path beside = file.parent_path() / sweep.train;
+  if (std::error_code ignored; std::filesystem::is_regular_file(beside, ignored)) sweep.train = beside.string();
+  return sweep;
 }
 
 }  // namespace concerto

@@ -165,4 +165,9 @@ Config fit_settings(Config config, const Dataset& train, std::span<const float> 
   return fit_to_data(with_warm_shape(std::move(config)), shape_of(train, model, values));
 }
 
+bool has_plain_implicit_loss(const Config& config) {
+  return config.model.objective == "implicit" && config.model.loss == "squared" && !config.model.automatic &&
+         !config.solver.refit && config.data.user_features.empty() && config.data.item_features.empty();
+}
+
 }  // namespace concerto

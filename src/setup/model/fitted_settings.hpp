@@ -46,4 +46,8 @@ namespace concerto {
 /// The same for fold-in and explanations. SGD models from before version 0.4 keep their unconstrained results.
 [[nodiscard]] TrainOptions fold_in_options_of(const Model& model);
 
+/// Whether a run minimizes one squared loss of implicit feedback, whose value follows from its factors and
+/// interactions.
+[[nodiscard]] bool has_plain_implicit_loss(const Config& config);
+
 }  // namespace concerto

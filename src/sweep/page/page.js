@@ -25,6 +25,7 @@ function head(results) {
   const machine = object(results.machine);
   const repeats = number(results.repeats);
   const within = number(results.target_within);
+  const exception = results.cases.some(isTimedToEnd) ? ", unless a case states another tolerance" : "";
   const commit = text(results.commit);
   document.title = `${text(results.name) || "Concerto bench"}: consistency levels compared`;
   return element(
@@ -47,7 +48,7 @@ function head(results) {
         ["Repeats", repeats === null ? "" : `${repeats} per level, interleaved with the other levels of the case`],
         [
           "Target",
-          within === null ? "" : `the baseline's final quality in the same repeat, within ${percentText(within)}`
+          within === null ? "" : `the baseline's final quality in the same repeat, within ${percentText(within)}${exception}`
         ],
       ]),
       unfinished(results));
@@ -232,10 +233,10 @@ function caseCharts(one, looks, within, toDraw) {
   const wanted = [
     {
       title: "Quality over time",
-      about: `${name} of the model during training, evaluated after the run. Thin lines show all runs, and thick ` +
+      about: `The ${name} of the model during training, evaluated after the run. Thin lines show all runs, and thick ` +
           "lines the run with the median ratio. The dashed line is the target, with a marker where each level " +
           "reaches it. The vertical axis is zoomed in on the end of training.",
-      make: () => qualityChart(one, looks, within),
+      make: () => qualityChart(one, looks, toleranceOf(one, within)),
       isWide: true,
       why: "no run has a curve yet",
     },
@@ -328,6 +329,8 @@ function caseSection(one, index, looks, within, toDraw) {
   const pace = number(one.pace);
   const ratio = number(one.compute_to_bytes);
   const network = object(one.network).phases ? phasesText(networkPhases(one)) : networkText(one.network);
+  const measure = `time until ${isTimedToEnd(one) ? "the end, if the final" : "the"} ${metricName(one)} is within ` +
+      `${percentText(toleranceOf(one, within))} of the baseline's final value`;
   const slow = one.straggler_phases ? phasesText(stragglerPhases(one)) : stragglersText(one.stragglers, one.ranks);
   return element(
       "section", {class: "case", id: anchor(index)}, element("h2", {}, titleOf(one)),
@@ -341,6 +344,7 @@ function caseSection(one, index, looks, within, toDraw) {
           ].filter((part) => part !== "")
               .join(", ")
         ],
+        ["Measure", measure],
         ["Network", network + (ratio === null ? "" : `; compute-to-communication ratio ${ratioText(ratio)}`)],
         ["Stragglers", slow],
         [

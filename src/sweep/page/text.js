@@ -38,7 +38,7 @@ const threeDigits = (value) => value === null ? NONE :
                                                         Math.abs(value) >= 9.995 ? 1 :
                                                                                    2);
 const ratioText = (value) => fixed(value, 2);
-const metricText = (value) => fixed(value, 4);
+const metricText = (value) => fixed(value, Math.abs(value) >= 1000 ? 0 : 4);
 const percentText = (value) => (value === null ? NONE : `${Number((100 * value).toPrecision(3))} %`);
 /// 0.99997 is not 1: a share that is not all is never shown as all.
 function shareText(value) {
@@ -141,8 +141,10 @@ function hasTarget(one, run) {
   return baseline !== undefined && doneRuns(baseline).some((other) => other.repeat === run.repeat);
 }
 const titleOf = (one) => text(one.title) || one.name;
-const metricName = (one) =>
-    (["rmse", "mae"].includes(one.metric) ? one.metric.toUpperCase() : text(one.metric) || "metric");
+const METRIC_NAMES = new Map([["rmse", "RMSE"], ["mae", "MAE"], ["loss", "training loss"]]);
+const metricName = (one) => METRIC_NAMES.get(one.metric) ?? (text(one.metric) || "metric");
+const isTimedToEnd = (one) => number(one.timed_to_end_within) !== null;
+const toleranceOf = (one, within) => number(one.timed_to_end_within) ?? within;
 
 /// "3 runs, 1 void, 2 failed".
 function countsText({done, void: invalid, failed}) {
@@ -172,7 +174,8 @@ function limitText(found) {
 const isBelowOne = (ratio) => ratio < 0.995;
 
 /// {lead, value, rest}: a level's line of the summary; `value` is the number that it is about.
-function shortLine(one, level, targetWithin) {
+function shortLine(one, level, commonWithin) {
+  const targetWithin = toleranceOf(one, commonWithin);
   const found = figures(one, level);
   const base = text(one.baseline) || "the baseline";
   const within = targetWithin > 0 ? `within ${percentText(targetWithin)} of` : "at";
@@ -186,7 +189,7 @@ function shortLine(one, level, targetWithin) {
       return {lead: `baseline, ${quality || "quality unknown"} (${countsText(found)})`, value: "", rest: ""};
     const spread = rangeText(found.time, threeDigits);
     return {
-      lead: `baseline, ${within} its ${quality || "final quality"} after `,
+      lead: `baseline, ${isTimedToEnd(one) ? "ends with" : within} its ${quality || "final quality"} after `,
       value: `${threeDigits(found.time.median)} s`,
       rest: ` (${[spread, countsText(found)].filter((part) => part !== "").join(", ")})`
     };
@@ -215,7 +218,7 @@ function shortLine(one, level, targetWithin) {
   return {
     lead,
     value: ratioText(found.ratio.median),
-    rest: ` of ${base}'s time to reach the target (${notes})${missed}${differs}`
+    rest: ` of ${base}'s time to ${isTimedToEnd(one) ? "finish" : "reach the target"} (${notes})${missed}${differs}`
   };
 }
 

@@ -76,6 +76,14 @@ level = [{name = "strong"}, {name = "eventual", settings = ["replication.level=e
          {name = "auto", settings = ["replication.control=auto"]}]
 """
 
+GENERATED = """name = "clicks"
+repeats = 1
+train = "run.toml"
+generate = {users = 400, items = 300, entries = 8000, rank = 4}
+level = [{name = "strong"}, {name = "eventual", settings = ["replication.level=eventual"]}]
+case = [{name = "equal", ranks = 2}]
+"""
+
 CASE_KEYS = {"name", "title", "about", "ranks", "data", "metric", "smaller_is_better", "solver", "epochs", "baseline",
              "network", "stragglers", "pace", "encrypted", "limits", "compute_to_bytes", "levels"}
 LEVEL_KEYS = {"name", "level", "max_lag", "settings", "runs", "summary"}
@@ -160,6 +168,51 @@ class BenchSweepTest(ProgramTest):
         self.assertEqual(again.returncode, 2)
         self.assertIn("--out: out already contains results of the benchmark tiny; choose another directory",
                       again.stderr)
+
+    def run_implicit(self, *settings: str, benchmark: str = GENERATED) -> dict:
+        """The run.toml beside the benchmark file takes precedence over the one in the working directory."""
+        (self.scratch / "other").mkdir(exist_ok=True)
+        self.write("other/run.toml", 'model = {objective = "implicit", rank = 8}\ncompute = {threads = 1}\n')
+        self.write("other/clicks.toml", benchmark)
+        self.run_well("bench", "other/clicks.toml", "--out", "out", *(f"--set={one}" for one in settings))
+        return self.results("out")["cases"][0]
+
+    def check_losses(self, case: dict) -> None:
+        self.assertEqual((case["metric"], case["smaller_is_better"]), ("loss", True))
+        self.assertIsNotNone(case["levels"][0]["runs"][0]["time_to_target"])
+        for level in case["levels"]:
+            [run] = level["runs"]
+            self.assertAlmostEqual(run["curve"][-1][1] / run["final_metric"], 1.0, delta=1e-4)
+
+    def test_implicit_feedback_has_the_default_solver_and_is_judged_by_its_loss(self) -> None:
+        self.check_losses(self.run_implicit("data.test="))
+        for level in ("strong", "eventual"):
+            report = json.loads((self.scratch / f"out/runs/equal/{level}-0/report.json").read_text())
+            self.assertEqual(report["config"]["solver"]["inner"], "pcg")
+
+    def test_given_data_replaces_generated_data_and_its_weights_count(self) -> None:
+        self.make_data()
+        self.check_losses(self.run_implicit("data.train=data/train.txt", "model.alpha=2"))
+        self.assertFalse((self.scratch / "out/generated").exists())
+
+    def test_levels_with_different_objectives_are_judged_on_the_test_set(self) -> None:
+        case = self.run_implicit(benchmark=GENERATED.replace("replication.level=eventual", "model.regularization=0.1"))
+        self.assertEqual((case["metric"], case["smaller_is_better"]), ("recall@20", False))
+
+    def test_softmax_is_timed_to_its_end(self) -> None:
+        case = self.run_implicit("model.loss=softmax", "solver.epochs=4")
+        self.assertEqual((case["metric"], case["timed_to_end_within"]), ("recall@20", 0.01))
+        [run] = case["levels"][0]["runs"]
+        self.assertEqual(run["time_to_target"], run["curve"][-1][0])
+
+    def test_the_training_file_may_be_in_the_working_directory_and_missing_data_has_a_remedy(self) -> None:
+        (self.scratch / "other").mkdir()
+        self.write("other/sweep.toml", SWEEP)
+        for command in (("bench", "other/sweep.toml"), ("train", "run.toml")):
+            refused = self.call(*command)
+            self.assertEqual(refused.returncode, 2)
+            self.assertIn("data/train.txt does not exist in the working directory; put the data there, or set "
+                          "data.train to its path", refused.stderr)
 
     def test_over_a_slow_network(self):
         self.make_data()

@@ -110,6 +110,22 @@ TEST(ParseSweep, DefaultsAreThoseOfTheStruct) {
   EXPECT_THAT(sweep.cases.front().limits, IsEmpty());
 }
 
+TEST(ParseSweep, ReadsTheShapeOfGeneratedData) {
+  EXPECT_FALSE(parse_sweep(kRequired + kCase, "sweep.toml").generate);
+  const Sweep sweep = parse_sweep(
+      kRequired + "generate = {users = 30, items = 20, entries = 100, rank = 2, seed = 0}\n" + kCase, "sweep.toml");
+  ASSERT_TRUE(sweep.generate);
+  EXPECT_EQ(sweep.generate->users, 30U);
+  EXPECT_EQ(sweep.generate->items, 20U);
+  EXPECT_EQ(sweep.generate->entries, 100U);
+  EXPECT_EQ(sweep.generate->rank, 2U);
+  EXPECT_EQ(sweep.generate->seed, 0U);
+  EXPECT_EQ(error_of(kRequired + "generate = {user = 3}\n" + kCase),
+            "sweep.toml:3: unknown key user in [generate]; did you mean users?");
+  EXPECT_EQ(error_of(kRequired + "generate = {items = 0}\n" + kCase),
+            "sweep.toml:3: items must be from 1 to 4294967295, not 0");
+}
+
 struct Case {
   std::string name;
   std::string text;

@@ -109,6 +109,31 @@ TEST(VoidRuns, AreThoseThatNothingElseStandsFor) {
   EXPECT_THAT(void_runs(record), ElementsAre(PlannedRun{1, 2}, PlannedRun{0, 0}));
 }
 
+TEST(Conclude, RequiresTheFinalModelToReachTheTargetLoss) {
+  CaseRecord record = record_of(two_levels());
+  record.metric = kTrainingLoss;
+  record.levels[1].runs = {run(0, 10.0, 1.0), run(1, 10.0, 1.0)};
+  record.levels[0].runs = {run(0, 5.0, 1.0005), run(1, 5.0, 1.0005)};
+  record.levels[0].runs[1].facts.final_metric = 1.002;
+  conclude(record, 0.001);
+  EXPECT_THAT(record.levels[0].runs[0].ratio, Optional(0.5));
+  EXPECT_FALSE(record.levels[0].runs[1].time_to_target);
+}
+
+TEST(Conclude, TimesAScheduleToItsEndIfTheQualityIsWithinOnePercent) {
+  CaseRecord record = record_of(two_levels());
+  record.smaller_is_better = false;
+  record.is_timed_to_end = true;
+  record.levels[1].runs = {run(0, 9.0, 0.3), run(1, 9.0, 0.3)};
+  record.levels[0].runs = {run(0, 4.0, 0.298), run(1, 4.0, 0.296)};
+  conclude(record, 0.001);
+  EXPECT_THAT(record.levels[0].runs[0].time_to_target, Optional(5.0));
+  EXPECT_THAT(record.levels[0].runs[0].ratio, Optional(0.5));
+  EXPECT_FALSE(record.levels[0].runs[1].time_to_target);
+  conclude(record, 0.02);
+  EXPECT_THAT(record.levels[0].runs[1].ratio, Optional(0.5));
+}
+
 TEST(Conclude, HoldsEachRunAgainstTheBaselineOfItsRepeat) {
   CaseRecord record = record_of(two_levels());
   record.of.limits = {{"eventual", 0.6, 0.4}};

@@ -111,6 +111,11 @@ TEST(FactsOf, ReadsWhatIsThere) {
   EXPECT_THAT(facts.consistency_index, ElementsAre(Pair(0.5, 0.9), Pair(1.0, 0.8)));
 }
 
+TEST(FactsOf, ReadsTheTrainingLossWithoutATestSet) {
+  EXPECT_EQ(facts_of(R"({"final": {"loss": 12.5}})", kTrainingLoss).final_metric, 12.5);
+  EXPECT_THROW((void)facts_of(R"({"final": {"loss": null}})", kTrainingLoss), Error);
+}
+
 TEST(FactsOf, LeavesOutWhatIsNot) {
   const RunFacts facts = facts_of(R"({"final": {"metrics": {"rmse": 1}}, "replication": {"lag": 3,
     "visibility_ms": {"p50": null, "p99": null, "samples": 0}}})",
