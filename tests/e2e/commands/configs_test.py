@@ -1,17 +1,29 @@
 #!/usr/bin/env python3
-"""Every configuration in configs/ trains, and every sweep runs, as written but for where the data is and how large."""
+"""Every file in configs/ runs from another folder, on a small version of the data that configs/README.md describes."""
 import json
+import re
+import subprocess
 import tomllib
 import unittest
 
-from program import SOURCE, ProgramTest, settings
+from program import PROGRAM, SOURCE, ProgramTest, settings
 
 
 class ConfigsTest(ProgramTest):
+    def follow_the_manual(self) -> None:
+        """Generated ratings stand in for the download."""
+        shape = "--users 800 --items 400 --entries 40000"
+        self.run_well("synth", *shape.split(), "--rank", 4, "--out", "download")
+        (self.scratch / "ml-1m").mkdir()
+        lines = (self.scratch / "download/train.txt").read_text().splitlines()
+        self.write("ml-1m/ratings.dat", "".join("::".join(line.split()) + "::0\n" for line in lines))
+        for block in re.findall(r"```sh\n(mkdir.*?)```", (SOURCE / "configs/README.md").read_text(), re.DOTALL):
+            script = re.sub(r"--users .* --entries \d+( --rank \d+)?", f"{shape} --rank 4", block)
+            subprocess.run(["sh", "-ec", script.replace("concerto ", '"$0" '), PROGRAM], cwd=self.scratch, check=True,
+                           stdout=subprocess.DEVNULL)
+
     def test_every_configuration_trains(self):
-        self.run_well("synth", "--users", 800, "--items", 400, "--entries", 40000, "--rank", 4, "--out", "explicit")
-        self.run_well("synth", "--users", 800, "--items", 400, "--entries", 40000, "--rank", 4, "--implicit", "--out",
-                      "implicit")
+        self.follow_the_manual()
         files = sorted((SOURCE / "configs").glob("*.toml"))
         self.assertGreaterEqual(len(files), 4)
         for file in files:
@@ -24,9 +36,7 @@ class ConfigsTest(ProgramTest):
 
     def check_sweep(self, file, sweep):
         """Each level of each case once. Steps are so short here that nobody keeps a pace: runs may be void."""
-        small = {"data": {"train": "explicit/train.txt", "test": "explicit/test.txt"},
-                 "model": {"rank": 4}, "solver": {"epochs": 3}, "emulation": {"pace": 1, "slow_factor": 1}}
-        (self.scratch / "configs").symlink_to(SOURCE / "configs")
+        small = {"model": {"rank": 4}, "solver": {"epochs": 3}, "emulation": {"pace": 1, "slow_factor": 1}}
         # Under a sanitizer, all cases together can take longer than one command may.
         for name in (case["name"] for case in sweep["case"]):
             out = self.scratch / f"{sweep['name']}-{name}"
@@ -38,15 +48,11 @@ class ConfigsTest(ProgramTest):
                 self.assertTrue(level["runs"], level["name"])
 
     def check(self, file, config):
-        kind = config["model"].get("objective", "explicit")
-        data = {"train": f"{kind}/train.txt"}
-        if "test" in config["data"]:
-            data["test"] = f"{kind}/test.txt"
-        tables = {"data": data, "output": {"model": "model", "report": "report.json"}}
+        tables = {}
         if config["model"]["rank"] > 128:
             tables |= {"model": {"rank": 64}, "solver": {"slice": 16}}
         self.run_well("train", file, *settings(**tables))
-        report = json.loads((self.scratch / "report.json").read_text())
+        report = json.loads((self.scratch / config["output"]["report"]).read_text())
         metrics = report["final"]["metrics"]
         self.assertEqual(set(metrics), set(config["evaluate"]["metrics"]))
         losses = [epoch["loss"] for epoch in report["epochs"] if epoch["loss"] is not None]

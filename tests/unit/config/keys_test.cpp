@@ -231,7 +231,7 @@ void check_sweep(const Sweep& sweep) {
       std::vector<std::string> settings = sweep.settings;
       settings.insert(settings.end(), one.settings.begin(), one.settings.end());
       settings.insert(settings.end(), level.settings.begin(), level.settings.end());
-      const Config config = load_config(source_folder() / sweep.train, settings);
+      const Config config = load_config(sweep.train, settings);
       EXPECT_TRUE(!one.network || config.cluster.collectives == "channel") << one.name << ", " << level.name;
     }
   }
@@ -244,7 +244,7 @@ TEST(CommittedConfigurations, AreValidAndCommented) {
     if (file.path().extension() != ".toml") continue;
     names.insert(file.path().filename().string());
     EXPECT_EQ(read_file(file.path()).front(), '#') << file.path() << " must say what it is for";
-    if (file.path().stem().string().ends_with("-sweep")) {
+    if (read_file(file.path()).find("[[case]]") != std::string::npos) {
       check_sweep(load_sweep(file.path()));
       continue;
     }
