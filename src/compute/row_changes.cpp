@@ -87,7 +87,9 @@ std::pair<double, double> distance_and_norm(std::span<const float> before, std::
       norms[k] += value * value;
     }
   }
-  const auto root = [](const std::vector<float>& sums) { return std::sqrt(std::accumulate(sums.begin(), sums.end(), 0.0)); };
+  const auto root = [](const std::vector<float>& sums) {
+    return std::sqrt(std::accumulate(sums.begin(), sums.end(), 0.0));
+  };
   return {root(distances), root(norms)};
 }
 

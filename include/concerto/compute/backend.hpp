@@ -296,7 +296,8 @@ class Backend {
   [[nodiscard]] virtual std::unique_ptr<Buffer> prepare_fixed(const Buffer& table, const Objective& objective) {
     return objective.needs_gram() ? gram(table) : nullptr;
   }
-  /// Makes what prepare_fixed() returns from the upper triangle of a Gram matrix, row by row. A backend may return null.
+  /// Makes what prepare_fixed() returns from the upper triangle of a Gram matrix, row by row. A backend may return
+  /// null.
   [[nodiscard]] virtual std::unique_ptr<Buffer> load_gram(std::uint32_t /*rank*/, std::span<const float> /*packed*/) {
     return nullptr;
   }

@@ -249,6 +249,8 @@ class AsynchronousNode {
   [[nodiscard]] std::optional<double> skipped_by_change_at(SweepClock sweep) const;
 
  private:
+  static constexpr std::uint32_t kOverrunsOfStarvation = 3;
+
   /// What a member has said under the record. Nothing of it is taken back, so a late report does no harm.
   struct Standing {
     RunPhase completed = RunPhase::kTraining;
@@ -315,6 +317,7 @@ class AsynchronousNode {
   [[nodiscard]] TableLevel with_closing_bound(const BlockStep& step, TableLevel level) const noexcept;
   [[nodiscard]] bool may_skip(BlockId block, SweepClock sweep) const noexcept;
   [[nodiscard]] SweepClock due_by_deadline(BlockId block) const noexcept;
+  void count_overrun(const BlockStep& step) noexcept;
   void put_late_blocks_first(std::vector<BlockId>& blocks) const;
   [[nodiscard]] bool do_all_know_last_sweep() const noexcept;
 
@@ -365,6 +368,8 @@ class AsynchronousNode {
   OpenHalfSweep open_;
   std::vector<SweepClock> counted_clocks_;  ///< The clock of each block when its last half-sweep ended.
   std::uint32_t begun_before_last_ = 0;     ///< The highest half-sweep of a step that was not BlockStep::is_last.
+  std::uint32_t last_half_sweep_ = 0;       ///< The half-sweep of the last step that has finished.
+  std::uint32_t overruns_ = 0;  ///< So many half-sweeps in a row have ended during this worker's first step.
   double seconds_ = 0.0;
   double heard_at_ = 0.0;
   DialHistory history_;

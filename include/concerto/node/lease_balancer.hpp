@@ -36,7 +36,8 @@ struct WeightedBlocks {
 
 class SpeedMeter {
  public:
-  SpeedMeter(const WeightedBlocks& work, Rank self, bool has_deadlines = false) : work_(work), self_(self), has_deadlines_(has_deadlines) {}
+  SpeedMeter(const WeightedBlocks& work, Rank self, bool has_deadlines = false)
+      : work_(work), self_(self), has_deadlines_(has_deadlines) {}
 
   /// A step over `blocks`, in this rank's sweep `sweep`, took `seconds`. Linear in the blocks for a new record.
   [[nodiscard]] std::optional<SpeedReport> step_done(const Membership& record, SweepClock sweep,

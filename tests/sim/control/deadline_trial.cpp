@@ -1,4 +1,5 @@
-// Jobs with deadlines, whose workers are slow, freeze, come and go, and are told at some point that they have converged.
+// Jobs with deadlines, whose workers are slow, freeze, come and go, and are told at some point that they have
+// converged.
 //
 //   - No step reads a block that is staler than its level allows, and the last half-sweep reads no stale block.
 //   - A worker solves its stalest blocks first.
@@ -45,7 +46,8 @@ ClusterShape shape_with_deadlines(std::uint64_t seed) {
 
 class DeadlineTrial final : public SmallCluster {
  public:
-  explicit DeadlineTrial(std::uint64_t seed) : SmallCluster(shape_with_deadlines(seed), seed), updates_(blocks().size()) {
+  explicit DeadlineTrial(std::uint64_t seed)
+      : SmallCluster(shape_with_deadlines(seed), seed), updates_(blocks().size()) {
     if (has_standstill(seed)) {
       at(1 + draw(100), [this] { stand_still(static_cast<Rank>(draw(shape().founders))); });
       return;
@@ -140,17 +142,18 @@ class DeadlineTrial final : public SmallCluster {
 };
 
 // NOLINTNEXTLINE(cert-err58-cpp): registration
-const RegisteredTrial kDeadlineTrial({"deadline",
-                                      [](std::uint64_t seed) { return DeadlineTrial(seed).judge(); },
-                                      {{DeadlineBug::kNeedsMajority, "a deadline needs more than half the workers"},
-                                       {DeadlineBug::kWaitsForAnswer, "a worker waits for its only peer to answer"},
-                                       {DeadlineBug::kNeedsNoQuorum, "the fastest worker sets the deadline"},
-                                       {DeadlineBug::kSkipsNeededSweep, "a block skips a sweep that a reader needs"},
-                                       {DeadlineBug::kLateGoLast, "late blocks do not go first"},
-                                       {DeadlineBug::kClosesWithoutAll, "the last sweep has a deadline"},
-                                       {DeadlineBug::kClosesInThePast, "a sweep becomes the last one too late"},
-                                       {DeadlineBug::kEndsWithoutAnswers, "the job ends before all know its last sweep"},
-                                       {DeadlineBug::kForgetsPosition, "a new connection is not told the half-sweep"}}});
+const RegisteredTrial kDeadlineTrial(
+    {"deadline",
+     [](std::uint64_t seed) { return DeadlineTrial(seed).judge(); },
+     {{DeadlineBug::kNeedsMajority, "a deadline needs more than half the workers"},
+      {DeadlineBug::kWaitsForAnswer, "a worker waits for its only peer to answer"},
+      {DeadlineBug::kNeedsNoQuorum, "the fastest worker sets the deadline"},
+      {DeadlineBug::kSkipsNeededSweep, "a block skips a sweep that a reader needs"},
+      {DeadlineBug::kLateGoLast, "late blocks do not go first"},
+      {DeadlineBug::kClosesWithoutAll, "the last sweep has a deadline"},
+      {DeadlineBug::kClosesInThePast, "a sweep becomes the last one too late"},
+      {DeadlineBug::kEndsWithoutAnswers, "the job ends before all know its last sweep"},
+      {DeadlineBug::kForgetsPosition, "a new connection is not told the half-sweep"}}});
 
 }  // namespace
 }  // namespace concerto::sim

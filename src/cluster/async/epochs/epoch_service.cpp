@@ -108,7 +108,7 @@ class MeasuringService final : public EpochService {
   std::uint32_t told_ = epochs_.after;    ///< on_epoch_ has got
   std::uint32_t sent_ = epochs_.after;    ///< this rank, as the coordinator, has given to all
   std::uint32_t shared_ = epochs_.after;  ///< this rank has measured
-  std::uint32_t disturbed_ = 0;  ///< has been repeated because of missed deadlines
+  std::uint32_t disturbed_ = 0;           ///< has been repeated because of missed deadlines
   std::uint32_t followed_ = 0;
   std::uint32_t diverged_in_ = 0;
   std::uint32_t last_epoch_ = 0;             ///< It is known once training has converged.

@@ -109,6 +109,7 @@ void AsynchronousNode::step_finished(AsynchronousEffects& out) {
   CONCERTO_CHECK(replicator_.has_lease(), "results wait for the lease");
   const BlockStep step = *std::exchange(running_, std::nullopt);
   ++progress_;
+  if (options_.has_deadlines) count_overrun(step);
   const SweepClock written_before = options_.is_adding ? written_to_all() : 0;
   for (const BlockId b : step.blocks) {
     if (blocks_[b].has_many_writers) {

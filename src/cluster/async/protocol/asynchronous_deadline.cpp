@@ -2,8 +2,8 @@
 #include <algorithm>
 #include <cmath>
 #include <cstdint>
-#include <limits>
 #include <optional>
+#include <utility>
 #include <vector>
 
 #include "concerto/node/asynchronous.hpp"
@@ -16,8 +16,6 @@ namespace {
 
 /// The grace period is this share of the time that the quorum has taken.
 constexpr double kGrace = 0.15;
-/// The first epoch decides much of the later progress, and its times vary most.
-constexpr double kGraceOfFirstEpoch = 1.0;
 /// A shorter delay says more about the operating system's scheduler than about the worker.
 constexpr double kLeastGraceSeconds = 0.005;
 /// If nobody has answered for this long beyond the time of a half-sweep, a slow link is not the reason.
@@ -92,7 +90,7 @@ void AsynchronousNode::end_half_sweep_if_due(AsynchronousEffects& out) {
     if (replicator_.clock(b) > counted_clocks_[b]) updated += static_cast<double>(options_.weights[b]);
   }
   // Late blocks also hold back the rows that read them, so the progress is less than the share that was updated.
-  const double progress = std::max(kLeastProgress, std::pow(updated / all, 2.0));
+  const double progress = std::max(kLeastProgress, 1.0 - std::sqrt(1.0 - updated / all));
   if (position_.closing == 0) position_.missed += std::llround((1.0 - progress) * JobPosition::kPartsOfEpoch / 2);
   enter_half_sweep(position_.half_sweep + 1);
   announce_position(kNoRank, out);
@@ -128,7 +126,7 @@ std::optional<double> AsynchronousNode::choose_deadline(double began, double fin
   if (done == 0 || (done < late && !planted(DeadlineBug::kNeedsNoQuorum))) return std::nullopt;
   // A quorum that has less than half of the work must not hurry the others.
   const double taken = (seconds_ - began) * std::max(1.0, 0.5 * all / arrived);
-  return began + taken + std::max(kLeastGraceSeconds, taken * (position_.sweep() == 1 ? kGraceOfFirstEpoch : kGrace));
+  return began + taken + std::max(kLeastGraceSeconds, taken * kGrace);
 }
 
 // ---- what late blocks may skip ----
@@ -138,8 +136,7 @@ TableLevel AsynchronousNode::with_closing_bound(const BlockStep& step, TableLeve
   if (!options_.has_deadlines || level.level == Level::kStrong || planted(DeadlineBug::kClosesWithoutAll)) return level;
   const std::uint32_t left = lag_of(half_sweep_of(last_sweep(), Side::kUsers), half_sweep_of(step.clock, step.table));
   if (left / 2 > (options_.epochs - 1) / 3) return level;
-  const auto bound = static_cast<std::uint32_t>(left * 1.0);
-  return {Level::kBounded, level.level == Level::kBounded ? std::min(level.max_lag, bound) : bound};
+  return {Level::kBounded, level.level == Level::kBounded ? std::min(level.max_lag, left) : left};
 }
 
 bool AsynchronousNode::may_skip(BlockId block, SweepClock sweep) const noexcept {
@@ -150,11 +147,25 @@ bool AsynchronousNode::may_skip(BlockId block, SweepClock sweep) const noexcept 
 /// A block skips the half-sweeps that are over, except those that a reader waits for. The earliest step of the job is
 /// therefore never blocked, even if a failure has taken back some versions.
 SweepClock AsynchronousNode::due_by_deadline(BlockId block) const noexcept {
+  // A worker whose steps last two half-sweeps would otherwise always meet the same matrix.
+  const bool repeats_matrix = overruns_ >= kOverrunsOfStarvation && position_.half_sweep % 2 == last_half_sweep_ % 2;
+  const std::uint32_t half_sweep = position_.half_sweep - (repeats_matrix ? 1 : 0);
   SweepClock sweep = replicator_.clock(block) + 1;
-  while (half_sweep_of(sweep, blocks_[block].table) < position_.half_sweep &&
+  while (half_sweep_of(sweep, blocks_[block].table) < half_sweep &&
          (may_skip(block, sweep) || planted(DeadlineBug::kSkipsNeededSweep)))
     ++sweep;
   return sweep;
+}
+
+/// The first step of a half-sweep also prepares it, for example by sampling negatives. A worker that has time for
+/// nothing else would hardly train its blocks, so it then solves all of them in one step.
+void AsynchronousNode::count_overrun(const BlockStep& step) noexcept {
+  const std::uint32_t before = std::exchange(last_half_sweep_, half_sweep_of(step.clock, step.table));
+  if (last_half_sweep_ == position_.half_sweep) {
+    overruns_ = 0;
+  } else if (last_half_sweep_ != before) {
+    ++overruns_;
+  }
 }
 
 /// The first update of a block has no momentum, so such blocks get a step of their own.

@@ -73,7 +73,7 @@ std::optional<BlockStep> AsynchronousNode::next_step() const {
   const std::uint32_t steps = history_.at(step.clock).setting.steps[side];
   const std::size_t most =
       steps == 0 ? options_.blocks_per_step : blocks_to_next_cut(mine[side], mine[side] - left, steps);
-  step.blocks.resize(std::min(most, step.blocks.size()));
+  if (overruns_ < kOverrunsOfStarvation) step.blocks.resize(std::min(most, step.blocks.size()));
   if (takes_turns(permission(step, step.blocks.front()).level))
     step.blocks.resize(replicator_.turn_length(step.blocks));
   step.ends_half_sweep = step.blocks.size() == left;

@@ -364,7 +364,8 @@ void AsynchronousTrainer::run(const BlockStep& step) {
   impl_->run(step);
 }
 std::vector<std::byte> AsynchronousTrainer::gram_part(const BlockStep& step) const {
-  return step.ends_half_sweep && !impl_->own_part().blocks.empty() ? impl_->own_part().encode() : std::vector<std::byte>();
+  return step.ends_half_sweep && !impl_->own_part().blocks.empty() ? impl_->own_part().encode()
+                                                                   : std::vector<std::byte>();
 }
 bool AsynchronousTrainer::take_gram_part(Rank from, std::span<const std::byte> part) {
   return impl_->gram_parts().take(from, part);

@@ -79,9 +79,9 @@ class AsynchronousTrainer::Impl {
     BlockMove move;
     std::span<const std::byte> rounded;  ///< what a GPU has made of it in the last step, in `rounded_`
     BlockMove rounded_move;
-    Floats shown;          ///< by state()
+    Floats shown;           ///< by state()
     SharedPayload encoded;  ///< The result of the last step as it will travel, unless a GPU has rounded it.
-    SharedPayload change;  ///< It leads from the version before `changed_to` to that one.
+    SharedPayload change;   ///< It leads from the version before `changed_to` to that one.
     Version changed_to;
     double loss = std::numeric_limits<double>::quiet_NaN();  ///< as its last step here has found it
   };
@@ -174,7 +174,7 @@ class AsynchronousTrainer::Impl {
   std::unique_ptr<DeviceMemory> rounded_;  ///< in pinned host memory
   bool is_strong_ = false;                 ///< the last step
   GramParts gram_parts_{plan_, options_.rank};
-  GramPart own_part_;  ///< It has no blocks unless the last step adds to it.
+  GramPart own_part_;             ///< It has no blocks unless the last step adds to it.
   std::uint32_t half_sweep_ = 0;  ///< of the last step
   KnownGram known_gram_;          ///< for the next sweep
   BegunSweep begun_;

@@ -36,7 +36,9 @@ bool GramParts::take(Rank from, std::span<const std::byte> bytes) {
 
 KnownGram GramParts::known(std::span<const BlockId> blocks, const Replicator& replicator) const {
   std::set<BlockId> lacking(blocks.begin(), blocks.end());
-  const auto fits = [&](const auto& one) { return lacking.contains(one.first) && replicator.version(one.first) == one.second; };
+  const auto fits = [&](const auto& one) {
+    return lacking.contains(one.first) && replicator.version(one.first) == one.second;
+  };
   GramPart total;
   for (const auto& [sender, part] : parts_) {
     if (!std::ranges::all_of(part.blocks, fits)) continue;
@@ -44,7 +46,8 @@ KnownGram GramParts::known(std::span<const BlockId> blocks, const Replicator& re
     for (const auto& [block, version] : part.blocks) lacking.erase(block);
   }
   if (total.sum.empty()) return {};
-  return {std::move(total.sum), plan_.rows_of(std::vector(lacking.begin(), lacking.end()), plan_.blocks[blocks.front()].table)};
+  return {std::move(total.sum),
+          plan_.rows_of(std::vector(lacking.begin(), lacking.end()), plan_.blocks[blocks.front()].table)};
 }
 
 }  // namespace concerto
