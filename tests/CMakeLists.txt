@@ -114,6 +114,13 @@ foreach(scenario ${scenarios})
   add_test(NAME scenario_${name} COMMAND concerto-sim --scenario ${scenario})
 endforeach()
 
+# The consistency levels in virtual time, with real arithmetic.
+add_executable(concerto-levels virtual_time/job.cpp virtual_time/main.cpp)
+concerto_precompile(concerto-levels -Og)
+set_target_properties(concerto-levels PROPERTIES UNITY_BUILD OFF)
+target_include_directories(concerto-levels PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
+target_link_libraries(concerto-levels PRIVATE concerto_runtime concerto_cluster_train concerto_setup concerto_base CLI11::CLI11)
+
 # The store's machine, service and protocol are private headers: its parts are tested one by one, and whole in conformance.
 concerto_test(comm_embedded unit/comm/embedded concerto_comm_embedded concerto_comm)
 target_sources(comm_embedded_test PRIVATE support/inproc_network.cpp)
