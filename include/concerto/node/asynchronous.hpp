@@ -310,6 +310,7 @@ class AsynchronousNode {
   void announce_position(Rank whom, AsynchronousEffects& out) const;
   void enter_half_sweep(std::uint32_t half_sweep);
   void end_half_sweep_if_due(AsynchronousEffects& out);
+  [[nodiscard]] double worth_of_half_sweep() const;
   [[nodiscard]] bool is_late(BlockId block) const noexcept;
   [[nodiscard]] bool has_arrived(BlockId block, bool are_others_silent) const noexcept;
   /// Returns nothing until there is a quorum.

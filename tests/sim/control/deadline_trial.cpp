@@ -4,7 +4,7 @@
 //   - No step reads a block that is staler than its level allows, and the last half-sweep reads no stale block.
 //   - A worker solves its stalest blocks first.
 //   - A half-sweep ends only after half of the workers have published their blocks.
-//   - Under eventual, the others keep training while any one worker stands still.
+//   - Under eventual, the others keep training while any one worker stands still, but do not use up the epochs.
 //   - The job ends, and the last update of every user belongs to the last sweep.
 #include <algorithm>
 #include <cstdint>
@@ -39,7 +39,7 @@ ClusterShape shape_with_deadlines(std::uint64_t seed) {
   shape.users = shape.founders + below(5);
   shape.delay = 1 + below(below(3) == 0 ? 30 : 4);
   shape.node.has_deadlines = true;
-  shape.node.epochs = has_standstill(seed) ? 1000 : 1 + below(12);
+  shape.node.epochs = has_standstill(seed) ? 30 : 1 + below(12);
   shape.node.levels.fill({has_standstill(seed) || below(2) == 0 ? Level::kEventual : Level::kBounded, below(3)});
   return shape;
 }
@@ -71,12 +71,13 @@ class DeadlineTrial final : public SmallCluster {
 
  private:
   void stand_still(Rank rank) {
-    constexpr std::uint64_t kDuration = 900;
+    constexpr std::uint64_t kDuration = 2000;
     const Rank other = (rank + 1) % shape().founders;
     freeze(rank, kDuration);
     converges_at_ = now() + kDuration;
     at(now() + kDuration - 1, [this, other, before = node(other).position().sweep()] {
-      if (node(other).position().sweep() < before + 3) violate("eventual waits for one worker");
+      if (node(other).position().sweep() < before + 8) violate("eventual waits for one worker");
+      if (node(other).progress() > before + 4) violate("the epochs run out without one worker");
     });
   }
 
@@ -149,6 +150,7 @@ const RegisteredTrial kDeadlineTrial(
       {DeadlineBug::kWaitsForAnswer, "a worker waits for its only peer to answer"},
       {DeadlineBug::kNeedsNoQuorum, "the fastest worker sets the deadline"},
       {DeadlineBug::kSkipsNeededSweep, "a block skips a sweep that a reader needs"},
+      {DeadlineBug::kCountsStandstill, "sweeps without a worker count as epochs"},
       {DeadlineBug::kLateGoLast, "late blocks do not go first"},
       {DeadlineBug::kClosesWithoutAll, "the last sweep has a deadline"},
       {DeadlineBug::kClosesInThePast, "a sweep becomes the last one too late"},

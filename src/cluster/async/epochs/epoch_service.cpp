@@ -109,6 +109,7 @@ class MeasuringService final : public EpochService {
   std::uint32_t sent_ = epochs_.after;    ///< this rank, as the coordinator, has given to all
   std::uint32_t shared_ = epochs_.after;  ///< this rank has measured
   std::uint32_t disturbed_ = 0;           ///< has been repeated because of missed deadlines
+  std::uint32_t borrowed_ = 0;            ///< has got most of its figures from other epochs
   std::uint32_t followed_ = 0;
   std::uint32_t diverged_in_ = 0;
   std::uint32_t last_epoch_ = 0;             ///< It is known once training has converged.
@@ -305,7 +306,7 @@ void MeasuringService::look(ServiceHost& host) {
 /// Missed deadlines make the losses uneven, so the epoch before must then confirm a small change.
 bool MeasuringService::has_loss_converged() const {
   const std::span<const EpochRecord> newest = std::span(history_.records()).last(std::min(recorded(), 4U));
-  if (!converged_epoch(newest, tolerance_)) return false;
+  if (!converged_epoch(newest, tolerance_) || borrowed_ >= newest[2].epoch) return false;
   const double earlier_change = newest[1].loss.value_or(0.0) / newest[2].loss.value_or(1.0) - 1.0;
   return disturbed_ < newest[1].epoch || std::fabs(earlier_change) < 2.0 * tolerance_;
 }
@@ -330,6 +331,8 @@ void MeasuringService::make_records(std::uint32_t before, std::uint32_t passed) 
       }
       record = *std::move(measured);
       is_fresh = shares && std::ranges::min(*shares, {}, &MeasuredShare::epoch).epoch + 1 >= epoch;
+      if (!shares || 2 * std::ranges::count(*shares, epoch, &MeasuredShare::epoch) < std::ssize(*shares))
+        borrowed_ = epoch;
     }
     record.epoch = epoch;
     record.seconds = seconds_[epoch];

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <cmath>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -20,8 +21,8 @@ constexpr double kGrace = 0.15;
 constexpr double kLeastGraceSeconds = 0.005;
 /// If nobody has answered for this long beyond the time of a half-sweep, a slow link is not the reason.
 constexpr double kSilentSeconds = 0.3;
-/// A half-sweep counts for at least this much, so that a job always ends.
-constexpr double kLeastProgress = 0.25;
+/// Every block is updated about once in so many epochs, or in a twelfth of a longer job, however slow its owner is.
+constexpr double kEpochsPerUpdate = 2.5;
 
 }  // namespace
 
@@ -81,19 +82,36 @@ void AsynchronousNode::end_half_sweep_if_due(AsynchronousEffects& out) {
   if (!open_.finished) open_.finished = seconds_;
   if (!open_.deadline) open_.deadline = choose_deadline(*open_.began, *open_.finished);
   if (!open_.deadline || seconds_ < *open_.deadline) return;
-  double all = 0.0;
-  double updated = 0.0;
-  for (BlockId b = 0; b < blocks_.size(); ++b) {
-    if (blocks_[b].table != position_.table()) continue;
+  for (BlockId b = open_.first_late; b < blocks_.size(); ++b) {
     if (is_late(b) && !may_skip(b, position_.sweep())) return;
-    all += static_cast<double>(options_.weights[b]);
-    if (replicator_.clock(b) > counted_clocks_[b]) updated += static_cast<double>(options_.weights[b]);
   }
-  // Late blocks also hold back the rows that read them, so the progress is less than the share that was updated.
-  const double progress = std::max(kLeastProgress, 1.0 - std::sqrt(1.0 - updated / all));
-  if (position_.closing == 0) position_.missed += std::llround((1.0 - progress) * JobPosition::kPartsOfEpoch / 2);
+  if (position_.closing == 0)
+    position_.missed += std::llround((1.0 - worth_of_half_sweep()) * JobPosition::kPartsOfEpoch / 2);
   enter_half_sweep(position_.half_sweep + 1);
   announce_position(kNoRank, out);
+}
+
+/// Returns the share of a complete half-sweep as which the current one counts, if it ends now.
+double AsynchronousNode::worth_of_half_sweep() const {
+  std::map<Rank, SweepClock> newest;
+  SweepClock oldest = position_.sweep();
+  double all = 0.0;
+  double unchanged = 0.0;
+  for (BlockId b = 0; b < blocks_.size(); ++b) {
+    const SweepClock clock = replicator_.clock(b);
+    newest[record_.places[b].owner] = std::max(newest[record_.places[b].owner], clock);
+    if (blocks_[b].table != position_.table()) continue;
+    oldest = std::min(oldest, clock);
+    all += static_cast<double>(options_.weights[b]);
+    if (clock <= counted_clocks_[b]) unchanged += static_cast<double>(options_.weights[b]);
+  }
+  // The schedule must not run out while a worker stands still, or has died and is not yet evicted.
+  const double patience = std::max(kEpochsPerUpdate, options_.epochs / 12.0);
+  for (const auto& [owner, clock] : newest) {
+    if (lag_of(position_.sweep(), clock) > 2.0 * patience && !planted(DeadlineBug::kCountsStandstill)) return 0.0;
+  }
+  // Stale blocks also hold back the rows that read them. The square root fits runs on 2 to 16 workers.
+  return std::min(1.0 - std::sqrt(unchanged / all), patience / (position_.sweep() - oldest));
 }
 
 /// An own block has arrived when another worker has acknowledged it. Otherwise workers would outrun a slow network.

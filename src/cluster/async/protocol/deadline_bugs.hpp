@@ -16,6 +16,7 @@ enum class DeadlineBug : std::uint8_t {
   kClosesInThePast,     ///< A sweep that has begun as an ordinary one becomes the last.
   kEndsWithoutAnswers,  ///< The coordinator ends the job before all agree on the last sweep.
   kForgetsPosition,     ///< A new connection does not learn how far the job is.
+  kCountsStandstill,    ///< Sweeps without one of the workers use up the epochs.
 };
 
 }  // namespace concerto

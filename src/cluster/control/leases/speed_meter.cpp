@@ -40,7 +40,12 @@ std::optional<SpeedReport> SpeedMeter::step_done(const Membership& record, Sweep
   table.pass = {table.pass.work + work, table.pass.seconds + seconds};
 
   const Side owned = first.has_many_writers ? Side::kUsers : first.table;
-  if (const auto cost = estimate(table, seconds / work)) return SpeedReport{record_, owned, *cost * table.whole, true};
+  if (const auto cost = estimate(table, seconds / work)) {
+    // A deadline may have sent this worker on to the users, but the other estimates are for the items.
+    const double items = tables_[static_cast<std::size_t>(Side::kItems)].whole;
+    if (has_deadlines_ && items > 0.0) return SpeedReport{record_, Side::kItems, *cost * items, true};
+    return SpeedReport{record_, owned, *cost * table.whole, true};
+  }
   if (table.pass.work < table.whole && !was_cut_off) return std::nullopt;
   const Timed pass = std::exchange(table.pass, was_cut_off && work < table.whole ? Timed{work, seconds} : Timed{});
   table.unreported = {table.unreported.work + pass.work, table.unreported.seconds + pass.seconds};
