@@ -28,7 +28,11 @@ NEEDS = {"model.confidence": ["model.alpha=2"], "model.feature_strength": ["data
          "replication.users.hot.rows": ["replication.level=bounded"], "solver.tolerance": ["solver.epochs=8"]}
 JOBS = {"replicated": ["replication.layout=replicated"], "partitioned": ["replication.layout=partitioned"],
         "leased": ["replication.layout=partitioned", "replication.placement=leased", "evaluate.final_users=50"],
-        "bounded": ["replication.level=bounded", "replication.max_lag=1"]}
+        "bounded": ["replication.level=bounded", "replication.max_lag=1"],
+        "deadlines": ["replication.level=eventual", "emulation.pace=3", "emulation.slow_ranks=1",
+                      "emulation.slow_factor=3"],
+        "8 bits": ["replication.layout=replicated", "replication.precision=int8"],
+        "auto with 8 bits": ["replication.control=auto", "replication.precision=int8"]}
 
 
 class CombinationsTest(ProgramTest):
@@ -130,7 +134,7 @@ class CombinationsTest(ProgramTest):
     def test_the_automatic_level_begins_with_the_iteration_of_one_process(self):
         self.train(*CLICKS, "solver.epochs=3")
         alone = self.report()["final"]["loss"]
-        self.train(*CLICKS, "solver.epochs=3", "replication.control=auto")
+        self.train(*CLICKS, "solver.epochs=3", "replication.control=auto", *JOBS["partitioned"])
         self.assertEqual(self.report()["replication"]["level"], "strong")
         self.assertAlmostEqual(self.report()["final"]["loss"] / alone, 1, delta=1e-3)
 
@@ -141,15 +145,17 @@ class CombinationsTest(ProgramTest):
             alone = self.report()
             self.assertTrue(alone["final"]["converged"])
             for other in ("replication.collective=factors", "replication.collective=grams", *JOBS["partitioned"],
-                          "compute.backend=reference"):
+                          "compute.backend=reference", "replication.control=manual"):
+                if other.endswith("manual") and "solver.inner=pcg" in kind:  # Ratings have no deadlines.
+                    continue
                 with self.subTest(kind=kind, other=other):
                     self.train(*kind, "solver.tolerance=0.01", other)
                     self.assertEqual(len(self.report()["epochs"]), len(alone["epochs"]))
                     for ours, expected in zip(self.report()["epochs"], alone["epochs"], strict=True):
                         self.assertAlmostEqual(ours["loss"] / expected["loss"], 1, delta=1e-4)
-        said = self.train(*CLICKS, *JOBS["bounded"], "solver.inner=pcg", "solver.tolerance=0.01")
+        said = self.train(*JOBS["bounded"], "solver.inner=pcg", "solver.tolerance=0.01")
         self.assertIn("solver.tolerance has no effect", said)
-        self.assert_sound(CLICKS)
+        self.assert_sound([])
 
     def test_fold_in_explanations_updates_and_removal_agree(self):
         rows = [f"u{5004 + group},i{item},{2 + 2 * (item % 12 == group) + item % 2}"

@@ -15,6 +15,7 @@
 #include "concerto/compute/backends.hpp"
 
 #include "support/same_bytes.hpp"
+#include "unit/train/recording_backend.hpp"
 #include "unit/train/small_data.hpp"
 
 namespace concerto {
@@ -53,12 +54,14 @@ class Group {
       node.replicator.ranks = ranks;
       node.replicator.window_bytes = 8'192;
       node.is_adding = options.solver == SolverKind::kSgd;
+      node.has_deadlines = options.accelerate;
       node.epochs = options.epochs;
       node.blocks_per_step = plan_.blocks_per_step;
       node.levels = {level, level};
       node.weights = plan_.weights;
-      members_.push_back(std::make_unique<Member>(data, options, plan_, std::move(node),
-                                                  has_host_copy ? make_reference_backend() : make_cpu_backend(pool_)));
+      members_.push_back(std::make_unique<Member>(
+          data, options, plan_, std::move(node),
+          has_host_copy ? std::make_unique<test::RecordingBackend>() : make_cpu_backend(pool_)));
       std::vector<BlockId> own;
       for (BlockId b = 0; b < plan_.rows.size(); ++b) {
         if (record_.places[b].owner == r) own.push_back(b);
@@ -111,6 +114,12 @@ class Group {
   [[nodiscard]] std::uint32_t largest_lag() const { return largest_lag_; }
   [[nodiscard]] std::uint32_t largest_hot_lag() const { return largest_hot_lag_; }
 
+  std::uint64_t longest_delay = 20;
+  bool shares_gram_parts = false;
+  int short_payloads = 0;
+  int long_payloads = 0;
+  int gram_parts = 0;
+
  private:
   struct Member {
     Member(const Dataset& data, const TrainOptions& options, const BlockPlan& plan, AsynchronousOptions its_node,
@@ -136,20 +145,24 @@ class Group {
   /// In order, as on a connection.
   void send(Rank from, Rank to, std::function<void()> what) {
     std::uint64_t& last = last_[{from, to}];
-    last = std::max(last, now_ + 1 + random_.below(20));
+    last = std::max(last, now_ + 1 + random_.below(longest_delay));
     queue_.push({last, order_++, std::move(what)});
   }
 
   void act(Rank rank, std::span<const std::byte> payload, const std::function<void(AsynchronousEffects&)>& event) {
     AsynchronousEffects out;
     event(out);
+    at(rank).node.time_passed(static_cast<double>(now_) / 1000.0, out);
     Member& me = at(rank);
     for (const ReplicaEffect& effect : out.replica.list) {
       if (effect.kind != ReplicaEffectKind::kSend) {
         EXPECT_TRUE(me.trainer.perform(effect, payload));
         continue;
       }
-      const auto bytes = me.trainer.payload(effect.message);
+      const SharedPayload sent =
+          me.trainer.shared_payload(effect.message, me.node.replicator().acknowledged(effect.peer, effect.block));
+      if (!sent.bytes.empty())
+        ++(sent.bytes.size() == plan_.blocks[effect.block].bytes ? short_payloads : long_payloads);
       std::vector<FrontierEntry> frontier;
       if (effect.message.kind == ReplicaMessageKind::kPut) {
         const auto first = out.replica.frontiers.begin() + effect.frontier;
@@ -157,7 +170,7 @@ class Group {
       }
       send(rank, effect.peer,
            [this, rank, to = effect.peer, message = effect.message, frontier,
-            bytes = std::vector<std::byte>(bytes.begin(), bytes.end())] {
+            bytes = std::vector<std::byte>(sent.bytes.begin(), sent.bytes.end())] {
              act(to, bytes,
                  [&](AsynchronousEffects& then) { EXPECT_TRUE(at(to).node.received(rank, message, frontier, then)); });
            });
@@ -180,6 +193,11 @@ class Group {
     }
     me.trainer.prepare(step, me.node.replicator(), me.node.level(step).level);
     me.trainer.run(step);
+    if (const auto part = me.trainer.gram_part(step); shares_gram_parts && !part.empty()) {
+      ++gram_parts;
+      EXPECT_FALSE(me.trainer.take_gram_part(rank, std::span(part).first(part.size() - 1)));
+      for (const auto& member : members_) EXPECT_TRUE(member->trainer.take_gram_part(rank, part));
+    }
     const std::uint64_t takes = (20 + random_.below(20)) * (rank < slow_ ? 3 : 1);
     after(takes, [this, rank] { act(rank, {}, [&](AsynchronousEffects& out) { at(rank).node.step_finished(out); }); });
   }
@@ -327,6 +345,39 @@ TEST(Asynchronous, ASlowRankHoldsStrongUpAndEventualNot) {
     return group.duration();
   };
   EXPECT_LT(duration({Level::kEventual, 0}), duration({Level::kStrong, 0}) * 6 / 10) << "virtual time";
+}
+
+TEST(Asynchronous, SharedAndUpdatedGramMatricesMatchTheRowsThatAreRead) {
+  const Dataset data = planted_data(700, 300, 0.1, false);
+  TrainOptions options = options_for(ObjectiveKind::kImplicitUnobserved, SolverKind::kAls);
+  options.accelerate = true;
+  Group shared(data, options, 3, {Level::kEventual}, 0.0, 1);
+  shared.shares_gram_parts = true;
+  shared.run();
+  // This backend cannot update a Gram matrix, so it sums all rows after every change.
+  Group summed(data, options, 3, {Level::kEventual}, 0.0, 1, Precision::kFp32, {}, true);
+  summed.run();
+  EXPECT_GT(shared.gram_parts, 0);
+  EXPECT_GT(shared.largest_lag(), 0U);
+  const FactorTable& ours = shared.table(0, Side::kItems);
+  const FactorTable& expected = summed.table(0, Side::kItems);
+  for (RowIndex row = 0; row < ours.rows(); ++row) {
+    for (std::uint32_t k = 0; k < ours.rank(); ++k) ASSERT_NEAR(ours.row(row)[k], expected.row(row)[k], 2e-3);
+  }
+}
+
+TEST(Asynchronous, AReceiverThatLacksTheBaseOfAChangeGetsWholeRows) {
+  const Dataset data = planted_data(700, 300);
+  TrainOptions options = options_for(ObjectiveKind::kExplicit, SolverKind::kAls);
+  options.epochs = 20;
+  Group group(data, options, 3, {Level::kEventual}, 3.0, 0, Precision::kInt8Changes);
+  group.longest_delay = 400;
+  group.run();
+  EXPECT_GT(group.short_payloads, 0);
+  EXPECT_GT(group.long_payloads, 0);
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    for (const Rank rank : {1U, 2U}) EXPECT_TRUE(same_bytes(group.table(0, side), group.table(rank, side)));
+  }
 }
 
 TEST(Asynchronous, SgdAddsUpWhatAllWritersHaveDone) {
