@@ -293,8 +293,7 @@ const std::vector<KeyRule>& rules() {
       {"solver.inner", WordKey{at<&Config::solver, &SolverConfig::inner>, kInners},
        "How ALS solves the system of each user or item: by preconditioned (\"pcg\") or plain (\"cg\") conjugate "
        "gradient, or exactly (\"cholesky\"). Only \"cg\" supports more than 1,024 factors. Most runs on implicit "
-       "feedback default to \"pcg\", whatever the replication settings are. Otherwise, and as the fixed default, it is "
-       "\"cg\"."},
+       "feedback default to \"pcg\". Otherwise, and as the fixed default, it is \"cg\"."},
       {"solver.cg_steps", CountKey{at<&Config::solver, &SolverConfig::cg_steps>, 1, 1000},
        "The number of conjugate gradient steps for each row in each sweep. More steps take longer but come closer to "
        "the exact solution."},
@@ -318,8 +317,7 @@ const std::vector<KeyRule>& rules() {
       {"solver.tolerance", RealKey{at<&Config::solver, &SolverConfig::tolerance>, kBelowOne},
        "For ALS: once an epoch lowers the loss by less than this fraction, the next epoch is the last. The default is "
        "0.001 if solver.inner is \"pcg\" and solver.epochs is not set. Otherwise, and as the fixed default, it is 0, "
-       "and all epochs run. It applies at every consistency level on implicit feedback, and only to synchronous "
-       "training on ratings."},
+       "and all epochs run. On ratings, it applies only to synchronous training."},
       {"solver.learning_rate", RealKey{at<&Config::solver, &SolverConfig::learning_rate>, kPositive},
        "The learning rate of SGD in the first epoch. The default is 0.08, or 0.25 for non-negative factors without a "
        "mean or biases. The fixed default is 0.05."},
@@ -357,7 +355,7 @@ const std::vector<KeyRule>& rules() {
        "The consistency level of distributed training. \"strong\" is synchronous: every step waits for the factors of "
        "all workers. \"bounded\" allows a staleness of up to replication.max_lag sweeps, and \"eventual\" sets no "
        "limit. On implicit feedback, these two give each half-sweep a deadline, and \"eventual\" waits for half of the "
-       "workers, but never for a particular one. On ratings, a step of \"eventual\" never waits."},
+       "workers, and for all only in the closing sweeps. On ratings, a step of \"eventual\" never waits."},
       {"replication.max_lag", CountKey{at<&Config::replication, &ReplicationConfig::max_lag>, 0, 1'000'000},
        "For level \"bounded\": the largest staleness that a worker tolerates, in sweeps. A worker waits if the factors "
        "that it needs are older. A larger value reduces the waiting for slow workers, but lets workers compute with "
@@ -409,8 +407,7 @@ const std::vector<KeyRule>& rules() {
        "operator change the level, even if the run starts as \"strong\". \"sentinel\" limits how far replicas may "
        "drift from the owners' copies, and makes \"eventual\" the default level. On implicit feedback, \"auto\" keeps "
        "the default layout and balances the load, at level \"eventual\" if that layout is replicated and at level "
-       "\"strong\" if it is partitioned. On ratings, \"auto\" starts as \"bounded\" and chooses the level from "
-       "measurements."},
+       "\"strong\" if it is partitioned. On ratings, it starts as \"bounded\" and follows measurements."},
       {"replication.placement", WordKey{at<&Config::replication, &ReplicationConfig::placement>, kPlacements},
        "How blocks of rows are assigned to workers. \"ring\" gives all workers equal shares, and \"leased\" moves "
        "blocks from slow workers to fast ones."},

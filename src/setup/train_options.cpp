@@ -74,7 +74,7 @@ TrainOptions train_options(const Config& given) {
     const bool is_turned_off = !config.solver.accelerate && std::ranges::count(config.named, "solver.accelerate") > 0;
     options.accelerate = shares_sweeps && !is_turned_off && config.solver.momentum == 0.0;
   }
-  options.tolerance = shares_sweeps ? config.solver.tolerance : 0.0;
+  options.tolerance = shares_sweeps && supports(options.solver, "solver.tolerance") ? config.solver.tolerance : 0.0;
   options.threads = config.compute.threads;
   options.slice = config.solver.slice;
   options.momentum = config.solver.momentum;

@@ -28,4 +28,12 @@ namespace concerto {
   return std::nullopt;
 }
 
+/// Removes the losses that look like convergence from the history of a job with deadlines that has not converged, so
+/// that a resumed run does not stop because a worker once stood still.
+inline void drop_false_convergence(std::span<EpochRecord> epochs, double tolerance) {
+  for (std::size_t k = 3; k < epochs.size(); ++k) {
+    if (converged_epoch(epochs.subspan(k - 3, 4), tolerance)) epochs[k].loss.reset();
+  }
+}
+
 }  // namespace concerto

@@ -66,6 +66,7 @@ struct JobPosition {
   std::uint32_t half_sweep = half_sweep_of(1, Side::kItems);
   std::uint64_t missed = 0;  ///< The progress that late blocks have cost, in parts of an epoch.
   SweepClock closing = 0;    ///< The last sweep if training has converged, and otherwise 0.
+  SweepClock completed = 0;  ///< Every block has reached this epoch.
 
   [[nodiscard]] SweepClock sweep() const noexcept { return half_sweep / 2; }
   [[nodiscard]] Side table() const noexcept { return half_sweep % 2 == 0 ? Side::kItems : Side::kUsers; }

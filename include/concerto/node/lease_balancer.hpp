@@ -36,8 +36,10 @@ struct WeightedBlocks {
 
 class SpeedMeter {
  public:
-  SpeedMeter(const WeightedBlocks& work, Rank self, bool has_deadlines = false)
-      : work_(work), self_(self), has_deadlines_(has_deadlines) {}
+  SpeedMeter(const WeightedBlocks& work, Rank self) : work_(work), self_(self) {}
+
+  /// Says whether deadlines can cut this worker's passes short.
+  void set_deadlines(bool has_deadlines) noexcept { has_deadlines_ = has_deadlines; }
 
   /// A step over `blocks`, in this rank's sweep `sweep`, took `seconds`. Linear in the blocks for a new record.
   [[nodiscard]] std::optional<SpeedReport> step_done(const Membership& record, SweepClock sweep,
@@ -55,14 +57,16 @@ class SpeedMeter {
     Timed unreported;  ///< complete passes
   };
   /// Seconds for a unit of work, once, when enough of the first pass has been seen.
-  [[nodiscard]] std::optional<double> estimate(const Table& table, double cost);
+  [[nodiscard]] std::optional<double> estimate(const Table& table, double work, double seconds);
 
   WeightedBlocks work_;
   Rank self_;
-  bool has_deadlines_;
+  bool has_deadlines_ = false;
   std::uint64_t record_ = 0;
   std::array<Table, 2> tables_;      ///< by the Side of steps
   std::vector<double> first_costs_;  ///< by step
+  double first_seconds_ = 0.0;
+  SweepClock watched_sweeps_ = 1;  ///< With deadlines, the estimate follows so many sweeps.
   bool is_estimating_ = true;
 };
 

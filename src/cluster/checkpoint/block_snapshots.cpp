@@ -10,6 +10,8 @@
 
 #include "concerto/base/little_endian.hpp"
 
+#include "train/convergence.hpp"
+
 namespace concerto {
 namespace {
 
@@ -182,6 +184,7 @@ void BlockSnapshots::copy_held(BlockId block, const AsynchronousNode& node) {
 
 void BlockSnapshots::write() {
   TrainingCourse course = setup_.history.course_at(epoch_);
+  drop_false_convergence(course.epochs, setup_.options.tolerance);
   course.is_unsettled = setup_.options.traits().solves_rows;
   std::vector<SnapshotTable> tables;
   for (const Side side : {Side::kUsers, Side::kItems}) {

@@ -136,11 +136,13 @@ std::vector<RowRange> users_at_start(const AsynchronousSetup& setup, const Roste
 void require_messages_that_pass(const BlockPlan& plan, Rank ranks) {
   const std::size_t most = most_block_bytes(ranks);
   for (BlockId b = 0; b < plan.blocks.size(); ++b) {
-    if (plan.blocks[b].bytes <= most) continue;
+    // Exact rows replace a change for a worker that lacks its base.
+    const std::size_t bytes = plan.blocks[b].bytes * (plan.precision == Precision::kInt8Changes ? sizeof(float) : 1);
+    if (bytes <= most) continue;
     throw Error(ErrorCode::kBadInput,
                 fmt::format("a block of {} rows takes {} bytes, which exceeds the message size limit of {} bytes; "
                             "reduce model.rank or set replication.level = \"strong\"",
-                            plan.row_count(b), plan.blocks[b].bytes, most),
+                            plan.row_count(b), bytes, most),
                 "replication.level");
   }
 }

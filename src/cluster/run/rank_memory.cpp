@@ -132,6 +132,7 @@ class WorkerSizes {
     std::uint64_t sum = items_ + (layout_->is_partitioned ? replicas() * share(users_) : users_);
     // States that are kept apart or on their way; with sgd also the deltas to the items.
     sum += descends_ ? 2 * share(users_) + 3 * items_ : share(users_ + items_) + users_ / 2;
+    if (replication.precision == "int8") sum += share(users_ + items_) / 4;  // The owner keeps its last changes.
     // The best epoch, three that wait for their records, and one that is being measured.
     if (keeps_best_) sum += 5 * (items_ + share(users_));
     return sum + (replication.sample_seconds > 0.0 ? predict_sampling_bytes(shape_) : 0);

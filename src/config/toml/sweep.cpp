@@ -368,7 +368,9 @@ Sweep parse_sweep(std::string_view text, std::string_view name) {
 Sweep load_sweep(const std::filesystem::path& file) {
   Sweep sweep = parse_sweep(config::read_document_file(file, "benchmark"), file.string());
   const std::filesystem::path beside = file.parent_path() / sweep.train;
-  if (std::error_code ignored; std::filesystem::is_regular_file(beside, ignored)) sweep.train = beside.string();
+  if (std::error_code ignored;
+      !std::filesystem::exists(sweep.train, ignored) && std::filesystem::is_regular_file(beside, ignored))
+    sweep.train = beside.string();
   return sweep;
 }
 

@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 """Implicit feedback at the relaxed levels, with workers that are slow, stand still, die and join."""
 import json
+import math
 import signal
+import struct
 import time
 import unittest
 
@@ -57,9 +59,36 @@ class DeadlinesTest(ElasticJobsTest):
                     self.assertEqual(job["final"]["kept_epoch"], len(job["epochs"]))
                     self.assert_as_good(alone)
 
-    def epoch(self):
-        status = json.loads(self.control("status", "--json").stdout)
-        return (status["progress"] or {}).get("epoch")
+    def item_lengths(self):
+        rows = struct.iter_unpack("<16f", (self.scratch / "out/model/item_factors.bin").read_bytes())
+        return [math.hypot(*row) for row in rows]
+
+    def test_late_items_do_not_stay_at_their_start(self):
+        (self.scratch / "groups.txt").write_text("".join(f"{user} {user % 12}\n" for user in range(3600)))
+        self.train(3, EVENTUAL, "data.train=groups.txt", "data.test=", *SLOW, "emulation.pace=100")
+        self.assertGreater(min(self.item_lengths()), 0.5 * max(self.item_lengths()))
+        job = self.report_of(3, EVENTUAL, "data.validation=0.1", "solver.stop_after=1", *SLOW, "emulation.slow_factor=10")
+        self.assertGreater(job["final"]["kept_epoch"], 1)
+        self.assertGreater(min(self.item_lengths()), 0)
+
+    def test_a_solver_without_a_stopping_rule_runs_all_epochs(self):
+        self.assertEqual(len(self.report_of(2, EVENTUAL, "solver.kind=subspace", "solver.tolerance=0.1")["epochs"]), 15)
+
+    def test_a_stop_during_a_standstill_keeps_the_epochs_before_it(self):
+        job = self.start_job(2, EVENTUAL, "solver.epochs=10000", "emulation.pace=5", "cluster.dead_after_ms=600000")
+        while (before := job.await_epoch()) < 20:
+            pass
+        self.signal_rank(1, signal.SIGSTOP)
+        while job.await_epoch() < 2 * before:
+            pass
+        self.signal_rank(0, signal.SIGTERM)
+        self.signal_rank(1, signal.SIGCONT)
+        job.await_end(0)
+        self.assertGreater(self.read_json("report.json")["final"]["kept_epoch"], before / 2)
+
+    def work_of(self, rank):
+        workers = (json.loads(self.control("status", "--json").stdout)["progress"] or {}).get("workers", [])
+        return sum(worker["compute_seconds"] for worker in workers if worker["rank"] == rank)
 
     def test_one_of_two_workers_trains_on_while_the_other_stands_still(self):
         job = self.start_job(2, EVENTUAL, "solver.epochs=1000000", "emulation.pace=5", "cluster.dead_after_ms=600000",
@@ -69,7 +98,7 @@ class DeadlinesTest(ElasticJobsTest):
             self.signal_rank(stopped, signal.SIGSTOP)
             seen, limit = set(), time.monotonic() + SECONDS
             while len(seen) < 4 and time.monotonic() < limit:
-                seen.add(self.epoch())
+                seen.add(self.work_of(1 - stopped))
                 time.sleep(0.2)
             self.signal_rank(stopped, signal.SIGCONT)
             self.assertEqual(len(seen), 4)

@@ -167,6 +167,15 @@ TEST(Convergence, NeedsASmallAndShrinkingChange) {
   EXPECT_EQ(found({{}, {}, {}, 100, 100, 100}), 6U);
 }
 
+TEST(Convergence, APlateauOfAStandstillCanBeTakenOutOfTheHistory) {
+  std::vector<EpochRecord> epochs;
+  for (const double loss : {200, 150, 130, 120, 120, 110, 105}) epochs.emplace_back().loss = loss;
+  ASSERT_TRUE(converged_epoch(epochs, 1e-3));
+  drop_false_convergence(epochs, 1e-3);
+  EXPECT_FALSE(converged_epoch(epochs, 1e-3));
+  EXPECT_EQ(std::ranges::count_if(epochs, [](const EpochRecord& record) { return !record.loss; }), 1);
+}
+
 TEST_F(TrainerTest, AStopBeforeTheFirstEpochKeepsNothing) {
   std::stop_source source;
   source.request_stop();

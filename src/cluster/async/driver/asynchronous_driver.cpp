@@ -144,8 +144,7 @@ SweepClock AsynchronousLoop::complete_sweeps() const {
 void AsynchronousLoop::finish() {
   meter_.finish();
   outcome_.was_stopped = node_.was_stopped();
-  // In a job that has failed, the deadlines that the lost worker has missed take no epochs back.
-  outcome_.sweeps = std::max(complete_sweeps(), node_.phase() == RunPhase::kTraining ? outcome_.sweeps : 0);
+  outcome_.sweeps = std::max(complete_sweeps(), node_.position().completed);
   const Replicator& replicator = node_.replicator();
   outcome_.holds_all = !outcome_.record.places.empty();
   for (BlockId b = 0; b < outcome_.record.places.size(); ++b) {

@@ -111,7 +111,6 @@ void AsynchronousLoop::step_done(const BlockStep& step, double seconds) {
 void AsynchronousLoop::sweep_done(SweepClock sweep) {
   if (sweep <= swept_) return;
   swept_ = sweep;
-  if (run_.node.has_deadlines) outcome_.sweeps = std::max(outcome_.sweeps, complete_sweeps());
   const double began = std::exchange(swept_at_, meter_.seconds());
   if (run_.on_sweep) run_.on_sweep(sweep, swept_at_ - began);
 }

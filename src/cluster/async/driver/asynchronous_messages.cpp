@@ -21,7 +21,8 @@ std::vector<std::byte> encode_run_message(const RunMessage& message) {
   for (std::size_t i = 0; i < kRunMessageFlags.size(); ++i) bits |= message.*kRunMessageFlags[i] ? 1U << i : 0U;
   std::vector<std::byte> bytes;
   append_numbers(bytes, static_cast<std::uint8_t>(bits), message.phase, message.complete, message.record);
-  append_numbers(bytes, message.position.half_sweep, message.position.missed, message.position.closing);
+  append_numbers(bytes, message.position.half_sweep, message.position.missed, message.position.closing,
+                 message.position.completed);
   return bytes;
 }
 
@@ -30,7 +31,7 @@ std::optional<RunMessage> parse_run_message(std::span<const std::byte> bytes) {
   unsigned bits = in.number<std::uint8_t>();
   RunMessage message;
   in.read(message.phase, message.complete, message.record);
-  in.read(message.position.half_sweep, message.position.missed, message.position.closing);
+  in.read(message.position.half_sweep, message.position.missed, message.position.closing, message.position.completed);
   for (const auto flag : kRunMessageFlags) {
     message.*flag = (bits & 1U) != 0;
     bits >>= 1U;

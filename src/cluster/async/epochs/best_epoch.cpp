@@ -80,11 +80,13 @@ void BestEpoch::judge(const EpochRecord& record) {
       record.loss == last_.loss && record.validation == last_.validation && record.eval_seconds == last_.eval_seconds;
   last_ = record;
   const auto scored = std::ranges::find(record.validation, metric_.name, &std::pair<std::string, double>::first);
+  if (scored == record.validation.end()) ++unscored_;
   if (scored == record.validation.end() || repeats) return;
   const double score = scored->second;
   if (epoch_ == 0 || (metric_.higher_is_better() ? score > score_ : score < score_)) {
     epoch_ = record.epoch;
     score_ = score;
+    unscored_ = 0;
     // As the ledger chooses shares.
     auto chosen = candidates_.lower_bound(epoch_);
     if (chosen == candidates_.end() && !candidates_.empty()) --chosen;
@@ -93,7 +95,7 @@ void BestEpoch::judge(const EpochRecord& record) {
       distance_ = std::max(chosen->first, epoch_) - std::min(chosen->first, epoch_);
     }
   }
-  has_waited_in_vain_ = record.epoch - epoch_ >= stop_after_;
+  has_waited_in_vain_ = record.epoch - epoch_ >= stop_after_ + unscored_;
 }
 
 void BestEpoch::describe(AdoptedCourse& course) const {

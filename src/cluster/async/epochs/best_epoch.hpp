@@ -49,6 +49,7 @@ class BestEpoch {
   std::uint32_t epoch_ = 0;
   double score_ = 0.0;
   std::uint32_t distance_ = 0;  ///< from it to the epoch of `best_`
+  std::uint32_t unscored_ = 0;  ///< So many epochs since then have had no score.
   EpochRecord last_;
   bool has_waited_in_vain_ = false;
 };

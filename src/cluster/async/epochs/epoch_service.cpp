@@ -100,6 +100,7 @@ class MeasuringService final : public EpochService {
   bool is_beginning_ = knows_history_;
   bool has_news_ = false;  ///< from which a record may be made
   bool has_asked_for_end_ = false;
+  bool was_stopped_ = false;
   bool has_converged_ = false;
   AwaitedRecord awaited_;
   Rank coordinator_ = kNoRank;
@@ -110,6 +111,7 @@ class MeasuringService final : public EpochService {
   std::uint32_t shared_ = epochs_.after;  ///< this rank has measured
   std::uint32_t disturbed_ = 0;           ///< has been repeated because of missed deadlines
   std::uint32_t borrowed_ = 0;            ///< has got most of its figures from other epochs
+  std::uint32_t untrained_ = 0;           ///< has had a block that was never solved
   std::uint32_t followed_ = 0;
   std::uint32_t diverged_in_ = 0;
   std::uint32_t last_epoch_ = 0;             ///< It is known once training has converged.
@@ -192,6 +194,7 @@ void MeasuringService::poll(ServiceHost& host) {
 }
 
 void MeasuringService::finish(ServiceHost& host) {
+  was_stopped_ = host.node().was_stopped();
   if (is_measuring_) note_progress(host);
 }
 
@@ -266,6 +269,7 @@ void MeasuringService::note_progress(const ServiceHost& host) {
   const std::uint32_t passed = epochs_.after + static_cast<std::uint32_t>(host.node().progress());
   const SweepClock missed = host.node().position().missed_epochs();
   if (std::exchange(missed_epochs_, missed) < missed) disturbed_ = passed + 1;
+  if (host.node().position().missed > 0 && host.node().position().completed == 0) untrained_ = passed + 1;
   if (passed <= passed_) return;
   const double each = (looked_at_ - std::exchange(passed_at_, looked_at_)) / (passed - passed_);
   while (passed_ < passed) seconds_[std::min(++passed_, epochs_.last + 1)] += each;
@@ -333,6 +337,8 @@ void MeasuringService::make_records(std::uint32_t before, std::uint32_t passed) 
       is_fresh = shares && std::ranges::min(*shares, {}, &MeasuredShare::epoch).epoch + 1 >= epoch;
       if (!shares || 2 * std::ranges::count(*shares, epoch, &MeasuredShare::epoch) < std::ssize(*shares))
         borrowed_ = epoch;
+      // Early stopping must neither keep nor count an epoch in which some blocks took no part.
+      if (best_ && has_deadlines_ && (!is_fresh || epoch <= untrained_)) record.validation.clear();
     }
     record.epoch = epoch;
     record.seconds = seconds_[epoch];
@@ -412,6 +418,7 @@ AdoptedCourse MeasuringService::conclude(RankSteps& steps, std::uint32_t last, s
   EpochHistory all = history_;
   if (recorded() < last && !course.stopped_early) all.add(last, seconds_[last]);
   course.epochs = all.records();
+  if (was_stopped_ && !course.stopped_early) drop_false_convergence(course.epochs, tolerance_);
   return course;
 }
 

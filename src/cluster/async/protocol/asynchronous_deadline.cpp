@@ -40,6 +40,7 @@ void AsynchronousNode::close_soon(AsynchronousEffects& out) {
 
 void AsynchronousNode::follow_position(const JobPosition& heard, AsynchronousEffects& out) {
   position_.missed = std::max(position_.missed, heard.missed);
+  position_.completed = std::max(position_.completed, heard.completed);
   if (heard.half_sweep > position_.half_sweep) enter_half_sweep(heard.half_sweep);
   if (heard.closing <= position_.closing) return;
   // The users of the last sweep are solved in a different way, so it is too late for a sweep in which they have begun.
@@ -64,6 +65,8 @@ void AsynchronousNode::enter_half_sweep(std::uint32_t half_sweep) {
   for (BlockId b = 0; b < blocks_.size(); ++b) {
     if (blocks_[b].table == position_.table()) counted_clocks_[b] = replicator_.clock(b);
   }
+  if (phase_ == RunPhase::kTraining)
+    position_.completed = std::max(position_.completed, epoch_of(std::ranges::min(counted_clocks_)));
   position_.half_sweep = half_sweep;
   open_ = {};
 }

@@ -136,6 +136,7 @@ class AsynchronousTrainer::Impl {
   void prepare_solving(const BlockStep& step, const Replicator& replicator);
   void take_out_replaced_rows(const BlockStep& step);
   void plan_gram_part(const BlockStep& step, const Replicator& replicator);
+  [[nodiscard]] Floats faint_rows(BlockId block) const;
   [[nodiscard]] bool starts_positive() const;
   [[nodiscard]] std::optional<double> swept_loss(std::span<const BlockId> blocks) const;
   void prepare_descent(const BlockStep& step, const Replicator& replicator);

@@ -7,6 +7,8 @@
 #include <span>
 #include <vector>
 
+#include "concerto/base/rng.hpp"
+
 #include "cluster/async/trainer/asynchronous_impl.hpp"
 #include "train/solvers/sgd_step.hpp"
 #include "train/sums/packed_gram.hpp"
@@ -62,7 +64,7 @@ void AsynchronousTrainer::Impl::plan_gram_part(const BlockStep& step, const Repl
   for (const RowRange rows : plan_.rows_of(wanted_, step.table)) own_rows += rows.size();
   const bool pays = step.has_deadline && options_.objective.needs_gram() && states(step.table).store().is_shared() &&
                     !is_strong_ && plan_.precision != Precision::kInt8Changes && options_.rank <= kMostFactors &&
-                    own_rows >= kRowsPerFactor * options_.rank;
+                    own_rows >= kRowsPerFactor * options_.rank && backend_.load_gram(0, {}) != nullptr;
   const std::uint32_t before = std::exchange(half_sweep_, half_sweep_of(step.clock, step.table));
   if (before != half_sweep_ || !pays) own_part_ = {};
   if (!pays) return;
@@ -74,12 +76,22 @@ bool AsynchronousTrainer::Impl::starts_positive() const {
   return epochs_before_ == 0 && !starts_warm_ && make_row_solver(options_)->starts_positive();
 }
 
+/// Steps read these rows in place of a block that has missed its first sweep. Its random users would mislead the items,
+/// and its zero items would keep a group of users and items that has no other interactions at zero forever.
+std::vector<float> AsynchronousTrainer::Impl::faint_rows(BlockId block) const {
+  const double usual = plan_.blocks[block].table == Side::kUsers ? options_.init_stddev : 1.0 / options_.init_stddev;
+  const double largest = 0.05 * usual / std::sqrt(options_.rank);
+  Random random(options_.seed, block);
+  Floats rows(exact_bytes(block) / sizeof(float));
+  for (float& value : rows) value = static_cast<float>(largest * random.uniform());
+  return rows;
+}
+
 void AsynchronousTrainer::Impl::prepare_solving(const BlockStep& step, const Replicator& replicator) {
   BlockStates& fixed = states(across(step.table));
-  if (step.has_deadline && step.table == Side::kItems && step.clock > 1 && starts_positive()) {
-    // Users that are still random would mislead the items, so the step reads them as zero.
+  if (step.has_deadline && (step.clock > 1 || step.table == Side::kUsers) && starts_positive()) {
     for (const BlockId b : fixed.blocks()) {
-      if (replicator.clock(b) == 0) fixed.lend(b, Floats(exact_bytes(b) / sizeof(float)));
+      if (replicator.clock(b) == 0) fixed.lend(b, faint_rows(b));
     }
   }
   begun_.changes = fixed.changes();

@@ -19,7 +19,7 @@ class LeaseService final : public RunService {
  public:
   explicit LeaseService(const ServiceSetup& setup)
       : work_{setup.plan.blocks, setup.plan.weights},
-        meter_(work_, setup.node.replicator.self, setup.node.has_deadlines),
+        meter_(work_, setup.node.replicator.self),
         balancer_(work_),
         epochs_before_(setup.epochs_before) {}
 
@@ -48,6 +48,7 @@ class LeaseService final : public RunService {
 
   void step_done(ServiceHost& host, const BlockStep& step, double seconds) override {
     if (step.is_recovery) return;
+    meter_.set_deadlines(step.has_deadline && host.node().level(step).level != Level::kStrong);
     if (const auto report = meter_.step_done(host.record(), host.node().sweep(), step.blocks, seconds)) {
       host.send(host.node().coordinator(), mesh_type::kLeases, encode_speed_report(*report));
     }

@@ -15,6 +15,7 @@ constexpr double kShortestTimedSeconds = 0.01;
 /// An estimate rests on so many steps and this part of a pass, or on the whole.
 constexpr std::size_t kStepsOfEstimate = 3;
 constexpr double kShareOfEstimate = 0.15;
+constexpr int kManyWorkers = 8;
 
 }  // namespace
 
@@ -27,6 +28,8 @@ std::optional<SpeedReport> SpeedMeter::step_done(const Membership& record, Sweep
       tables_[static_cast<std::size_t>(work_.blocks[b].table)].whole += static_cast<double>(work_.weights[b]);
     }
     is_estimating_ = record.epoch == 1;
+    // Deadlines absorb a passing delay, so a worker must be slow for a whole sweep. Among many, one often is by chance.
+    watched_sweeps_ = std::ssize(record.members) - std::ranges::count(record.members, 0U) < kManyWorkers ? 1 : 2;
     if (record.epoch > 1) return std::nullopt;  // the step may have begun with other blocks
   }
   const ReplicatedBlock& first = work_.blocks[blocks.front()];
@@ -40,8 +43,8 @@ std::optional<SpeedReport> SpeedMeter::step_done(const Membership& record, Sweep
   table.pass = {table.pass.work + work, table.pass.seconds + seconds};
 
   const Side owned = first.has_many_writers ? Side::kUsers : first.table;
-  if (const auto cost = estimate(table, seconds / work)) {
-    // A deadline may have sent this worker on to the users, but the other estimates are for the items.
+  if (const auto cost = estimate(table, work, seconds)) {
+    // All estimates must be for the same matrix, wherever the deadlines have sent this worker.
     const double items = tables_[static_cast<std::size_t>(Side::kItems)].whole;
     if (has_deadlines_ && items > 0.0) return SpeedReport{record_, Side::kItems, *cost * items, true};
     return SpeedReport{record_, owned, *cost * table.whole, true};
@@ -54,13 +57,16 @@ std::optional<SpeedReport> SpeedMeter::step_done(const Membership& record, Sweep
   return SpeedReport{record_, owned, timed.seconds * table.whole / timed.work, false};
 }
 
-std::optional<double> SpeedMeter::estimate(const Table& table, double cost) {
+std::optional<double> SpeedMeter::estimate(const Table& table, double work, double seconds) {
   if (!is_estimating_) return std::nullopt;
-  first_costs_.push_back(cost);
-  const bool is_long_enough = table.pass.seconds >= kShortestTimedSeconds;
+  first_costs_.push_back(seconds / work);
+  first_seconds_ += seconds;
+  const bool is_long_enough = first_seconds_ >= kShortestTimedSeconds;
   const bool has_seen_enough =
       first_costs_.size() >= kStepsOfEstimate && table.pass.work >= kShareOfEstimate * table.whole;
-  if (table.pass.work < table.whole && !(is_long_enough && has_seen_enough)) return std::nullopt;
+  const bool is_due = has_deadlines_ ? table.sweep > watched_sweeps_ && first_costs_.size() >= kStepsOfEstimate
+                                     : table.pass.work >= table.whole || (is_long_enough && has_seen_enough);
+  if (!is_due) return std::nullopt;
   is_estimating_ = false;
   // The median: the first step finds cold caches.
   std::ranges::sort(first_costs_);

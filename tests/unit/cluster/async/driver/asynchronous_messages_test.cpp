@@ -25,7 +25,7 @@ TEST(RunMessageBytes, WhateverIsTakenIsWrittenAlike) {
       EXPECT_EQ(encode_run_message(*parsed), bytes);
     }
   }
-  EXPECT_EQ(taken, 16 + 4 + 4 + (8 + 16) * 256) << "flags, two phases, the record, the position";
+  EXPECT_EQ(taken, 16 + 4 + 4 + (8 + 20) * 256) << "flags, two phases, the record, the position";
 }
 
 TEST(RecoveryTally, CountsEachBlockOnceHoweverOftenAndLateItIsTold) {
