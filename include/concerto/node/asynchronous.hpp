@@ -113,6 +113,7 @@ struct AsynchronousOptions {
   std::array<std::uint32_t, 2> steps{};  ///< as DialSetting's, at the start; 0: steps of `blocks_per_step`
   bool is_leased = false;                ///< writers that add take turns at every level, as they do under strong
   bool has_deadlines = false;            ///< This needs an alternating solver, and calls of time_passed().
+  SweepClock patient_sweeps = 0;         ///< So many sweeps at the start have a much longer grace period.
 };
 
 /// What is to be done: first `replica`, in order, then the others.

@@ -104,6 +104,7 @@ AsynchronousOptions node_options(const AsynchronousSetup& setup, const BlockPlan
   node.levels = setting.levels;
   node.steps = setting.steps;
   node.has_deadlines = has_deadlines(setup.options);
+  node.patient_sweeps = lag_of(make_row_solver(setup.options)->opening_epochs(), setup.epochs_before);
   node.is_leased = config.placement == "leased" || (config.control == "auto" && node.has_deadlines);
   node.weights = blocks.weights;
   return node;

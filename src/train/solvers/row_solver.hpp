@@ -112,6 +112,8 @@ class RowSolver {
   [[nodiscard]] virtual double scheduled_momentum(std::uint32_t /*epoch*/, Side /*side*/) const { return 0.0; }
   /// Whether training from scratch begins with positive users and zero items, instead of normal values for both.
   [[nodiscard]] virtual bool starts_positive() const { return false; }
+  /// Returns the number of epochs at the start that a row should not miss, because no later epoch replaces them.
+  [[nodiscard]] virtual std::uint32_t opening_epochs() const { return 0; }
   /// Whether tiles() can also solve the users, so that the items can be partitioned.
   [[nodiscard]] virtual bool is_symmetric() const = 0;
   [[nodiscard]] virtual UpdatePlan update_plan() const = 0;

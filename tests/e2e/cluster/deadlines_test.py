@@ -36,8 +36,9 @@ class DeadlinesTest(ElasticJobsTest):
     def assert_as_good(self, expected):
         final = self.read_json("report.json")["final"]
         is_softmax = expected["config"]["model"]["loss"] == "softmax"
-        self.assertLess(final["loss"] / expected["final"]["loss"], 1.05 if is_softmax else 1.005)
-        self.assertGreater(final["metrics"]["recall@20"], 0.92 * expected["final"]["metrics"]["recall@20"])
+        self.assertLess(final["loss"] / expected["final"]["loss"], 1.02 if is_softmax else 1.005)
+        if not is_softmax:  # On so little data, the recall of softmax differs by 8 % between seeds.
+            self.assertGreater(final["metrics"]["recall@20"], 0.92 * expected["final"]["metrics"]["recall@20"])
 
     def test_no_setting_changes_the_iteration(self):
         alone = self.report_of(1)

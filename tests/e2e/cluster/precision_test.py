@@ -160,7 +160,21 @@ class GpuPrecisionTest(SimulatedJobs):
         for settings in (PRECONDITIONED, ("model.biases=true",), SOFTMAX):
             with self.subTest(settings=settings):
                 settings = (*settings, *REPLICATED, "cluster.collectives=channel")
-                self.assertAlmostEqual(self.train(2, *settings, INT8)[1] / self.train(2, *settings)[1], 1, delta=0.03)
+                # The softmax loss is estimated from a few samples, which any change of the factors redraws.
+                self.assertAlmostEqual(self.train(2, *settings, INT8)[1] / self.train(2, *settings)[1], 1,
+                                       delta=0.06 if "model.loss=softmax" in settings else 0.01)
+
+    @long_only
+    def test_gpus_that_miss_deadlines_reach_the_loss_of_strong(self):
+        self.make_data()
+        usual = (*PRECONDITIONED, *self.make_features(), "solver.epochs=6", "compute.threads=1")
+        expected = self.train(2, *usual)[1]
+        for precision in ("int16", "int8"):
+            with self.subTest(precision):
+                _, loss = self.train(2, *usual, "replication.level=eventual", f"replication.precision={precision}",
+                                     "emulation.pace=1", "emulation.slow_ranks=1", "emulation.slow_factor=4")
+                self.assertAlmostEqual(loss / expected, 1, delta=0.02)
+                self.assertGreater(self.read("report.json")["replication"]["lag"]["max"], 0)
 
     def test_nccl_rejects_the_setting(self):
         self.make_data()

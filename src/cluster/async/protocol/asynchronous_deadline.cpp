@@ -17,6 +17,7 @@ namespace {
 
 /// The grace period is this share of the time that the quorum has taken.
 constexpr double kGrace = 0.15;
+constexpr double kPatientGrace = 6.0;
 /// A shorter delay says more about the operating system's scheduler than about the worker.
 constexpr double kLeastGraceSeconds = 0.005;
 /// If nobody has answered for this long beyond the time of a half-sweep, a slow link is not the reason.
@@ -147,7 +148,8 @@ std::optional<double> AsynchronousNode::choose_deadline(double began, double fin
   if (done == 0 || (done < late && !planted(DeadlineBug::kNeedsNoQuorum))) return std::nullopt;
   // A quorum that has less than half of the work must not hurry the others.
   const double taken = (seconds_ - began) * std::max(1.0, 0.5 * all / arrived);
-  return began + taken + std::max(kLeastGraceSeconds, taken * kGrace);
+  const double grace = position_.sweep() <= options_.patient_sweeps ? kPatientGrace : kGrace;
+  return began + taken + std::max(kLeastGraceSeconds * grace / kGrace, taken * grace);
 }
 
 // ---- what late blocks may skip ----
