@@ -28,6 +28,21 @@ namespace concerto {
   return std::nullopt;
 }
 
+/// Applies the rule to a job that misses deadlines. Its losses are uneven and arrive about an epoch late, so this
+/// predicts the next change from the changes over two epochs, and leaves a margin.
+[[nodiscard]] inline bool is_about_to_converge(std::span<const EpochRecord, 4> epochs, double tolerance) {
+  constexpr double kFastestDecay = 0.4;
+  constexpr double kMargin = 0.45;
+  const auto change = [&](std::size_t k) {
+    return std::fabs(epochs[k - 1].loss.value_or(NAN) / epochs[k].loss.value_or(NAN) - 1.0);
+  };
+  const double recent = change(2) + change(3);
+  const double before = change(1) + change(2);
+  if (!(recent <= before)) return false;
+  const double decay = recent > kFastestDecay * before ? recent / before : kFastestDecay;
+  return recent * decay * decay / (1.0 + decay) < kMargin * tolerance;
+}
+
 /// Removes the losses that look like convergence from the history of a job with deadlines that has not converged, so
 /// that a resumed run does not stop because a worker once stood still.
 inline void drop_false_convergence(std::span<EpochRecord> epochs, double tolerance) {

@@ -201,6 +201,7 @@ bool Training::decide(std::uint32_t epoch) {
 }
 
 void Training::find_last_epoch() {
+  if (is_closed_) return;
   const std::optional<std::uint32_t> converged = converged_epoch(course_.epochs, run_.options.tolerance);
   run_.options.epochs = converged ? std::min(most_epochs_, std::max(*converged + 1, course_.epoch)) : most_epochs_;
 }

@@ -92,6 +92,7 @@ class Training {
   void close_unmeasured() {
     kept_.is_mixed = false;
     run_.options.epochs = kept_.epoch;
+    is_closed_ = true;
   }
   /// 0: none.
   [[nodiscard]] std::uint32_t kept_epoch() const noexcept {
@@ -222,6 +223,7 @@ class Training {
   RowIndex remade_users_ = 0;      ///< of its best epoch
   bool has_backend_kept_ = false;  ///< the backend's tables are those of the kept epoch
   bool was_stopped_ = false;
+  bool is_closed_ = false;
   bool stopped_early_ = false;
   bool have_steps_ended_ = false;
   bool is_suspended_ = false;  ///< all is in the holdings, and the tables mean nothing

@@ -25,7 +25,7 @@ namespace concerto::virtual_time {
 namespace {
 
 constexpr double kPollSeconds = 0.02;
-constexpr double kLongestJob = 2000.0;
+constexpr double kLongestJob = 400.0;
 
 using Event = std::function<void()>;
 using NodeEvent = std::function<void(AsynchronousNode&, AsynchronousEffects&)>;
@@ -271,7 +271,8 @@ class Worker final : public ServiceHost {
     const double rows = setup.data.lengths(Side::kUsers).rows + setup.data.lengths(Side::kItems).rows;
     const double of_epoch = rows * setup.options.rank * sizeof(float) / setup.workers;
     double& free_at = links_[peer];
-    free_at = std::max(free_at, job_.now) + setup.scenario.sending * static_cast<double>(bytes + kFraming) / of_epoch;
+    free_at = std::max({free_at, job_.now, unpacking_until_}) +
+              setup.scenario.sending * static_cast<double>(bytes + kFraming) / of_epoch;
     Worker& to = *job_.workers[peer];
     to.at(peer == rank_ ? job_.now : free_at + setup.scenario.delay, [&to, arrive = std::move(arrive)] { arrive(to); });
   }

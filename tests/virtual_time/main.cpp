@@ -34,6 +34,7 @@ std::vector<Method> all_methods() {
           {"auto", Level::kEventual, Precision::kInt16, true},
           {"leases", Level::kStrong, Precision::kFp32, true},
           {"strong-int8", Level::kStrong, Precision::kInt8Changes},
+          {"bounded-int8", Level::kBounded, Precision::kInt8Changes},
           {"eventual-int8", Level::kEventual, Precision::kInt8Changes},
           {"auto-int8", Level::kEventual, Precision::kInt8Changes, true},
           {"no-deadlines", Level::kEventual, Precision::kInt16, false, false}};

@@ -38,6 +38,7 @@ ClusterShape shape_with_deadlines(std::uint64_t seed) {
   shape.items = has_standstill(seed) ? 2 * shape.founders : 1 + below(8);
   shape.users = shape.founders + below(5);
   shape.delay = 1 + below(below(3) == 0 ? 30 : 4);
+  shape.time_limit = 200'000;
   shape.node.has_deadlines = true;
   shape.node.epochs = has_standstill(seed) ? 30 : 1 + below(12);
   shape.node.levels.fill({has_standstill(seed) || below(2) == 0 ? Level::kEventual : Level::kBounded, below(3)});
@@ -85,7 +86,7 @@ class DeadlineTrial final : public SmallCluster {
     const auto a = static_cast<Rank>(draw(shape().capacity));
     const auto b = static_cast<Rank>(draw(shape().capacity));
     const std::uint64_t kind = draw(11);
-    if (kind <= 1) slow_down(a, static_cast<double>(2 + draw(8)));
+    if (kind <= 1) slow_down(a, static_cast<double>(2 + draw(kind == 0 ? 8 : 40)));
     if (kind == 2) freeze(a, draw(500));
     if (kind == 3 || kind == 4) cut(a, b, draw(700));
     if (kind == 5) stall(a, b, draw(300));

@@ -3,7 +3,6 @@
 #include "cluster/async/epochs/epoch_service.hpp"
 
 #include <algorithm>
-#include <cmath>
 #include <cstddef>
 #include <cstdint>
 #include <limits>
@@ -307,12 +306,11 @@ void MeasuringService::look(ServiceHost& host) {
   });
 }
 
-/// Missed deadlines make the losses uneven, so the epoch before must then confirm a small change.
 bool MeasuringService::has_loss_converged() const {
-  const std::span<const EpochRecord> newest = std::span(history_.records()).last(std::min(recorded(), 4U));
-  if (!converged_epoch(newest, tolerance_) || borrowed_ >= newest[2].epoch) return false;
-  const double earlier_change = newest[1].loss.value_or(0.0) / newest[2].loss.value_or(1.0) - 1.0;
-  return disturbed_ < newest[1].epoch || std::fabs(earlier_change) < 2.0 * tolerance_;
+  if (recorded() < 4 || borrowed_ + 1 >= recorded()) return false;
+  const auto newest = std::span(history_.records()).last<4>();
+  return disturbed_ < newest[1].epoch ? converged_epoch(newest, tolerance_).has_value()
+                                      : is_about_to_converge(newest, tolerance_);
 }
 
 void MeasuringService::close_if_converged(ServiceHost& host) {

@@ -2,7 +2,6 @@
 #include <algorithm>
 #include <cmath>
 #include <cstdint>
-#include <map>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -22,8 +21,13 @@ constexpr double kPatientGrace = 6.0;
 constexpr double kLeastGraceSeconds = 0.005;
 /// If nobody has answered for this long beyond the time of a half-sweep, a slow link is not the reason.
 constexpr double kSilentSeconds = 0.3;
-/// Every block is updated about once in so many epochs, or in a twelfth of a longer job, however slow its owner is.
-constexpr double kEpochsPerUpdate = 2.5;
+/// Every block is updated about once in so many epochs, or in a fifteenth of a longer job, however slow its owner is.
+constexpr double kEpochsPerUpdate = 2.0;
+constexpr std::uint32_t kLagOfLastItems = 3;
+
+double exact_epoch(const JobPosition& position) {
+  return position.half_sweep / 2.0 - 1.0 - static_cast<double>(position.missed) / JobPosition::kPartsOfEpoch;
+}
 
 }  // namespace
 
@@ -63,12 +67,15 @@ bool AsynchronousNode::is_late(BlockId block) const noexcept {
 }
 
 void AsynchronousNode::enter_half_sweep(std::uint32_t half_sweep) {
+  const Side ended = position_.table();
+  position_.half_sweep = half_sweep;
   for (BlockId b = 0; b < blocks_.size(); ++b) {
-    if (blocks_[b].table == position_.table()) counted_clocks_[b] = replicator_.clock(b);
+    if (blocks_[b].table != ended) continue;
+    if (std::exchange(counted_clocks_[b], replicator_.clock(b)) != replicator_.clock(b))
+      updated_in_[b] = exact_epoch(position_);
   }
   if (phase_ == RunPhase::kTraining)
     position_.completed = std::max(position_.completed, epoch_of(std::ranges::min(counted_clocks_)));
-  position_.half_sweep = half_sweep;
   open_ = {};
 }
 
@@ -97,25 +104,19 @@ void AsynchronousNode::end_half_sweep_if_due(AsynchronousEffects& out) {
 
 /// Returns the share of a complete half-sweep as which the current one counts, if it ends now.
 double AsynchronousNode::worth_of_half_sweep() const {
-  std::map<Rank, SweepClock> newest;
-  SweepClock oldest = position_.sweep();
+  const double patience = std::max(kEpochsPerUpdate, options_.epochs / 15.0);
   double all = 0.0;
   double unchanged = 0.0;
   for (BlockId b = 0; b < blocks_.size(); ++b) {
-    const SweepClock clock = replicator_.clock(b);
-    newest[record_.places[b].owner] = std::max(newest[record_.places[b].owner], clock);
     if (blocks_[b].table != position_.table()) continue;
-    oldest = std::min(oldest, clock);
     all += static_cast<double>(options_.weights[b]);
-    if (clock <= counted_clocks_[b]) unchanged += static_cast<double>(options_.weights[b]);
-  }
-  // The schedule must not run out while a worker stands still, or has died and is not yet evicted.
-  const double patience = std::max(kEpochsPerUpdate, options_.epochs / 12.0);
-  for (const auto& [owner, clock] : newest) {
-    if (lag_of(position_.sweep(), clock) > 2.0 * patience && !planted(DeadlineBug::kCountsStandstill)) return 0.0;
+    if (replicator_.clock(b) > counted_clocks_[b]) continue;
+    // The schedule must not run out while a worker is very slow, stands still, or has died and is not yet evicted.
+    if (exact_epoch(position_) - updated_in_[b] >= patience && !planted(DeadlineBug::kCountsStandstill)) return 0.0;
+    unchanged += static_cast<double>(options_.weights[b]);
   }
   // Stale blocks also hold back the rows that read them. The square root fits runs on 2 to 16 workers.
-  return std::min(1.0 - std::sqrt(unchanged / all), patience / (position_.sweep() - oldest));
+  return 1.0 - std::sqrt(unchanged / all);
 }
 
 /// An own block has arrived when another worker has acknowledged it. Otherwise workers would outrun a slow network.
@@ -154,12 +155,13 @@ std::optional<double> AsynchronousNode::choose_deadline(double began, double fin
 
 // ---- what late blocks may skip ----
 
-/// In the last third of a job, a block may be no more sweeps behind than half-sweeps are left.
+/// The last sweep solves the items from users that are trained and recent, and then the users from all final items.
 TableLevel AsynchronousNode::with_closing_bound(const BlockStep& step, TableLevel level) const noexcept {
   if (!options_.has_deadlines || level.level == Level::kStrong || planted(DeadlineBug::kClosesWithoutAll)) return level;
-  const std::uint32_t left = lag_of(half_sweep_of(last_sweep(), Side::kUsers), half_sweep_of(step.clock, step.table));
-  if (left / 2 > (options_.epochs - 1) / 3) return level;
-  return {Level::kBounded, level.level == Level::kBounded ? std::min(level.max_lag, left) : left};
+  if (step.clock < last_sweep()) return level;
+  const bool is_of_last_items = step.clock == last_sweep() && step.table == Side::kItems;
+  const std::uint32_t bound = is_of_last_items ? std::min(kLagOfLastItems, lag_of(step.clock, 2)) : 0;
+  return {Level::kBounded, level.level == Level::kBounded ? std::min(level.max_lag, bound) : bound};
 }
 
 bool AsynchronousNode::may_skip(BlockId block, SweepClock sweep) const noexcept {
