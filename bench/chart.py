@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""Draw one of the README's charts, which compare Concerto with other libraries: time to a loss, or recall over time.
+"""Draw one of the README's charts: time to a loss or recall over time against other libraries, or the levels.
 
     bench/chart.py EQUAL_QUALITY.json > docs/speed.svg
     bench/chart.py SOFTMAX.json > docs/images/gowalla.svg
+    bench/chart.py VIRTUAL_LEVELS.json > docs/images/levels.svg
 """
 import argparse
 import html
@@ -62,6 +63,29 @@ def recall_chart(curves: dict[str, Any]) -> str:
     return picture(parts, 352)
 
 
+def levels_chart(cells: dict[str, Any]) -> str:
+    scenarios = {"equal": "Equal workers", "slow": "One is 3 times slower", "jitter": "Random slowdowns",
+                 "pauses": "Random pauses", "thin": "Thin link, with 8 bits"}
+    colors = {"strong": "#a9b1ba", "bounded": "#9a6700", "eventual": "#5aa2ee", "auto": "#0b62c4"}
+    parts = [text(16, 26, "Time to the same loss, relative to the default (implicit ALS, simulated; lower is better)",
+                  "bold")]
+    for place, (level, color) in enumerate(colors.items()):
+        parts += [f'<rect x="{96 + 90 * place}" y="38" width="12" height="12" fill="{color}"/>',
+                  text(113 + 90 * place, 48, level)]
+    for workers, floor in ((4, 150), (16, 250)):
+        parts += [text(16, floor - 30, f"{workers} workers"), f'<path d="M90 {floor}H{WIDTH - 8}" stroke="#57606a"/>']
+        for column, scenario in enumerate(scenarios):
+            for place, (level, color) in enumerate(colors.items()):
+                name = f"{workers} workers, {scenario}, {level}{'-int8' if scenario == 'thin' else ''}"
+                ratio = 1.0 if name.endswith("strong") else cells[name]["to_loss"]
+                x, height = 96 + 133 * column + 29 * place, round(72 * ratio)
+                parts += [f'<rect x="{x}" y="{floor - height}" width="26" height="{height}" fill="{color}"/>',
+                          f'<g font-size="10">{text(x + 2, floor - height - 4, f"{ratio:.2f}")}</g>']
+    parts += [f'<g text-anchor="middle" font-size="11">{text(152 + 133 * column, 268, title)}</g>'
+              for column, title in enumerate(scenarios.values())]
+    return picture(parts, 280)
+
+
 def picture(parts: list[str], height: int) -> str:
     return "\n".join([f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{height}" '
                       'font-family="sans-serif" font-size="12" fill="#1f2328">',
@@ -70,12 +94,16 @@ def picture(parts: list[str], height: int) -> str:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("result", type=pathlib.Path, help="from `bench/run equal_quality` or `bench/softmax curves`")
+    parser.add_argument("result", type=pathlib.Path, help="from bench/run, bench/softmax or bench/virtual-levels")
     path = parser.parse_args().result
     try:
         result = json.loads(path.read_text())
-        print(recall_chart(result["curves"]) if "curves" in result
-              else chart(result["rows"], result["threads"], result["scale"]))
+        if "virtual_time" in result:
+            print(levels_chart(result["virtual_time"]))
+        elif "curves" in result:
+            print(recall_chart(result["curves"]))
+        else:
+            print(chart(result["rows"], result["threads"], result["scale"]))
     except OSError as error:
         sys.exit(f"bench/chart.py: {error}")
     except (ValueError, KeyError, TypeError):

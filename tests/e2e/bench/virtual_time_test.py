@@ -22,7 +22,8 @@ class VirtualTimeTest(ProgramTest):
         rows = list(csv.DictReader(table.splitlines(), delimiter="\t"))
         for method, limit in limits.items():
             with self.subTest(scenario=scenario, method=method, workers=workers):
-                self.assertLess(statistics.mean(float(row["to_loss"]) for row in rows if row["method"] == method), limit)
+                times = [float(row["to_loss"]) for row in rows if row["method"] == method]
+                self.assertLess(statistics.mean(times), limit)
 
     def test_generated_data(self):
         self.run_well("synth", "--implicit", "--rank", 8, "--users", 1500, "--items", 1500, "--entries", 60000,

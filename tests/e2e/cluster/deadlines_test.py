@@ -68,7 +68,8 @@ class DeadlinesTest(ElasticJobsTest):
         (self.scratch / "groups.txt").write_text("".join(f"{user} {user % 12}\n" for user in range(3600)))
         self.train(3, EVENTUAL, "data.train=groups.txt", "data.test=", *SLOW, "emulation.pace=100")
         self.assertGreater(min(self.item_lengths()), 0.5 * max(self.item_lengths()))
-        job = self.report_of(3, EVENTUAL, "data.validation=0.1", "solver.stop_after=1", *SLOW, "emulation.slow_factor=10")
+        job = self.report_of(3, EVENTUAL, "data.validation=0.1", "solver.stop_after=1", *SLOW,
+                             "emulation.slow_factor=10")
         self.assertGreater(job["final"]["kept_epoch"], 1)
         self.assertGreater(min(self.item_lengths()), 0)
 
@@ -119,7 +120,8 @@ class DeadlinesTest(ElasticJobsTest):
                 self.assert_as_good(alone)
 
     def test_a_job_resumes_from_any_checkpoint_with_prepared_data(self):
-        self.call(PROGRAM, "prepare", "clicks/train.txt", "--objective", "implicit", "--split", 0.1, "--out", "prepared")
+        self.call(PROGRAM, "prepare", "clicks/train.txt", "--objective", "implicit", "--split", 0.1,
+                  "--out", "prepared")
         settings = (EVENTUAL, "data.train=prepared", "data.test=", "evaluate.every=1", "output.checkpoints=checkpoints",
                     "output.checkpoint_every=2", "output.checkpoint_keep=100", *SLOW)
         first = self.report_of(2, *settings)

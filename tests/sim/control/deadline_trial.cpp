@@ -144,7 +144,7 @@ class DeadlineTrial final : public SmallCluster {
 };
 
 // NOLINTNEXTLINE(cert-err58-cpp): registration
-const RegisteredTrial kDeadlineTrial(
+const RegisteredTrial deadline_trial(
     {"deadline",
      [](std::uint64_t seed) { return DeadlineTrial(seed).judge(); },
      {{DeadlineBug::kNeedsMajority, "a deadline needs more than half the workers"},

@@ -304,7 +304,7 @@ class DialedCluster final : public SmallCluster {
   SweepClock to_be_reached_ = 0;
 };
 
-const RegisteredTrial kDialTrial({"dial",
+const RegisteredTrial dial_trial({"dial",
                                   [](std::uint64_t seed) { return DialedCluster(seed).judge(); },
                                   {{DialBug::kProposeOwnHold, "propose own hold"},
                                    {DialBug::kProposeBeforeAll, "propose before all"},

@@ -157,7 +157,7 @@ class EpochsTrial final : public SmallCluster {
 };
 
 // NOLINTNEXTLINE(cert-err58-cpp): registration
-const RegisteredTrial kEpochsTrial({"epochs",
+const RegisteredTrial epochs_trial({"epochs",
                                     [](std::uint64_t seed) { return EpochsTrial(seed).judge(); },
                                     {{EpochBug::kCountsTwice, "a block counts for both its owners"},
                                      {EpochBug::kHasNoPatience, "older sums stand in at once"},

@@ -20,7 +20,7 @@ class WaitingAdvice : public testing::Test {
   }
 
   /// Also checks that the configuration accepts the advised setting.
-  std::string advice(const std::vector<std::string>& settings = {}) const {
+  [[nodiscard]] std::string advice(const std::vector<std::string>& settings = {}) const {
     const std::string text = "model.objective = \"implicit\"\n";
     std::string line = waiting_advice(parse_config(text, "run.toml", settings, ConfigUse::kAny), state_, job_);
     if (!line.empty())
