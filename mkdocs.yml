@@ -45,6 +45,7 @@ nav:
       - docs/installing.md
       - Shop tutorial: docs/shop.md
       - MovieLens tutorial: docs/tutorial.md
+      - Job tutorial: docs/job-tutorial.md
       - docs/settings.md
       - docs/concepts.md
       - docs/migrating.md

@@ -111,6 +111,12 @@ class ManualTest(ProgramTest):
         self.assertEqual(outputs[-2].count("a-new-visitor"), 3)
         self.assertIn("shop.model", outputs[-1])
 
+    @long_only
+    def test_job_tutorial(self):
+        self.follow("docs/job-tutorial.md", has_shape_of)
+        self.assertRegex((self.scratch / "job.log").read_text(), "rank 1 .*lost")
+        self.assertIn('"final_level": "eventual"', (self.scratch / "disturbed.json").read_text())
+
     def test_side_features(self):
         self.assertIn("gyokuro", "".join(map(str, self.follow("docs/features.md"))))
 
