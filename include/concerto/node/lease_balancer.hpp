@@ -57,7 +57,7 @@ class SpeedMeter {
     Timed unreported;  ///< complete passes
   };
   /// Seconds for a unit of work, once, when enough of the first pass has been seen.
-  [[nodiscard]] std::optional<double> estimate(const Table& table, double work, double seconds);
+  [[nodiscard]] std::optional<double> estimate(const Table& table, double cost);
 
   WeightedBlocks work_;
   Rank self_;

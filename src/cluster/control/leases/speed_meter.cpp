@@ -43,7 +43,8 @@ std::optional<SpeedReport> SpeedMeter::step_done(const Membership& record, Sweep
   table.pass = {table.pass.work + work, table.pass.seconds + seconds};
 
   const Side owned = first.has_many_writers ? Side::kUsers : first.table;
-  if (const auto cost = estimate(table, work, seconds)) {
+  first_seconds_ += seconds;
+  if (const auto cost = estimate(table, seconds / work)) {
     // All estimates must be for the same matrix, wherever the deadlines have sent this worker.
     const double items = tables_[static_cast<std::size_t>(Side::kItems)].whole;
     if (has_deadlines_ && items > 0.0) return SpeedReport{record_, Side::kItems, *cost * items, true};
@@ -57,10 +58,9 @@ std::optional<SpeedReport> SpeedMeter::step_done(const Membership& record, Sweep
   return SpeedReport{record_, owned, timed.seconds * table.whole / timed.work, false};
 }
 
-std::optional<double> SpeedMeter::estimate(const Table& table, double work, double seconds) {
+std::optional<double> SpeedMeter::estimate(const Table& table, double cost) {
   if (!is_estimating_) return std::nullopt;
-  first_costs_.push_back(seconds / work);
-  first_seconds_ += seconds;
+  first_costs_.push_back(cost);
   const bool is_long_enough = first_seconds_ >= kShortestTimedSeconds;
   const bool has_seen_enough =
       first_costs_.size() >= kStepsOfEstimate && table.pass.work >= kShareOfEstimate * table.whole;
