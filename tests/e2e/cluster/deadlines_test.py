@@ -69,7 +69,7 @@ class DeadlinesTest(ElasticJobsTest):
         self.train(3, EVENTUAL, "data.train=groups.txt", "data.test=", *SLOW, "emulation.pace=100")
         self.assertGreater(min(self.item_lengths()), 0.5 * max(self.item_lengths()))
         job = self.report_of(3, EVENTUAL, "data.validation=0.1", "solver.stop_after=1", *SLOW,
-                             "emulation.slow_factor=10")
+                             "emulation.slow_factor=10", "evaluate.every=1")
         self.assertGreater(job["final"]["kept_epoch"], 1)
         self.assertGreater(min(self.item_lengths()), 0)
 

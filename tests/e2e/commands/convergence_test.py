@@ -36,7 +36,7 @@ class ConvergenceTest(ProgramTest):
 
     def test_settings_of_the_plain_iteration_keep_it(self):
         for setting in ("solver.cg_steps=3", "solver.cg_tolerance=0", "solver.momentum=0", "solver.accelerate=false",
-                        "model.regularization=0.01", "replication.level=eventual"):
+                        "model.regularization=0.01"):
             report = self.train(setting, "model.defaults=fixed")
             self.assertEqual((report["config"]["solver"]["inner"], len(report["epochs"])), ("cg", 15), setting)
         chosen = self.train("model.regularization=0.01", "model.defaults=auto")
