@@ -83,8 +83,8 @@ struct Sweep {
 /// Reads a sweep file. Every problem is Error{kBadInput} naming file and line and, for an unknown key, case or level,
 /// the nearest known one. Names of cases, and of the levels of a case, are distinct and can be those of folders;
 /// baselines and limits name levels of their case; settings name keys of the configuration that the runner does not
-/// decide, but what they say is judged where the configuration is read. If `train` exists relative to the folder of
-/// `file`, the result refers to that file.
+/// decide, but what they say is judged where the configuration is read. If `train` exists only relative to the folder
+/// of `file`, the result refers to that file.
 [[nodiscard]] Sweep load_sweep(const std::filesystem::path& file);
 
 /// The same from text; `name` stands for the file in messages.

@@ -78,7 +78,7 @@ level = [{name = "strong"}, {name = "eventual", settings = ["replication.level=e
 
 GENERATED = """name = "clicks"
 repeats = 1
-train = "run.toml"
+train = "implicit.toml"
 generate = {users = 400, items = 300, entries = 8000, rank = 4}
 level = [{name = "strong"}, {name = "eventual", settings = ["replication.level=eventual"]}]
 case = [{name = "equal", ranks = 2}]
@@ -170,9 +170,9 @@ class BenchSweepTest(ProgramTest):
                       again.stderr)
 
     def run_implicit(self, *settings: str, benchmark: str = GENERATED) -> dict:
-        """The run.toml beside the benchmark file takes precedence over the one in the working directory."""
+        """The training file is found beside the benchmark file."""
         (self.scratch / "other").mkdir(exist_ok=True)
-        self.write("other/run.toml", 'model = {objective = "implicit", rank = 8}\ncompute = {threads = 1}\n')
+        self.write("other/implicit.toml", 'model = {objective = "implicit", rank = 8}\ncompute = {threads = 1}\n')
         self.write("other/clicks.toml", benchmark)
         self.run_well("bench", "other/clicks.toml", "--out", "out", *(f"--set={one}" for one in settings))
         return self.results("out")["cases"][0]
