@@ -76,12 +76,15 @@ std::vector<CutBlock> cut_hot_blocks(const RowLengths& lengths, const std::vecto
 std::vector<RowRange> cut_for_deadlines(const RowLengths& lengths, const WorkModel& work, Rank workers) {
   constexpr RowIndex kBlocksOfWorker = 8;
   constexpr RowIndex kLongBlock = 4096;
-  const RowIndex count = kBlocksOfWorker * std::clamp<RowIndex>(workers, 4, kBlocksPerTable / kBlocksOfWorker);
+  constexpr EntryIndex kFewestEntries = 1000;
+  const RowIndex shares = std::clamp<RowIndex>(workers, 4, kBlocksPerTable / kBlocksOfWorker);
+  const EntryIndex count =
+      shares * std::clamp<EntryIndex>(lengths.entries() / shares / kFewestEntries, 2, kBlocksOfWorker);
   if (lengths.rows / count > kLongBlock) return cut_table(lengths, work).blocks;
   const double total = predicted_work(work, lengths.entries(), lengths.rows);
   std::vector<RowRange> blocks;
   for (RowIndex begin = 0, end = 1; end <= lengths.rows; ++end) {
-    const double share = static_cast<double>(blocks.size() + 1) / count;
+    const double share = static_cast<double>(blocks.size() + 1) / static_cast<double>(count);
     if (end == lengths.rows || predicted_work(work, lengths.offsets[end], end) >= share * total)
       blocks.push_back({std::exchange(begin, end), end});
   }
