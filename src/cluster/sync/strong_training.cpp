@@ -268,6 +268,7 @@ RecoveryFacts StrongTraining::recover(const ConnectedRoster& formation, const St
   facts.epoch = trainer_->standing().epoch;
   facts.blocks = static_cast<std::uint32_t>(plan.users.blocks.size() + plan.items.blocks.size());
   for (const std::uint32_t moved : plan.moved) facts.blocks_moved = moved > 0 ? moved : facts.blocks_moved;
+  if (roster.change == RosterChange::kDialed) facts.blocks_moved = 0;
   // Others may have decided an epoch whose sums never came here.
   for (const EpochRecord& record : trainer_->epochs()) {
     if (record.epoch <= told_epoch_.value_or(facts.epoch)) continue;

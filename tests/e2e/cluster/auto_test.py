@@ -114,6 +114,7 @@ class ImplicitAuto(ElasticJobsTest):
         job = self.start_training("emulation.slow_ranks=1", "emulation.slow_factor=6")
         job.await_line("leases: rank 2 took", since=0)
         self.set_level(job, "strong")
+        job.await_line(r"; 0 of \d+ blocks were moved", since=0)
         self.assertEqual(self.status(), ("strong", "leased", True))
         self.assertEqual(self.control("level", "strong").stdout, "level is already strong\n")
         self.set_level(job, "auto")

@@ -296,6 +296,7 @@ void MeasuringService::look(ServiceHost& host) {
   knows_history_ |= peers.empty();
   if (knows_history_) make_records(last_epoch_ > 0 ? last_epoch_ : epochs_.last + 1, passed_);
   close_if_converged(host);
+  follow_records();
   if (const std::uint32_t from = std::exchange(sent_, recorded()); from < recorded()) {
     for (const Rank peer : peers) send_records(host, peer, from);
   }
@@ -342,8 +343,10 @@ void MeasuringService::make_records(std::uint32_t before, std::uint32_t passed) 
     record.seconds = seconds_[epoch];
     history_.offer(std::move(record));
     // The loss also stops falling while a worker stands still, which is no sign of convergence.
-    if (is_fresh && passed < epochs_.last && has_loss_converged() && !std::exchange(has_converged_, true))
-      last_epoch_ = passed + 1;
+    if (is_fresh && passed < epochs_.last && has_loss_converged() && !std::exchange(has_converged_, true)) {
+      has_news_ = true;
+      return;  // The record is shown when the last epoch has been chosen.
+    }
     follow_records();
   }
 }
