@@ -371,6 +371,7 @@ class AsynchronousNode {
   OpenHalfSweep open_;
   std::vector<SweepClock> counted_clocks_;  ///< The clock of each block when its last half-sweep ended.
   std::vector<double> updated_in_;          ///< The progress of the job, in epochs, when that clock last changed.
+  std::vector<std::uint32_t> counted_in_;   ///< The half-sweep that began then.
   std::uint32_t begun_before_last_ = 0;     ///< The highest half-sweep of a step that was not BlockStep::is_last.
   std::uint32_t last_half_sweep_ = 0;       ///< The half-sweep of the last step that has finished.
   std::uint32_t overruns_ = 0;  ///< So many half-sweeps in a row have ended during this worker's first step.

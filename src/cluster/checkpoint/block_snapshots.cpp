@@ -72,7 +72,8 @@ void BlockSnapshots::begin_if_due(const AsynchronousNode& node) {
   for (BlockId b = 0; b < blocks.size(); ++b) {
     if (blocks[b].is_read_by_all) clock = std::min(clock, replicator.clock(b));
   }
-  const std::uint32_t reached = setup_.epochs_before + node.epoch_of(clock);
+  const SweepClock despite_misses = clock > 0 && node.position().missed > 0 ? node.position().completed : 0;
+  const std::uint32_t reached = setup_.epochs_before + std::max(node.epoch_of(clock), despite_misses);
   const std::uint32_t epoch = setup_.history.epoch_of_snapshot(reached);
   // That of the last epoch is taken when replicas have settled.
   if (reached >= setup_.options.epochs || !setup_.snapshots.is_due(epoch) || setup_.snapshots.is_busy()) return;

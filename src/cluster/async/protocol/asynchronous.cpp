@@ -31,6 +31,7 @@ AsynchronousNode::AsynchronousNode(AsynchronousOptions options, std::span<const 
       shifts_(blocks.size()),
       counted_clocks_(blocks.size()),
       updated_in_(blocks.size()),
+      counted_in_(blocks.size()),
       history_({options_.levels, options_.steps}),
       judge_(options_.replicator.self, options_.replicator.ranks, options_.judge, now) {
   CONCERTO_CHECK(options_.weights.size() == blocks.size(), "a weight for each block");

@@ -21,12 +21,18 @@ constexpr double kPatientGrace = 6.0;
 constexpr double kLeastGraceSeconds = 0.005;
 /// If nobody has answered for this long beyond the time of a half-sweep, a slow link is not the reason.
 constexpr double kSilentSeconds = 0.3;
-/// Every block is updated about once in so many epochs, or in a fifteenth of a longer job, however slow its owner is.
-constexpr double kEpochsPerUpdate = 2.0;
+constexpr SweepClock kSweepsOfNeglect = 6;
 constexpr std::uint32_t kLagOfLastItems = 3;
 
 double exact_epoch(const JobPosition& position) {
   return position.half_sweep / 2.0 - 1.0 - static_cast<double>(position.missed) / JobPosition::kPartsOfEpoch;
+}
+
+/// Returns the number of epochs by which a job may advance without an update of a block. The schedule must not run out
+/// while a worker is very slow, and even less while it stands still, or has died and is not yet evicted.
+double patience(double epochs, double epochs_done, bool does_owner_deliver) {
+  if (!does_owner_deliver) return (epochs - epochs_done) / 30.0;
+  return std::max(std::min(epochs / 4.0, 2.0), epochs / 15.0);
 }
 
 }  // namespace
@@ -71,11 +77,15 @@ void AsynchronousNode::enter_half_sweep(std::uint32_t half_sweep) {
   position_.half_sweep = half_sweep;
   for (BlockId b = 0; b < blocks_.size(); ++b) {
     if (blocks_[b].table != ended) continue;
-    if (std::exchange(counted_clocks_[b], replicator_.clock(b)) != replicator_.clock(b))
-      updated_in_[b] = exact_epoch(position_);
+    if (std::exchange(counted_clocks_[b], replicator_.clock(b)) == replicator_.clock(b)) continue;
+    updated_in_[b] = exact_epoch(position_);
+    counted_in_[b] = half_sweep;
   }
-  if (phase_ == RunPhase::kTraining)
-    position_.completed = std::max(position_.completed, epoch_of(std::ranges::min(counted_clocks_)));
+  if (phase_ == RunPhase::kTraining) {
+    // The clock of a block understates its epoch if many sweeps have been repeated since.
+    const auto updated = static_cast<SweepClock>(std::max(0.0, std::ranges::min(updated_in_)));
+    position_.completed = std::max({position_.completed, updated, epoch_of(std::ranges::min(counted_clocks_))});
+  }
   open_ = {};
 }
 
@@ -104,15 +114,20 @@ void AsynchronousNode::end_half_sweep_if_due(AsynchronousEffects& out) {
 
 /// Returns the share of a complete half-sweep as which the current one counts, if it ends now.
 double AsynchronousNode::worth_of_half_sweep() const {
-  const double patience = std::max(kEpochsPerUpdate, options_.epochs / 15.0);
+  std::vector<bool> delivers(record_.members.size());
+  for (BlockId b = 0; b < blocks_.size(); ++b) {
+    if (replicator_.clock(b) > counted_clocks_[b] || counted_in_[b] + 2 > position_.half_sweep)
+      delivers[record_.places[b].owner] = true;
+  }
+  const double now = exact_epoch(position_);
   double all = 0.0;
   double unchanged = 0.0;
   for (BlockId b = 0; b < blocks_.size(); ++b) {
     if (blocks_[b].table != position_.table()) continue;
     all += static_cast<double>(options_.weights[b]);
     if (replicator_.clock(b) > counted_clocks_[b]) continue;
-    // The schedule must not run out while a worker is very slow, stands still, or has died and is not yet evicted.
-    if (exact_epoch(position_) - updated_in_[b] >= patience && !planted(DeadlineBug::kCountsStandstill)) return 0.0;
+    const bool is_overdue = now - updated_in_[b] >= patience(options_.epochs, now, delivers[record_.places[b].owner]);
+    if (is_overdue && !planted(DeadlineBug::kCountsStandstill)) return 0.0;
     unchanged += static_cast<double>(options_.weights[b]);
   }
   // Stale blocks also hold back the rows that read them. The square root fits runs on 2 to 16 workers.
@@ -158,6 +173,7 @@ std::optional<double> AsynchronousNode::choose_deadline(double began, double fin
 /// The last sweep solves the items from users that are trained and recent, and then the users from all final items.
 TableLevel AsynchronousNode::with_closing_bound(const BlockStep& step, TableLevel level) const noexcept {
   if (!options_.has_deadlines || level.level == Level::kStrong || planted(DeadlineBug::kClosesWithoutAll)) return level;
+  if (options_.epochs <= 2) return {Level::kBounded, 0};  // No epoch is left in which a late block could catch up.
   if (step.clock < last_sweep()) return level;
   const bool is_of_last_items = step.clock == last_sweep() && step.table == Side::kItems;
   const std::uint32_t bound = is_of_last_items ? std::min(kLagOfLastItems, lag_of(step.clock, 2)) : 0;
@@ -172,8 +188,11 @@ bool AsynchronousNode::may_skip(BlockId block, SweepClock sweep) const noexcept 
 /// A block skips the half-sweeps that are over, except those that a reader waits for. The earliest step of the job is
 /// therefore never blocked, even if a failure has taken back some versions.
 SweepClock AsynchronousNode::due_by_deadline(BlockId block) const noexcept {
-  // A worker whose steps last two half-sweeps would otherwise always meet the same matrix.
-  const bool repeats_matrix = overruns_ >= kOverrunsOfStarvation && position_.half_sweep % 2 == last_half_sweep_ % 2;
+  // A worker whose steps last two half-sweeps, or that takes turns with another, could always meet the same matrix.
+  const bool is_neglected =
+      last_half_sweep_ < position_.half_sweep && replicator_.clock(block) + kSweepsOfNeglect < position_.sweep();
+  const bool repeats_matrix =
+      (is_neglected || overruns_ >= kOverrunsOfStarvation) && position_.half_sweep % 2 == last_half_sweep_ % 2;
   const std::uint32_t half_sweep = position_.half_sweep - (repeats_matrix ? 1 : 0);
   SweepClock sweep = replicator_.clock(block) + 1;
   while (half_sweep_of(sweep, blocks_[block].table) < half_sweep &&
