@@ -2,6 +2,7 @@
 // checkpoint has, so all of them find the same epoch.
 #pragma once
 
+#include <algorithm>
 #include <cmath>
 #include <cstddef>
 #include <cstdint>
@@ -13,10 +14,11 @@
 namespace concerto {
 
 /// Returns the first epoch that lowered the loss by less than `tolerance` times its value, and by no more than the
-/// epoch before it. The second condition waits out the plateau on which small random factors begin.
+/// epoch before it. The second condition waits out the plateau on which small random factors begin. Only the last
+/// two epochs are candidates: if training went on for longer, the loss had only paused with one of the workers.
 [[nodiscard]] inline std::optional<std::uint32_t> converged_epoch(std::span<const EpochRecord> epochs,
                                                                   double tolerance) {
-  for (std::size_t k = 3; k < epochs.size() && tolerance > 0.0; ++k) {
+  for (std::size_t k = std::max<std::size_t>(epochs.size(), 5) - 2; k < epochs.size() && tolerance > 0.0; ++k) {
     const std::optional<double> first = epochs[k - 2].loss;
     const std::optional<double> second = epochs[k - 1].loss;
     const std::optional<double> third = epochs[k].loss;
@@ -46,9 +48,18 @@ namespace concerto {
 /// Removes the losses that look like convergence from the history of a job with deadlines that has not converged, so
 /// that a resumed run does not stop because a worker once stood still.
 inline void drop_false_convergence(std::span<EpochRecord> epochs, double tolerance) {
-  for (std::size_t k = 3; k < epochs.size(); ++k) {
-    if (converged_epoch(epochs.subspan(k - 3, 4), tolerance)) epochs[k].loss.reset();
-  }
+  while (const auto epoch = converged_epoch(epochs, tolerance))
+    std::ranges::find(epochs, *epoch, &EpochRecord::epoch)->loss.reset();
+}
+
+/// Returns the number of epochs after `best` and up to `last` that count for early stopping. A job with deadlines
+/// records no score for an epoch in which some blocks took no part.
+[[nodiscard]] inline std::uint32_t epochs_without_gain(std::span<const EpochRecord> epochs, std::uint32_t best,
+                                                       std::uint32_t last) {
+  const auto is_unscored = [&](const EpochRecord& one) {
+    return one.epoch > best && one.epoch <= last && one.validation.empty();
+  };
+  return last - best - static_cast<std::uint32_t>(std::ranges::count_if(epochs, is_unscored));
 }
 
 }  // namespace concerto

@@ -207,7 +207,8 @@ void Training::find_last_epoch() {
 }
 
 bool Training::has_waited_in_vain() const {
-  return course_.epoch < run_.options.epochs && stops_early() && course_.epoch - kept_.epoch >= run_.options.stop_after;
+  return course_.epoch < run_.options.epochs && stops_early() &&
+         epochs_without_gain(course_.epochs, kept_.epoch, course_.epoch) >= run_.options.stop_after;
 }
 
 /// Also within the next epoch of one process: its steps leave the host's tables alone, and that of sgd is one step.

@@ -62,6 +62,7 @@ class ShareSchedule {
   std::vector<Users> users_;
   MeasuredEpochs epochs_;
   SweepClock clock_ = 0;
+  SweepClock epoch_ = 0;  ///< The last step counted as this epoch when it began.
   bool is_in_lockstep_ = false;
   bool is_adding_ = false;
   bool has_deadlines_ = false;

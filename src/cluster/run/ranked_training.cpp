@@ -76,7 +76,8 @@ void log_level(const Config& config, const DialOrigin& dial, const ShardedOption
 
 bool has_stopped_early(const TrainingCourse& course, const TrainOptions& options) {
   if (converged_epoch(course.epochs, options.tolerance).value_or(course.epoch) < course.epoch) return true;
-  return options.stop_after > 0 && course.epoch - course.best_epoch >= options.stop_after;
+  return options.stop_after > 0 &&
+         epochs_without_gain(course.epochs, course.best_epoch, course.epoch) >= options.stop_after;
 }
 
 std::uint32_t refit_epochs_of(const Roster& roster) {

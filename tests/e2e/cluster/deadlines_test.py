@@ -88,6 +88,33 @@ class DeadlinesTest(ElasticJobsTest):
         job.await_end(0)
         self.assertGreater(self.read_json("report.json")["final"]["kept_epoch"], before / 2)
 
+    def train_with_a_pause(self, *settings):
+        job = self.start_job(2, EVENTUAL, "emulation.pace=20", *settings)
+        job.await_epoch()
+        self.signal_rank(1, signal.SIGSTOP)
+        time.sleep(1.5)
+        self.signal_rank(1, signal.SIGCONT)
+        job.await_end(0)
+        return self.read_json("report.json")
+
+    def test_a_pause_is_not_taken_for_convergence(self):
+        settings = ("solver.epochs=200", "solver.tolerance=0.001")
+        alone = self.report_of(1, *settings)
+        self.assertTrue(self.train_with_a_pause(*settings)["final"]["converged"])
+        self.assert_as_good(alone)
+
+    def test_a_pause_does_not_use_up_a_short_job(self):
+        shorter = self.report_of(1, "solver.epochs=4")
+        self.assertLess(self.train_with_a_pause("solver.epochs=5")["final"]["loss"], shorter["final"]["loss"])
+
+    def test_a_job_of_two_epochs_misses_no_deadline(self):
+        self.assertEqual(self.report_of(2, EVENTUAL, "solver.epochs=2", *SLOW)["replication"]["lag"]["max"], 0)
+
+    def test_epochs_are_scored_behind_a_very_slow_worker(self):
+        job = self.report_of(2, EVENTUAL, *SLOW, "emulation.pace=2", "emulation.slow_factor=30", "solver.epochs=20",
+                             "data.validation=0.1", "solver.stop_after=20", "evaluate.every=1")
+        self.assertGreaterEqual(sum(bool(epoch["validation"]) for epoch in job["epochs"]), 5)
+
     def work_of(self, rank):
         workers = (json.loads(self.control("status", "--json").stdout)["progress"] or {}).get("workers", [])
         return sum(worker["compute_seconds"] for worker in workers if worker["rank"] == rank)

@@ -165,6 +165,7 @@ TEST(Convergence, NeedsASmallAndShrinkingChange) {
   EXPECT_EQ(found({200, 199.99, 199.9, 199, 150, 149.9}), 6U);
   EXPECT_EQ(found({200, 120, 105, 110, 104}), 0U);
   EXPECT_EQ(found({{}, {}, {}, 100, 100, 100}), 6U);
+  EXPECT_EQ(found({200, 150, 130, 120, 120, 110, 105}), 0U);
 }
 
 TEST(Convergence, UnevenLossesAreJudgedByTheirTrend) {
@@ -182,11 +183,23 @@ TEST(Convergence, UnevenLossesAreJudgedByTheirTrend) {
 
 TEST(Convergence, APlateauOfAStandstillCanBeTakenOutOfTheHistory) {
   std::vector<EpochRecord> epochs;
-  for (const double loss : {200, 150, 130, 120, 120, 110, 105}) epochs.emplace_back().loss = loss;
+  for (const double loss : {200, 150, 130, 120, 120, 110}) {
+    epochs.emplace_back().loss = loss;
+    epochs.back().epoch = static_cast<std::uint32_t>(epochs.size());
+  }
   ASSERT_TRUE(converged_epoch(epochs, 1e-3));
   drop_false_convergence(epochs, 1e-3);
   EXPECT_FALSE(converged_epoch(epochs, 1e-3));
   EXPECT_EQ(std::ranges::count_if(epochs, [](const EpochRecord& record) { return !record.loss; }), 1);
+}
+
+TEST(Convergence, EarlyStoppingCountsOnlyEpochsWithAScore) {
+  std::vector<EpochRecord> epochs(6);
+  for (std::uint32_t k = 0; k < epochs.size(); ++k) epochs[k].epoch = k + 1;
+  epochs[1].validation = epochs[4].validation = {{"ndcg@20", 0.1}};
+  EXPECT_EQ(epochs_without_gain(epochs, 2, 4), 0U);
+  EXPECT_EQ(epochs_without_gain(epochs, 2, 6), 1U);
+  EXPECT_EQ(epochs_without_gain(epochs, 2, 7), 2U);
 }
 
 TEST_F(TrainerTest, AStopBeforeTheFirstEpochKeepsNothing) {

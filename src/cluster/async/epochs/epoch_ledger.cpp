@@ -47,6 +47,7 @@ void ShareSchedule::step_begins(const AsynchronousNode& node, const BlockStep& s
   if (step.is_recovery) return;
   is_in_lockstep_ = node.level(step).level == Level::kStrong;
   has_deadlines_ = step.has_deadline;
+  epoch_ = step.clock - step.skipped;
   amid_ = step.ends_half_sweep ? 0 : half_sweep_of(step.clock, step.table);
   is_adding_ = node.reads(step) == step.table;
   if (std::exchange(clock_, step.clock) == step.clock || !is_in_lockstep_) return;
@@ -72,9 +73,8 @@ std::optional<MeasuredShare> ShareSchedule::take_due(const AsynchronousNode& nod
     return std::nullopt;
   if (std::ranges::any_of(users_, is_to_come)) return std::nullopt;
   has_published_ = false;
-  const auto sweep = is_in_lockstep_ || has_deadlines_
-                         ? node.epoch_of(clock_)
-                         : static_cast<SweepClock>(std::max(1L, std::lround(node.progress())));
+  const auto sweep =
+      is_in_lockstep_ || has_deadlines_ ? epoch_ : static_cast<SweepClock>(std::max(1L, std::lround(node.progress())));
   MeasuredShare share{std::min(epochs_.after + sweep, epochs_.last), {}};
   bool is_due = false;
   for (Users& users : users_) {

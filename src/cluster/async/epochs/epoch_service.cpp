@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <limits>
 #include <map>
+#include <set>
 #include <span>
 #include <utility>
 #include <vector>
@@ -76,6 +77,8 @@ class MeasuringService final : public EpochService {
   bool take_own(Measurement& measurement);
   [[nodiscard]] bool take_shares(std::span<const std::byte> bytes);
   void make_records(std::uint32_t before, std::uint32_t passed);
+  /// Returns whether no earlier epoch was judged by any of these shares.
+  [[nodiscard]] bool note_shares(std::uint32_t epoch, const std::vector<MeasuredShare>& shares);
   [[nodiscard]] bool has_loss_converged() const;
   void close_if_converged(ServiceHost& host);
   void follow_records();
@@ -111,6 +114,9 @@ class MeasuringService final : public EpochService {
   std::uint32_t disturbed_ = 0;           ///< has been repeated because of missed deadlines
   std::uint32_t borrowed_ = 0;            ///< has got most of its figures from other epochs
   std::uint32_t untrained_ = 0;           ///< has had a block that was never solved
+  std::uint32_t renewed_ = 0;             ///< has had only new shares, which are `judged_`
+  std::vector<MeasuredShare> judged_;
+  std::set<std::uint32_t> plateau_;  ///< The stopping rule skips these epochs.
   std::uint32_t followed_ = 0;
   std::uint32_t diverged_in_ = 0;
   std::uint32_t last_epoch_ = 0;             ///< It is known once training has converged.
@@ -280,7 +286,8 @@ void MeasuringService::look(ServiceHost& host) {
   if (node.coordinator() == kNoRank) return;
   note_progress(host);
   if (!node.is_working()) measure_if_due(host);  // the rest of its sweep may have gone to others
-  if (std::exchange(coordinator_, node.coordinator()) != node.coordinator()) {
+  if (const Rank before = std::exchange(coordinator_, node.coordinator()); before != coordinator_) {
+    if (before != kNoRank) borrowed_ = recorded() + 1;  // Only the former coordinator knew of plateaus.
     sent_ = 0;
     if (coordinator_ != self_) reachable(host, coordinator_);
   }
@@ -307,9 +314,28 @@ void MeasuringService::look(ServiceHost& host) {
   });
 }
 
+/// The loss also stops falling while a worker stands still, because one of its shares then serves for several epochs.
+/// The stopping rule for disturbed jobs allows for two.
+bool MeasuringService::note_shares(std::uint32_t epoch, const std::vector<MeasuredShare>& shares) {
+  if (2 * std::ranges::count(shares, epoch, &MeasuredShare::epoch) < std::ssize(shares)) borrowed_ = epoch;
+  if (std::ranges::find_first_of(shares, judged_) == shares.end()) {
+    judged_ = shares;
+    renewed_ = epoch;
+    return true;
+  }
+  disturbed_ = std::max(disturbed_, epoch);
+  if (renewed_ + 1 < epoch || std::ranges::min(shares, {}, &MeasuredShare::epoch).epoch < epoch) plateau_.insert(epoch);
+  return false;
+}
+
 bool MeasuringService::has_loss_converged() const {
-  if (recorded() < 4 || borrowed_ + 1 >= recorded()) return false;
-  const auto newest = std::span(history_.records()).last<4>();
+  if (tolerance_ <= 0.0 || plateau_.contains(recorded()) || borrowed_ + 1 >= recorded()) return false;
+  std::vector<EpochRecord> records;
+  for (std::uint32_t epoch = recorded(); epoch > 0 && records.size() < 4; --epoch) {
+    if (!plateau_.contains(epoch)) records.insert(records.begin(), history_.records()[epoch - 1]);
+  }
+  if (records.size() < 4) return false;
+  const auto newest = std::span(records).first<4>();
   return disturbed_ < newest[1].epoch ? converged_epoch(newest, tolerance_).has_value()
                                       : is_about_to_converge(newest, tolerance_);
 }
@@ -323,7 +349,6 @@ void MeasuringService::close_if_converged(ServiceHost& host) {
 void MeasuringService::make_records(std::uint32_t before, std::uint32_t passed) {
   for (std::uint32_t epoch = recorded() + 1; epoch < before && epoch <= passed && !is_over(); ++epoch) {
     EpochRecord record;
-    bool is_fresh = false;
     if (epoch > epochs_.after && epochs_.every > 0 && epoch % epochs_.every == 0) {
       const auto shares = ledger_.cover(epoch, passed);
       if (!shares && passed != kAllEpochsPassed) return;
@@ -333,17 +358,16 @@ void MeasuringService::make_records(std::uint32_t before, std::uint32_t passed) 
         return;
       }
       record = *std::move(measured);
-      is_fresh = shares && std::ranges::min(*shares, {}, &MeasuredShare::epoch).epoch + 1 >= epoch;
-      if (!shares || 2 * std::ranges::count(*shares, epoch, &MeasuredShare::epoch) < std::ssize(*shares))
-        borrowed_ = epoch;
+      const bool is_repeated = has_deadlines_ && shares && !note_shares(epoch, *shares);
       // Early stopping must neither keep nor count an epoch in which some blocks took no part.
-      if (best_ && has_deadlines_ && (!is_fresh || epoch <= untrained_)) record.validation.clear();
+      if (best_ && (is_repeated || epoch <= untrained_)) record.validation.clear();
+      // A run that resumes this one with more epochs would take a repeated loss at the end for convergence.
+      if (is_repeated && tolerance_ > 0.0 && epoch == epochs_.last && last_epoch_ == 0) record.loss.reset();
     }
     record.epoch = epoch;
     record.seconds = seconds_[epoch];
     history_.offer(std::move(record));
-    // The loss also stops falling while a worker stands still, which is no sign of convergence.
-    if (is_fresh && passed < epochs_.last && has_loss_converged() && !std::exchange(has_converged_, true)) {
+    if (passed < epochs_.last && has_loss_converged() && !std::exchange(has_converged_, true)) {
       has_news_ = true;
       return;  // The record is shown when the last epoch has been chosen.
     }

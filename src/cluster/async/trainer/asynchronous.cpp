@@ -3,10 +3,8 @@
 
 #include <algorithm>
 #include <array>
-#include <cmath>
 #include <cstring>
 #include <mutex>
-#include <numeric>
 #include <utility>
 
 #include "concerto/base/check.hpp"

@@ -22,9 +22,9 @@ class SoftmaxSolver final : public RowSolver {
   void begin_tiles(const FixedSide& own_users, std::uint32_t epoch, TileInputs& inputs) const override;
   [[nodiscard]] Objective objective_of_epoch(std::uint32_t epoch) const override;
   [[nodiscard]] Collapse collapse_of(const FactorTable& items) const override;
-  /// The negatives of each user are sampled from all items.
   /// They find the normalizers and the coarse structure.
   [[nodiscard]] std::uint32_t opening_epochs() const override { return 2; }
+  /// The negatives of each user are sampled from all items.
   [[nodiscard]] bool is_symmetric() const override { return false; }
   [[nodiscard]] UpdatePlan update_plan() const override { return {.epochs = 12, .rare_item_entries = 3}; }
   [[nodiscard]] MemoryShape::Solver kernel() const override { return MemoryShape::Solver::kSoftmax; }
