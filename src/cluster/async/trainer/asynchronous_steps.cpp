@@ -56,15 +56,15 @@ void AsynchronousTrainer::Impl::take_out_replaced_rows(const BlockStep& step) {
 }
 
 /// A part is sent if it is small compared with the rows. A GPU sums the whole matrix quickly, strong needs the sum that
-/// one process gets, and a link that needs 8 bits has no bytes to spare.
+/// one process gets, and a link that needs 8 bits has few bytes to spare.
 void AsynchronousTrainer::Impl::plan_gram_part(const BlockStep& step, const Replicator& replicator) {
-  constexpr std::uint32_t kRowsPerFactor = 3;
+  const std::uint32_t rows_per_factor = plan_.precision == Precision::kInt8Changes ? 16 : 3;
   constexpr std::uint32_t kMostFactors = 512;
   RowIndex own_rows = 0;
   for (const RowRange rows : plan_.rows_of(wanted_, step.table)) own_rows += rows.size();
   const bool pays = step.has_deadline && options_.objective.needs_gram() && states(step.table).store().is_shared() &&
-                    !is_strong_ && plan_.precision != Precision::kInt8Changes && options_.rank <= kMostFactors &&
-                    own_rows >= kRowsPerFactor * options_.rank && backend_.load_gram(0, {}) != nullptr;
+                    !is_strong_ && options_.rank <= kMostFactors && own_rows >= rows_per_factor * options_.rank &&
+                    backend_.load_gram(0, {}) != nullptr;
   const std::uint32_t before = std::exchange(half_sweep_, half_sweep_of(step.clock, step.table));
   if (before != half_sweep_ || !pays) own_part_ = {};
   if (!pays) return;
