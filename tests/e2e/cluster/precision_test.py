@@ -7,10 +7,11 @@ import re
 import signal
 import socket
 import subprocess
+import time
 import unittest
 
 from elastic_jobs import ElasticJobsTest
-from launching import PROGRAM, SECONDS
+from launching import PROGRAM, SECONDS, children_of
 from long_runs import long_only, variants
 from mock_gpus import PRECONDITIONED, REPLICATED, SOFTMAX, SimulatedJobs
 
@@ -157,12 +158,12 @@ class GpuPrecisionTest(SimulatedJobs):
     @long_only
     def test_gpus_that_exchange_through_the_host_reach_the_loss_of_exact_rows(self):
         self.make_data()
-        for settings in (PRECONDITIONED, ("model.biases=true",), SOFTMAX):
+        # With more negatives than rows, the softmax loss has no sampling noise.
+        for settings in (PRECONDITIONED, ("model.biases=true",), (*SOFTMAX, "solver.negatives=1024")):
             with self.subTest(settings=settings):
                 settings = (*settings, *REPLICATED, "cluster.collectives=channel")
-                # The softmax loss is estimated from a few samples, which any change of the factors redraws.
                 self.assertAlmostEqual(self.train(2, *settings, INT8)[1] / self.train(2, *settings)[1], 1,
-                                       delta=0.06 if "model.loss=softmax" in settings else 0.01)
+                                       delta=0.01)
 
     @long_only
     def test_gpus_that_miss_deadlines_reach_the_loss_of_strong(self):
@@ -171,9 +172,18 @@ class GpuPrecisionTest(SimulatedJobs):
         expected = self.train(2, *usual)[1]
         for precision in ("int16", "int8"):
             with self.subTest(precision):
-                _, loss = self.train(2, *usual, "replication.level=eventual", f"replication.precision={precision}",
-                                     "emulation.pace=1", "emulation.slow_ranks=1", "emulation.slow_factor=4")
-                self.assertAlmostEqual(loss / expected, 1, delta=0.02)
+                settings = (*usual, "replication.level=eventual", f"replication.precision={precision}",
+                            "cluster.dead_after_ms=600000")
+                arguments, environment = self.job(2, settings, "late", ())
+                job = self.start(*arguments, environment=environment)
+                self.await_words(job, "epoch 1/")
+                paused = children_of(job.pid)[-1]
+                os.kill(paused, signal.SIGSTOP)
+                time.sleep(3)
+                os.kill(paused, signal.SIGCONT)
+                said = job.communicate(timeout=SECONDS)[1]
+                self.assertEqual(job.returncode, 0, said)
+                self.assertAlmostEqual(self.read("report.json")["final"]["loss"] / expected, 1, delta=0.02)
                 self.assertGreater(self.read("report.json")["replication"]["lag"]["max"], 0)
 
     def test_nccl_rejects_the_setting(self):

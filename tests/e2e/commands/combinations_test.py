@@ -112,7 +112,8 @@ class CombinationsTest(ProgramTest):
                     manifest = json.loads((self.scratch / "m/manifest.json").read_text())
                     self.assertEqual(manifest["trained"]["entries"],
                                      alone["data"]["train_entries"] + alone["data"]["validation_entries"])
-                    if name in ("ALS with features", "ratings with features"):  # The loss includes the priors.
+                    # The loss includes the priors. Ratings have no deadlines, so a slow worker trains fewer sweeps.
+                    if name == "ALS with features" or (name == "ratings with features" and job != "deadlines"):
                         self.assertAlmostEqual(self.report()["final"]["loss"] / alone["final"]["loss"], 1, delta=0.02)
 
     @unittest.skipUnless(os.path.isfile(f"{PROGRAM}-emulated"), "this build has no program with the GPU emulator")
