@@ -23,6 +23,25 @@ void multiply_blocks(const float* left, const float* right, std::size_t size, st
   }
 }
 
+/// Replaces a matrix by minus its inverse, one row at a time. Returns false if it is not positive definite.
+bool sweep_rows(double* matrix, std::size_t size) {
+  for (std::size_t p = 0; p < size; ++p) {
+    double* const pivot_row = matrix + p * size;
+    const double pivot = pivot_row[p];
+    if (!(pivot > 0.0)) return false;
+    for (std::size_t r = 0; r < size; ++r) {
+      if (r == p) continue;
+      double* const row = matrix + r * size;
+      const double factor = row[p] / pivot;
+      for (std::size_t c = 0; c < size; ++c) row[c] -= factor * pivot_row[c];
+      row[p] = factor;
+    }
+    for (std::size_t c = 0; c < size; ++c) pivot_row[c] /= pivot;
+    pivot_row[p] = -1.0 / pivot;
+  }
+  return true;
+}
+
 }  // namespace concerto::cpu::HWY_NAMESPACE
 HWY_AFTER_NAMESPACE();
 
@@ -40,6 +59,7 @@ namespace cpu {
 namespace {
 
 HWY_EXPORT(multiply_blocks);
+HWY_EXPORT(sweep_rows);
 
 /// Rows of a block: three of them are in a second-level cache.
 constexpr std::size_t kBlock = 128;
@@ -55,9 +75,9 @@ class Sweep {
         blocks_((size + kBlock - 1) / kBlock),
         pool_(pool),
         inverse_(kFloats),
-        columns_(blocks_ * kFloats),
-        solved_(blocks_ * kFloats),
-        products_(pool.size(), AlignedVector<float>(kFloats)) {}
+        columns_(blocks_ > 1 ? blocks_ * kFloats : 0),
+        solved_(columns_.size()),
+        products_(pool.size(), AlignedVector<float>(blocks_ > 1 ? kFloats : 0)) {}
 
   bool run() {
     for (std::size_t block = 0; block < blocks_; ++block) {
@@ -80,25 +100,11 @@ class Sweep {
   /// By single rows, in double.
   bool invert_diagonal(std::size_t block) {
     const std::size_t count = rows(block);
-    std::vector<double> part(count * count);
+    AlignedVector<double> part(count * count);
     for (std::size_t r = 0; r < count; ++r) {
       for (std::size_t c = 0; c <= r; ++c) part[r * count + c] = part[c * count + r] = *at(block, r, block, c);
     }
-    std::vector<double> pivot_row(count);
-    for (std::size_t p = 0; p < count; ++p) {
-      const double pivot = part[p * count + p];
-      if (!(pivot > 0.0)) return false;
-      std::copy_n(part.begin() + static_cast<std::ptrdiff_t>(p * count), count, pivot_row.begin());
-      for (std::size_t r = 0; r < count; ++r) {
-        if (r == p) continue;
-        double* const row = part.data() + r * count;
-        const double factor = row[p] / pivot;
-        for (std::size_t c = 0; c < count; ++c) row[c] -= factor * pivot_row[c];
-        row[p] = factor;
-      }
-      for (std::size_t c = 0; c < count; ++c) part[p * count + c] = pivot_row[c] / pivot;
-      part[p * count + p] = -1.0 / pivot;
-    }
+    if (!HWY_DYNAMIC_DISPATCH(sweep_rows)(part.data(), count)) return false;
     std::ranges::fill(inverse_, 0.0F);
     for (std::size_t r = 0; r < count; ++r) {
       for (std::size_t c = 0; c < count; ++c) inverse_[r * kStep + c] = static_cast<float>(-part[r * count + c]);
