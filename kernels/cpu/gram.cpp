@@ -199,7 +199,7 @@ void CpuBackend::sum_gram(const FactorTable& table, RowRange rows, float sign, G
   const ChunkRange chunks{0, chunk_count(rows.size())};
   if (chunks.size() == 0) return;
   const std::vector<GramTile> tiles = cut_tiles(gram.stride);
-  const std::size_t tasks_wanted = pool_.size() == 1 ? 1 : std::size_t{4} * pool_.size();
+  const std::size_t tasks_wanted = std::size_t{4} * pool_.size();
   const unsigned depth = pool_.size() == 1 || tiles.size() >= tasks_wanted
                              ? 0
                              : static_cast<unsigned>(std::bit_width(tasks_wanted / tiles.size()));

@@ -67,8 +67,9 @@ void warn_of_idle_settings(const Config& config, Rank founders, const Log& log) 
                          named - 1, founders - 1));
 }
 
-void log_level(const Config& config, const DialOrigin& dial, const ShardedOptions& layout, const Log& log) {
-  const bool sends_changes = config.replication.precision == "int8" && !layout.is_partitioned;
+void log_level(const RankedInputs& inputs, const DialOrigin& dial, const ShardedOptions& layout, const Log& log) {
+  const bool sends_changes =
+      inputs.config.replication.precision == "int8" && !layout.is_partitioned && inputs.options.traits().solves_rows;
   log.info(fmt::format("the job uses level {}{}{}", describe(dial.setting),
                        dial.placement == "leased" ? " with leases" : "",
                        sends_changes ? " and sends 8-bit changes" : ""));
@@ -307,7 +308,7 @@ void RankedTraining::start(const Roster& roster) {
   origin_.epochs_before = state ? state->course.epoch : 0;
   if (state && has_stopped_early(state->course, inputs().options)) origin_.epochs_before = inputs().options.epochs;
   origin_.dial = dial_origin_of(founders_, inputs(), layout_.is_partitioned || has_changed_layout_);
-  if (is_first_start && founders_ > 1 && steps.rank() == 0) log_level(inputs().config, origin_.dial, layout_, log_);
+  if (is_first_start && founders_ > 1 && steps.rank() == 0) log_level(inputs(), origin_.dial, layout_, log_);
   // Workers may differ in which keys they name.
   if (origin_.dial.control == "auto") origin_.dial = parse_origin(steps.text_of_first(encode_origin(origin_))).dial;
   // Whoever is through this knows that all have the state.

@@ -315,7 +315,7 @@ void MeasuringService::look(ServiceHost& host) {
 }
 
 /// The loss also stops falling while a worker stands still, because one of its shares then serves for several epochs.
-/// The stopping rule for disturbed jobs allows for two.
+/// The stopping rule tolerates one share in two consecutive epochs, and skips any further epochs.
 bool MeasuringService::note_shares(std::uint32_t epoch, const std::vector<MeasuredShare>& shares) {
   if (2 * std::ranges::count(shares, epoch, &MeasuredShare::epoch) < std::ssize(shares)) borrowed_ = epoch;
   if (std::ranges::find_first_of(shares, judged_) == shares.end()) {
