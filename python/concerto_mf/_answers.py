@@ -9,12 +9,13 @@ import numpy as np
 import numpy.typing as npt
 
 from . import _engine, _trained
-from ._entries import Reading, labels_of, pairs_of, read_entries
+from ._entries import Reading, pairs_of, read_entries
 from ._features import feature_files
 from ._fitted import FittedModel
 from ._frames import library_of, recommendation_frame
 from ._metrics import Metrics, metrics_of
 from ._settings import KEYS, column_settings, columns_among, engine_settings, layout_of
+from ._tables import labels_of
 from ._trained import as_id, id_type, list_length, listed
 
 
@@ -105,7 +106,7 @@ class Answers(FittedModel):
                                          _trained.candidate_rows(model, items), int(min_count), fallback == "popular",
                                          clicks, _column_texts(where, "where"), _column_texts(cap, "cap"),
                                          float(overlap))
-        return _trained.ids_in_lists(self.item_ids_, places, scores, is_one)
+        return _trained.ids_in_lists(self._ids(False), places, scores, is_one)
 
     def recommend_frame(self, users: Any = None, n: int = 10, *, exclude: Any = True, items: Any = None,
                         include_seen: bool = False, min_count: int = 1, fallback: str | None = None,
@@ -148,11 +149,11 @@ class Answers(FittedModel):
         """
         library = library_of(users) or self._frame_library
         if users is None:
-            users = np.sort(np.delete(self.user_ids_, self._fitted().unused(True)))
+            users = np.sort(np.delete(self._ids(True), self._fitted().unused(True)))
         users = np.atleast_1d(np.asarray(listed(users)))
         if users.ndim != 1:
             raise ValueError(f"users must be a column of ids, but its shape is {users.shape}")
-        users = _trained.in_own_type(self._fitted(), self.user_ids_, users)
+        users = _trained.in_own_type(self._fitted(), self._ids(True), users)
         ids, scores = self.recommend(users, n, exclude=exclude, items=items, include_seen=include_seen,
                                      min_count=min_count, fallback=fallback, recent=recent, where=where, cap=cap,
                                      overlap=overlap)
@@ -205,7 +206,7 @@ class Answers(FittedModel):
         users : list of tuple
             `(user, score)` pairs, best first.
         """
-        kind = id_type(self.user_ids_)
+        kind = id_type(self._ids(True))
         best = self._fitted().audience(str(item), list_length(n), bool(include_seen))
         return [(as_id(kind, name), score) for name, score in best]
 
@@ -250,7 +251,7 @@ class Answers(FittedModel):
         ['bancha']
         """
         lists = self._fitted().recommend_from(self._entries(histories, None, "histories"), list_length(n))
-        user, item = (id_type(ids) for ids in (self.user_ids_, self.item_ids_))
+        user, item = (id_type(ids) for ids in (self._ids(True), self._ids(False)))
         return {as_id(user, name): [(as_id(item, one), score) for one, score in best] for name, best in lists}
 
     def similar(self, item: Any, n: int = 10, *, where: Mapping[str, Any] | None = None,
@@ -275,7 +276,7 @@ class Answers(FittedModel):
         """
         if np.ndim(listed(item)) != 0:
             raise ValueError("item must be a single id")
-        kind = id_type(self.item_ids_)
+        kind = id_type(self._ids(False))
         best = self._fitted().similar(str(item), list_length(n), _column_texts(where, "where"),
                                       _column_texts(cap, "cap"))
         return [(as_id(kind, name), cosine) for name, cosine in best]
@@ -301,7 +302,7 @@ class Answers(FittedModel):
             With the softmax loss, the numbers are cosine similarities to the item, and do not add up to the score.
         """
         given = None if entries is None else self._entries(entries, None, "entries")
-        kind = id_type(self.item_ids_)
+        kind = id_type(self._ids(False))
         return [(as_id(kind, name), adds) for name, adds in self._fitted().explain(str(user), str(item), given)]
 
     def predict(self, X: Any) -> npt.NDArray[np.float32]:  # noqa: N803
@@ -381,7 +382,7 @@ class Answers(FittedModel):
             include_seen, None if lists is None else self._other_lists(lists), bool(per_user))
         result = metrics_of(*evaluation)
         if per_user:
-            result.per_user = {"user": self.user_ids_[rows], **{name: np.asarray(one) for name, one in columns.items()}}
+            result.per_user = {"user": self._ids(True)[rows]} | {key: np.asarray(one) for key, one in columns.items()}
         return result
 
     def score(self, X: Any, y: Any = None) -> float:  # noqa: N803
@@ -408,12 +409,12 @@ class Answers(FittedModel):
     def _settings(self) -> list[tuple[str, _engine.SettingValue]]:
         return engine_settings({name: getattr(self, name) for name in KEYS}, self.settings, self._has_ratings)
 
-    def _used_columns(self) -> tuple[bool, bool]:
-        """Returns whether the values and the times of interactions matter."""
+    def _reading_settings(self) -> dict[str, _engine.SettingValue]:
+        """Returns settings that are valid even before the arguments of `fit` are known."""
         settings = dict(self._settings())
         if settings.keys() & {"solver.stop_after", "solver.refit", "data.split.by"}:
             settings.setdefault("data.validation", 1e-6)  # These keys need one, which may be an argument of `fit`.
-        return _engine.used_columns(list(settings.items()))
+        return settings
 
     def _recent_entries(self, recent: Any, users: Any) -> _engine.Ratings | None:
         is_sequence = isinstance(recent, (list, tuple, np.ndarray)) or getattr(recent, "ndim", None) == 1
@@ -427,13 +428,12 @@ class Answers(FittedModel):
 
     def _other_lists(self, lists: Any) -> _engine.Ratings:
         labels = labels_of(lists)
-        columns = {role: column for role, column in (self._columns(lists) or {}).items()
+        columns = {role: column for role, column in self._columns(lists).items()
                    if role in ("user", "item") and column in labels}
-        if ranks := [label for label in labels if str(label).lower() in ("rank", "position")]:
-            columns["value"] = ranks[0]
-        return read_entries(lists, None, Reading(columns, True, True, False, self._fitted().read_lists), "lists")
+        return read_entries(lists, None, Reading(columns, True, lambda path, _: self._fitted().read_lists(path)),
+                            "lists")
 
-    def _columns(self, data: Any) -> Mapping[str, Any] | None:
+    def _columns(self, data: Any) -> Mapping[str, Any]:
         """The columns that `open` restored apply only to data that has them."""
         columns = columns_among(self.settings) | dict(self.columns or {})
         if not columns or self.columns is None or self.columns is not self._restored_columns:
@@ -441,12 +441,11 @@ class Answers(FittedModel):
         labels = labels_of(data)
         return {role: column for role, column in columns.items() if column in labels}
 
-    def _read(self, data: Any, values: Any, name: str, read_file: Callable[[str], _engine.Ratings],
+    def _read(self, data: Any, values: Any, name: str, read_path: Callable[[str, bool], _engine.Ratings],
               only_pairs: bool = False, is_training: bool = False) -> _engine.Ratings:
         settings = dict(self._settings())
-        uses_values, uses_times = self._used_columns()
-        reading = Reading(self._columns(data), settings.get("model.objective") == "implicit", uses_values, uses_times,
-                          read_file, int(self.threads), str(settings.get("data.events", "")), is_training)
+        reading = Reading(self._columns(data), settings.get("model.objective") == "implicit", read_path,
+                          bool(settings.get("data.events")), is_training)
         return read_entries(data, values, reading, name, only_pairs)
 
     def _entries(self, data: Any, values: Any, name: str, only_pairs: bool = False) -> _engine.Ratings:
@@ -456,4 +455,7 @@ class Answers(FittedModel):
         changed = {key: value for key, value in layout.items() if self._layout.get(key) != value}
         given = list((changed if set(changed) <= {"data.format"} else layout).items())
         given += [(key, value) for key, value in self._settings() if key == "data.events"]
-        return self._read(data, values, name, lambda path: model.read(path, given, only_pairs), only_pairs)
+        of_tables = [(key, value) for key, value in given if key in ("data.missing", "data.events")]
+        return self._read(data, values, name,
+                          lambda path, is_table: model.read(path, of_tables if is_table else given, only_pairs),
+                          only_pairs)

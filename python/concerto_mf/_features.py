@@ -1,41 +1,47 @@
-"""Passes side features to the engine, which reads them from files."""
+"""Passes side features and catalogs to the engine."""
 
 from __future__ import annotations
 
 import contextlib
-import csv
-import json
+import functools
 import os
 from collections.abc import Iterator, Mapping
 from typing import Any
 
 import numpy as np
 
-from . import _job
-from ._entries import is_missing
+from . import _engine, _job
+from ._cells import reader_of
 from ._frames import library_of
-from ._tables import engine_path
+from ._tables import ROLES, ParquetPath, opened
 
 _FORMS = "a path, a data frame, a dict, a sparse matrix, a 2-D array, or a tuple of ids and a matrix"
 
 
 @contextlib.contextmanager
-def feature_files(item_features: Any, user_features: Any, **others: Any) -> Iterator[dict[str, str]]:
-    """Yields the settings that name a file for each argument that is not None. Errors name the arguments."""
-    tables = {"item_features": item_features, "user_features": user_features, **others}
-    given = {name: features for name, features in tables.items() if features is not None}
+def feature_files(item_features: Any, user_features: Any, for_workers: bool = False,
+                  **others: Any) -> Iterator[dict[str, str]]:
+    """Yields the settings with a path for each argument that is not None. Errors name the arguments."""
+    given = {"item_features": item_features, "user_features": user_features, **others}
+    files, temporary, lent = {}, {}, []
     with contextlib.ExitStack() as stack:
-        files = {name: engine_path(os.fsdecode(features)) for name, features in given.items()
-                 if isinstance(features, (str, bytes, os.PathLike))}
-        written = {}
-        if len(files) < len(given):
-            space = stack.enter_context(_job.Workspace())
-            written = {name: _write(features, name, space.path(name))
-                       for name, features in given.items() if name not in files}
+        space = functools.cache(lambda: stack.enter_context(_job.Workspace()))
+        for name, features in given.items():
+            if isinstance(features, (str, bytes, os.PathLike)):
+                files[name] = _engine_path(os.fsdecode(features))
+            elif features is None:
+                continue
+            elif (columns := _columns_of(features, name)) is None:
+                temporary[name] = _write_matrix(features, name, space().path(name))
+            elif for_workers:
+                temporary[name] = _engine.store_frame(space().path(name), *_frame(columns))
+            else:
+                lent.append(_engine.Table(name, *_frame(columns), [""] * len(ROLES), False))
+                temporary[name] = lent[-1].path
         try:
-            yield {f"data.{name}": path for name, path in (files | written).items()}
+            yield {f"data.{name}": path for name, path in (files | temporary).items()}
         except ValueError as error:
-            for name, path in written.items():
+            for name, path in temporary.items():
                 if type(error) is ValueError and path in str(error):
                     hint = str(error).replace(f"list the ids of the rows in {os.path.splitext(path)[0]}.ids.txt",
                                               f"pass {name}=(ids, matrix)")
@@ -43,19 +49,33 @@ def feature_files(item_features: Any, user_features: Any, **others: Any) -> Iter
             raise
 
 
-def _write(features: Any, name: str, stem: str) -> str:
-    """Returns the path of the file."""
+def _engine_path(path: str) -> str:
+    """In a setting, a folder of Parquet files with unrelated names must be a glob."""
+    return os.path.join(path, "*") if isinstance(opened(path), ParquetPath) and _engine.needs_glob(path) else path
+
+
+def _frame(columns: Mapping[str, Any]) -> tuple[list[str], int, Any]:
+    """Returns the names, the number of rows and the reader of cells. Each column has one type for all of its rows."""
+    cells = [reader_of(column, is_feature=True)(slice(None)) for column in columns.values()]
+    return ([f"column {label}" if label.isdigit() else label for label in columns],  # A number would mean a position.
+            min(map(len, columns.values()), default=0), lambda column, first, _: cells[column].starting_at(first))
+
+
+def _columns_of(features: Any, name: str) -> Mapping[str, Any] | None:
     if isinstance(features, Mapping):
-        return _write_columns(_columns_of_dict(features), stem)
+        return _columns_of_dict(features)
     if isinstance(features, list) and features and all(isinstance(row, Mapping) for row in features):
-        return _write_columns(_columns_of_records(features), stem)
-    if library_of(features) is not None:
-        return _write_columns(_columns_of_frame(features, name), stem)
+        return _columns_of_records(features)
+    return _columns_of_frame(features, name) if library_of(features) else None
+
+
+def _write_matrix(features: Any, name: str, stem: str) -> str:
+    """Returns the path of the file."""
     ids, matrix = features if isinstance(features, tuple) and len(features) == 2 else (None, features)
     if getattr(matrix, "ndim", 0) != 2:
         raise ValueError(f"{name} must be {_FORMS}, not {type(matrix).__name__}")
     if ids is not None:
-        ids = [str(one) for one in _plain_list(ids)]
+        ids = [str(one) for one in (ids.tolist() if hasattr(ids, "tolist") else ids)]
         if len(ids) != matrix.shape[0] or len(set(ids)) != len(ids):
             raise ValueError(f"{name} needs a distinct id for each of the {matrix.shape[0]} rows of its matrix, but "
                              f"has {len(ids)} ids of which {len(set(ids))} are distinct")
@@ -84,56 +104,15 @@ def _columns_of_records(rows: list[Mapping[Any, Any]]) -> dict[str, list[Any]]:
     return {str(column): [row.get(column) for row in rows] for column in names}
 
 
-def _columns_of_frame(frame: Any, name: str) -> dict[str, list[Any]]:
+def _columns_of_frame(frame: Any, name: str) -> dict[str, Any]:
     if library_of(frame) == "polars":
         if not hasattr(frame, "lazy"):
             raise ValueError(f"{name} must be {_FORMS}, not {type(frame).__name__}")
-        columns: dict[str, list[Any]] = frame.lazy().collect().to_dict(as_series=False)
-        return columns
+        return dict(opened(frame).to_dict())
     if frame.ndim == 1:
         frame = frame.to_frame(frame.name or "features")
-    columns = {str(label): frame.iloc[:, k].tolist() for k, label in enumerate(frame.columns)}
+    columns = {str(label): frame.iloc[:, k] for k, label in enumerate(frame.columns)}
     # The engine decides whether the index or a column has the ids. It never takes an unnamed index for a feature.
-    index = {str(label or (f"__index_level_{k}__" if k else "")): frame.index.get_level_values(k).tolist()
+    index = {str(label or (f"__index_level_{k}__" if k else "")): frame.index.get_level_values(k)
              for k, label in enumerate(frame.index.names)}
     return index | columns
-
-
-def _write_columns(columns: Mapping[str, list[Any]], stem: str) -> str:
-    # A name that looks like a number could be taken for data.
-    names = [f"column {label}" if label.isdigit() else label for label in columns]
-    with open(stem + ".csv", "w", encoding="utf-8", newline="", errors="replace") as file:
-        writer = csv.writer(file, quoting=csv.QUOTE_NONNUMERIC, lineterminator="\n")
-        writer.writerow(names)
-        writer.writerows(zip(*(map(_cell, column) for column in columns.values()), strict=True))
-    return stem + ".csv"
-
-
-def _plain_list(values: Any) -> list[Any]:
-    return [one.item() if isinstance(one, np.generic) else one
-            for one in (values.tolist() if hasattr(values, "tolist") else values)]
-
-
-def _literal(value: Any) -> Any:
-    """Converts a value to dicts, lists, strings and numbers. pyarrow gives a map as a list of pairs."""
-    if isinstance(value, (np.ndarray, np.generic)):
-        return value.tolist() if value.dtype.kind in "biuf" else _literal(value.tolist())
-    if value is None or isinstance(value, (float, int, str)):
-        return value
-    if isinstance(value, list) and value and all(isinstance(one, tuple) and len(one) == 2 for one in value):
-        value = {str(key): one for key, one in value}
-    if isinstance(value, Mapping):
-        return {_literal(key): _literal(one) for key, one in value.items()}
-    if isinstance(value, (set, frozenset)):
-        value = sorted(value, key=str)
-    if isinstance(value, (list, tuple)):
-        return [one if type(one) is float else _literal(one) for one in value]
-    return None if is_missing(value) else str(value)
-
-
-def _cell(value: Any) -> Any:
-    if isinstance(value, Mapping):
-        return str(_literal(value))
-    if isinstance(value, (set, frozenset, list, tuple, np.ndarray)):
-        return json.dumps(_literal(value), ensure_ascii=False)
-    return "" if is_missing(value) else value

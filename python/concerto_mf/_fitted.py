@@ -61,23 +61,23 @@ class FittedModel:
 
     @property
     def user_factors_(self) -> npt.NDArray[np.float32]:
-        """The user factors: a read-only float32 view of shape (n_users, rank), in the order of `user_ids_`."""
-        return self._fitted().factors(True)
+        """The user factors: a read-only float32 array of shape (n_users, rank), in the order of `user_ids_`."""
+        return self._learned("factors", True, self._fitted().factors(True))
 
     @property
     def item_factors_(self) -> npt.NDArray[np.float32]:
-        """The item factors: a read-only float32 view of shape (n_items, rank), in the order of `item_ids_`."""
-        return self._fitted().factors(False)
+        """The item factors: a read-only float32 array of shape (n_items, rank), in the order of `item_ids_`."""
+        return self._learned("factors", False, self._fitted().factors(False))
 
     @property
     def user_biases_(self) -> npt.NDArray[np.float32]:
         """The user biases, of shape (n_users,) in the order of `user_ids_`. Empty if the model has no biases."""
-        return self._fitted().biases(True)
+        return self._learned("biases", True, self._fitted().biases(True))
 
     @property
     def item_biases_(self) -> npt.NDArray[np.float32]:
         """The item biases, of shape (n_items,) in the order of `item_ids_`. Empty if the model has no biases."""
-        return self._fitted().biases(False)
+        return self._learned("biases", False, self._fitted().biases(False))
 
     @property
     def mean_(self) -> float:
@@ -108,13 +108,13 @@ class FittedModel:
 
     @property
     def user_ids_(self) -> npt.NDArray[Any]:
-        """The user id of each row of `user_factors_`: a read-only array of shape (n_users,), not sorted."""
-        return self._ids(True)
+        """The user id of each row of `user_factors_`: a read-only array of shape (n_users,)."""
+        return self._learned("ids", True, self._ids(True))
 
     @property
     def item_ids_(self) -> npt.NDArray[Any]:
-        """The item id of each row of `item_factors_`: a read-only array of shape (n_items,), not sorted."""
-        return self._ids(False)
+        """The item id of each row of `item_factors_`: a read-only array of shape (n_items,)."""
+        return self._learned("ids", False, self._ids(False))
 
     def user_vectors(self) -> npt.NDArray[np.float32]:
         """Get the query vectors for an inner-product index of `item_vectors`.
@@ -124,7 +124,7 @@ class FittedModel:
         vectors : ndarray of float32 of shape (n_users, rank) or (n_users, rank + 2)
             A new contiguous array, in the order of `user_ids_`. A model with biases has two more columns.
         """
-        return self._fitted().index_vectors(True)
+        return self._ordered(True, self._fitted().index_vectors(True))
 
     def item_vectors(self) -> npt.NDArray[np.float32]:
         """Get the items' vectors for an inner-product index, such as FAISS, with the biases folded in.
@@ -135,7 +135,7 @@ class FittedModel:
             A new contiguous array, in the order of `item_ids_`. Inner products with `user_vectors` rank the items as
             `recommend` does. For a model with biases, they are the predicted ratings.
         """
-        return self._fitted().index_vectors(False)
+        return self._ordered(False, self._fitted().index_vectors(False))
 
     def similar_items(self, items: Any, n: int = 10) -> tuple[npt.NDArray[Any], npt.NDArray[np.float32]]:
         """Find the most similar items by cosine, for one item or a batch. A batch is much faster than a loop.
@@ -267,7 +267,7 @@ class FittedModel:
     def _take(self, model: _engine.Recommender, layout: Mapping[str, Any]) -> None:
         self._model, self._layout = model, layout
         self._has_numbers, self._metrics = (None, None), None
-        self._known_ids: dict[bool, npt.NDArray[Any]] = {}
+        self._known_ids: dict[Any, npt.NDArray[Any]] = {}
 
     def _fitted(self) -> _engine.Recommender:
         model: _engine.Recommender | None = self.__dict__.get("_model")
@@ -280,3 +280,14 @@ class FittedModel:
         if of_users not in self._known_ids:
             self._known_ids[of_users] = _trained.ids_of(model, of_users, self._has_numbers[0 if of_users else 1])
         return self._known_ids[of_users]
+
+    def _ordered(self, of_users: bool, by_row: npt.NDArray[Any]) -> npt.NDArray[Any]:
+        """Puts rows into the order of the sparse matrix that the model was fitted on, if there was one."""
+        rows = self._fitted().matrix_order(of_users)
+        return by_row[rows] if len(rows) and len(by_row) else by_row
+
+    def _learned(self, name: str, of_users: bool, by_row: npt.NDArray[Any]) -> npt.NDArray[Any]:
+        if (name, of_users) not in self._known_ids:
+            self._known_ids[name, of_users] = self._ordered(of_users, by_row)
+            self._known_ids[name, of_users].setflags(write=False)
+        return self._known_ids[name, of_users].view()

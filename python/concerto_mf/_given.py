@@ -8,7 +8,8 @@ import numpy as np
 import numpy.typing as npt
 
 from . import _engine
-from ._entries import _ids, is_missing
+from ._cells import is_missing
+from ._entries import MOST_ROWS
 from ._trained import listed
 
 
@@ -32,15 +33,21 @@ def side(noun: str, factors: Any, ids: Any, biases: Any) -> Side:
         if given is not None and np.shape(given) != (len(matrix),):
             raise ValueError(f"{noun}_{name} must have shape ({len(matrix)},), one for each row of {noun}_factors, "
                              f"not {np.shape(given)}")
-    if ids is None:
-        return Side(matrix, None, vector)
-    if isinstance(ids, list) and np.asarray(ids).dtype.kind == "f" and all(isinstance(one, int) for one in ids):
-        ids = np.asarray(ids, dtype=object)  # No integer type of NumPy holds all of them.
-    if np.asarray(ids).dtype.kind in "fO":
-        for position, one in enumerate(np.asarray(ids).tolist()):
-            if is_missing(one):
-                raise ValueError(f"{noun}_ids: the id at position {position} is missing")
-    return Side(matrix, _ids(ids, f"{noun}_ids", 0), vector)
+    return Side(matrix, None if ids is None else _ids(ids, f"{noun}_ids"), vector)
+
+
+def _ids(given: Any, name: str) -> _engine.Ids:
+    ids = given if isinstance(given, list) else np.asarray(given, dtype=object).tolist()
+    for position, one in enumerate(ids):
+        if is_missing(one):
+            raise ValueError(f"{name}: the id at position {position} is missing")
+        if isinstance(one, (float, np.floating)) and (abs(one) >= 2**53 or one != int(one)):
+            raise ValueError(f"{name}: {one} is fractional or too large to be exact; pass ids as integers or strings")
+    are_integers = all(isinstance(one, (int, float, np.number)) and not isinstance(one, bool) for one in ids)
+    if are_integers and min(ids) >= 0 and max(ids) < MOST_ROWS:
+        return _engine.Ids(np.array(ids, dtype=np.uint32), [], True)
+    texts = [str(int(one) if are_integers else one) for one in ids]
+    return _engine.Ids(np.arange(len(ids), dtype=np.uint32), texts, are_integers)
 
 
 def _floats(values: Any, name: str) -> npt.NDArray[np.float32]:

@@ -86,8 +86,9 @@ class Workspace:
 
 
 def is_temporary(path: Any) -> bool:
-    """Whether a setting names a file of a `Workspace`."""
-    return isinstance(path, str) and os.path.basename(os.path.dirname(path)).startswith(_PREFIX)
+    """Whether a setting names a file of a `Workspace`, or a table that was lent to the engine."""
+    return isinstance(path, str) and (os.path.basename(os.path.dirname(path)).startswith(_PREFIX)
+                                      or path.startswith(("<item_features", "<user_features")))
 
 
 def train(space: Workspace, data: str, settings: Mapping[str, _engine.SettingValue], workers: int, resume: bool,

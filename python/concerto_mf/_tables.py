@@ -1,20 +1,21 @@
-"""Presents the columns that the engine reads from Parquet as a data frame, so that ids keep their stored types."""
+"""Lends data frames, arrays and paths to Parquet to the engine, which reads them under the rules of files."""
 
 from __future__ import annotations
 
 import contextlib
 import functools
+import itertools
 import os
-import re
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 import numpy as np
-import numpy.typing as npt
 
 from . import _engine
+from ._cells import reader_of
 
-SAMPLE_ROWS = 100  # The first rows decide which column is which.
+ROLES = ("user", "item", "value", "time", "event")
+UNUSED = object()  # The column of a role that is not read.
 
 
 class ReadError(ValueError, OSError):
@@ -22,7 +23,7 @@ class ReadError(ValueError, OSError):
 
 
 @contextlib.contextmanager
-def _read_errors() -> Iterator[None]:
+def read_errors() -> Iterator[None]:
     try:
         yield
     except (ValueError, RuntimeError) as error:
@@ -31,163 +32,141 @@ def _read_errors() -> Iterator[None]:
         raise raised from None
 
 
-class Texts:
-    """A column of strings, with each distinct one stored once. A null has the code -1, as in pandas."""
+class ParquetPath:
+    """A path to Parquet. Like those of a data frame, its ids keep their types."""
 
-    def __init__(self, codes: npt.NDArray[np.int64], categories: npt.NDArray[Any]) -> None:
-        self.codes, self.categories = codes, categories
-
-    def __len__(self) -> int:
-        return len(self.codes)
-
-    def __array__(self, dtype: Any = None, copy: bool | None = None) -> npt.NDArray[Any]:
-        return np.array([*self.categories, None], dtype=dtype or object)[self.codes]
-
-    def tolist(self) -> list[Any]:
-        return list(np.asarray(self))
-
-    def filter(self, is_kept: npt.NDArray[np.bool_]) -> Texts:
-        return Texts(self.codes[is_kept], self.categories)
-
-
-def _of_texts(codes: npt.NDArray[np.int64], texts: list[str], types: set[str]) -> Any:
-    """Booleans, uint64 and partitions also arrive as text. A partition such as "007" stays text."""
-    convert: Any = str
-    if types == {"bool"}:
-        convert = "true".__eq__
-    elif all(re.fullmatch(r"u?int\d+", kind) for kind in types) or (
-            types == {"partition"} and all(re.fullmatch(r"|0|-?[1-9][0-9]{0,17}", text) for text in texts)):
-        convert = int
-    if "" in texts:
-        codes[codes == texts.index("")] = -1
-    column = Texts(codes, np.array([convert(text) if text else None for text in texts], dtype=object))
-    if convert is str:
-        return column
-    if (codes < 0).any():
-        return np.asarray(column)
-    is_large = any(one >= 2**63 for one in column.categories)
-    return column.categories.astype(bool if types == {"bool"} else object if is_large else np.int64)[codes]
-
-
-def _column(letters: bytes, cells: npt.NDArray[np.int64], texts: list[str], types: set[str]) -> Any:
-    """Converts the engine's cells to the one type that holds those of all parts."""
-    kinds = np.frombuffer(letters, dtype=np.uint8)
-    is_null, present = kinds == 0, {letter for letter in "ifMU" if ord(letter) in letters}
-    views: dict[str, Any] = {"i": cells, "f": cells.view(np.float64), "M": cells.view("datetime64[us]")}
-    unit = re.fullmatch(r"duration(\[\w+\])", " ".join(types))
-    if present == {"M"} or unit:
-        cells[is_null] = np.iinfo(np.int64).min  # NaT
-        if all(kind.startswith("date") for kind in types):
-            return views["M"].astype("datetime64[D]")
-        return cells.view("timedelta64" + unit[1]) if unit else views["M"]
-    if present == {"i"} and not is_null.any():
-        return cells
-    if present == {"i"} and np.abs(cells[~is_null]).max() >= 2**53:  # Floats would round these.
-        return np.where(is_null, np.array(None), cells)
-    if present <= {"i", "f"}:
-        views["f"][kinds == ord("i")] = cells[kinds == ord("i")]
-        views["f"][is_null] = np.nan
-        return views["f"]
-    for letter in present - {"U"}:
-        places = {text: place for place, text in enumerate(texts)}
-        distinct, codes = np.unique(views[letter][kinds == ord(letter)], return_inverse=True)
-        added = [places.setdefault(str(one).removesuffix(".0"), len(places)) for one in distinct]
-        cells[kinds == ord(letter)], texts = np.array(added)[codes], list(places)
-    cells[is_null] = -1
-    return _of_texts(cells, texts, types)
-
-
-class ParquetFrame:
-    """A path to Parquet. The first rows stand for the table until it is known which columns are needed."""
-
-    def __init__(self, path: str, table: _engine.ParquetTable) -> None:
-        self._path, self.table = path, table
-        self.partitions = table.partitions() + table.index()
-        self.unused_roles: Collection[str] = ()  # A part may lack the columns of these.
-        self.time_error = ""  # The engine decides whether the times are needed.
+    def __init__(self, path: str, columns: list[tuple[str, str]]) -> None:
+        self._path, self.leaves = path, [name for name, _ in columns]
+        self.column_names = list(dict.fromkeys(field for _, field in columns))
 
     def __fspath__(self) -> str:
         return self._path
 
-    @functools.cached_property
-    def _parts(self) -> list[dict[str, str]]:
-        with _read_errors():
-            return self.table.survey_parts(self._path)
-
-    @property
-    def column_names(self) -> list[str]:
-        _ = self._parts  # The survey may add columns.
-        fields = self.table.fields()  # A nested column occurs once for each of its leaves.
-        return [name for place, name in enumerate(fields) if place == fields.index(name) or not self._is_nested(name)]
-
-    def _types(self, name: str) -> set[str]:
-        return {part.get(name, "null") for part in self._parts} - {"null"}
-
-    def _is_nested(self, name: str) -> bool:
-        return any(re.search(r"(list|struct|map)(_view)?<|tensor", kind) for kind in self._types(name))
-
-    def _read(self, names: list[str], first_rows: int) -> dict[str, Any]:
-        fields = self.table.fields()
-        with _read_errors():
-            try:
-                columns = self.table.read(self._path, [fields.index(name) for name in names], first_rows)
-            except UnicodeDecodeError as error:
-                raise ValueError(f"{self._path}: the string {error.object[:40]!r} is not UTF-8; store its column as "
-                                 "binary") from None
-        return {name: _column(*column, self._types(name)) for name, column in zip(names, columns, strict=True)}
-
-    def head(self) -> list[Any]:
-        """Returns the first rows of each column. Nested columns are not read."""
-        names = self.column_names
-        found = self._read([name for name in names
-                            if self._parts and name in self._parts[0] and not self._is_nested(name)], SAMPLE_ROWS)
-        rows = max(map(len, found.values()), default=0)
-        return [np.asarray(found[name]) if name in found else ["[]" if self._is_nested(name) else None] * rows
-                for name in names]
-
-    def _check(self, role: str, name: str) -> None:
-        """Raises a `ValueError` unless all parts have the column, in types that fit together."""
-        types = self._types(name)
-        scales = {match[1] if (match := re.fullmatch(r"decimal.*, (-?\d+)\)", kind)) else "0" for kind in types}
-        if self._is_nested(name):
-            raise ValueError(f"{self._path}: the column {name!r} contains lists or structs; give each interaction "
-                             "its own row, for example with explode()")
-        if (len(types) > 1 and any(kind.startswith("duration") for kind in types)) or (
-                len(scales) > 1 and role in ("user", "item")):
-            raise ValueError(f"{self._path}: the column {name!r} has the types {' and '.join(sorted(types))}; "
-                             "write all parts with the same type")
-        if not all(name in part for part in self._parts):
-            self._read([name], 0)  # The engine's error names the part.
-
-    def read(self, columns: dict[str, str]) -> dict[str, Any]:
-        """Takes the name of a column for each role, and returns the whole columns by name."""
-        names, self.time_error = [], ""
-        for role, name in columns.items():
-            try:
-                self._check(role, name)
-                names.append(name)
-            except ValueError as error:
-                if role in self.unused_roles:
-                    continue
-                if role != "time":
-                    raise
-                self.time_error = str(error)
-        return self._read(names, 0)
-
 
 def opened(data: Any) -> Any:
-    """Returns a `ParquetFrame` for a path to Parquet, and any other data unchanged."""
-    if isinstance(data, ParquetFrame) or not isinstance(data, (str, os.PathLike)):
+    """Returns a `ParquetPath` for a path to Parquet, the rows of a lazy frame, and any other data unchanged."""
+    if type(data).__module__.startswith("polars") and hasattr(data, "collect"):
+        return data.collect()
+    if isinstance(data, ParquetPath) or not isinstance(data, (str, os.PathLike)):
         return data
     path = os.fsdecode(data)
-    with _read_errors():
-        table = _engine.ParquetTable.open(path)
-    if table is None and path.lower().endswith((".parquet", ".pq")) and not os.path.isfile(path):
+    with read_errors():
+        columns = _engine.parquet_columns(path)
+    if columns is None and path.lower().endswith((".parquet", ".pq")) and not os.path.isfile(path):
         raise FileNotFoundError(f"{path}: there is no Parquet file with data")
-    return data if table is None else ParquetFrame(path, table)
+    return data if columns is None else ParquetPath(path, columns)
 
 
-def engine_path(path: str) -> str:
-    """Returns the path for a setting. There, a folder of Parquet files with unrelated names must be a glob."""
-    frame = opened(path)
-    return os.path.join(path, "*") if isinstance(frame, ParquetFrame) and frame.table.needs_glob(path) else path
+def is_text_file(data: Any) -> bool:
+    """Whether `data` is the path of a file whose ids have no types."""
+    return isinstance(data, (str, os.PathLike)) and not isinstance(opened(data), ParquetPath)
+
+
+def labels_of(data: Any) -> list[Any]:
+    """Returns the column labels of a data frame or a structured array, and none for other data."""
+    if hasattr(data, "collect_schema"):
+        return list(data.collect_schema())
+    data = opened(data)
+    if isinstance(data, np.ndarray):
+        return list(data.dtype.names or ())
+    return list(data.column_names if hasattr(data, "column_names") else getattr(data, "columns", ()))
+
+
+class Table:
+    """Interactions that the engine can read at `path` for as long as this object lives.
+
+    Args:
+        data: a path to Parquet, a data frame, an array of rows `user, item` and perhaps `value, time`, or a tuple of
+            such columns.
+        name: what errors call the data.
+        roles: the label or the number of a column, for each role that is not to be detected.
+        values: the values or event types, if they are passed separately.
+        has_events: whether a third column without a label holds event types.
+    """
+
+    def __init__(self, data: Any, name: str, roles: Mapping[str, Any], values: Any = None,
+                 has_events: bool = False) -> None:
+        if unknown := sorted(set(roles) - set(ROLES)):
+            raise ValueError(f"columns: unknown key {unknown[0]!r}; valid keys are {', '.join(ROLES)}")
+        data = opened(data)
+        labels = data.leaves if isinstance(data, ParquetPath) else labels_of(data)
+        if len(set(labels)) < len(labels):
+            raise ValueError(f"{name} has two columns named {next(one for one in labels if labels.count(one) > 1)!r}")
+        self.is_empty = False
+        if isinstance(data, ParquetPath):  # A number counts the top-level fields.
+            fields = {str(number): field for number, field in enumerate(data.column_names, 1)}
+            roles = {role: one if one in labels else fields.get(str(one), one) for role, one in roles.items()}
+            self._lent = _engine.Table(os.fspath(data), _settings(roles, labels))
+            return
+        if labels:
+            self.columns = [data[label] for label in labels]
+        else:
+            named = _by_position(data, name, has_events)
+            labels, self.columns = [role + "s" for role in named], list(named.values())
+            roles = {role: role + "s" if role in named and roles.get(role) is not UNUSED else UNUSED for role in ROLES}
+        self.names = [str(label) for label in labels]
+        if values is not None:
+            self.names.append("y")
+            self.columns.append(_column(values, "y"))
+        for label, column in zip(self.names, self.columns, strict=True):
+            if len(column) != len(self.columns[0]):
+                raise ValueError(f"{name}: {label}: the length differs from the length of {self.names[0]}")
+        self.is_empty = len(self.columns[0]) == 0
+        # Bytes are text, except in ids, which are looked up by `str(id)`.
+        has_bytes = [isinstance(one, np.ndarray) and one.dtype.kind == "S" for one in self.columns]
+        readers = [reader_of(np.char.decode(one, "latin-1") if is_bytes else one)
+                   for one, is_bytes in zip(self.columns, has_bytes, strict=True)]
+        read = functools.lru_cache(4)(lambda column, first, count: readers[column](slice(first, first + count)))
+        self._lent = _engine.Table(name, self.names, len(self.columns[0]), read, _settings(roles, labels),
+                                   values is not None)
+        for place in self.id_places() if any(has_bytes) else ():
+            readers[place] = reader_of(self.columns[place])
+            read.cache_clear()
+
+    @property
+    def path(self) -> str:
+        return self._lent.path
+
+    def id_places(self) -> list[int]:
+        """Returns the positions of the users and the items in `columns`."""
+        found = self.names[:2] if self.is_empty else self._lent.id_columns()
+        return [self.names.index(name if name in self.names else "") for name in found]
+
+
+def _settings(roles: Mapping[str, Any], labels: list[Any]) -> list[str]:
+    """A label may be a number itself, so the engine gets the position of its column."""
+    wanted = (roles.get(role, "") for role in ROLES)
+    return ["none" if one is UNUSED else str(labels.index(one) + 1 if one in labels and one != "" else one)
+            for one in wanted]
+
+
+def _column(column: Any, name: str) -> Any:
+    if isinstance(column, (list, tuple)) and not (column and isinstance(column[0], (list, tuple))):
+        return column
+    if len(getattr(column, "shape", ())) == 1 or hasattr(column, "to_pylist"):
+        return column
+    array = np.asarray(column)
+    if array.ndim == 0 or array.shape[1:] not in ((), (1,)):
+        raise ValueError(f"{name} must have shape (n_interactions,), not {array.shape}")
+    return array.ravel()
+
+
+def _by_position(data: Any, name: str, has_events: bool) -> dict[str, Any]:
+    """Returns the columns of an array or a tuple by their roles."""
+    parts = data
+    if not isinstance(data, tuple):
+        rows = np.asarray(data, dtype=object if isinstance(data, list) else None)  # Each column keeps its own type.
+        if rows.ndim != 2:
+            raise ValueError(f"{name} must be a path, a sparse matrix, a data frame or (user, item) rows, not "
+                             f"{type(data).__name__} of shape {rows.shape}")
+        parts = rows.T
+    if not 2 <= len(parts) <= 4:
+        raise ValueError(f"{name} has {len(parts)} columns; expected user, item, and optionally value and time")
+    roles = ("user", "item", "event" if has_events else "value", "time")
+    columns = {role: _column(part, f"{name}: {role}s") for role, part in zip(roles, parts, strict=False)
+               if part is not None or role in roles[:2]}
+    for role in roles[:2]:  # Nothing else would tell a dense matrix from rows of interactions.
+        for one in itertools.islice(columns[role], 1000):
+            if isinstance(one, (float, np.floating)) and one % 1 > 0:
+                raise ValueError(f"{name}: {role}s include fractional ids, such as {one}; pass integers or strings")
+    return columns

@@ -14,7 +14,7 @@ import numpy as np
 from . import _engine, _given, _trained, _training
 from ._answers import Answers
 from ._display import model_html
-from ._entries import has_ratings, is_text_file
+from ._entries import has_ratings
 from ._features import feature_files
 from ._fitted import FittedModel, NotFittedError
 from ._frames import library_of
@@ -32,7 +32,7 @@ from ._settings import (
     period_text,
     tuned_parameters,
 )
-from ._tables import opened
+from ._tables import is_text_file, opened
 
 __all__ = ["ConcertoWarning", "Factorization", "Metrics", "NotFittedError"]
 
@@ -335,10 +335,11 @@ class Factorization(Answers, FittedModel):
         start = self._start_of(init_model)
         X = opened(X)  # noqa: N806
         data: _engine.Ratings | str
+        uses_command = _training.needs_command(dict(self._settings()), self.workers)
         with errors_in_terms_of({name: getattr(self, name) for name in ("device", "consistency", "checkpoints")}), \
-                feature_files(item_features, user_features) as features, self._for_data(X, y, validation) as run:
-            is_read_by_command = is_text_file(X) and _training.needs_command(dict(run._settings()), self.workers)
-            if is_read_by_command and y is None and may_exist(X):
+                feature_files(item_features, user_features, uses_command) as features, \
+                self._for_data(X, y, validation) as run:
+            if uses_command and is_text_file(X) and y is None and may_exist(X):
                 data, settings = os.fsdecode(X), dict(run._settings()) | column_settings(self.columns)
             else:
                 data, settings = run._training_data(X, y)
@@ -533,8 +534,8 @@ class Factorization(Answers, FittedModel):
         if settings.get("model.auto") and is_text_file(data):
             layout = layout_of(settings | column_settings(self.columns))
             run._has_ratings = may_exist(data) and _engine.has_ratings(os.fsdecode(data), list(layout.items()))
-        elif settings.get("model.auto"):
-            run._has_ratings = has_ratings(data, values, (self._columns(data) or {}).get("value"))
+        elif settings.get("model.auto") and not settings.get("data.events"):
+            run._has_ratings = has_ratings(data, values, self._columns(data))
         with contextlib.ExitStack() as stack:
             part = period_text(validation)
             is_period = isinstance(part, str) and _engine.is_period(part)
@@ -551,8 +552,8 @@ class Factorization(Answers, FittedModel):
         columns = self.columns if is_text_file(data) else self._columns(data)
         has_names = all(isinstance(column, str) for column in (columns or {}).values())
         settings = dict(self._settings()) | column_settings(columns if has_names or is_text_file(data) else None)
-        ratings = self._read(data, values, name, lambda path: _engine.Ratings.read(path, list(settings.items())),
-                             is_training=True)
+        reading = list((self._reading_settings() | settings).items())
+        ratings = self._read(data, values, name, lambda path, _: _engine.Ratings.read(path, reading), is_training=True)
         if len(ratings) == 0:
             raise ValueError(f"{name} has no interactions")
         if settings.get("data.columns.value", "none") == "none":  # Otherwise the engine warns.
@@ -560,8 +561,8 @@ class Factorization(Answers, FittedModel):
         return ratings, settings
 
     def _warn_of_ignored_values(self, data: Any, values: Any) -> None:
-        column = (self._columns(data) or {}).get("value", "none")
-        uses_values, _ = self._used_columns()
+        column = self._columns(data).get("value", "none")
+        uses_values = _engine.uses_values(list(self._reading_settings().items()))
         if not uses_values and (values is not None or column != "none"):
             source = f"column {column!r}" if values is None else "y"
             warn(f"the values in {source} are ignored, so every interaction counts as 1; to use them, fit with "

@@ -1,4 +1,4 @@
-// Interactions from Python: columns of ids, values and times.
+// Interactions from files, tables and sparse matrices.
 #pragma once
 
 #include <nanobind/nanobind.h>

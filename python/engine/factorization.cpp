@@ -15,6 +15,7 @@
 #include "concerto/model/versions.hpp"
 
 #include "arrays.hpp"
+#include "library/entries.hpp"
 #include "messages.hpp"
 #include "model/lineage.hpp"
 #include "setup/model/model_files.hpp"
@@ -74,7 +75,7 @@ Side side_of(bool of_users) {
 }
 
 /// `settings` has the keys of the table compute, and the key for encryption at rest. For a model that workers have just
-/// trained, `trained_on` has the types of the ids.
+/// trained, `trained_on` has the types and spellings of the ids.
 Recommender open_recommender(const std::string& path, const concerto::Settings& settings,
                              const std::optional<const Ratings*>& trained_on) {
   const Config config = make_config(settings);
@@ -83,8 +84,7 @@ Recommender open_recommender(const std::string& path, const concerto::Settings& 
     Model model = open_model(path, "Recommender::open", 2, SeenPart::kPairsAndValues);
     if (trained_on) {
       if (model.given_keys) std::erase(*model.given_keys, "output.keep_seen");  // The package set it, not the user.
-      model.user_id_type = (*trained_on)->id_type(Side::kUsers);
-      model.item_id_type = (*trained_on)->id_type(Side::kItems);
+      restore_ids(model, **trained_on);
     }
     return Recommender::from_model(std::move(model), config.compute);
   });
@@ -329,13 +329,21 @@ void bind_contents(nb::class_<Recommender>& type) {
             return rows.release();
           },
           "of_users"_a)
+      .def("matrix_order",
+           [](const Recommender& self, bool of_users) {
+             const bool has_matrix =
+                 (of_users ? self.model().user_id_type : self.model().item_id_type) == IdType::kPosition;
+             const std::span<const RowIndex> rows = ids_of(self, of_users).row_order();
+             return rows_of_ids(has_matrix ? rows.size() : 0,
+                                [rows](std::size_t rank) { return std::optional(rows[rank]); });
+           })
       .def("has_seen", [](const Recommender& self) { return self.model().seen != nullptr; })
       .def("given_keys", [](const Recommender& self) { return self.model().given_keys; })
       .def(
           "has_integer_ids",
           [](const Recommender& self, bool of_users) {
             const IdType type = of_users ? self.model().user_id_type : self.model().item_id_type;
-            return type == IdType::kUnknown ? std::nullopt : std::optional(type == IdType::kInteger);
+            return type == IdType::kUnknown ? std::nullopt : std::optional(is_integer(type));
           },
           "of_users"_a)
       .def(

@@ -10,8 +10,8 @@
 #include "factorization.hpp"
 #include "interpreter.hpp"
 #include "monitor/log/events.hpp"
-#include "parquet.hpp"
 #include "ranking.hpp"
+#include "tables.hpp"
 #include "training.hpp"
 
 namespace concerto::python {
@@ -77,7 +77,7 @@ NB_MODULE(_engine, module) {
       "threads"_a);
   bind_entries(module);
   bind_factorization(module);
-  bind_parquet(module);
+  bind_tables(module);
   bind_training(module);
 }
 

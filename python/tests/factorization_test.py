@@ -94,7 +94,7 @@ def test_takes_data_in_every_shape(tmp_path):
 def test_missing_ids_are_named_whatever_stands_for_them():
     for column in (pd.array([1, None, 3], dtype="Int64"), pd.array(["a", None, "c"], dtype="string"),
                    [1.0, np.nan, 3.0], ["a", None, "c"], pd.Categorical(["a", None, "c"])):
-        with pytest.raises(ValueError, match="users: missing or invalid in 1 of 3 interactions, first at position 1"):
+        with pytest.raises(ValueError, match='X: position 1: column "user": the user is missing'):
             Factorization().fit(pd.DataFrame({"user": column, "item": [1, 2, 3], "rating": 1.0}))
     frame = plays().assign(note=pd.array(["new", None] * (len(plays()) // 2), dtype="string"))
     assert len(trained(frame).user_ids_) == 60
@@ -355,12 +355,11 @@ def test_mistakes_name_the_argument(tmp_path):
             (lambda: Factorization().fit([1, 2, 3]), "X must be a path, a sparse matrix"),
             (lambda: Factorization().fit(np.ones((3, 7))), "X has 7 columns"),
             (lambda: Factorization().fit(pd.DataFrame({"user": [], "item": []})), "X has no interactions"),
-            (lambda: trained(pd.DataFrame({"user": ["a", None], "item": ["x", "y"]})), "users: missing .* in 1 of 2"),
-            (lambda: Factorization().fit([("a", "x", "much")]), "values must be numbers"),
+            (lambda: trained(pd.DataFrame({"user": ["a", None], "item": ["x", "y"]})), "position 1.*user is missing"),
+            (lambda: Factorization().fit([("a", "x", "much")]), '"much" is not a number'),
             (lambda: trained([(1.5, 2)]), "fraction"),
-            (lambda: Factorization().fit([(1, 2, 3.0), (1, 3, np.nan)]),
-             "values: missing or invalid in 1 of 2 interactions, first at position 1"),
-            (lambda: Factorization().fit(plays(), [1.0]), "values: the length differs"),
+            (lambda: Factorization().fit([(1, 2, 3.0), (1, 3, np.nan)]), "position 1.*the value is missing"),
+            (lambda: Factorization().fit(plays(), [1.0]), "y: the length differs"),
             (lambda: Factorization().fit(plays()), 'use objective="implicit"'),
             (lambda: trained(settings={"solver": {"epochs": 3}}), "solver must be a number, a string"),
             (lambda: model.similar([1, 2]), "item must be a single id"),

@@ -44,15 +44,15 @@ def test_string_ids_give_the_same_model_in_every_layout():
         assert np.array_equal(model.item_factors_, expected.item_factors_), columns[0]
 
 
-@pytest.mark.parametrize("bad, words", [(None, "1 of 8 interactions.* position 5"), ("", "position 5 is empty")])
-def test_bad_ids_are_located_in_every_layout(bad, words):
+@pytest.mark.parametrize("bad", [None, ""])
+def test_bad_ids_are_located_in_every_layout(bad):
     users = [*IDS[:5], bad, *IDS[5:]]
     columns = [pa.chunked_array([users[:3], users[3:]]), pa.chunked_array([pa.array(users).dictionary_encode()]),
                pa.chunked_array([pa.array(users).dictionary_encode(null_encoding="encode")]), pl.Series(users),
                pl.Series(users, dtype=pl.Categorical),
                pd.Series(users, dtype=object), pd.Series(users, dtype="category")]
     for column in columns:
-        with pytest.raises(ValueError, match=f"users.*{words}"):
+        with pytest.raises(ValueError, match='position 5: column "users": the user is missing'):
             fitted((column, ["x"] * 8))
 
 

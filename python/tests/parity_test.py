@@ -162,8 +162,7 @@ def test_frames_get_the_checks_of_files(tmp_path):
     data = tastes()[["user", "item"]].astype(str)
     with pytest.warns(ConcertoWarning, match=r'the user "\(not set\)" has 2 interactions'):
         clicks().fit(data.assign(user=["(not set)"] * 2 + data.user.tolist()[2:]))
-    with pytest.raises(ValueError, match="explode"):
-        clicks().fit(data.groupby("user", as_index=False).agg(list))
+    assert lists(clicks().fit(data.groupby("user", as_index=False).agg(list))) == lists(clicks().fit(data))
     dated = data.assign(time=[None, *range(1_700_000_001, 1_700_000_000 + len(data))])
     with pytest.raises(ValueError, match=r"1 of the \d+ interactions have no timestamp"):
         Factorization("implicit", rank=2, settings={"data.split.test": 0.2, "data.split.by": "time"}).fit(dated)
@@ -241,5 +240,5 @@ def test_unreadable_times_and_missing_values_matter_only_if_they_are_used():
     Factorization(rank=2).fit(data)
     with pytest.warns(ConcertoWarning, match="ignoring timestamps"):
         Factorization(rank=2).fit(pd.concat([data, data[:1]]))
-    with pytest.raises(ValueError, match='"soon" at position 0 is not a timestamp'):
+    with pytest.raises(ValueError, match='position 0: column "timestamp": "soon" is not a timestamp'):
         clicks(model__half_life="30 days").fit(data)

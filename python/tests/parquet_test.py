@@ -95,8 +95,10 @@ def test_s3(tmp_path):
 def test_a_pandas_index_is_not_a_value(tmp_path):
     frame = stars()[["user", "item"]].set_axis(["who", "what"], axis=1).sample(frac=1, random_state=1)
     frame.to_parquet(tmp_path / "data.parquet")
-    with pytest.warns(UserWarning, match=r"\(user = who, item = what\)"):
-        factors(tmp_path / "data.parquet", objective="implicit")
+    with pytest.raises(ValueError, match="has no values"):
+        factors(tmp_path / "data.parquet")
+    np.testing.assert_array_equal(factors(tmp_path / "data.parquet", objective="implicit"),
+                                  factors(frame, objective="implicit"))
 
 
 def write_parts(folder, *tables):
@@ -133,9 +135,9 @@ def test_parts_with_numbers_and_texts(tmp_path):
     assert (sorted(model.user_ids_), model.mean_) == (["1", "2", "x"], 2.5)
 
 
-@pytest.mark.parametrize("users", [[1, None], [2**60, None], ["a", None], ["a", ""], [[1], [2]]], ids=str)
+@pytest.mark.parametrize("users", [[1, None], [2**60, None], ["a", None], ["a", ""], [1.0, 2.0**53]], ids=str)
 def test_bad_ids_are_rejected(tmp_path, users):
-    with pytest.raises(ValueError, match=r"position 1|explode"):
+    with pytest.raises(ValueError, match='row 2: column "user"'):
         factors(write_parts(tmp_path / "parts", pa.table({"user": users, "item": [1, 2], "rating": [1, 2]})))
 
 
@@ -164,15 +166,18 @@ def test_unreadable_times_are_an_error_only_if_they_are_needed(table, odd):
     write_parts("odd", (bare if odd == "first" else dated)[:1000], (bare if odd == "last" else dated)[1000:])
     for objective in ("explicit", "implicit"):
         np.testing.assert_array_equal(factors("odd", objective=objective), factors(bare, objective=objective))
-    with pytest.raises(ValueError, match=r"the column .time."):
+    with pytest.raises(ValueError, match="select its time column" if odd == "struct" else r"the column .time."):
         factors("odd", objective="implicit", settings={"model.trend": "7d"})
 
 
 def test_ambiguous_columns_are_rejected(table):
     with pytest.raises(ValueError, match="two columns named 'rating'"):
         factors(write_parts("twice", table.append_column("rating", table["part"])))
-    with pytest.raises(ValueError, match="the same type"):
-        factors(write_parts("scales", table, table.set_column(0, "user", table["user"].cast(pa.decimal128(30, 2)))))
+
+
+def test_decimal_ids_are_the_integers_of_other_parts(table):
+    decimals = table.set_column(0, "user", table["user"].cast(pa.decimal128(30, 2)))
+    np.testing.assert_array_equal(factors(write_parts("scales", table, decimals)), factors(table))
 
 
 def test_parts_with_different_partition_columns(table):

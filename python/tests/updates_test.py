@@ -115,7 +115,7 @@ def test_a_rejected_update_leaves_the_model():
     model = Factorization(rank=4).fit(stars())
     factors = model.user_factors_
     for data, words in [([(1, 2)], "no values"), ([("ann", 2, 3.0)], "integers"), (stars()[:0], "no interactions"),
-                        ([(1, 2, np.nan)], "invalid")]:
+                        ([(1, 2, np.nan)], "value is missing")]:
         with pytest.raises(ValueError, match=words):
             model.partial_fit(data)
     assert np.shares_memory(model.user_factors_, factors)

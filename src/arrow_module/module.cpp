@@ -21,7 +21,7 @@ class Module final : public storage::ArrowModule {
 }  // namespace
 }  // namespace concerto::arrow_module
 
-extern "C" [[gnu::visibility("default")]] concerto::storage::ArrowModule* concerto_arrow_module_3() {
+extern "C" [[gnu::visibility("default")]] concerto::storage::ArrowModule* concerto_arrow_module_4() {
   static concerto::arrow_module::Module module;
   return &module;
 }

@@ -135,8 +135,10 @@ class PlainBatches final : public arrow::RecordBatchReader {
       ARROW_ASSIGN_OR_RAISE(const auto next, column_->Next());
       if (!next) break;
       ARROW_RETURN_NOT_OK(next->Validate());
-      const bool has_vectors = schema_->field(0)->type()->id() == arrow::Type::BINARY;
-      ARROW_ASSIGN_OR_RAISE(auto plain, has_vectors ? vector_column(next->column(0)) : plain_column(next->column(0)));
+      const arrow::Type::type wanted = schema_->field(0)->type()->id();
+      ARROW_ASSIGN_OR_RAISE(auto plain, wanted == arrow::Type::BINARY
+                                            ? vector_column(next->column(0))
+                                            : plain_column(next->column(0), wanted == arrow::Type::DOUBLE));
       if (waiting_) {
         ARROW_ASSIGN_OR_RAISE(plain, arrow::Concatenate({waiting_, plain}, arrow::system_memory_pool()));
       }
@@ -169,7 +171,7 @@ class Reader final : public storage::ParquetReader {
       : file_(std::make_shared<FileAdapter>(is_remote(name) ? std::make_shared<ReadAhead>(std::move(file))
                                                             : std::move(file))),
         name_(std::move(name)),
-        reads_all_types_(types == storage::ParquetTypes::kAll) {
+        types_(types) {
     parquet::ReaderProperties reading(growing_pool());
     reading.enable_buffered_stream();
     // Each refill of a remote file's buffer is a request.
@@ -184,10 +186,7 @@ class Reader final : public storage::ParquetReader {
     for (const parquet::arrow::SchemaField& field : reader_->manifest().schema_fields) {
       const std::size_t first = columns_.size();
       add_columns(field, field.field->name(), 0, {});
-      for (storage::ParquetColumn& column : std::span(columns_).subspan(first)) {
-        column.field = field.field->name();
-        column.field_type = field.field->type()->ToString();
-      }
+      for (storage::ParquetColumn& column : std::span(columns_).subspan(first)) column.field = field.field->name();
     }
   }
 
@@ -260,7 +259,7 @@ class Reader final : public storage::ParquetReader {
   /// The number of values in a leaf of lists if they are long lists of floats, and otherwise 0.
   [[nodiscard]] std::uint64_t vector_values(const parquet::arrow::SchemaField& leaf) const {
     constexpr std::uint64_t kShortestVector = 8;
-    if (!reads_all_types_ || !arrow::is_floating(leaf.field->type()->id())) return 0;
+    if (types_ != storage::ParquetTypes::kAll || !arrow::is_floating(leaf.field->type()->id())) return 0;
     std::uint64_t values = 0;
     for (int group = 0; group < reader_->num_row_groups(); ++group) {
       const auto chunks = reader_->parquet_reader()->metadata()->RowGroup(group);
@@ -274,25 +273,29 @@ class Reader final : public storage::ParquetReader {
   void add_columns(const parquet::arrow::SchemaField& field, const std::string& name, int depth,
                    std::vector<int> indices) {
     const arrow::DataType& type = *field.field->type();
+    const bool reads_nested = types_ != storage::ParquetTypes::kFlat;
     if (field.is_leaf()) {
-      if (type.id() == arrow::Type::DURATION && !reads_all_types_) return;
+      if (type.id() == arrow::Type::DURATION && !reads_nested) return;
       const std::uint64_t floats = depth == 1 && indices.empty() ? vector_values(field) : 0;
       indices.push_back(field.column_index);
       columns_.push_back({name, floats > 0 ? Content::kVector : depth > 0 ? Content::kList : content_of(type), floats});
-      leaves_.push_back({indices, floats > 0 ? arrow::binary() : depth > 0 ? arrow::utf8() : plain_type(type)});
+      columns_.back().stored_type = type.ToString();
+      const bool has_seconds = type.id() == arrow::Type::DURATION && types_ == storage::ParquetTypes::kNested;
+      const auto single = has_seconds ? arrow::float64() : plain_type(type);
+      leaves_.push_back({indices, floats > 0 ? arrow::binary() : depth > 0 ? arrow::utf8() : single});
     } else if (type.id() == arrow::Type::STRUCT) {
       for (const auto& child : field.children) add_columns(child, name + "." + child.field->name(), depth, indices);
-    } else if (type.id() == arrow::Type::MAP && reads_all_types_ && field.children.front().children.front().is_leaf()) {
+    } else if (type.id() == arrow::Type::MAP && reads_nested && field.children.front().children.front().is_leaf()) {
       indices.push_back(field.children.front().children.front().column_index);
       add_columns(field.children.front().children.back(), name, depth + 1, indices);
-    } else if (reads_all_types_ ? !field.children.empty() : arrow::is_list(type.id()) && depth == 0) {
+    } else if (reads_nested ? !field.children.empty() : arrow::is_list(type.id()) && depth == 0) {
       add_columns(field.children.front(), name, depth + 1, indices);
     }
   }
 
   std::shared_ptr<FileAdapter> file_;
   std::string name_;
-  bool reads_all_types_;
+  storage::ParquetTypes types_;
   std::int64_t batch_rows_ = 1;
   std::unique_ptr<parquet::arrow::FileReader> reader_;
   std::vector<storage::ParquetColumn> columns_;

@@ -40,6 +40,15 @@ arrow::Result<ArrayPointer> microseconds_of(const ArrayPointer& array) {
   return times.Finish();
 }
 
+arrow::Result<ArrayPointer> seconds_of(const arrow::DurationArray& durations) {
+  const double per_second =
+      std::array{1.0, 1e3, 1e6, 1e9}[checked_cast<const arrow::DurationType&>(*durations.type()).unit()];
+  arrow::DoubleBuilder seconds(arrow::system_memory_pool());
+  for (const std::optional<std::int64_t> ticks : durations)
+    ARROW_RETURN_NOT_OK(ticks ? seconds.Append(static_cast<double>(*ticks) / per_second) : seconds.AppendNull());
+  return seconds.Finish();
+}
+
 /// Sixteen bytes are written like a UUID.
 void append_hexadecimal(std::string_view bytes, std::string& text) {
   constexpr std::string_view kDigits = "0123456789abcdef";
@@ -149,12 +158,12 @@ std::shared_ptr<arrow::DataType> plain_type(const arrow::DataType& type) {
   }
 }
 
-arrow::Result<ArrayPointer> plain_column(const ArrayPointer& array) {
+arrow::Result<ArrayPointer> plain_column(const ArrayPointer& array, bool in_seconds) {
   switch (array->type_id()) {
     case arrow::Type::STRUCT: {
       ARROW_ASSIGN_OR_RAISE(const ArrayPointer field,
                             checked_cast<const arrow::StructArray&>(*array).GetFlattenedField(0));
-      return plain_column(field);
+      return plain_column(field, in_seconds);
     }
     case arrow::Type::DICTIONARY: {
       const auto& type = checked_cast<const arrow::DictionaryType&>(*array->type());
@@ -184,6 +193,9 @@ arrow::Result<ArrayPointer> plain_column(const ArrayPointer& array) {
     case arrow::Type::DATE32:
     case arrow::Type::DATE64:
       return microseconds_of(array);
+    case arrow::Type::DURATION:
+      return in_seconds ? seconds_of(checked_cast<const arrow::DurationArray&>(*array))
+                        : converted(array, arrow::int64());
     default:
       return converted(array, plain_type(*array->type()));
   }

@@ -13,7 +13,8 @@ namespace concerto::arrow_module {
 
 /// `array` has one leaf, which may lie within structs, lists and maps. A list becomes a string such as ["a","b"], and
 /// bytes that are not text become hexadecimal digits.
-[[nodiscard]] arrow::Result<std::shared_ptr<arrow::Array>> plain_column(const std::shared_ptr<arrow::Array>& array);
+[[nodiscard]] arrow::Result<std::shared_ptr<arrow::Array>> plain_column(const std::shared_ptr<arrow::Array>& array,
+                                                                        bool in_seconds = false);
 
 /// For lists of floating-point numbers: each list becomes the bytes of its 32-bit floats, with NaN for a null.
 [[nodiscard]] arrow::Result<std::shared_ptr<arrow::Array>> vector_column(const std::shared_ptr<arrow::Array>& array);

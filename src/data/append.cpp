@@ -1,12 +1,13 @@
 // Two files as one. Columns whose ids are numbers in both stay numbers; else both become labels.
 #include <algorithm>
 #include <iterator>
-#include <numeric>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "concerto/data/reader.hpp"
+
+#include "data/text/ids.hpp"
 
 namespace concerto {
 namespace {
@@ -35,17 +36,9 @@ void make_labels(IdColumn& column) {
   std::vector<std::string> texts;
   texts.reserve(numbers.size());
   for (const std::uint32_t number : numbers) texts.push_back(column.text(number));
-  std::vector<std::uint32_t> order(numbers.size());
-  std::iota(order.begin(), order.end(), 0U);
-  std::ranges::sort(order, {}, [&](std::uint32_t k) -> const std::string& { return texts[k]; });
-  std::vector<std::uint32_t> place(numbers.size());
-  for (std::uint32_t k = 0; k < order.size(); ++k) {
-    place[order[k]] = k;
-    column.labels.push_back(std::move(texts[order[k]]));
-  }
-  for (std::uint32_t& value : column.values) {
-    value = place[static_cast<std::size_t>(std::ranges::lower_bound(numbers, value) - numbers.begin())];
-  }
+  for (std::uint32_t& value : column.values)
+    value = static_cast<std::uint32_t>(std::ranges::lower_bound(numbers, value) - numbers.begin());
+  data::rename_labels(column, std::move(texts));
   column.is_label = true;
   column.first_index.reset();
 }

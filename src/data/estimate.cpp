@@ -10,7 +10,7 @@
 #include "data/bytes/part_files.hpp"
 #include "data/bytes/peeked_source.hpp"
 #include "data/handoff/handoff_file.hpp"
-#include "data/parquet/parquet_table.hpp"
+#include "data/table/parquet_table.hpp"
 
 namespace concerto {
 namespace {

@@ -17,6 +17,7 @@
 #include "concerto/base/stored_file.hpp"
 #include "concerto/data/partition.hpp"
 
+#include "data/bytes/encoding.hpp"
 #include "data/dataset/id_image.hpp"
 #include "data/text/ids.hpp"
 
@@ -49,12 +50,23 @@ template <class IsBelow>
   return begin;
 }
 
+/// The form in which ids are compared. Models of release 0.1.0 may have ids in Windows-1252.
+std::string key_of_label(std::string_view label) {
+  std::string scratch;
+  const std::string key(data::tidy_id(data::as_utf8(std::string(label)), scratch));
+  const std::string integer = data::integer_text(key);
+  return integer.empty() ? key : integer;
+}
+
 }  // namespace
 
 struct IdMap::Storage {
   MappedFile image;
   std::once_flag inverting;
   std::vector<RowIndex> rank_of_row;
+  std::once_flag normalizing;
+  std::vector<std::pair<std::string, RowIndex>>
+      other_spellings;  // The key and row of each label that is not its own key.
 };
 
 IdMap& IdMap::operator=(IdMap&& other) noexcept {
@@ -191,10 +203,29 @@ std::optional<RowIndex> IdMap::find_label(std::string_view wanted) const {
 }
 
 std::optional<RowIndex> IdMap::find(std::string_view written) const {
-  if (kind_ == IdKind::kLabel)
-    return data::find_spelling(written, [this](std::string_view label) { return find_label(label); });
-  const std::optional<std::uint64_t> number = data::number_of_id(written);
-  return number ? find(*number) : std::nullopt;
+  if (kind_ != IdKind::kLabel) {
+    const std::optional<std::uint64_t> number = data::number_of_id(written);
+    return number ? find(*number) : std::nullopt;
+  }
+  const auto row = data::find_spelling(written, [this](std::string_view label) { return find_label(label); });
+  if (row || storage_ == nullptr) return row;
+  // Ids from a program are stored as it spelled them.
+  auto& others = storage_->other_spellings;
+  std::call_once(storage_->normalizing, [&] {
+    stream([&](RowRange ranks) {
+      for (RowIndex rank = ranks.begin; rank < ranks.end; ++rank) {
+        if (data::is_own_key(label(rank))) continue;
+        if (std::string key = key_of_label(label(rank)); key != label(rank))
+          others.emplace_back(std::move(key), row_of_rank_[rank]);
+      }
+    });
+    std::ranges::sort(others);
+  });
+  if (others.empty()) return std::nullopt;
+  const std::pair<std::string, RowIndex> wanted(key_of_label(written), 0);
+  const auto found = std::ranges::lower_bound(others, wanted);
+  return found != others.end() && found->first == wanted.first && !wanted.first.empty() ? std::optional(found->second)
+                                                                                        : std::nullopt;
 }
 
 std::optional<RowIndex> IdMap::find(std::uint64_t id) const {

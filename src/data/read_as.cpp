@@ -41,7 +41,7 @@ std::string describe(const ReadAs& read_as) {
        {"item", &ColumnNames::item},
        {"value", &ColumnNames::value},
        {"time", &ColumnNames::time}}};
-  const char* const named = read_as.is_parquet ? "Parquet" : "JSON lines";
+  const char* const named = read_as.is_parquet ? "Parquet" : read_as.is_frame ? "table" : "JSON lines";
   std::string text = read_as.separator.empty() ? named
                                                : fmt::format("{}-separated, {}", separator_name(read_as.separator),
                                                              read_as.has_header ? "header" : "no header");
@@ -68,7 +68,7 @@ std::string describe(const ReadAs& read_as) {
     if (count > 0) text += fmt::format("; {} line{} {}", count, count == 1 ? "" : "s", what);
   };
   append_lines(read_as.lines_above, "skipped before the data");
-  append_lines(read_as.skipped_lines, "skipped because of missing fields");
+  append_lines(read_as.skipped_lines, "skipped because of missing or unreadable fields");
   append_lines(read_as.skipped_events, "skipped because of the event type");
   return text;
 }

@@ -14,6 +14,7 @@
 #include "data/npz/npz_reader.hpp"
 #include "data/parser/array_sink.hpp"
 #include "data/parser/text_reader.hpp"
+#include "data/table/table.hpp"
 #include "data/text/foreign.hpp"
 #include "data/text/times.hpp"
 
@@ -27,7 +28,7 @@ bool is_zip(std::string_view head) {
 
 /// The first bytes of a file; of a folder none.
 std::string head_of(const std::filesystem::path& path) {
-  if (storage::is_folder(path) || is_glob(path)) return {};
+  if (data::LentTable::name_at(path) || storage::is_folder(path) || is_glob(path)) return {};
   constexpr std::size_t kHeadBytes = 4096;
   std::string head(kHeadBytes, '\0');
   head.resize(data::InputFile(path).read_at(0, head.data(), head.size()));
@@ -37,7 +38,7 @@ std::string head_of(const std::filesystem::path& path) {
 }  // namespace
 
 RawRatings read_ratings(const std::filesystem::path& path, const ReadOptions& options, ThreadPool& pool) {
-  const std::string name = path.string();
+  const std::string name = data::LentTable::name_at(path).value_or(path.string());
   try {
     if (Dataset::is_prepared(path)) {
       RawRatings raw = read_prepared(path, pool);
@@ -49,7 +50,7 @@ RawRatings read_ratings(const std::filesystem::path& path, const ReadOptions& op
     const std::string head = head_of(path);
     if (data::is_handoff_file(head)) return data::read_handoff_file(path, options);
     const bool has_zip = is_zip(head);
-    const bool wants_npz = options.format == FileFormat::kNpz;
+    const bool wants_npz = options.format == FileFormat::kNpz && !data::LentTable::name_at(path);
     if (has_zip) data::refuse_other_archive(head, path);
     if (has_zip && !options.events.empty() && !options.may_lack_events)
       throw Error(ErrorCode::kBadInput, "a matrix has no event types; remove --events (data.events)", name);

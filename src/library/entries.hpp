@@ -33,6 +33,8 @@ struct RatingsOrigin {
   std::optional<Error> time_error;  ///< why their timestamps could not be read
   IdType user_id_type = IdType::kUnknown;
   IdType item_id_type = IdType::kUnknown;
+  std::vector<std::string> user_spellings;  ///< See data::normalize_ids.
+  std::vector<std::string> item_spellings;
 };
 
 struct Ratings::Entries {
@@ -57,5 +59,8 @@ struct Ratings::Entries {
   /// All of them; nothing stays.
   [[nodiscard]] RawRatings take();
 };
+
+/// Gives the ids of a model that was trained on `ratings` their types and spellings.
+void restore_ids(Model& model, const Ratings& ratings);
 
 }  // namespace concerto

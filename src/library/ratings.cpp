@@ -2,7 +2,6 @@
 #include <algorithm>
 #include <atomic>
 #include <cmath>
-#include <numeric>
 #include <utility>
 
 #include <fmt/format.h>
@@ -11,6 +10,9 @@
 #include "concerto/base/thread_pool.hpp"
 
 #include "data/dataset/split.hpp"
+#include "data/spellings.hpp"
+#include "data/table/table.hpp"
+#include "data/text/ids.hpp"
 #include "data/text/times.hpp"
 #include "library/entries.hpp"
 #include "setup/data/prepared_source.hpp"
@@ -21,24 +23,6 @@
 namespace concerto {
 namespace {
 
-/// Names in ascending order, as a column has them.
-void sort_names(IdColumn& column, std::vector<std::string> names, const char* what) {
-  std::vector<std::uint32_t> order(names.size());
-  std::iota(order.begin(), order.end(), 0U);
-  if (!std::ranges::is_sorted(names))
-    std::ranges::sort(order, {}, [&](std::uint32_t place) -> const std::string& { return names[place]; });
-  std::vector<std::uint32_t> places(names.size());
-  for (std::uint32_t place = 0; place < order.size(); ++place) {
-    places[order[place]] = place;
-    column.labels.push_back(std::move(names[order[place]]));
-  }
-  if (column.labels.front().empty()) throw Error(ErrorCode::kBadInput, "an id is empty", what);
-  if (std::ranges::adjacent_find(column.labels) != column.labels.end()) {
-    throw Error(ErrorCode::kBadInput, "the id names contain a duplicate", what);
-  }
-  for (std::uint32_t& value : column.values) value = places[value];
-}
-
 IdColumn column_of(IdArray ids, const char* what) {
   const std::size_t limit = ids.names.empty() ? (ids.count > 0 ? ids.count : kNoRow) : ids.names.size();
   if (!std::ranges::all_of(ids.values, [&](std::uint32_t value) { return value < limit; })) {
@@ -48,7 +32,10 @@ IdColumn column_of(IdArray ids, const char* what) {
   column.values = std::move(ids.values);
   column.is_label = !ids.names.empty();
   if (ids.count > 0) column.first_index = 0;
-  if (column.is_label) sort_names(column, std::move(ids.names), what);
+  if (!column.is_label) return column;
+  data::rename_labels(column, std::move(ids.names));
+  if (column.labels.front().empty()) throw Error(ErrorCode::kBadInput, "an id is empty", what);
+  if (column.labels.size() < limit) throw Error(ErrorCode::kBadInput, "the id names contain a duplicate", what);
   return column;
 }
 
@@ -102,8 +89,10 @@ UsedColumns used_columns(const Config& config) {
 
 void Ratings::Entries::read_file(const std::filesystem::path& file, ReadOptions options, bool wants_times,
                                  ThreadPool& pool) {
-  origin.name = origin.file = file.string();
-  options.keep_times = wants_times && !recognize(file, options).columns.time.empty();
+  origin.name = data::LentTable::name_at(file).value_or(file.string());
+  const ReadAs found = recognize(file, options);
+  if (!found.is_frame || found.is_parquet) origin.file = origin.name;
+  options.keep_times = wants_times && !found.columns.time.empty();
   try {
     read = read_ratings(file, options, pool);
   } catch (const Error& error) {
@@ -143,6 +132,17 @@ Ratings Ratings::read_for(const std::filesystem::path& file, const Config& confi
   options.may_lack_times = !needs_times || options.missing != MissingEntries::kSkip;
   Ratings ratings;
   ratings.entries_->read_file(file, options, used_columns(config).times, pool);
+  if (RawRatings& read = ratings.entries_->read; read.read_as.is_frame) {
+    const auto type_of = [](const IdColumn& ids, bool has_numbers) {
+      const auto is_whole = [](const std::string& label) { return !data::whole_number(label).empty(); };
+      return has_numbers && std::ranges::all_of(ids.labels, is_whole) ? IdType::kInteger : IdType::kString;
+    };
+    RatingsOrigin& origin = ratings.entries_->origin;
+    origin.user_id_type = type_of(read.users, read.read_as.has_integer_users);
+    origin.item_id_type = type_of(read.items, read.read_as.has_integer_items);
+    origin.user_spellings = data::normalize_ids(read.users);
+    origin.item_spellings = data::normalize_ids(read.items);
+  }
   return ratings;
 }
 
@@ -236,6 +236,10 @@ IdType Ratings::id_type(Side side) const noexcept {
 
 const std::string& Ratings::warning() const noexcept {
   return entries_->read.read_as.warning;
+}
+
+const ReadAs& Ratings::read_as() const noexcept {
+  return entries_->read.read_as;
 }
 
 std::size_t Ratings::size() const noexcept {

@@ -4,6 +4,8 @@
 #include "concerto/base/error.hpp"
 #include "concerto/model/versions.hpp"
 
+#include "data/spellings.hpp"
+#include "data/table/table.hpp"
 #include "library/entries.hpp"
 #include "library/recommender_state.hpp"
 #include "model/adjustments.hpp"
@@ -133,12 +135,18 @@ Ratings Recommender::read(const std::filesystem::path& file, const DataConfig& l
   FileRules rules = file_rules(model(), given, {file.string()}, std::nullopt, keep_warning);
   if (only_pairs) rules = of_pairs(std::move(rules));
   rules.reading.need_values = false;
+  rules.reading.may_lack_times = data::LentTable::name_at(file).has_value();
   const std::scoped_lock lock(state_->lock);
   if (!only_pairs)
     require_same_merging(file, rules.building.duplicates, rules.building.use_values, state_->engine.pool());
   Ratings ratings;
   ratings.entries_->read_file(file, rules.layouts.fit(rules.reading, file), !only_pairs, state_->engine.pool());
-  if (!warning.empty()) ratings.entries_->read.read_as.warning = warning;
+  RawRatings& read = ratings.entries_->read;
+  if (!warning.empty()) read.read_as.warning = warning;
+  if (read.read_as.is_frame) {
+    data::merge_spellings(read.users, model().user_ids);
+    data::merge_spellings(read.items, model().item_ids);
+  }
   return ratings;
 }
 

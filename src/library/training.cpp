@@ -11,7 +11,10 @@
 #include "concerto/train/trainer.hpp"
 
 #include "data/handoff/handoff_file.hpp"
+#include "data/spellings.hpp"
+#include "data/text/ids.hpp"
 #include "data/text/missing.hpp"
+#include "data/text/text_fields.hpp"
 #include "data/text/times.hpp"
 #include "library/entries.hpp"
 #include "library/named_keys.hpp"
@@ -29,7 +32,7 @@ namespace concerto {
 namespace {
 
 /// The library is given its data and writes only when it is told to, in one process.
-std::string why_unused_by_library(const std::string& key, const RatingsOrigin& origin) {
+std::string why_unused_by_library(const std::string& key, const RatingsOrigin& origin, bool is_frame) {
   if (key.starts_with("replication.") || key.starts_with("cluster.") || key.starts_with("emulation.") ||
       (key.starts_with("security.") && key != "security.at_rest_key")) {
     return "in a single process; use concerto-launch, or the parameter workers in Python";
@@ -39,7 +42,7 @@ std::string why_unused_by_library(const std::string& key, const RatingsOrigin& o
     return "outside `concerto train`";
   if (key == "data.train") return "here, because the interactions are passed as an argument";
   const bool is_of_files = key == "data.format" || key == "data.separator" || key == "data.header" ||
-                           key == "data.encoding" || key == "data.missing";
+                           key == "data.encoding" || (key == "data.missing" && !is_frame);
   return is_of_files && origin.file.empty() ? "unless the interactions are read from a file" : "";
 }
 
@@ -50,7 +53,7 @@ std::optional<double> implied_regularization(const Config& given, const Config& 
   return given.model.regularization;
 }
 
-/// Files reject or skip lines without a timestamp. Data frames have no such setting.
+/// The command rejects lines without a timestamp unless it skips them. The library keeps them where it can.
 void check_missing_times(std::span<const std::int64_t> times, const DataConfig& data, const std::string& name,
                          const Log& log) {
   const auto missing = std::ranges::count_if(times, data::is_missing_time);
@@ -62,14 +65,23 @@ void check_missing_times(std::span<const std::int64_t> times, const DataConfig& 
   log.warn(fmt::format("{}: {}; they count as older than all others", name, fact));
 }
 
-/// Files reject or skip such ids, but a data frame has its own marks for missing values.
-void warn_of_missing_ids(const IdColumn& ids, const char* noun, const std::string& name, const Log& log) {
-  const auto found = std::ranges::find(ids.labels, data::CellKind::kMissing,
-                                       [](const std::string& id) { return data::cell_kind(id); });
+/// A file with such ids is rejected, but a data frame has its own marks for missing values.
+void warn_of_odd_ids(const IdColumn& ids, const char* noun, bool keeps_words, const std::string& name, const Log& log) {
+  const auto count_entries = [&ids] {
+    std::vector<EntryIndex> counts(ids.labels.size());
+    for (const std::uint32_t id : ids.values) ++counts[id];
+    return counts;
+  };
+  const std::string_view busiest = data::busiest_missing_word(ids, count_entries);
+  const auto found = std::ranges::find_if(ids.labels, [&](const std::string& id) {
+    const bool is_mark = data::cell_kind(id) == data::CellKind::kMissing || id == busiest;
+    return (is_mark && !keeps_words) || id.find_first_not_of(' ') == std::string::npos ||
+           data::has_control_character(id) || data::is_cut_number(id);
+  });
   if (found == ids.labels.end()) return;
-  const auto count = std::ranges::count(ids.values, static_cast<std::uint32_t>(found - ids.labels.begin()));
-  log.warn(fmt::format(R"({0}: the {1} "{2}" has {3} interactions; if this stands for a missing {1}, drop them)", name,
-                       noun, *found, count));
+  log.warn(fmt::format(
+      R"({0}: the {1} {2} has {3} interactions; if this stands for a missing {1} or is damaged, drop them or set data.missing = "skip")",
+      name, noun, data::quote(*found), count_entries()[found - ids.labels.begin()]));
 }
 
 std::string name_of(const RatingsOrigin& origin) {
@@ -103,9 +115,9 @@ void check_given(const RawRatings& entries, const RatingsOrigin& origin, const D
   }
   const std::string name = name_of(origin);
   if (needs_times) check_missing_times(entries.times, data, name, log);
-  if (origin.file.empty()) {
-    warn_of_missing_ids(entries.users, "user", name, log);
-    warn_of_missing_ids(entries.items, "item", name, log);
+  if (origin.file.empty() || entries.read_as.is_frame) {
+    warn_of_odd_ids(entries.users, "user", data.missing == "keep", name, log);
+    warn_of_odd_ids(entries.items, "item", data.missing == "keep", name, log);
   }
 }
 
@@ -139,7 +151,8 @@ class Training {
     const RatingsOrigin& origin = ratings.entries_->origin;
     TrainingSetup setup(with_split_for_auto(checked(given), !ratings.entries_->read.times.empty()));
     warn_of_unused_settings(
-        setup.config, [&](const std::string& key) { return why_unused_by_library(key, origin); }, log);
+        setup.config,
+        [&](const std::string& key) { return why_unused_by_library(key, origin, ratings.read_as().is_frame); }, log);
     const std::optional<double> implied = implied_regularization(given, setup.config);
     setup.rules.keep_left_out = true;
     setup.id_types = {origin.user_id_type, origin.item_id_type};
@@ -192,10 +205,19 @@ class Training {
       const EvaluationTask task{*outcome.test, {}, model.seen->trained.rows, {}, setup.options.metrics, false, true};
       item_to_item = evaluate_baselines(model, task, setup.budget(), engine.pool(), log, stop).item_to_item;
     }
+    restore(model, ratings);
     state->take(std::move(model));
     state->run = {std::move(setup), std::move(outcome), std::move(item_to_item)};
     state->log = {};  // The caller's log need not outlive this call.
     return Recommender(std::move(state));
+  }
+
+  static void restore(Model& model, const Ratings& ratings) {
+    const RatingsOrigin& origin = ratings.entries_->origin;
+    model.user_id_type = origin.user_id_type;
+    model.item_id_type = origin.item_id_type;
+    model.user_ids = data::with_spellings(model.user_ids, origin.user_spellings);
+    model.item_ids = data::with_spellings(model.item_ids, origin.item_spellings);
   }
 
   static void attach(Recommender& model, const Config& config) {
@@ -217,6 +239,7 @@ class Training {
     require_test_set_for_conditions(config.output, config.data.splits_test() || !config.data.test.empty());
     const RawRatings entries = ratings.entries_->take();
     check_given(entries, ratings.entries_->origin, config.data, reading_rules(config), log);
+    if (!entries.read_as.event_hint.empty()) log.warn(entries.read_as.event_hint);
     data::write_handoff_file(entries, file);
   }
 
@@ -282,6 +305,10 @@ Recommender train(Ratings&& ratings, const Config& config, const OnEpoch& on_epo
 
 Recommender train_with(Ratings&& ratings, const Config& config, const TrainingControl& control) {
   return Training::run(ratings, &ratings, config, control);
+}
+
+void restore_ids(Model& model, const Ratings& ratings) {
+  Training::restore(model, ratings);
 }
 
 void attach_test_set(Recommender& model, const Config& config) {

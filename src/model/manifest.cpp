@@ -34,8 +34,8 @@ constexpr int kDeepest = 64;                 // of nesting; printing is recursiv
 constexpr std::array<std::pair<Confidence, std::string_view>, 2> kConfidences{
     {{Confidence::kOnePlus, "one_plus"}, {Confidence::kProduct, "product"}}};
 
-constexpr std::array<std::pair<IdType, std::string_view>, 2> kIdTypes{
-    {{IdType::kInteger, "integer"}, {IdType::kString, "string"}}};
+constexpr std::array<std::pair<IdType, std::string_view>, 3> kIdTypes{
+    {{IdType::kInteger, "integer"}, {IdType::kString, "string"}, {IdType::kPosition, "position"}}};
 
 /// All lists but the first are optional, and older readers ignore them.
 constexpr std::array kFileLists{std::pair("files", &Manifest::files), std::pair("seen_files", &Manifest::seen_files),

@@ -165,13 +165,13 @@ void add_feature_file(Model& model, Side side, const std::filesystem::path& path
   std::vector<RowIndex> warm_rows;
   std::vector<RowIndex> warm_places;
   for (RowIndex row = 0; row < table.ids.size(); ++row) {
-    if (const RowIndex place = ids.find(table.ids[row]).value_or(kNoRow); is_warm(model, side, place)) {
+    if (const RowIndex place = ids.find(table.spelled_id(row)).value_or(kNoRow); is_warm(model, side, place)) {
       warm_rows.push_back(row);
       warm_places.push_back(place);
     } else if (side == Side::kUsers ||
                !std::ranges::binary_search(adjustments_of(model).filtered_items, table.ids[row], std::less<>())) {
       rows.push_back(row);
-      cold.ids.emplace_back(table.ids[row]);
+      cold.ids.emplace_back(table.spelled_id(row));
     }
   }
   store_features(model.features[static_cast<std::size_t>(side)], ids.size(), warm_places,
@@ -206,7 +206,7 @@ CompressedMatrix read_item_content(const Model& model, const std::filesystem::pa
   const FeatureTable table = read_model_features(model, Side::kItems, path, log);
   std::vector<RowIndex> rows(model.item_ids.size(), kNoRow);
   for (RowIndex row = 0; row < table.ids.size(); ++row) {
-    if (const std::optional<RowIndex> item = model.item_ids.find(table.ids[row])) rows[*item] = row;
+    if (const std::optional<RowIndex> item = model.item_ids.find(table.spelled_id(row))) rows[*item] = row;
   }
   return encode_rows(table, model.features_of(Side::kItems).map->encoding, rows);
 }

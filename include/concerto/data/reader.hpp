@@ -30,8 +30,8 @@ namespace concerto {
 
 enum class FileFormat { kAuto, kText, kAdjacency, kMatrixMarket, kLibmf, kNpz, kJsonLines, kParquet };
 
-/// Columns of a text file: each by the name that the header gives it, or by its number, counted from 1. The value
-/// "none" means that no values are read, unless a column has that name.
+/// Columns of a text file: each by the name that the header gives it, or by its number, counted from 1. A value or
+/// a time of "none" means that there is no such column, unless a column has that name.
 struct ColumnNames {
   std::string user;
   std::string item;
@@ -70,7 +70,7 @@ enum class HeaderLine { kAuto, kYes, kNo };
 /// and of rows of totals and units.
 enum class MissingEntries {
   kError,
-  kSkip,  ///< They are left out and counted.
+  kSkip,  ///< They are left out and counted, and so are lines that cannot be read.
   kKeep,  ///< An error, but for ids: any word is one.
 };
 
@@ -129,8 +129,13 @@ struct ReadAs {
   std::uint64_t skipped_lines = 0;   ///< see MissingEntries::kSkip
   bool is_parquet = false;
   std::uint64_t skipped_events = 0;  ///< The number of events whose type has the weight "skip".
-  std::string event_hint{};          ///< Advice for the user if an ignored column looks like event types.
+  std::string event_hint{};          ///< Advice for the user if ignored columns look like events, ratings or times.
   std::string warning{};             ///< A message for the user if event weights could not be applied.
+  bool is_frame = false;             ///< Whether the table came from Python, whose ids keep their types and spellings.
+  bool has_integer_users = false;    ///< Whether such a table stores the user ids as numbers.
+  bool has_integer_items = false;
+  /// Whether the contents of the columns overruled their names. A smaller file may not show the reason.
+  bool is_by_contents = false;
 };
 
 /// One line: "comma-separated, header, user = userId, item = movieId (ignored: device)". Empty for what is no text.

@@ -98,6 +98,9 @@ class Ratings {
   /// Returns a message for the user if weights could not be applied to the file, and otherwise an empty string.
   [[nodiscard]] const std::string& warning() const noexcept;
 
+  /// Returns which columns of the file were read.
+  [[nodiscard]] const ReadAs& read_as() const noexcept;
+
   /// Returns the number of interactions, including duplicates.
   [[nodiscard]] std::size_t size() const noexcept;
 

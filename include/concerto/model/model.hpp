@@ -50,8 +50,13 @@ struct SeenItems {
 /// How much of the seen items to load.
 enum class SeenPart : std::uint8_t { kNone, kPairs, kPairsAndValues };
 
-/// The type that ids had in the program that passed them. Files have no types.
-enum class IdType : std::uint8_t { kUnknown, kInteger, kString };
+/// The type that ids had in the program that passed them. Files have no types. Ids of the type kPosition are
+/// integers that number the rows or the columns of a matrix.
+enum class IdType : std::uint8_t { kUnknown, kInteger, kString, kPosition };
+
+[[nodiscard]] constexpr bool is_integer(IdType type) noexcept {
+  return type == IdType::kInteger || type == IdType::kPosition;
+}
 
 struct Adjustments;
 struct FeatureMap;

@@ -126,7 +126,7 @@ def with_warning(outcome, message):
 
 def exceptions(case, outcomes, folder):
     """Returns the expected outcomes of the routes on which Python only warns about what the command rejects."""
-    if "data.missing" in case.settings or not outcomes["csv"].rejection:
+    if case.settings.get("data.missing") == "skip" or not outcomes["csv"].rejection:
         return {}
 
     def command_with(missing):
@@ -134,6 +134,9 @@ def exceptions(case, outcomes, folder):
 
     if case.traits["flaw"] == "frequent marker":
         return dict.fromkeys(TYPED_ROUTES, with_warning(command_with("keep"), KEPT_MARKER))
+    if "control character" in outcomes["csv"].rejection:
+        typed = [outcomes[route] for route in TYPED_ROUTES if route in outcomes]
+        return dict.fromkeys(TYPED_ROUTES, with_warning(typed[0], KEPT_MARKER)) if typed else {}
     # A split at one point in time cannot place an interaction without a time, so Python rejects it too.
     if case.traits["flaw"] == "missing times" and case.traits["split"] not in SPLITS_AT_ONE_TIME:
         # The command cannot train on these rows, so Python's routes are compared with the first one that does.

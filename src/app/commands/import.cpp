@@ -11,12 +11,14 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/file.hpp"
 #include "concerto/library/recommender.hpp"
 #include "concerto/model/versions.hpp"
 
 #include "app/commands/commands.hpp"
+#include "data/bytes/text_input.hpp"
 #include "data/npz/npy_matrix.hpp"
+#include "data/parser/line_chunks.hpp"
+#include "data/text/values.hpp"
 #include "setup/paths.hpp"
 
 namespace concerto {
@@ -34,60 +36,48 @@ struct ImportedMatrix {
               line == 0 ? file.string() : fmt::format("{}:{}", file.string(), line));
 }
 
-template <class Number>
-std::optional<Number> parse_imported(std::string_view text) {
-  Number number{};
-  const auto [end, status] = std::from_chars(text.data(), text.data() + text.size(), number);
-  return status == std::errc{} && end == text.data() + text.size() ? std::optional(number) : std::nullopt;
-}
-
-/// Removes the text up to the first `separator` from `rest`, and returns it.
-std::string_view take_until(std::string_view& rest, char separator) {
-  const std::string_view taken = rest.substr(0, rest.find(separator));
-  rest.remove_prefix(std::min(rest.size(), taken.size() + 1));
-  return taken;
-}
-
-std::string_view take_line(std::string_view& rest) {
-  const std::string_view line = take_until(rest, '\n');
-  return line.ends_with('\r') ? line.substr(0, line.size() - 1) : line;
-}
-
-/// Removes the first field of a line, which may be quoted as delimited_field quotes it.
-std::string take_id(std::string_view& line) {
-  if (!line.starts_with('"')) return std::string(take_until(line, '\t'));
-  std::string id;
-  for (; line.starts_with('"'); id += '"') {
-    line.remove_prefix(1);
-    id += take_until(line, '"');
-  }
-  id.pop_back();
-  take_until(line, '\t');
-  return id;
+/// Reads a text file in any encoding and compression. `add` gets the result, a line, and the line's number from 1.
+template <class Result, class Add>
+Result read_imported(const std::filesystem::path& file, data::Delimiter delimiter, const Add& add) {
+  data::TextInput input(file, "");
+  return input.in_any_encoding([&] {
+    Result result;
+    data::for_each_line(input.open(), file.string(), delimiter, 0, 1,
+                        [&](std::string_view line, std::uint64_t number) { add(result, line, number); });
+    return result;
+  });
 }
 
 ImportedMatrix read_text_matrix(const std::filesystem::path& file) {
-  const MappedFile mapped(file);
-  std::string_view rest(reinterpret_cast<const char*>(mapped.bytes().data()), mapped.bytes().size());
-  ImportedMatrix matrix;
-  for (std::size_t number = 1; !rest.empty(); ++number) {
-    std::string_view line = take_line(rest);
-    if (line.empty()) continue;
-    matrix.ids.push_back(take_id(line));
-    std::uint32_t columns = 0;
-    for (; !line.empty(); ++columns) {
-      const std::string_view field = take_until(line, '\t');
-      const std::optional<double> value = parse_imported<double>(field);
-      if (!value) refuse_import(fmt::format(R"("{:.100}" is not a number)", field), file, number);
-      matrix.values.push_back(parse_imported<float>(field).value_or(static_cast<float>(*value)));
+  data::Fields fields;
+  std::string scratch;
+  const auto add = [&](ImportedMatrix& matrix, std::string_view line, std::uint64_t number) {
+    data::split_fields(line, data::Delimiter::kQuotedTab, fields);
+    data::unescape_quotes(line, fields, scratch);
+    while (!fields.empty() && fields.back().empty()) fields.pop_back();
+    if (fields.empty()) return;
+    // An exported id keeps its spaces, because a model from Python may have them.
+    matrix.ids.emplace_back(line.starts_with('"') ? fields.front() : line.substr(0, line.find('\t')));
+    for (const std::string_view field : std::span(fields).subspan(1)) {
+      const data::ParsedFloat parsed = data::parse_value(field, data::DecimalMark::kEither);
+      if (parsed.kind != data::NumberKind::kFinite && parsed.kind != data::NumberKind::kNotFinite)
+        refuse_import(data::quote(field) + " is not a number", file, number);
+      matrix.values.push_back(parsed.value);
     }
+    const auto columns = static_cast<std::uint32_t>(fields.size() - 1);
     if (columns == 0) refuse_import("expected an id and its factors, separated by tabs", file, number);
     if (matrix.columns == 0) matrix.columns = columns;
-    if (columns != matrix.columns) {
+    if (columns != matrix.columns)
       refuse_import(fmt::format("expected {} numbers after the id, found {}", matrix.columns, columns), file, number);
-    }
-  }
-  return matrix;
+  };
+  return read_imported<ImportedMatrix>(file, data::Delimiter::kQuotedTab, add);
+}
+
+std::vector<std::string> read_imported_lines(const std::filesystem::path& file) {
+  auto lines = read_imported<std::vector<std::string>>(
+      file, data::Delimiter::kTab, [](auto& all, std::string_view line, std::uint64_t) { all.emplace_back(line); });
+  while (!lines.empty() && lines.back().empty()) lines.pop_back();
+  return lines;
 }
 
 ImportedMatrix read_npy_matrix(const std::filesystem::path& file) {
@@ -95,21 +85,13 @@ ImportedMatrix read_npy_matrix(const std::filesystem::path& file) {
   return {std::move(matrix.values), matrix.columns, {}};
 }
 
-std::vector<std::string> read_imported_ids(const std::filesystem::path& file) {
-  const std::string text = read_file(file);
-  std::vector<std::string> ids;
-  for (std::string_view rest = text; !rest.empty();) ids.emplace_back(take_line(rest));
-  if (ids.empty()) refuse_import("the file has no ids; remove it to number the rows from 0", file);
-  return ids;
-}
-
 /// Numbers if all ids are small numbers, as in training data, and otherwise names.
 IdArray imported_id_array(std::vector<std::string> texts) {
   IdArray ids;
   for (const std::string& text : texts) {
-    const std::optional<std::uint32_t> number = parse_imported<std::uint32_t>(text);
-    if (!number || *number == kNoRow || std::to_string(*number) != text) break;
-    ids.values.push_back(*number);
+    const std::optional<std::uint64_t> number = data::digits_value(text);
+    if (!number || *number >= kNoRow || std::to_string(*number) != text) break;
+    ids.values.push_back(static_cast<std::uint32_t>(*number));
   }
   if (ids.values.size() == texts.size()) return ids;
   ids.values.resize(texts.size());
@@ -127,7 +109,8 @@ struct ImportedSide {
     if (!std::filesystem::exists(factors_file)) refuse_import("the file does not exist", factors_file);
     factors = read(factors_file);
     if (const auto file = folder / (noun + "_ids.txt"); !is_text && std::filesystem::exists(file)) {
-      factors.ids = read_imported_ids(file);
+      factors.ids = read_imported_lines(file);
+      if (factors.ids.empty()) refuse_import("the file has no ids; remove it to number the rows from 0", file);
     }
     const std::filesystem::path file = folder / (noun + "_biases" + extension);
     if (!std::filesystem::exists(file)) return;
@@ -149,10 +132,11 @@ struct ImportedSide {
 
 std::optional<double> read_imported_mean(const std::filesystem::path& file) {
   if (!std::filesystem::exists(file)) return std::nullopt;
-  const std::string text = read_file(file);
-  std::string_view rest = text;
-  const std::optional<double> mean = parse_imported<double>(take_line(rest));
-  if (!mean) refuse_import("expected one number, the mean rating", file);
+  const std::vector<std::string> lines = read_imported_lines(file);
+  const std::string_view text = lines.empty() ? std::string_view() : lines.front();
+  double mean = 0.0;
+  if (std::from_chars(text.begin(), text.end(), mean) != std::from_chars_result{text.end(), {}})
+    refuse_import("expected one number, the mean rating", file);
   return mean;
 }
 

@@ -15,8 +15,11 @@
 
 namespace concerto::storage {
 
-/// With kAll, a file also gives its maps, lists of lists and durations, and long lists of floats stay binary.
-enum class ParquetTypes : std::uint8_t { kFlat, kAll };
+enum class ParquetTypes : std::uint8_t {
+  kFlat,
+  kNested,  ///< A file also gives its maps and lists of lists, and its durations as seconds.
+  kAll,     ///< Like kNested, but durations keep their unit, and long lists of floats stay binary.
+};
 
 /// A column that holds one value or one list per row. A field of a struct is named like "user.id".
 struct ParquetColumn {
@@ -25,7 +28,7 @@ struct ParquetColumn {
   Content content = Content::kText;
   std::uint64_t vector_values = 0;  ///< The number of floats in all vectors of the column.
   std::string field{};              ///< The name of the top-level field that contains the column.
-  std::string field_type{};         ///< Its stored type as Arrow prints it, such as "uint64".
+  std::string stored_type{};        ///< The type of its values as Arrow prints it, such as "uint64".
 };
 
 class ParquetReader {
@@ -85,7 +88,7 @@ class ArrowModule {
 };
 
 /// The module's only exported function, which returns an ArrowModule*. Raise its number when the interface changes.
-inline constexpr const char* kArrowModuleEntry = "concerto_arrow_module_3";
+inline constexpr const char* kArrowModuleEntry = "concerto_arrow_module_4";
 
 /// Loads the module once. Throws Error{kUnsupported} at `where`, with what to install, if that fails.
 [[nodiscard]] ArrowModule& arrow_module(const std::string& where);

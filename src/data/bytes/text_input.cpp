@@ -10,7 +10,7 @@
 #include "data/bytes/file_source.hpp"
 #include "data/bytes/line_ends.hpp"
 #include "data/bytes/part_files.hpp"
-#include "data/text/columns.hpp"
+#include "data/columns/columns.hpp"
 #include "data/text/foreign.hpp"
 #include "data/text/text_fields.hpp"
 
@@ -42,9 +42,6 @@ TextInput::TextInput(const std::filesystem::path& path, std::vector<PartFile> fi
     if (!file.partitions.empty()) partitions_[file.path] = std::move(file.partitions);
   }
 }
-
-TextInput::TextInput(const std::filesystem::path& path, std::function<std::unique_ptr<ByteSource>()> open)
-    : files_{path}, open_converted_(std::move(open)), encoding_name_("UTF-8"), file_(path) {}
 
 TextInput::TextInput(const std::filesystem::path& path, std::string encoding, bool prefers_utf8)
     : TextInput(path, files_of(path), ReadOptions{}) {
@@ -80,7 +77,6 @@ std::unique_ptr<ByteSource> TextInput::decoded(std::unique_ptr<PeekedSource> byt
 
 std::unique_ptr<PeekedSource> TextInput::open_file_text(const std::filesystem::path& file,
                                                         std::optional<ByteRange> range) {
-  if (open_converted_) return std::make_unique<PeekedSource>(open_converted_());
   auto bytes = std::make_unique<PeekedSource>(range ? open_range(file, range->begin, range->end) : open_file(file));
   if (range && range->begin > 0) return std::make_unique<PeekedSource>(std::make_unique<Utf8Source>(std::move(bytes)));
   refuse_binary(bytes->head(), file, is_folder_);

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "data/bytes/byte_source.hpp"
+#include "data/bytes/encoding.hpp"
 #include "data/bytes/file_shares.hpp"
 #include "data/bytes/json_lines.hpp"
 #include "data/bytes/part_files.hpp"
@@ -33,8 +34,6 @@ class TextInput {
   /// `files` are those of `path`. Their partitions become further columns if the parts have a header, or if `options`
   /// select columns. A column without a name could otherwise be mistaken for the values.
   TextInput(const std::filesystem::path& path, std::vector<PartFile> files, const ReadOptions& options);
-  /// For a table that is no text, such as Parquet: `open` gives its text in UTF-8.
-  TextInput(const std::filesystem::path& path, std::function<std::unique_ptr<ByteSource>()> open);
   /// `encoding` is a name that iconv knows; empty: recognized. With `prefers_utf8` it is that of text without a mark
   /// that is not UTF-8. Error{kBadInput} for a folder of anything but parts.
   TextInput(const std::filesystem::path& path, std::string encoding, bool prefers_utf8 = false);
@@ -51,6 +50,16 @@ class TextInput {
   /// From now on all text that has no mark is taken for the given encoding, else for Windows-1252, or for UTF-8 with
   /// some odd bytes.
   void is_not_utf8();
+  /// Returns `read()`, which is called again if the text turns out not to be UTF-8.
+  template <class Read>
+  auto in_any_encoding(const Read& read) {
+    try {
+      return read();
+    } catch (const NotUtf8&) {
+      is_not_utf8();
+    }
+    return read();
+  }
   /// From now on `open` gives one share of the text. Plain files are cut between lines, but not within their first
   /// `uncut_bytes`. Any other file belongs to the share in which it begins. `sample` must have been called.
   void set_share(Share share, std::uint64_t uncut_bytes);
@@ -86,7 +95,6 @@ class TextInput {
   std::map<std::filesystem::path, ByteRange> own_ranges_;  // of the own files that are cut
   std::uint64_t first_byte_ = 0;                           // of the share, in its first file
   std::map<std::filesystem::path, std::vector<Partition>> partitions_;
-  std::function<std::unique_ptr<ByteSource>()> open_converted_;
   ReadOptions options_;
   std::optional<PartStyle> style_;
   bool is_folder_ = false;

@@ -3,7 +3,6 @@
 
 #include <algorithm>
 #include <string>
-#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -46,25 +45,7 @@ IdMap map_of_both(IdKind kind, const IdMap& known, const OldId& old_id, std::vec
   for (Id& id : added) all.emplace_back(std::move(id), static_cast<RowIndex>(all.size()));
   std::ranges::inplace_merge(all, all.end() - std::ssize(added));
 
-  std::vector<RowIndex> rows;
-  std::vector<std::uint64_t> words;
-  std::string text;
-  for (const auto& [id, row] : all) {
-    rows.push_back(row);
-    if constexpr (std::is_same_v<Id, std::string>) {
-      text += id;
-      words.push_back(text.size());
-    } else if (kind == IdKind::kInteger) {
-      words.push_back(id);
-    }
-  }
-  id_image::Frame image =
-      id_image::frame(kind, static_cast<RowIndex>(all.size()), kind == IdKind::kIndex ? known.base() : 0);
-  append_array(image.head, rows);
-  append_array(image.head, words);
-  append_array(image.head, text);
-  append_array(image.head, image.tail);
-  return IdMap::deserialize(image.head, "the extended ids");
+  return id_image::map_of(kind, all, kind == IdKind::kIndex ? known.base() : 0);
 }
 
 }  // namespace

@@ -2,7 +2,6 @@
 #include "data/dataset/held_out.hpp"
 
 #include <algorithm>
-#include <map>
 #include <numeric>
 #include <utility>
 
@@ -10,11 +9,9 @@
 
 #include "concerto/base/error.hpp"
 
-#include "data/bytes/encoding.hpp"
 #include "data/dataset/age_weights.hpp"
 #include "data/dataset/repeats.hpp"
 #include "data/dataset/split.hpp"
-#include "data/text/ids.hpp"
 
 namespace concerto {
 namespace {
@@ -55,40 +52,14 @@ namespace {
   return static_cast<std::uint64_t>(std::unique(users.begin(), users.end()) - users.begin());
 }
 
-/// Rows of ids that a map has in another form than files are read in today, by that form: models of release 0.1.0 have
-/// no-break spaces, uncomposed letters and Windows-1252 as their files had them.
-[[nodiscard]] std::map<std::string, RowIndex> rows_of_old_forms(const IdMap& map) {
-  std::map<std::string, RowIndex> rows;
-  std::string scratch;
-  for (RowIndex row = 0; row < map.size(); ++row) {
-    const std::string id = map.text(row);
-    const std::string text = data::as_utf8(id);
-    const std::string_view form = data::tidy_id(text, scratch);
-    if (form != id) rows.emplace(form, row);
-  }
-  return rows;
-}
-
-[[nodiscard]] std::vector<RowIndex> rows_of_labels(const std::vector<std::string>& labels, const IdMap& map) {
-  std::vector<RowIndex> rows;
-  rows.reserve(labels.size());
-  for (const std::string& label : labels) rows.push_back(map.find(label).value_or(kNoRow));
-  if (map.kind() != IdKind::kLabel || std::ranges::find(rows, kNoRow) == rows.end()) return rows;
-  const std::map<std::string, RowIndex> old_forms = rows_of_old_forms(map);
-  for (std::size_t place = 0; place < labels.size() && !old_forms.empty(); ++place) {
-    const auto old = rows[place] == kNoRow ? old_forms.find(labels[place]) : old_forms.end();
-    if (old != old_forms.end()) rows[place] = old->second;
-  }
-  return rows;
-}
-
 }  // namespace
 
 RowLookup look_up(const IdColumn& column, const IdMap& map, ThreadPool& pool) {
   RowLookup lookup;
   if (column.is_label) {
     lookup.ranks = IdRanks::all_below(static_cast<RowIndex>(column.labels.size()));
-    lookup.rows = rows_of_labels(column.labels, map);
+    lookup.rows.reserve(column.labels.size());
+    for (const std::string& label : column.labels) lookup.rows.push_back(map.find(label).value_or(kNoRow));
     return lookup;
   }
   const std::uint64_t first = column.first_index_in(map).value_or(0);

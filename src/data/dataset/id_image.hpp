@@ -34,4 +34,28 @@ struct Frame {
   return bytes;
 }
 
+/// Builds a map with any order of rows. `all` has each id with its row, in ascending order.
+template <class Id>
+[[nodiscard]] IdMap map_of(IdKind kind, const std::vector<std::pair<Id, RowIndex>>& all, std::uint32_t base,
+                           const std::vector<std::uint64_t>& unused = {}) {
+  std::vector<RowIndex> rows;
+  std::vector<std::uint64_t> words;
+  std::string text;
+  for (const auto& [id, row] : all) {
+    rows.push_back(row);
+    if constexpr (std::is_same_v<Id, std::string>) {
+      text += id;
+      words.push_back(text.size());
+    } else if (kind == IdKind::kInteger) {
+      words.push_back(id);
+    }
+  }
+  Frame image = frame(kind, static_cast<RowIndex>(all.size()), base, unused);
+  append_array(image.head, rows);
+  append_array(image.head, words);
+  append_array(image.head, text);
+  append_array(image.head, image.tail);
+  return IdMap::deserialize(image.head, "the ids");
+}
+
 }  // namespace concerto::id_image

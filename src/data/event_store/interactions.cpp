@@ -40,9 +40,11 @@ class EventIds {
 /// Returns the value that stands for an id in a column.
 std::optional<std::uint32_t> value_in_column(const IdColumn& column, const std::string& id) {
   if (column.is_label) {
-    const auto found = std::ranges::lower_bound(column.labels, id);
-    if (found == column.labels.end() || *found != id) return std::nullopt;
-    return static_cast<std::uint32_t>(found - column.labels.begin());
+    return data::find_spelling(id, [&column](std::string_view label) -> std::optional<RowIndex> {
+      const auto found = std::ranges::lower_bound(column.labels, label);
+      if (found == column.labels.end() || *found != label) return std::nullopt;
+      return static_cast<RowIndex>(found - column.labels.begin());
+    });
   }
   if (has_leading_zero(id)) return std::nullopt;
   const std::uint64_t value = data::number_of_id(id).value_or(EventStore::kEnd) - column.first_index.value_or(0);
@@ -51,9 +53,17 @@ std::optional<std::uint32_t> value_in_column(const IdColumn& column, const std::
 
 /// Lets integer ids stay integers if the new ones are integers too. Returns the shape that then fits all ids.
 RowIndex number_like(const IdColumn& known, RowIndex shape, IdColumn& added) {
+  if (known.is_label) {  // The server stores an id as the model spells it.
+    std::vector<std::string> names = added.labels;
+    for (std::string& id : names) {
+      if (const auto value = value_in_column(known, id)) id = known.labels[*value];
+    }
+    data::rename_labels(added, std::move(names));
+    return 0;
+  }
   std::vector<std::uint32_t> numbers;
   for (const std::string& id : added.labels) {
-    const std::optional<std::uint32_t> number = known.is_label ? std::nullopt : value_in_column(known, id);
+    const std::optional<std::uint32_t> number = value_in_column(known, id);
     if (!number) return 0;
     numbers.push_back(*number);
   }

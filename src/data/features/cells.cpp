@@ -63,14 +63,6 @@ std::vector<float> unpacked_vector(std::string_view cell) {
   return values;
 }
 
-bool is_word_of(std::string_view word, std::string_view words) {
-  for (std::size_t at = words.find(word); at != std::string_view::npos; at = words.find(word, at + 1)) {
-    const std::size_t end = at + word.size();
-    if ((at == 0 || words[at - 1] == ' ') && (end == words.size() || words[end] == ' ')) return true;
-  }
-  return false;
-}
-
 std::string_view category_token(std::string_view cell, std::string& scratch) {
   const std::string_view token = feature_token(cell, scratch);
   if (is_missing_feature(token)) return {};

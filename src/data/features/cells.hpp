@@ -5,6 +5,7 @@
 #include <string>
 #include <string_view>
 
+#include "data/text/column_names.hpp"
 #include "data/text/lists.hpp"
 
 namespace concerto {
@@ -23,8 +24,7 @@ namespace concerto {
 }
 [[nodiscard]] std::vector<float> unpacked_vector(std::string_view cell);
 
-/// Whether `word` is one of `words`, which are separated by spaces.
-[[nodiscard]] bool is_word_of(std::string_view word, std::string_view words);
+using data::is_word_of;
 
 /// The form in which categories are compared: that of ids, but in lower case. It may lie in `scratch`.
 [[nodiscard]] std::string_view category_token(std::string_view cell, std::string& scratch);

@@ -13,6 +13,7 @@
 #include "data/text/missing.hpp"
 #include "data/text/times.hpp"
 #include "data/text/values.hpp"
+#include "data/text/year_last.hpp"
 
 namespace concerto {
 namespace {
@@ -56,10 +57,13 @@ void read_column_dates(FeatureColumn& column, NumberReading& reading) {
   std::size_t day_first = 0;
   std::size_t month_first = 0;
   std::string_view ambiguous;
+  data::ShortYears years;
   for (std::uint32_t k = 0; k < column.texts.size(); ++k) {
     const std::string_view text = column.texts[k];
     const auto& date =
         dates.emplace_back(is_year_cell(text) ? date_in_cell(fmt::format("{}-01", text)) : date_in_cell(text));
+    if (const auto ticks = data::read_time(text); ticks >= data::YearLast::kBegin)
+      years.add(data::YearLast::of(*ticks));
     if (date && !date.month_first) ++day_first;
     if (date && !date.day_first) ++month_first;
     if (date.day_first && date.month_first && date.day_first != date.month_first) ambiguous = text;
@@ -71,6 +75,11 @@ void read_column_dates(FeatureColumn& column, NumberReading& reading) {
     reading.doubt =
         fmt::format("has ambiguous dates such as {}, which are read with the {} first; write them as YYYY-MM-DD",
                     quoted_name(ambiguous), style.is_day_first ? "day" : "month");
+  }
+  if (years.are_first()) {
+    reading.doubt =
+        "has dates that seem to begin with a year of two digits, which are not read; write them as YYYY-MM-DD";
+    return;
   }
   for (std::size_t k = 0; k < dates.size(); ++k) {
     const bool is_day_first = dates[k].day_first && (style.is_day_first || !dates[k].month_first);

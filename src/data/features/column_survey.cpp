@@ -18,7 +18,6 @@
 namespace concerto {
 namespace {
 
-constexpr std::size_t kMostExactKnots = 32;
 constexpr std::uint64_t kEnoughToTell = 20;
 
 /// "no" for "department_no", "departmentNo" and "Department No. 2".
@@ -30,6 +29,26 @@ std::string last_word_of_name(std::string_view name) {
   }
   const std::vector<std::string> words = words_in_text(spaced);
   return words.empty() ? "" : words.back();
+}
+
+bool is_named_like_a_code(std::string_view name) {
+  const std::string word = last_word_of_name(name);
+  return word.ends_with("code") || name.ends_with("ID") ||
+         is_word_of(word, "id ids no nr token zip brand category department ean gtin upc isbn mpn sku");
+}
+
+/// Returns the distinct ones of nine quantiles from 1 % to 99 %. It reorders the numbers.
+std::vector<float> quantile_knots(std::vector<double>& numbers) {
+  constexpr std::size_t kIntervals = 8;
+  std::vector<float> knots;
+  auto settled = numbers.begin();
+  for (std::size_t k = 0; k <= kIntervals; ++k) {
+    const auto place =
+        numbers.begin() + static_cast<std::ptrdiff_t>((numbers.size() - 1) * (1 + 98 * k / kIntervals) / 100);
+    std::nth_element(std::exchange(settled, place), place, numbers.end());
+    if (knots.empty() || knots.back() != static_cast<float>(*place)) knots.push_back(static_cast<float>(*place));
+  }
+  return knots;
 }
 
 /// The distinct texts of a column in the rows that have interactions.
@@ -60,7 +79,7 @@ class ColumnSurvey {
     const double gaps = share([](std::string_view text) { return data::cell_kind(text) != data::CellKind::kData; });
     const bool has_numbers =
         numbers_ > 0 && static_cast<double>(numbers_) >= 0.9 * (1.0 - gaps) * static_cast<double>(cells_);
-    if (has_numbers && !is_named_like_a_code()) return FeatureRole::kNumber;
+    if (has_numbers && !is_named_like_a_code(name_)) return FeatureRole::kNumber;
     if (embedding_length(true) > 0) return FeatureRole::kEmbedding;
     const bool is_varied = 2 * texts_.size() > cells_;
     const auto is_link = [](std::string_view text) { return text.substr(0, 10).find("://") != std::string_view::npos; };
@@ -84,7 +103,7 @@ class ColumnSurvey {
   /// For a column that did not become a number: a warning if it was probably meant to be one.
   [[nodiscard]] std::string doubt_about_numbers() const {
     const auto unread = std::ranges::find_if(texts_, [](const Text& one) { return !one.number; });
-    if (has_few_values() || is_named_like_a_code() || unread == texts_.end()) return "";
+    if (has_few_values() || is_named_like_a_code(name_) || unread == texts_.end()) return "";
     const auto is_numeric = [](std::string_view text) {
       return text.find_first_not_of("0123456789./-: ") == std::string_view::npos;
     };
@@ -166,7 +185,6 @@ class ColumnSurvey {
   /// The knots are all distinct numbers if there are few, and otherwise some quantiles. Integers that repeat often may
   /// be codes, so each of them then gets a token too.
   void collect_numbers(ColumnEncoding& encoding) const {
-    constexpr std::size_t kIntervals = 8;
     constexpr std::size_t kRepeatsOfCode = 3;
     std::vector<double> numbers;
     for (const Text& one : texts_) {
@@ -175,12 +193,9 @@ class ColumnSurvey {
     std::ranges::sort(numbers);
     std::vector<double> distinct;
     std::ranges::unique_copy(numbers, std::back_inserter(distinct));
-    const bool are_few = distinct.size() <= kMostExactKnots;
     std::vector<float>& knots = encoding.knots;
-    for (std::size_t k = 0; k < (are_few ? distinct.size() : kIntervals + 1); ++k) {
-      const std::size_t percent = 1 + 98 * k / kIntervals;
-      knots.push_back(static_cast<float>(are_few ? distinct[k] : numbers[(numbers.size() - 1) * percent / 100]));
-    }
+    knots = distinct.size() <= kMostExactKnots ? std::vector<float>(distinct.begin(), distinct.end())
+                                               : quantile_knots(numbers);
     knots.erase(std::ranges::unique(knots).begin(), knots.end());
     const bool are_blurred = knots.size() < distinct.size() && !encoding.style.has_dates;
     if (are_blurred && kRepeatsOfCode * distinct.size() <= numbers.size() &&
@@ -238,11 +253,6 @@ class ColumnSurvey {
     });
   }
 
-  [[nodiscard]] bool is_named_like_a_code() const {
-    return last_word_.ends_with("code") || name_.ends_with("ID") ||
-           is_word_of(last_word_, "id ids no nr token zip brand category department ean gtin upc isbn mpn sku");
-  }
-
   std::string_view name_;
   std::string last_word_;
   std::vector<Text> texts_;
@@ -266,6 +276,23 @@ std::size_t collect_features(ColumnSurvey& survey, bool is_given, bool is_weight
     encoding.tokens = survey.tokens(is_split ? std::optional(encoding.separator) : std::nullopt);
   }
   return encoding.knots.size() + encoding.tokens.size();
+}
+
+/// A shortcut for a column of measures that can only be plain numbers. Returns its number of trained cells, or else 0.
+std::size_t survey_measures(const FeatureColumn& column, const std::vector<bool>& is_trained,
+                            ColumnEncoding& encoding) {
+  if (column.measures.empty() || is_named_like_a_code(column.name)) return 0;
+  std::vector<double> numbers;
+  for (std::size_t k = 0; k < column.cells.size(); ++k) {
+    if (is_trained[column.rows[k]]) numbers.push_back(column.measures[column.cells[k]]);
+  }
+  std::vector<float> knots = are_measures(numbers) ? quantile_knots(numbers) : std::vector<float>();
+  if (knots.size() <= 2) return 0;
+  encoding.role = FeatureRole::kNumber;
+  encoding.weights.assign(knots.size(), 1.0F);
+  encoding.knots = std::move(knots);
+  encoding.example = column.measure_text(column.cells.front());
+  return numbers.size();
 }
 
 struct SurveyedNumber {
@@ -300,11 +327,16 @@ std::vector<ColumnEncoding> survey_columns(FeatureTable& table, const std::vecto
   std::vector<SurveyedNumber> numbers;
   for (std::size_t k = 0; k < all.size(); ++k) {
     FeatureColumn& column = table.columns[k];
-    auto [style, doubt] = read_column_numbers(column, nullptr);
     ColumnEncoding& encoding = all[k] = {column.name};
+    const std::optional<FeatureRole> given = role_given_for(column.name, roles);
+    if (const std::size_t cells = given ? 0 : survey_measures(column, is_trained, encoding); cells > 0) {
+      numbers.push_back({&encoding, static_cast<double>(cells) / rows, false});
+      continue;
+    }
+    column.spell_out();
+    auto [style, doubt] = read_column_numbers(column, nullptr);
     ColumnSurvey survey(column, is_trained);
     if (survey.cells() == 0) continue;
-    const std::optional<FeatureRole> given = role_given_for(column.name, roles);
     const bool is_weighted = !column.weights.empty();
     encoding.role = given ? *given : is_weighted ? FeatureRole::kList : survey.likely_role(table.side);
     if (encoding.role == FeatureRole::kNumber) encoding.style = style;

@@ -22,10 +22,10 @@ class TextEncoder {
 
   /// Adds the column's text with this number. Returns false for an embedding of the wrong length.
   bool add(std::uint32_t cell) {
-    const std::string_view text = column_.texts[cell];
+    const std::string_view text = column_.measures.empty() ? column_.texts[cell] : "";
     bool fits = true;
     if (encoding_.role == FeatureRole::kNumber) {
-      const std::optional<double> number = column_.numbers[cell];
+      const std::optional<double> number = column_.measures.empty() ? column_.numbers[cell] : column_.measures[cell];
       if (number) add_number(static_cast<float>(*number));
       if (number && encoding_.tokens.size() > 0) add_exact(fmt::to_string(*number));
     } else if (encoding_.role == FeatureRole::kText) {
@@ -105,7 +105,7 @@ class TextEncoder {
 ColumnValues values_of_column(const FeatureTable& table, const FeatureColumn& column, const ColumnEncoding& encoding,
                               const std::vector<bool>& is_wanted) {
   TextEncoder encoder(column, encoding);
-  std::vector<RowIndex> places(column.texts.size(), kNoRow);
+  std::vector<RowIndex> places(column.texts.size() + column.measures.size(), kNoRow);
   std::vector<std::size_t> cells;
   std::size_t entries = 0;
   for (std::size_t k = 0; k < column.cells.size(); ++k) {

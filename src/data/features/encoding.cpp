@@ -290,6 +290,7 @@ void match_columns(FeatureTable& table, const FeatureEncoding& encoding, const L
     }
     has_any = true;
     column->name = wanted.name;
+    if (wanted.role != FeatureRole::kNumber || wanted.tokens.size() > 0 || wanted.style.has_dates) column->spell_out();
     if (wanted.role != FeatureRole::kNumber) continue;
     const std::string doubt = read_column_numbers(*column, &wanted.style, encoding.is_first_version).doubt;
     if (!doubt.empty()) table.warnings.push_back(fmt::format("the column {} {}", quoted_name(wanted.name), doubt));
@@ -348,9 +349,9 @@ void log_warnings(const FeatureTable& table, const Log& log) {
   constexpr std::size_t kMostWarnings = 20;
   std::vector<std::string> warnings = table.warnings;
   for (const FeatureColumn& column : table.columns) {
+    if (column.numbers.empty()) continue;
     const auto unread = std::ranges::find_if(column.cells, [&](std::uint32_t cell) {
-      return !column.numbers.empty() && !column.numbers[cell] &&
-             data::cell_kind(column.texts[cell]) == data::CellKind::kData;
+      return !column.numbers[cell] && data::cell_kind(column.texts[cell]) == data::CellKind::kData;
     });
     if (unread == column.cells.end()) continue;
     warnings.push_back(

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <cmath>
 #include <numeric>
+#include <set>
 #include <utility>
 
 #include <fmt/format.h>
@@ -13,17 +14,15 @@
 
 #include "base/storage/listing_cache.hpp"
 #include "base/storage/storage.hpp"
-#include "data/bytes/encoding.hpp"
 #include "data/bytes/input_file.hpp"
 #include "data/bytes/text_input.hpp"
 #include "data/features/id_column.hpp"
-#include "data/features/parquet_features.hpp"
 #include "data/features/table_builder.hpp"
 #include "data/npz/npy_matrix.hpp"
 #include "data/npz/npz_reader.hpp"
-#include "data/parquet/parquet_table.hpp"
 #include "data/parser/line_chunks.hpp"
 #include "data/parser/text_layout.hpp"
+#include "data/table/parquet_table.hpp"
 #include "data/text/dialect.hpp"
 #include "data/text/foreign.hpp"
 #include "data/text/header.hpp"
@@ -36,22 +35,6 @@ namespace concerto {
 namespace data {
 namespace {
 
-/// Calls `visit` with each line and its number from 0. A quoted field may contain line breaks.
-template <class Visit>
-void for_each_feature_line(TextInput& input, Delimiter delimiter, std::uint64_t skip_bytes, std::uint64_t number,
-                           const Visit& visit) {
-  LineChunks chunks(input.open(), input.file().string(), ReadOptions{}.chunk_bytes, skip_bytes, delimiter);
-  for (TextChunk chunk; chunks.next(chunk);) {
-    for (std::string_view text(chunk.begin(), chunk.size); !text.empty();) {
-      std::string_view line = text.substr(0, std::min(quoted_line_end(text, delimiter, true), text.size() - 1));
-      text.remove_prefix(line.size() + 1);
-      if (line.ends_with('\r')) line.remove_suffix(1);
-      visit(line, number);
-      number += 1 + static_cast<std::uint64_t>(std::ranges::count(line, '\n'));
-    }
-  }
-}
-
 class FeatureText {
  public:
   FeatureText(TextInput& input, const FeatureFileOptions& options, const std::string& source)
@@ -62,12 +45,12 @@ class FeatureText {
     if (!sample.is_whole && std::ranges::count(sample.text, '\n') < 20) sample = input_.sample(32 * kSampleBytes);
     const bool has_objects = sample.text.starts_with("{'") || is_json_lines(sample.text, input_.file());
     if (has_objects && !options_.is_first_version) {
-      for_each_feature_line(input_, Delimiter::kTab, 0, 0, std::bind_front(&FeatureText::take_object, this));
+      for_each_line(input_.open(), source_, Delimiter::kTab, 0, 0, std::bind_front(&FeatureText::take_object, this));
     } else {
       has_objects ? look_at_json(sample) : look_at_text(std::move(sample));
       for (const std::string& name : names_) builder_.add_column(name);
-      for_each_feature_line(input_, delimiter_, skip_bytes_, skip_lines_,
-                            std::bind_front(&FeatureText::take_line, this));
+      for_each_line(input_.open(), source_, delimiter_, skip_bytes_, skip_lines_,
+                    std::bind_front(&FeatureText::take_line, this));
     }
     return std::move(builder_).finish(has_header_, [this](RowIndex line) { return input_.place_of(line, 0); });
   }
@@ -208,6 +191,23 @@ class FeatureText {
   std::string unescaped_;
 };
 
+/// Each part of a Parquet table has its own columns and its own pandas index.
+FeatureTable read_typed_features(std::unique_ptr<Table> table, const std::string& path,
+                                 const FeatureFileOptions& options) {
+  std::vector<std::unique_ptr<Table>> parts;
+  std::uint64_t values = 0;
+  for (const PartFile& file : table->files) {
+    parts.push_back(std::make_unique<ParquetTable>(std::vector{file}, storage::ParquetTypes::kAll));
+    for (const TableColumn& column : parts.back()->columns) values += column.vector_values;
+  }
+  options.require_memory(values * kBytesOfFeatureValue);
+  const std::string source = parts.empty() ? table->name : path;
+  if (parts.empty()) parts.push_back(std::move(table));
+  FeatureTableBuilder builder(source, options);
+  for (const auto& part : parts) builder.add_rows(*part);
+  return std::move(builder).finish(true, [&](RowIndex row) { return fmt::format("{}: row {}", source, row + 1); });
+}
+
 CompressedMatrix dense_features(const std::filesystem::path& path, const FeatureFileOptions& options) {
   const NpyMatrix dense =
       read_npy_matrix(path, true, [&](std::uint64_t values) { options.require_memory(values * kBytesOfFeatureValue); });
@@ -255,12 +255,13 @@ FeatureTable read_feature_matrix(const std::filesystem::path& path, const Featur
   }
   TextInput input(id_file, "");
   std::string scratch;
-  for_each_feature_line(input, Delimiter::kTab, 0, 0, [&](std::string_view line, std::uint64_t number) {
-    const std::string_view id = feature_token(line, scratch);
-    if (!id.empty() && table.ids.add(id) != number)
-      throw Error(ErrorCode::kBadInput, "each line must have an id of its own; correct " + quote(id),
-                  input.place_of(number, 0));
-  });
+  for_each_line(input.open(), id_file.string(), Delimiter::kTab, 0, 0,
+                [&](std::string_view line, std::uint64_t number) {
+                  const std::string_view id = feature_token(line, scratch);
+                  if (!id.empty() && table.ids.add(id) != number)
+                    throw Error(ErrorCode::kBadInput, "each line must have an id of its own; correct " + quote(id),
+                                input.place_of(number, 0));
+                });
   if (table.ids.size() == rows) return table;
   throw Error(
       ErrorCode::kBadInput,
@@ -270,6 +271,25 @@ FeatureTable read_feature_matrix(const std::filesystem::path& path, const Featur
 
 }  // namespace
 }  // namespace data
+
+void FeatureColumn::spell_out() {
+  if (measures.empty()) return;
+  for (std::uint32_t& cell : cells) cell = texts.add(measure_text(cell));
+  measures = std::vector<double>();
+}
+
+std::string FeatureColumn::measure_text(std::uint32_t cell) const {
+  return has_floats ? fmt::to_string(static_cast<float>(measures[cell])) : fmt::to_string(measures[cell]);
+}
+
+bool are_measures(std::span<const double> numbers) {
+  constexpr double kFirstUnixTime = 5e8;
+  std::set<double> distinct;
+  for (std::size_t k = 0; k < numbers.size() && distinct.size() <= kMostExactKnots; ++k) distinct.insert(numbers[k]);
+  return distinct.size() > kMostExactKnots && std::ranges::any_of(distinct, [](double number) {
+           return number != std::trunc(number) && number < kFirstUnixTime;
+         });
+}
 
 bool is_missing_feature(std::string_view cell) noexcept {
   return data::cell_kind(cell) == data::CellKind::kMissing;
@@ -284,15 +304,9 @@ std::string_view feature_token(std::string_view text, std::string& scratch) {
 FeatureTable read_feature_table(const std::filesystem::path& path, const FeatureFileOptions& options) {
   const storage::ListingCache listings;
   if (path.extension() == ".npy" || path.extension() == ".npz") return data::read_feature_matrix(path, options);
-  const std::vector<data::PartFile> files = data::files_of(path);
-  if (data::are_parquet(files)) return data::read_parquet_features(files, path.string(), options);
+  if (auto table = data::open_table(path)) return data::read_typed_features(std::move(table), path.string(), options);
   data::TextInput input(path, options.encoding, true);
-  try {
-    return data::FeatureText(input, options, path.string()).read();
-  } catch (const data::NotUtf8&) {
-    input.is_not_utf8();
-  }
-  return data::FeatureText(input, options, path.string()).read();
+  return input.in_any_encoding([&] { return data::FeatureText(input, options, path.string()).read(); });
 }
 
 }  // namespace concerto

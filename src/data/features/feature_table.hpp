@@ -4,7 +4,9 @@
 #include <cstdint>
 #include <filesystem>
 #include <functional>
+#include <map>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -29,12 +31,25 @@ struct FeatureColumn {
   std::vector<float> weights{};        ///< of each cell, if the file has long rows; otherwise empty
   bool is_typed = false;               ///< The file stores the cells as numbers, so a point always precedes decimals.
   std::vector<std::optional<double>> numbers{};  ///< By text, once the column has been read as numbers.
+  /// Floating-point numbers of a typed table stay here, and `cells` then refers to them instead of to `texts`.
+  std::vector<double> measures{};
+  bool has_floats = false;  ///< Whether the measures were stored with 32 bits.
+
+  /// Turns any measures into texts, for every use other than as plain numbers.
+  void spell_out();
+  [[nodiscard]] std::string measure_text(std::uint32_t cell) const;
 
   void add(RowIndex row, std::string_view text) {
     cells.push_back(texts.add(text));
     rows.push_back(row);
   }
 };
+
+/// A column with no more distinct numbers than this gets a knot for each.
+inline constexpr std::size_t kMostExactKnots = 32;
+
+/// Whether numbers can be neither ids, codes nor dates, because they vary widely and have fractions.
+[[nodiscard]] bool are_measures(std::span<const double> numbers);
 
 struct FeatureTable {
   std::string source;  ///< for messages
@@ -47,7 +62,12 @@ struct FeatureTable {
   bool is_dense = false;
   std::uint64_t lines_without_id = 0;
   Side side = Side::kItems;
-  std::vector<std::string> warnings{};  ///< See log_warnings.
+  std::vector<std::string> warnings{};          ///< See log_warnings.
+  std::map<RowIndex, std::string> spellings{};  ///< The ids that a data frame spells in another way, by row.
+
+  [[nodiscard]] std::string_view spelled_id(RowIndex row) const {
+    return spellings.contains(row) ? spellings.at(row) : ids[row];
+  }
 };
 
 struct FeatureFileOptions {

@@ -50,6 +50,7 @@ void align_long_rows(std::vector<FeatureColumn>& columns, RowIndex lines) {
   } else if (is_value_column(columns[0]) || (names_weights(columns[0]) && !names_weights(columns[1]))) {
     std::swap(columns[0], columns[1]);
   }
+  for (FeatureColumn& column : std::span(columns).first(2)) column.spell_out();
   if (columns[0].rows == columns[1].rows) return;
   for (FeatureColumn& column : std::span(columns).first(2)) {
     if (std::ranges::adjacent_find(column.rows) != column.rows.end()) return;  // A line has several cells.
@@ -63,7 +64,8 @@ void align_long_rows(std::vector<FeatureColumn>& columns, RowIndex lines) {
 
 bool may_have_long_rows(const FeatureTable& table) {
   const std::vector<FeatureColumn>& columns = table.columns;
-  return columns.size() >= 2 && columns[0].rows == columns[1].rows &&
+  return columns.size() >= 2 && columns[0].measures.empty() && columns[1].measures.empty() &&
+         columns[0].rows == columns[1].rows &&
          (columns.size() == 2 || (names_features(columns[0]) && is_value_column(columns[1])));
 }
 

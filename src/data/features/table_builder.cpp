@@ -1,11 +1,13 @@
 // See table_builder.hpp.
 #include "data/features/table_builder.hpp"
 
+#include <cmath>
 #include <utility>
 
 #include "concerto/base/error.hpp"
 
 #include "data/bytes/nested_values.hpp"
+#include "data/features/cells.hpp"
 #include "data/features/id_column.hpp"
 #include "data/features/long_rows.hpp"
 #include "data/features/product_variants.hpp"
@@ -44,10 +46,66 @@ void FeatureTableBuilder::store(std::size_t column, std::string_view text, bool 
   if (text.empty() || (is_missing_feature(text) && !options_.known->find(text))) return;
   FeatureColumn& target = table_.columns[column];
   target.is_typed = is_typed && (target.is_typed || target.cells.empty());
+  target.spell_out();
   target.add(line_, text);
+  count_cells(1, text.size());
+}
+
+// The cells belong to the next lines. Returns false if they must be added as texts.
+bool FeatureTableBuilder::store_measures(std::size_t column, const data::Cells& cells, std::size_t rows) {
+  FeatureColumn& target = table_.columns[column];
+  const bool has_floats = cells.type() == data::Cells::Type::kFloat;
+  if (!cells.is_real() || target.texts.size() > 0 || (!target.cells.empty() && target.has_floats != has_floats))
+    return false;
+  for (std::size_t row = 0; row < rows; ++row) {
+    if (!cells.is_null(row) && std::fabs(cells.real(row)) > std::numeric_limits<float>::max()) return false;
+  }
+  target.is_typed = true;
+  target.has_floats = has_floats;
+  for (std::size_t row = 0; row < rows; ++row) {
+    if (cells.is_null(row) || std::isnan(cells.real(row))) continue;
+    target.cells.push_back(static_cast<std::uint32_t>(target.measures.size()));
+    target.rows.push_back(static_cast<RowIndex>(table_.lines_without_id + row));
+    target.measures.push_back(cells.real(row));
+  }
+  count_cells(rows, 0);
+  return true;
+}
+
+void FeatureTableBuilder::add_rows(const data::Table& table) {
+  keeps_spellings_ = table.frame.has_value();
+  const std::optional<data::PandasIndex::Range>& range = table.index.range;
+  const std::size_t range_column = range ? column(range->name) : 0;
+  for (const std::string& name : table.index.columns) column(name);
+  std::vector<std::size_t> places;
+  places.reserve(table.columns.size());
+  for (const data::TableColumn& one : table.columns) places.push_back(column(one.name));
+  const std::unique_ptr<data::TableRows> pass = table.rows({table.all_columns()});
+  std::int64_t steps = 0;
+  while (const data::BatchLoader load = pass->reserve()) {
+    const data::RowBatch batch = load();
+    std::vector<std::size_t> others = table.all_columns();
+    std::erase_if(others, [&](std::size_t k) { return store_measures(places[k], batch.columns[k], batch.rows); });
+    for (std::size_t row = 0; row < batch.rows; ++row) {
+      begin_line(table_.lines_without_id);  // No line has its id yet, so this is the number of lines.
+      if (range) add_cell(range_column, std::to_string(range->start + steps++ * range->step));
+      for (const std::size_t k : others) {
+        const data::Cells& cells = batch.columns[k];
+        const bool is_typed = table.columns[k].content == data::TableColumn::Content::kNumber;
+        if (cells.type() == data::Cells::Type::kVector) {
+          add_cell(places[k], packed_vector(cells.text(row)));
+        } else {
+          add_cell(places[k], keeps_spellings_ && cells.is_text() ? cells.text(row) : cells.written(row), is_typed);
+        }
+      }
+    }
+  }
+}
+
+void FeatureTableBuilder::count_cells(std::size_t cells, std::size_t text_bytes) {
   constexpr std::uint64_t kBytesBetweenChecks = 1U << 22U;
-  ++cells_;
-  unchecked_bytes_ += text.size() + kBytesOfFeatureValue;
+  cells_ += cells;
+  unchecked_bytes_ += text_bytes + cells * kBytesOfFeatureValue;
   if (unchecked_bytes_ > kBytesBetweenChecks)
     options_.require_memory(std::exchange(unchecked_bytes_, 0) + cells_ * kBytesOfFeatureValue / 2);
 }
@@ -85,13 +143,15 @@ std::vector<RowIndex> FeatureTableBuilder::take_ids(const FeatureColumn& ids,
     const RowIndex line = ids.rows[k];
     const std::string_view id = feature_token(ids.texts[ids.cells[k]], scratch);
     if (id.empty() || ((is_missing_feature(id) || data::is_total(id)) && !options_.known->find(id))) continue;
-    if (data::has_control_character(id))
+    if (data::has_control_character(id) && !options_.known->find(id))
       throw Error(ErrorCode::kBadInput, data::quote(id) + " is not a valid id: it contains a control character",
                   place_of(line));
     if (rows[line] != kNoRow)
       throw Error(ErrorCode::kBadInput, data::quote(ids.name) + " has several ids; write a line for each",
                   place_of(line));
     rows[line] = table_.ids.add(id);
+    if (keeps_spellings_ && id != ids.texts[ids.cells[k]])
+      table_.spellings.emplace(rows[line], ids.texts[ids.cells[k]]);
     --table_.lines_without_id;
   }
   return rows;
@@ -104,7 +164,11 @@ FeatureTable FeatureTableBuilder::finish(bool has_header, const std::function<st
   if (columns.empty()) refuse("the file has no rows with an id");
   table_.has_header = has_header;
   table_.side = options_.side;
+  for (FeatureColumn& one : columns) {
+    if (!are_measures(one.measures) || id_likelihood(one.name, options_) != std::string::npos) one.spell_out();
+  }
   const std::size_t id = find_id_column(table_, options_);
+  columns[id].spell_out();
   const std::vector<RowIndex> rows = take_ids(columns[id], place_of);
   if (!options_.is_first_version) inherit_product_fields(columns, id, line_ + 1);
   columns.erase(columns.begin() + static_cast<std::ptrdiff_t>(id));

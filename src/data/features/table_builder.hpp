@@ -10,6 +10,7 @@
 #include <unordered_map>
 
 #include "data/features/feature_table.hpp"
+#include "data/table/table.hpp"
 
 namespace concerto {
 
@@ -30,11 +31,16 @@ class FeatureTableBuilder {
   /// Adds the fields of an object or array below the column `name`, if any. Returns false if it is malformed.
   [[nodiscard]] bool add_nested(const std::string& name, std::string_view text);
 
+  /// Adds the rows of a typed table as the next lines.
+  void add_rows(const data::Table& table);
+
   /// `place_of` names a line in errors.
   [[nodiscard]] FeatureTable finish(bool has_header, const std::function<std::string(RowIndex)>& place_of) &&;
 
  private:
   void store(std::size_t column, std::string_view text, bool is_typed);
+  [[nodiscard]] bool store_measures(std::size_t column, const data::Cells& cells, std::size_t rows);
+  void count_cells(std::size_t cells, std::size_t text_bytes);
   std::vector<RowIndex> take_ids(const FeatureColumn& ids, const std::function<std::string(RowIndex)>& place_of);
   [[noreturn]] void refuse(const std::string& problem) const;
 
@@ -42,6 +48,7 @@ class FeatureTableBuilder {
   FeatureTable table_;  // Until `finish`, the rows of its cells are line numbers.
   std::unordered_map<std::string, std::size_t> positions_;
   std::set<std::string> flattened_;
+  bool keeps_spellings_ = false;
   RowIndex line_ = 0;
   std::uint64_t cells_ = 0;
   std::uint64_t unchecked_bytes_ = 0;

@@ -9,6 +9,8 @@
 #include <utility>
 
 #define XXH_INLINE_ALL  // NOLINT: what the header wants; a call costs as much as hashing an id
+#include <numeric>
+
 #include <xxhash.h>
 
 #include "concerto/base/error.hpp"
@@ -21,73 +23,133 @@ Error too_many_labels() {
   return {ErrorCode::kBadInput, "the data has more than 4 billion distinct ids"};
 }
 
-void LabelTable::insert(std::span<const std::string_view> texts, std::uint32_t* numbers) {
-  const auto hashes = std::make_unique_for_overwrite<std::uint64_t[]>(texts.size());
-  const auto positions = std::make_unique_for_overwrite<std::uint32_t[]>(texts.size());
-  const auto shard_of = [&](std::size_t k) { return hashes[k] >> (64 - kShardBits); };
-  std::array<std::uint32_t, kShards + 1> ends{};
-  for (std::size_t k = 0; k < texts.size(); ++k) {
-    hashes[k] = XXH3_64bits(texts[k].data(), texts[k].size());
-    ++ends[shard_of(k) + 1];
+inline LabelTable::Key LabelTable::Key::of(std::string_view text) noexcept {
+  Key key{0, 0, static_cast<std::uint32_t>(text.size() + 1), 0};
+  const auto take_ends = [&](auto word) {
+    std::memcpy(&word, text.data(), sizeof(word));
+    key.head = word;
+    std::memcpy(&word, text.data() + text.size() - sizeof(word), sizeof(word));
+    key.tail = word;
+  };
+  if (!key.is_inline()) {
+    key.head = XXH3_64bits(text.data(), text.size());
+    key.tail = std::bit_cast<std::uint64_t>(text.data());
+  } else if (text.size() >= 8) {
+    take_ends(std::uint64_t{});
+  } else if (text.size() >= 4) {
+    take_ends(std::uint32_t{});
+  } else if (text.size() >= 2) {
+    take_ends(std::uint16_t{});
+  } else if (!text.empty()) {
+    take_ends(std::uint8_t{});
   }
-  for (std::size_t shard = 0; shard < kShards; ++shard) ends[shard + 1] += ends[shard];
-  for (std::uint32_t k = 0; k < texts.size(); ++k) positions[ends[shard_of(k)]++] = k;
-  std::uint32_t begin = 0;
-  std::uint64_t added = 0;
-  for (std::uint32_t shard = 0; shard < kShards; ++shard) {
-    const std::span<const std::uint32_t> own(positions.get() + begin, ends[shard] - begin);
-    begin = ends[shard];
-    if (own.empty()) continue;
-    added += shards_[shard].insert(texts, {hashes.get(), texts.size()}, own, numbers);
-    for (const std::uint32_t k : own) numbers[k] = numbers[k] * kShards + shard;
-  }
-  peak_bytes_.fetch_add(added, std::memory_order_relaxed);
+  return key;
 }
 
-std::uint64_t LabelTable::Shard::insert(std::span<const std::string_view> texts, std::span<const std::uint64_t> hashes,
-                                        std::span<const std::uint32_t> positions, std::uint32_t* numbers) {
-  const std::lock_guard lock(mutex_);
-  const std::uint32_t size_before = size_;
-  const std::uint64_t text_before = text_bytes_;
-  make_room(positions.size());
-  for (const std::uint32_t k : positions) __builtin_prefetch(&slots_[home(slot_hash(hashes[k]))]);
-  for (const std::uint32_t k : positions) {
-    const Slot& slot = slots_[home(slot_hash(hashes[k]))];
-    if (slot.hash == slot_hash(hashes[k])) __builtin_prefetch(slot.label);
+inline std::uint64_t LabelTable::Key::hash() const noexcept {
+  const std::array words{head, tail};
+  return is_inline() ? XXH3_64bits(words.data(), sizeof(words)) : head;
+}
+
+inline std::string_view LabelTable::Key::text(std::array<char, kLongestInline>& buffer) const noexcept {
+  const std::size_t length = size - 1;
+  if (!is_inline()) return {std::bit_cast<const char*>(tail), length};
+  const std::size_t width = std::min(std::bit_floor(length), sizeof(tail));
+  std::memcpy(buffer.data(), &head, sizeof(head));
+  std::memcpy(buffer.data() + length - width, &tail, sizeof(tail));
+  return {buffer.data(), length};
+}
+
+void LabelTable::insert(std::span<const std::string_view> texts, std::uint32_t* numbers) {
+  constexpr std::size_t kMostQueries = 8192;  // They stay in the cache.
+  const auto queries = std::make_unique_for_overwrite<Query[]>(std::min(texts.size(), kMostQueries));
+  std::vector<std::uint16_t> positions(std::min(texts.size(), kMostQueries));
+  const auto shard_of = [&](std::size_t k) { return queries[k].hash >> (64 - kShardBits); };
+  for (std::size_t first = 0; first < texts.size(); first += kMostQueries) {
+    const auto count = static_cast<std::uint16_t>(std::min(texts.size() - first, kMostQueries));
+    std::array<std::uint32_t, kShards + 2> begins{};
+    for (std::size_t k = 0; k < count; ++k) {
+      const Key key = Key::of(texts[first + k]);
+      queries[k] = {key, key.hash()};
+      ++begins[shard_of(k) + 2];
+    }
+    std::partial_sum(begins.begin(), begins.end(), begins.begin());
+    for (std::uint16_t k = 0; k < count; ++k) positions[begins[shard_of(k) + 1]++] = k;
+
+    // A shard that another thread holds is put off until the second round.
+    std::array<bool, kShards> is_done{};
+    std::uint64_t added = 0;
+    for (std::uint32_t turn = 0; turn < 2 * kShards; ++turn) {
+      const std::uint32_t shard = turn % kShards;
+      if (is_done[shard] || begins[shard] == begins[shard + 1]) continue;
+      std::unique_lock lock(shards_[shard].mutex, std::try_to_lock);
+      if (!lock && turn < kShards) continue;
+      if (!lock) lock.lock();
+      added += shards_[shard].insert(
+          queries.get(), std::span(positions).first(begins[shard + 1]).subspan(begins[shard]), shard, numbers + first);
+      is_done[shard] = true;
+    }
+    peak_bytes_.fetch_add(added, std::memory_order_relaxed);
   }
-  for (const std::uint32_t k : positions) numbers[k] = find_or_add(texts[k], slot_hash(hashes[k]));
+}
+
+std::uint64_t LabelTable::Shard::insert(const Query* queries, std::span<const std::uint16_t> positions,
+                                        std::uint32_t shard, std::uint32_t* numbers) {
   // A label has slots, two records for sorting and a string. Its text is in that string and in a half-empty arena.
   constexpr std::uint64_t kBytesOfLabel = 96;
-  return kBytesOfLabel * (size_ - size_before) + 3 * (text_bytes_ - text_before);
-}
-
-std::uint32_t LabelTable::Shard::find_or_add(std::string_view text, std::uint32_t hash) {
-  const std::size_t mask = slots_.size() - 1;
-  std::size_t place = home(hash);
-  for (; slots_[place].label != nullptr; place = (place + 1) & mask) {
-    const Slot& slot = slots_[place];
-    if (slot.hash == hash && label_text(slot.label) == text) return slot.number;
+  make_room(positions.size());
+  const auto probe = [this](const Query& query, const auto& has_same_tail) -> Key& {
+    for (std::size_t place = home(query.hash);; place = place + 1 == homes_ ? 0 : place + 1) {
+      Key& slot = slots_[place];
+      if ((slot.head == query.key.head && slot.size == query.key.size && has_same_tail(slot)) || slot.size == 0)
+        return slot;
+    }
+  };
+  bool has_long_texts = false;
+  for (const std::uint16_t k : positions) {
+    __builtin_prefetch(&slots_[home(queries[k].hash)]);
+    __builtin_prefetch(&slots_[home(queries[k].hash) + 1].number);
+    has_long_texts = has_long_texts || !queries[k].key.is_inline();
   }
-  if (size_ >= kMaxRows / kShards) throw too_many_labels();
-  text_bytes_ += text.size();
-  slots_[place] = {store_label(text, texts_), hash, size_};
-  return size_++;
+  for (const std::uint16_t k : has_long_texts ? positions : positions.first(0)) {
+    const Key& slot = probe(queries[k], [](const Key&) { return true; });
+    if (slot.is_inline()) continue;
+    __builtin_prefetch(std::bit_cast<const char*>(slot.tail));
+    __builtin_prefetch(std::bit_cast<const char*>(slot.tail) + slot.size - 2);
+  }
+  std::uint64_t added = 0;
+  std::array<char, Key::kLongestInline> unused{};
+  for (const std::uint16_t k : positions) {
+    const Key& key = queries[k].key;
+    Key& slot = probe(queries[k], [&](const Key& other) {
+      return key.is_inline() ? other.tail == key.tail : other.text(unused) == key.text(unused);
+    });
+    if (slot.size == 0) {
+      if (size_ >= kMaxRows / kShards) throw too_many_labels();
+      const std::uint64_t tail =
+          key.is_inline() ? key.tail
+                          : std::bit_cast<std::uint64_t>(label_text(store_label(key.text(unused), texts_)).data());
+      slot = {key.head, tail, key.size, size_++};
+      added += kBytesOfLabel + std::uint64_t{3} * (key.size - 1);
+    }
+    numbers[k] = slot.number * kShards + shard;
+  }
+  return added;
 }
 
-// At most three quarters of the slots are taken. As the first bits of the hash order the slots, a larger table is
-// filled from one end to the other.
+// A large table has between half and three quarters of its slots taken. A small one has fewer, which avoids collisions.
+// As the hash orders the slots, a larger table is filled from one end to the other.
 void LabelTable::Shard::make_room(std::size_t more) {
-  constexpr std::size_t kFirstSlots = 16;
-  std::size_t count = std::max(slots_.size(), kFirstSlots);
-  while (4 * (size_ + more) > 3 * count) count *= 2;
-  if (count == slots_.size()) return;
-  std::vector<Slot> before = large_array<Slot>(count);
+  constexpr std::size_t kSpareLabels = 1024;
+  const std::size_t labels = size_ + more + std::min<std::size_t>(size_, kSpareLabels);
+  if (4 * labels <= 3 * homes_) return;
+  std::vector<Key> before = large_array<Key>(2 * labels + 1);  // The last slot is only prefetched.
   before.swap(slots_);
-  shift_ = 32U - static_cast<unsigned>(std::countr_zero(count));
-  for (const Slot& slot : before) {
-    if (slot.label == nullptr) continue;
-    std::size_t place = home(slot.hash);
-    while (slots_[place].label != nullptr) place = (place + 1) & (count - 1);
+  homes_ = 2 * labels;
+  for (const Key& slot : before) {
+    if (slot.size == 0) continue;
+    std::size_t place = home(slot.hash());
+    while (slots_[place].size != 0) place = place + 1 == homes_ ? 0 : place + 1;
     slots_[place] = slot;
   }
 }
@@ -95,11 +157,15 @@ void LabelTable::Shard::make_room(std::size_t more) {
 std::vector<NumberedLabel> LabelTable::Shard::take_labels(std::uint32_t shard) {
   std::vector<NumberedLabel> labels;
   labels.reserve(size_);
-  for (const Slot& slot : slots_) {
-    if (slot.label != nullptr) labels.push_back({slot.label, slot.number * kShards + shard, 0});
+  std::array<char, Key::kLongestInline> buffer{};
+  for (const Key& slot : slots_) {
+    if (slot.size == 0) continue;
+    const std::string_view text = slot.text(buffer);
+    labels.push_back({slot.is_inline() ? store_label(text, texts_) : text.data() - sizeof(std::uint32_t),
+                      slot.number * kShards + shard, 0});
   }
-  std::vector<Slot>().swap(slots_);
-  size_ = 0;
+  std::vector<Key>().swap(slots_);
+  homes_ = size_ = 0;
   return labels;
 }
 

@@ -41,34 +41,46 @@ class LabelTable {
   static constexpr unsigned kShardBits = 5;
   static constexpr std::uint32_t kShards = std::uint32_t{1} << kShardBits;
 
+  /// A text of up to 16 bytes is its own key, so that a lookup touches one place in memory. The words then hold its
+  /// first and its last bytes. For a longer text, they hold its hash and its address.
+  struct Key {
+    std::uint64_t head;
+    std::uint64_t tail;
+    std::uint32_t size;    // of the text plus 1, or 0 for a free slot
+    std::uint32_t number;  // within the shard
+
+    static constexpr std::size_t kLongestInline = 16;
+
+    [[nodiscard]] static Key of(std::string_view text) noexcept;
+    [[nodiscard]] bool is_inline() const noexcept { return size <= kLongestInline + 1; }
+    [[nodiscard]] std::uint64_t hash() const noexcept;
+    /// The result may lie in `buffer`.
+    [[nodiscard]] std::string_view text(std::array<char, kLongestInline>& buffer) const noexcept;
+  };
+  struct Query {
+    Key key;
+    std::uint64_t hash;
+  };
+
   class Shard {
    public:
-    /// For each k of `positions`. Returns what the new texts add to `peak_bytes`.
-    std::uint64_t insert(std::span<const std::string_view> texts, std::span<const std::uint64_t> hashes,
-                         std::span<const std::uint32_t> positions, std::uint32_t* numbers);
+    /// Looks up the queries at `positions`. Returns what the new texts add to `peak_bytes`.
+    std::uint64_t insert(const Query* queries, std::span<const std::uint16_t> positions, std::uint32_t shard,
+                         std::uint32_t* numbers);
     [[nodiscard]] std::uint32_t size() const noexcept { return size_; }
     /// The texts in no order. Leaves them to the caller until `clear`.
     [[nodiscard]] std::vector<NumberedLabel> take_labels(std::uint32_t shard);
     void clear() noexcept { texts_ = TextArena(); }
 
+    std::mutex mutex;
+
    private:
-    struct Slot {
-      const char* label = nullptr;  // as at NumberedLabel; none: the slot is free
-      std::uint32_t hash = 0;
-      std::uint32_t number = 0;  // within the shard
-    };
-    [[nodiscard]] static std::uint32_t slot_hash(std::uint64_t hash) noexcept {
-      return static_cast<std::uint32_t>(hash);
-    }
-    [[nodiscard]] std::size_t home(std::uint32_t hash) const noexcept { return std::uint64_t{hash} >> shift_; }
-    [[nodiscard]] std::uint32_t find_or_add(std::string_view text, std::uint32_t hash);
+    [[nodiscard]] std::size_t home(std::uint64_t hash) const noexcept { return ((hash & 0xffffffffU) * homes_) >> 32U; }
     void make_room(std::size_t more);
 
-    std::mutex mutex_;
-    std::vector<Slot> slots_;
-    unsigned shift_ = 32;  // 2^(32 - shift_) slots
+    std::vector<Key> slots_;
+    std::size_t homes_ = 0;  // The number of slots.
     std::uint32_t size_ = 0;
-    std::uint64_t text_bytes_ = 0;  // of all texts that were ever added
     TextArena texts_;
   };
 

@@ -13,10 +13,8 @@
 #include "concerto/base/error.hpp"
 
 #include "base/storage/listing_cache.hpp"
-#include "data/bytes/encoding.hpp"
 #include "data/lists/list_layout.hpp"
 #include "data/lists/list_options.hpp"
-#include "data/parquet/parquet_table.hpp"
 #include "data/parser/line_chunks.hpp"
 #include "data/text/ids.hpp"
 #include "data/text/lists.hpp"
@@ -49,31 +47,31 @@ class ListLineLimit final : public ByteSource {
 
 class ListCollector {
  public:
-  ListCollector(TextInput& input, const ListLayout& layout, const IdMap& known, const ListOptions& options)
-      : input_(input),
-        layout_(layout),
+  ListCollector(const ListLayout& layout, const IdMap& known, const ListOptions& options)
+      : layout_(layout),
         known_(known),
         keeps_words_(options.given.missing == MissingEntries::kKeep),
         has_numbers_(layout.has_numbers || known.kind() != IdKind::kLabel),
-        is_listed_(known.size()),
-        line_(layout.skip_lines) {}
+        is_listed_(known.size()) {}
 
-  IdList read();
+  ListRead read(TextInput& input);
+  ListRead read(const Table& table);
 
  private:
-  void take_line(std::string_view line);
+  ListRead finish();
+  void take_line(std::string_view line, bool is_json);
   void take_cell(std::string_view cell);
   void take_bracket_line(std::string_view line);
   void take_id(std::string_view id);
   bool take_known(std::string_view id);
 
-  TextInput& input_;
+  std::function<std::string()> place_;  // of the current line
   const ListLayout& layout_;
   const IdMap& known_;
   bool keeps_words_;
   bool has_numbers_;
   std::vector<bool> is_listed_;
-  std::uint64_t line_;
+  std::uint64_t line_ = 0;
   std::uint64_t missing_ = 0;
   std::unordered_set<std::string> unknown_;
   IdList list_;
@@ -98,8 +96,7 @@ void ListCollector::take_id(std::string_view id) {
     return;
   }
   if (has_control_character(id)) {
-    throw Error(ErrorCode::kBadInput, quote(id) + " is not a valid id: it contains a control character",
-                input_.place_of(line_, 0));
+    throw Error(ErrorCode::kBadInput, quote(id) + " is not a valid id: it contains a control character", place_());
   }
   if (has_numbers_ && !whole_number(id).empty()) id = whole_number(id);
   if (unknown_.emplace(id).second) list_.unknown.emplace_back(id);
@@ -113,7 +110,7 @@ void ListCollector::take_cell(std::string_view cell) {
     throw Error(ErrorCode::kBadInput,
                 fmt::format("the list {} is {}; write one id per line", quote(cell),
                             kind == ListKind::kNested ? "nested" : "abbreviated"),
-                input_.place_of(line_, 0));
+                place_());
   }
   // An id such as "[deleted]" is not a list.
   const bool is_list = kind == ListKind::kFlat && (layout_.shape == ListShape::kBrackets || splitter_.is_certain() ||
@@ -132,13 +129,12 @@ void ListCollector::take_bracket_line(std::string_view line) {
   take_cell(fmt::format("{}{}{}", line.starts_with('[') ? "" : "[", line, line.ends_with(']') ? "" : "]"));
 }
 
-void ListCollector::take_line(std::string_view line) {
-  if (line.ends_with('\r')) line.remove_suffix(1);
+void ListCollector::take_line(std::string_view line, bool is_json) {
   if (line.starts_with("\xef\xbb\xbf")) line.remove_prefix(3);
   if (line.find_first_not_of(" \t,;|") == std::string_view::npos || line == layout_.header) return;
   const bool is_whole = layout_.shape == ListShape::kLines || layout_.shape == ListShape::kBrackets;
   if (is_whole && take_known(line)) return;
-  const bool is_comment = !input_.is_json() && is_list_comment(line);
+  const bool is_comment = !is_json && is_list_comment(line);
   if (is_whole && is_comment) return;
   if (layout_.shape == ListShape::kBrackets) return take_bracket_line(line);
   const bool may_have_lists = layout_.shape == ListShape::kColumn && line.find_first_of("[{") != std::string_view::npos;
@@ -153,19 +149,29 @@ void ListCollector::take_line(std::string_view line) {
   for (std::size_t column = layout_.column; column < end; ++column) take_cell(fields_[column]);
 }
 
-IdList ListCollector::read() {
+ListRead ListCollector::read(TextInput& input) {
+  place_ = [&] { return input.place_of(line_, 0); };
   // The quotes of a list in brackets do not follow the rules of CSV.
   const Delimiter delimiter = layout_.shape == ListShape::kBrackets ? Delimiter::kTab : layout_.delimiter;
-  LineChunks chunks(std::make_unique<ListLineLimit>(input_), input_.file().string(), ReadOptions{}.chunk_bytes,
-                    layout_.skip_bytes, delimiter);
-  for (TextChunk chunk; chunks.next(chunk);) {
-    for (std::string_view text(chunk.begin(), chunk.size); !text.empty();) {
-      const std::string_view line = text.substr(0, std::min(quoted_line_end(text, delimiter, true), text.size() - 1));
-      take_line(line);
-      line_ += 1 + static_cast<std::uint64_t>(std::ranges::count(line, '\n'));
-      text.remove_prefix(line.size() + 1);
-    }
+  for_each_line(std::make_unique<ListLineLimit>(input), input.file().string(), delimiter, layout_.skip_bytes,
+                layout_.skip_lines, [&](std::string_view line, std::uint64_t number) {
+                  line_ = number;
+                  take_line(line, input.is_json());
+                });
+  return finish();
+}
+
+ListRead ListCollector::read(const Table& table) {
+  const std::unique_ptr<TableRows> rows = table.rows({{layout_.column}});
+  place_ = [&] { return rows->place_of(line_); };
+  while (const BatchLoader load = rows->reserve()) {
+    const RowBatch batch = load();
+    for (std::size_t row = 0; row < batch.rows; ++row, ++line_) take_cell(batch.columns[layout_.column].written(row));
   }
+  return finish();
+}
+
+ListRead ListCollector::finish() {
   for (RowIndex row = 0; row < known_.size(); ++row) {
     if (is_listed_[row]) list_.rows.push_back(row);
   }
@@ -173,12 +179,12 @@ IdList ListCollector::read() {
   list_.match.ids = list_.rows.size() + list_.unknown.size();
   list_.read_as = layout_.read_as;
   if (missing_ > 0) list_.read_as += fmt::format("; skipped {}", counted(missing_, "missing id"));
-  return std::move(list_);
+  return {std::move(list_), layout_.has_given_column};
 }
 
 ListRead read_list_input(TextInput& input, const IdMap& known, Side side, const ListOptions& options) {
   const std::optional<ListLayout> layout = find_list_layout(input, known, side, options);
-  if (layout) return {ListCollector(input, *layout, known, options).read(), layout->has_given_column};
+  if (layout) return ListCollector(*layout, known, options).read(input);
   ListRead empty;
   empty.list.read_as = "because the file is empty";
   return empty;
@@ -188,21 +194,11 @@ ListRead read_list_input(TextInput& input, const IdMap& known, Side side, const 
 
 ListRead read_id_list(const std::filesystem::path& path, const IdMap& known, Side side, const ListOptions& options) {
   const storage::ListingCache listings;
-  if (const std::vector<PartFile> files = files_of(path); are_parquet(files)) {
-    TextInput table(path, [&files] { return parquet_as_text(files); });
-    ListOptions as_csv = options;
-    as_csv.given.header = HeaderLine::kYes;
-    as_csv.given.separator = ",";
-    return read_list_input(table, known, side, as_csv);
-  }
+  if (const std::unique_ptr<Table> table = open_table(path))
+    return ListCollector(find_list_layout(*table, known, side, options), known, options).read(*table);
   const bool is_given = !options.given.encoding.empty();
   TextInput input(path, is_given ? options.given.encoding : options.trained.encoding, !is_given || options.is_shared);
-  try {
-    return read_list_input(input, known, side, options);
-  } catch (const NotUtf8&) {
-    input.is_not_utf8();
-  }
-  return read_list_input(input, known, side, options);
+  return input.in_any_encoding([&] { return read_list_input(input, known, side, options); });
 }
 
 }  // namespace data

@@ -13,8 +13,8 @@
 
 #include "concerto/base/error.hpp"
 
+#include "data/columns/columns.hpp"
 #include "data/parser/text_layout.hpp"
-#include "data/text/columns.hpp"
 #include "data/text/dialect.hpp"
 #include "data/text/foreign.hpp"
 #include "data/text/formats/adjacency.hpp"
@@ -32,8 +32,9 @@ using ListColumn = std::optional<std::size_t>;
 bool names_role(std::string_view text, ColumnRole role) {
   const auto names = known_names(role);
   const std::string key = name_key(text);
-  return std::ranges::any_of(names,
-                             [&](std::string_view name) { return key == name || key == std::string(name) + 's'; });
+  return name_score(text, role) >= kClearName || std::ranges::any_of(names, [&](std::string_view name) {
+           return key == name || key == std::string(name) + 's';
+         });
 }
 
 /// Whether `text` looks like the name of a column of ids.
@@ -57,7 +58,7 @@ bool has_spaced_ids(const IdMap& ids) {
 Fields cells_in(const std::vector<Fields>& lines, std::size_t column) {
   Fields cells;
   cells.reserve(lines.size());
-  for (const Fields& fields : lines) cells.push_back(column < fields.size() ? fields[column] : std::string_view());
+  for (const Fields& fields : lines) cells.push_back(cell_at(fields, column));
   return cells;
 }
 
@@ -70,10 +71,11 @@ bool are_whole_numbers(const Fields& cells) {
 
 class ListFinder {
  public:
-  ListFinder(TextInput& input, const IdMap& known, Side side, const ListOptions& options)
-      : input_(input), known_(known), is_of_users_(side == Side::kUsers), options_(options) {}
+  ListFinder(const IdMap& known, Side side, const ListOptions& options)
+      : known_(known), is_of_users_(side == Side::kUsers), options_(options) {}
 
-  std::optional<ListLayout> find();
+  std::optional<ListLayout> find(TextInput& input);
+  ListLayout find(const Table& table);
 
  private:
   void find_in_json(const TextSample& sample);
@@ -83,6 +85,7 @@ class ListFinder {
   void start_at_first_line();
   bool find_names();
   void take_header();
+  void check_only_name(std::string_view name, bool may_be_id);
   void take_lines(const Fields& cells);
   void take_column(std::size_t column);
   [[nodiscard]] ListColumn column_called(std::string_view wanted) const;
@@ -101,11 +104,11 @@ class ListFinder {
   }
   [[nodiscard]] ColumnRole role() const { return is_of_users_ ? ColumnRole::kUser : ColumnRole::kItem; }
   [[nodiscard]] const char* noun() const { return is_of_users_ ? "user" : "item"; }
-  [[noreturn]] void refuse(const std::string& problem) const {
-    throw Error(ErrorCode::kBadInput, problem, input_.file().string());
-  }
+  [[noreturn]] void refuse(const std::string& problem) const { throw Error(ErrorCode::kBadInput, problem, file_); }
 
-  TextInput& input_;
+  TextInput* input_ = nullptr;  // null for a typed table
+  std::string file_;
+  bool has_named_fields_ = false;  // The names are certain and not among `fields_`, as in JSON and Parquet.
   const IdMap& known_;
   bool is_of_users_;
   const ListOptions& options_;
@@ -142,7 +145,7 @@ ListColumn ListFinder::column_called(std::string_view wanted) const {
   const bool is_repeated = fields_.size() > 1 && column < fields_[1].size() && fields_[1][column] == *found;
   const bool is_beside_id = !has_known(column) && used_row_of(names_.front(), known_).has_value();
   const bool is_data = is_repeated || is_beside_id || used_row_of(*found, known_).has_value();
-  return is_data && !input_.is_json() && !names_ids(names_) ? std::nullopt : ListColumn(column);
+  return is_data && !has_named_fields_ && !names_ids(names_) ? std::nullopt : ListColumn(column);
 }
 
 ListColumn ListFinder::column_numbered(const std::string& setting) const {
@@ -181,13 +184,18 @@ ListColumn ListFinder::named_column() {
   for (const std::string_view name : known_names(role())) {  // a field of a nested object, such as "order.sku"
     const auto is_inner = [&](std::string_view path) { return name_key(path.substr(path.rfind('.') + 1)) == name; };
     const auto found = std::ranges::find_if(names_, is_inner);
-    if (input_.is_json() && found != names_.end()) return static_cast<std::size_t>(found - names_.begin());
+    if (has_named_fields_ && found != names_.end()) return static_cast<std::size_t>(found - names_.begin());
+  }
+  const auto score = [this](std::string_view name) { return name_score(name, role()); };
+  if (const auto best = std::ranges::max_element(names_, {}, score);
+      !id && best != names_.end() && score(*best) >= kClearName) {
+    if (const ListColumn column = column_called(*best); column && has_known(*column)) return column;
   }
   if (!id || has_known(*id)) return id;
   // Either all ids are new, or the model uses another key. A few numbers of another column may match by chance.
   const std::vector<std::size_t> counts = known_by_column();
   const auto best = static_cast<std::size_t>(std::ranges::max_element(counts) - counts.begin());
-  const std::size_t rows = fields_.size() - (input_.is_json() ? 0 : 1);
+  const std::size_t rows = fields_.size() - (has_named_fields_ ? 0 : 1);
   const bool counts_rows = counts[best] == rows && cells_in(fields_, *id).back() == std::to_string(rows);
   return counts[best] == 0 || (has_numbers(*id) && has_numbers(best) && !counts_rows) ? id : std::nullopt;
 }
@@ -206,14 +214,14 @@ std::size_t ListFinder::unnamed_column() {
         fmt::format("no column is named {0}; add a header line that names it, or pass --columns {0}=NUMBER", noun()));
   std::vector<std::size_t> counts = known_by_column();
   const ColumnRole other_role = is_of_users_ ? ColumnRole::kItem : ColumnRole::kUser;
-  const bool has_names = input_.is_json() || is_header(fields_);
+  const bool has_names = has_named_fields_ || is_header(fields_);
   for (std::size_t column = 0; has_names && column < names_.size(); ++column) {
     if (names_role(names_[column], other_role) || names_role(names_[column], ColumnRole::kValue)) counts[column] = 0;
   }
   const std::size_t most = std::ranges::max(counts);
   const auto best = static_cast<std::size_t>(std::ranges::find(counts, most) - counts.begin());
   const auto [place, other_place] = trained_places();
-  if (most == 0 && has_names && (input_.is_json() || names_role(names_.front(), other_role))) {
+  if (most == 0 && has_names && (has_named_fields_ || names_role(names_.front(), other_role))) {
     refuse(fmt::format("cannot identify the {0} column among {1}; specify it with --columns {0}=COLUMN", noun(),
                        quote(fmt::format("{}", fmt::join(names_, ", ")))));
   }
@@ -280,26 +288,30 @@ void ListFinder::take_header() {
   std::string_view line = lines_.text.front();
   layout_.skip_bytes = static_cast<std::uint64_t>(line.data() - text_.data()) + line.size() + 1;
   layout_.skip_lines = lines_.numbers.front() + 1;
-  input_.set_top({text_.substr(0, layout_.skip_bytes), layout_.delimiter});
+  input_->set_top({text_.substr(0, layout_.skip_bytes), layout_.delimiter});
   if (line.ends_with('\r')) line.remove_suffix(1);
   layout_.header = line;
   layout_.read_as += fmt::format(", below the header {}", quote(line));
+}
+
+/// Looks at what may be the name of a list's only column.
+void ListFinder::check_only_name(std::string_view name, bool may_be_id) {
+  layout_.has_given_column = is_named_by({name}, {setting_in(options_.given), {}, {}, {}});
+  const bool names_other_side = names_role(name, is_of_users_ ? ColumnRole::kItem : ColumnRole::kUser) &&
+                                !names_role(name, role()) && name != setting_in(options_.trained);
+  if (options_.must_be_certain && !layout_.has_given_column && (names_other_side || may_be_id)) {
+    refuse(fmt::format(R"(the first line {} is ambiguous in a list of {}s; begin the file with the header "{}")",
+                       quote(name), noun(), noun()));
+  }
 }
 
 void ListFinder::take_lines(const Fields& cells) {
   layout_.delimiter = Delimiter::kComma;
   layout_.has_numbers = are_whole_numbers(cells);
   layout_.read_as = "one per line";
-  layout_.has_given_column = is_named_by({cells.front()}, {setting_in(options_.given), {}, {}, {}});
-  const bool names_other_side = names_role(cells.front(), is_of_users_ ? ColumnRole::kItem : ColumnRole::kUser) &&
-                                !names_role(cells.front(), role()) && cells.front() != setting_in(options_.trained);
   // pandas writes the header 0 above a column without a name.
-  const bool may_be_header = cells.front() == "0" && cells.size() > 1 && used_row_of("0", known_) &&
-                             options_.given.header == HeaderLine::kAuto;
-  if (options_.must_be_certain && !layout_.has_given_column && (names_other_side || may_be_header)) {
-    refuse(fmt::format(R"(the first line {} is ambiguous in a list of {}s; begin the file with the header "{}")",
-                       quote(cells.front()), noun(), noun()));
-  }
+  check_only_name(cells.front(), cells.front() == "0" && cells.size() > 1 && used_row_of("0", known_) &&
+                                     options_.given.header == HeaderLine::kAuto);
   if (is_heading(cells)) take_header();
 }
 
@@ -426,7 +438,7 @@ void ListFinder::find_in_json(const TextSample& sample) {
                        "one list such as [17, 18]",
                        noun()));
   }
-  input_.set_json_fields(fields);
+  has_named_fields_ = true;
   layout_.delimiter = Delimiter::kTab;
   layout_.columns = fields.size();
   fields_ = split_lines(lines_.text, layout_.delimiter);
@@ -435,14 +447,35 @@ void ListFinder::find_in_json(const TextSample& sample) {
   take_column(named ? *named : unnamed_column());
   layout_.read_as = fmt::format("in the JSON field {}", quote(names_[layout_.column]));
   for (std::size_t column = 0; column < fields.size(); ++column) fields[column].is_wanted = column == layout_.column;
-  input_.set_json_fields(fields);
+  input_->set_json_fields(fields);
 }
 
-std::optional<ListLayout> ListFinder::find() {
-  TextSample sample = input_.sample(kSampleBytes);
-  if (is_json_lines(sample.text, input_.file())) {
+ListLayout ListFinder::find(const Table& table) {
+  file_ = table.name;
+  has_named_fields_ = true;
+  const std::vector<std::vector<std::string>> sample = table.first_rows(table.all_columns());
+  for (const std::vector<std::string>& row : sample) fields_.emplace_back(row.begin(), row.end());
+  for (const TableColumn& column : table.columns) names_.emplace_back(column.name);
+  layout_.columns = names_.size();
+  if (names_.empty()) refuse("the table has no column of ids");
+  if (names_.size() == 1 || sample.empty()) {
+    layout_.has_numbers = are_whole_numbers(cells_in(fields_, 0));
+    if (!sample.empty()) check_only_name(names_.front(), false);
+  } else {
+    const ListColumn named = named_column();
+    take_column(named ? *named : unnamed_column());
+  }
+  layout_.read_as = "in the column " + quote(names_[layout_.column]);
+  return layout_;
+}
+
+std::optional<ListLayout> ListFinder::find(TextInput& input) {
+  input_ = &input;
+  TextSample sample = input.sample(kSampleBytes);
+  file_ = input.file().string();
+  if (is_json_lines(sample.text, input_->file())) {
     if (!sample.is_whole && sample.text.find('\n') == std::string::npos) {
-      sample = input_.sample(kLongestListLine);
+      sample = input_->sample(kLongestListLine);
       if (!sample.is_whole && sample.text.find('\n') == std::string::npos) refuse(kListLineTooLong);
       sample.text.resize(std::min(sample.text.find('\n'), sample.text.size()));
     }
@@ -450,9 +483,9 @@ std::optional<ListLayout> ListFinder::find() {
     return layout_;
   }
   text_ = std::move(sample.text);
-  refuse_foreign(text_, input_.file().string());
+  refuse_foreign(text_, file_);
   if (is_matrix_market(text_)) {
-    const TextLayout matrix = matrix_market_layout(text_, input_.file().string());
+    const TextLayout matrix = matrix_market_layout(text_, file_);
     layout_.delimiter = matrix.delimiter;
     layout_.skip_bytes = matrix.skip_bytes;
     layout_.skip_lines = matrix.skip_lines;
@@ -468,8 +501,7 @@ std::optional<ListLayout> ListFinder::find() {
 }  // namespace
 
 std::optional<RowIndex> used_row_of(std::string_view id, const IdMap& known) {
-  std::string scratch;
-  const auto row = known.find(tidy_id(id, scratch));
+  const auto row = known.find(id);
   return row && known.is_used(*row) ? row : std::nullopt;
 }
 
@@ -480,7 +512,11 @@ bool is_list_comment(std::string_view line) {
 
 std::optional<ListLayout> find_list_layout(TextInput& input, const IdMap& known, Side side,
                                            const ListOptions& options) {
-  return ListFinder(input, known, side, options).find();
+  return ListFinder(known, side, options).find(input);
+}
+
+ListLayout find_list_layout(const Table& table, const IdMap& known, Side side, const ListOptions& options) {
+  return ListFinder(known, side, options).find(table);
 }
 
 }  // namespace concerto::data

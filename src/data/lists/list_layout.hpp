@@ -10,6 +10,7 @@
 
 #include "data/bytes/text_input.hpp"
 #include "data/lists/list_options.hpp"
+#include "data/table/table.hpp"
 #include "data/text/text_fields.hpp"
 
 namespace concerto::data {
@@ -47,5 +48,8 @@ struct ListLayout {
 /// Error{kBadInput} if the file is not text or the column cannot be identified.
 [[nodiscard]] std::optional<ListLayout> find_list_layout(TextInput& input, const IdMap& known, Side side,
                                                          const ListOptions& options);
+
+[[nodiscard]] ListLayout find_list_layout(const Table& table, const IdMap& known, Side side,
+                                          const ListOptions& options);
 
 }  // namespace concerto::data

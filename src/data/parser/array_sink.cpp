@@ -48,6 +48,7 @@ void ArraySink::begin(const ParseRules& rules) {
   soon_written_.clear();
   has_values_ = rules.layout.has_values();
   has_times_ = rules.keep_times;
+  keeps_spellings_ = rules.keeps_spellings();
   for (std::size_t side = 0; side < 2; ++side) {
     labels_[side] = rules.is_label[side] ? std::make_unique<LabelTable>() : nullptr;
   }
@@ -67,8 +68,10 @@ void ArraySink::append(const TextParser& chunk, double progress) {
 
 std::string ArraySink::sort_labels(std::size_t side, bool saw_decimal, IdColumn& column) {
   column.labels = labels_[side]->take_sorted(column.values, *pool_);  // for now a value for each number of the table
-  if (const auto cut = std::ranges::find_if(column.labels, is_cut_number); cut != column.labels.end()) return *cut;
-  if (saw_decimal || std::ranges::any_of(column.labels, has_exponent)) fold_whole_numbers(column);
+  if (!keeps_spellings_) {
+    if (const auto cut = std::ranges::find_if(column.labels, is_cut_number); cut != column.labels.end()) return *cut;
+    if (saw_decimal || std::ranges::any_of(column.labels, has_exponent)) fold_whole_numbers(column);
+  }
   const std::vector<std::uint32_t> ranks = std::exchange(column.values, {});
   std::vector<std::uint32_t>& ids = ids_of(side);
   pool_->parallel_for(ids.size(), 1U << 16U, [&](std::size_t first, std::size_t last, unsigned) {

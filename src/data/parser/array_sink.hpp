@@ -42,6 +42,7 @@ class ArraySink final : public EntrySink {
   std::array<std::unique_ptr<LabelTable>, 2> labels_;  // null for a column of numbers
   bool has_values_ = false;
   bool has_times_ = false;
+  bool keeps_spellings_ = false;
   std::mutex mutex_;  // guards the next
   std::vector<std::span<std::byte>> soon_written_;
 };

@@ -1,4 +1,4 @@
-// The fast walk over the rows of a Parquet batch. It takes a row only if each cell is plain, and otherwise writes the
+// The fast walk over the rows of a typed batch. It takes a row only if each cell is plain, and otherwise writes the
 // cells as text for `take_entry` (text_line.cpp), which alone decides what is right and what an error says.
 #include <algorithm>
 #include <charconv>
@@ -8,156 +8,153 @@
 #include <fmt/format.h>
 
 #include "data/parser/text_parser.hpp"
-#include "data/text/ids.hpp"
-#include "data/text/missing.hpp"
 #include "data/text/times.hpp"
 
 namespace concerto::data {
 namespace {
 
-bool plain_value(const Cells& cells, std::size_t row, float& value) noexcept {
+/// From here on, not every integer is a double.
+constexpr double kFirstInexact = 0x1p53;
+
+/// Reads an integer, or a floating-point number that stands for exactly one.
+inline bool whole_cell(const Cells& cells, std::size_t row, std::int64_t& number) noexcept {
   if (cells.is_null(row)) return false;
-  switch (cells.type()) {
-    case Cells::Type::kInteger:
-      value = static_cast<float>(cells.number<std::int64_t>(row));
-      return true;
-    case Cells::Type::kFloat:
-      value = cells.number<float>(row);
-      return std::isfinite(value);
-    case Cells::Type::kDouble: {
-      const auto number = cells.number<double>(row);
-      const bool fits = std::fabs(number) <= std::numeric_limits<float>::max();
-      value = fits ? static_cast<float>(number) : 0.0F;
-      return fits;
-    }
-    default:
-      return false;
+  if (cells.type() == Cells::Type::kInteger) {
+    number = cells.at<std::int64_t>(row);
+    return true;
   }
+  if (!cells.is_real() || !(std::fabs(cells.real(row)) < kFirstInexact)) return false;
+  number = static_cast<std::int64_t>(cells.real(row));
+  return static_cast<double>(number) == cells.real(row);
 }
 
-bool plain_time(const Cells& cells, std::size_t row, std::int64_t& time) noexcept {
-  constexpr std::int64_t kYear2200 = 7'258'118'400 * kTicksPerSecond;
-  const bool is_date = cells.type() == Cells::Type::kMicroseconds;
-  if (cells.is_null(row) || (!is_date && cells.type() != Cells::Type::kInteger)) return false;
-  const auto number = cells.number<std::int64_t>(row);
-  time = is_date ? number : ticks_of(number);
-  return number >= 0 && (!is_date || number < kYear2200);
+inline bool plain_value(const Cells& cells, std::size_t row, bool may_lack, float& value) noexcept {
+  value = 1.0F;
+  if (cells.is_null(row) || (cells.is_real() && std::isnan(cells.real(row)))) return may_lack;
+  if (cells.type() == Cells::Type::kInteger || cells.type() == Cells::Type::kBoolean) {
+    value = static_cast<float>(cells.at<std::int64_t>(row));
+    return true;
+  }
+  if (!cells.is_real() || std::fabs(cells.real(row)) > std::numeric_limits<float>::max()) return false;
+  value = static_cast<float>(cells.real(row));
+  return true;
+}
+
+inline bool plain_time(const Cells& cells, std::size_t row, std::int64_t& time) {
+  if (cells.is_null(row) || cells.type() == Cells::Type::kBoolean) return false;
+  if (cells.is_text() || cells.is_real()) {
+    const std::optional<std::int64_t> ticks = cells.is_text() ? read_time(cells.text(row)) : read_time(cells.real(row));
+    time = ticks.value_or(0);
+    return ticks.has_value();
+  }
+  const auto number = cells.at<std::int64_t>(row);
+  time = cells.type() == Cells::Type::kInteger ? ticks_of(number) : number;
+  return cells.type() == Cells::Type::kInteger || is_plausible_date(number);
 }
 
 /// The id of a cell in a column of numbers, or a negative number if the cell is anything else.
-std::int64_t plain_number(const Cells& cells, std::size_t row) noexcept {
-  if (cells.type() == Cells::Type::kInteger) return cells.number<std::int64_t>(row);
-  if (cells.type() == Cells::Type::kDouble) {
-    const auto number = cells.number<double>(row);
-    return number > 0.0 && number < 1e15 && number == std::trunc(number) ? static_cast<std::int64_t>(number) : -1;
-  }
-  if (cells.type() != Cells::Type::kText) return -1;
-  const std::string_view text = cells.text(row);
+inline std::int64_t plain_number(const Cells& cells, std::size_t row) noexcept {
   std::int64_t number = -1;
+  if (!cells.is_text()) return whole_cell(cells, row, number) ? number : -1;
+  const std::string_view text = cells.text(row);
   const bool is_whole =
       std::from_chars(text.data(), text.data() + text.size(), number).ptr == text.data() + text.size();
   return is_whole && (text.size() == 1 || (!text.starts_with('0') && !text.starts_with('-'))) ? number : -1;
 }
 
-bool is_plain_text(std::string_view text) noexcept {
-  unsigned char is_odd = 0;
-  for (const char letter : text) is_odd |= static_cast<unsigned char>(letter < ' ' || letter > '~' || letter == '"');
-  return is_odd == 0;
-}
-
-/// Converts a whole column, and returns whether all of its cells are integers below `limit`.
-bool all_plain_numbers(const Cells& cells, std::size_t rows, std::uint64_t limit, std::uint32_t* ids) noexcept {
-  if (cells.type() != Cells::Type::kInteger || cells.has_nulls()) return false;
-  std::uint64_t largest = 0;
-  for (std::size_t row = 0; row < rows; ++row) {
-    const auto number = cells.number<std::uint64_t>(row);
-    ids[row] = static_cast<std::uint32_t>(number);
-    largest = std::max(largest, number);
-  }
-  return largest < limit;
-}
-
 }  // namespace
 
-bool TextParser::take_plain_columns(const RowBatch& batch) {
-  const ColumnPlaces& places = rules_.layout.places;
-  if (places.has_events || rules_.is_label[0] || rules_.is_label[1] ||
-      !all_plain_numbers(batch.columns[places.user], batch.rows, rules_.limit[0], ids_[0].get()) ||
-      !all_plain_numbers(batch.columns[places.item], batch.rows, rules_.limit[1], ids_[1].get())) {
-    return false;
+inline bool TextParser::take_plain_id(const Cells& cells, std::size_t row, std::size_t side, std::uint32_t& id) {
+  if (!rules_.is_label[side]) {
+    const std::int64_t number = plain_number(cells, row);
+    id = static_cast<std::uint32_t>(number);
+    return number >= 0 && number < std::int64_t{rules_.limit[side]};
   }
-  for (std::size_t row = 0; rules_.layout.has_values() && row < batch.rows; ++row) {
-    if (!plain_value(batch.columns[places.value], row, values_[row])) return false;
+  if (cells.is_text()) {
+    const std::string_view label = cells.text(row);
+    id = labels_[side].refer(label);
+    return rules_.keeps_any_id() ? !label.empty() : is_printable_ascii(label) && is_plain_label(side, label);
   }
-  for (std::size_t row = 0; rules_.keep_times && row < batch.rows; ++row) {
-    if (!plain_time(batch.columns[places.time], row, times_[row])) return false;
-  }
-  count_ = batch.rows;
-  lines_ += batch.rows;
+  std::int64_t number = 0;
+  if (!whole_cell(cells, row, number)) return false;
+  const fmt::format_int digits(number);
+  id = labels_[side].insert({digits.data(), digits.size()});
   return true;
 }
 
-bool TextParser::take_plain_id(const Cells& cells, std::size_t row, std::size_t side, bool is_all_plain,
-                               bool follows_plain_row) {
-  if (cells.is_null(row)) return false;
-  if (!rules_.is_label[side]) {
-    const std::int64_t number = plain_number(cells, row);
-    ids_[side][count_] = static_cast<std::uint32_t>(number);
-    return number >= 0 && number < std::int64_t{rules_.limit[side]};
+std::size_t TextParser::take_plain_rows(const RowBatch& batch, std::size_t first, std::size_t count) {
+  const ColumnPlaces& places = rules_.layout.places;
+  // Each column shortens the run to its plain cells.
+  const auto take_column = [&](unsigned column, auto* results, const auto& take) {
+    const Cells& cells = batch.columns[column];
+    std::size_t done = 0;
+    while (done < count && take(cells, first + done, results[done])) ++done;
+    count = done;
+  };
+  if (rules_.layout.has_values()) {
+    take_column(places.value, values_.get() + count_, [&](const Cells& cells, std::size_t row, float& value) {
+      if (!places.has_events) return plain_value(cells, row, rules_.may_lack_values, value);
+      return cells.is_text() ? take_plain_event(cells.text(row), value) : take_plain_event(cells.written(row), value);
+    });
   }
-  if (cells.type() == Cells::Type::kInteger) {
-    const fmt::format_int digits(cells.number<std::int64_t>(row));
-    const std::string_view label(digits.data(), digits.size());
-    if (!saw_text_[side]) saw_text_[side] = whole_number(label).empty();
-    ids_[side][count_] = labels_[side].insert(label);
-    return true;
+  if (rules_.keep_times) take_column(places.time, times_.get() + count_, plain_time);
+  const std::array<std::size_t, 2> known = {labels_[0].size(), labels_[1].size()};
+  for (std::size_t side = 0; side < 2; ++side) {
+    take_column(
+        side == 0 ? places.user : places.item, ids_[side].get() + count_,
+        [&](const Cells& cells, std::size_t row, std::uint32_t& id) { return take_plain_id(cells, row, side, id); });
   }
-  if (cells.type() != Cells::Type::kText) return false;
-  const std::string_view label = cells.text(row);
-  if (follows_plain_row && label == cells.text(row - 1)) {  // as in a table that is sorted by this column
-    ids_[side][count_] = ids_[side][count_ - 1];
-    return true;
+  for (std::size_t side = 0; side < 2; ++side) labels_[side].shrink(rules_.is_label[side] ? known[side] + count : 0);
+  count_ += count;
+  lines_ += count;
+  return count;
+}
+
+bool TextParser::take_written_row(const RowBatch& batch, std::size_t row) {
+  const ColumnPlaces& places = rules_.layout.places;
+  fields_.resize(batch.columns.size());
+  std::array<std::string, 4> written;
+  auto* text = written.begin();
+  for (const unsigned column : {places.user, places.item, places.value, places.time}) {
+    if (column == kNoColumn) continue;
+    const Cells& cells = batch.columns[column];
+    const bool is_id = column == places.user || column == places.item;
+    std::int64_t number = 0;
+    *text = whole_cell(cells, row, number) ? std::to_string(number) : cells.written(row);
+    fields_[column] = is_id && cells.is_text() ? cells.text(row) : *text;
+    if (is_id && cells.is_real() && !text->empty() && std::fabs(cells.real(row)) >= kFirstInexact)
+      return fail(column + 1,
+                  "the floating-point id " + *text + " is too large to be exact; store ids as integers or strings");
+    ++text;
   }
-  return (is_all_plain || is_plain_text(label)) && refer_to_plain_label(side, label);
+  return rules_.layout.lists.empty() ? take_entry() : take_lists();
 }
 
 void TextParser::parse_batch(const RowBatch& batch) {
   const TextLayout& layout = rules_.layout;
-  const ColumnPlaces& places = layout.places;
-  const std::vector<Cells>& columns = batch.columns;
-  const bool has_lists = !layout.lists.empty();
   // A list has at most one element for every two characters.
   std::size_t most = batch.rows;
   for (const unsigned column : layout.lists) {
-    for (std::size_t row = 0; row < batch.rows && columns[column].type() == Cells::Type::kText; ++row)
-      most += columns[column].text(row).size() / 2;
+    for (std::size_t row = 0; row < batch.rows && batch.columns[column].is_text(); ++row)
+      most += batch.columns[column].text(row).size() / 2;
   }
   reset(most);
-  if (!has_lists && take_plain_columns(batch)) return;
-  const auto is_all_plain = [&](const Cells& cells) {
-    return cells.type() == Cells::Type::kText && is_plain_text(cells.all_text(batch.rows));
-  };
-  const std::array<bool, 2> are_plain = {is_all_plain(columns[places.user]), is_all_plain(columns[places.item])};
-  const auto take_value_at = [&](const Cells& cells, std::size_t row) {
-    return places.has_events ? take_plain_event(cells.written(row)) : plain_value(cells, row, values_[count_]);
-  };
-  std::vector<std::string> written(columns.size());
-  bool follows_plain_row = false;
-  for (std::size_t row = 0; row < batch.rows; ++row, ++lines_) {
-    const std::array<std::size_t, 2> known = {labels_[0].size(), labels_[1].size()};
-    if (!has_lists && take_plain_id(columns[places.user], row, 0, are_plain[0], follows_plain_row) &&
-        take_plain_id(columns[places.item], row, 1, are_plain[1], follows_plain_row) &&
-        (!layout.has_values() || take_value_at(columns[places.value], row)) &&
-        (!rules_.keep_times || plain_time(columns[places.time], row, times_[count_]))) {
-      ++count_;
-      follows_plain_row = true;
-      continue;
-    }
-    follows_plain_row = false;
-    for (std::size_t side = 0; side < 2; ++side) labels_[side].shrink(known[side]);
-    for (std::size_t column = 0; column < columns.size(); ++column) written[column] = columns[column].written(row);
-    fields_.assign(written.begin(), written.end());
-    if (!(has_lists ? take_lists() : take_entry())) return;
+  for (std::size_t side = 0; side < 2; ++side) {
+    const unsigned column = side == 0 ? layout.places.user : layout.places.item;
+    saw_strings_[side] = !batch.columns[column].holds_numbers();
+    if (batch.columns[column].type() == Cells::Type::kList && std::ranges::count(layout.lists, column) == 0)
+      return (void)fail(
+          column + 1,
+          "some cells from here on contain lists of ids; give each id its own row, for example with explode()");
+  }
+  // Runs grow while all is plain, so that the work that an odd row wastes is at most twice the useful work before it.
+  for (std::size_t run = 1; lines_ < batch.rows;) {
+    const std::size_t wanted = std::min(run, batch.rows - lines_);
+    const std::size_t taken = layout.lists.empty() ? take_plain_rows(batch, lines_, wanted) : 0;
+    run = 2 * taken + 1;
+    if (taken == wanted) continue;
+    if (!take_written_row(batch, lines_)) return;
+    ++lines_;
   }
 }
 

@@ -1,4 +1,4 @@
-// Text and Parquet as sources of chunks for the same parser.
+// Text and typed tables as sources of chunks for the same parser.
 #include "data/parser/chunk_input.hpp"
 
 #include <algorithm>
@@ -8,11 +8,11 @@
 
 #include "concerto/base/error.hpp"
 
-#include "data/parquet/parquet_part.hpp"
-#include "data/parquet/parquet_table.hpp"
+#include "data/columns/events.hpp"
 #include "data/parser/input_layout.hpp"
 #include "data/parser/part_columns.hpp"
-#include "data/text/events.hpp"
+#include "data/table/parquet_part.hpp"
+#include "data/table/parquet_table.hpp"
 #include "data/text/header.hpp"
 
 namespace concerto::data {
@@ -57,47 +57,67 @@ class TextChunks final : public ChunkInput {
   std::optional<LineChunks> chunks_;
 };
 
-class ParquetChunks final : public ChunkInput {
+class TableChunks final : public ChunkInput {
  public:
-  explicit ParquetChunks(std::vector<PartFile> files) : table_(std::move(files)) {}
+  explicit TableChunks(Table& table) : table_(table) {}
 
-  TextLayout layout(const ReadOptions& options, bool /*may_have_size*/) override {
-    std::vector<JsonField> fields = all_fields();
-    add_later_columns(fields, options);
-    const std::vector<std::vector<std::string>> sample = first_rows(options);
+  TextLayout layout(const ReadOptions& given, bool /*may_have_size*/) override {
+    const ReadOptions options = with_frame_roles(given);
+    const std::vector<std::size_t> sampled = columns_to_sample(options);
+    add_later_columns(options);
+    const std::vector<std::vector<std::string>> sample = table_.first_rows(sampled);
     if (sample.empty()) throw Error(ErrorCode::kBadInput, "file contains no interactions", file());
-    const auto rows_of = [&](const std::vector<JsonField>& chosen) { return lines_of(sample, positions_of(chosen)); };
     // Like a partition, a pandas index gets no role by its position.
-    std::vector<std::string> secondary = names_of(table_.files().front().partitions);
-    secondary.insert(secondary.end(), table_.index().columns.begin(), table_.index().columns.end());
-    TextLayout found = layout_of_named_fields(fields, {rows_of, file(), file(), false, secondary}, options);
+    std::vector<std::string> secondary =
+        table_.files.empty() ? std::vector<std::string>() : names_of(table_.files.front().partitions);
+    secondary.insert(secondary.end(), table_.index.columns.begin(), table_.index.columns.end());
+    const auto detect = [&](const std::vector<JsonField>& fields, const ReadOptions& with_fields) {
+      std::vector<Fields> lines(sample.size());
+      TableSample cells{static_cast<unsigned>(fields.size()),
+                        {},
+                        lines,
+                        file(),
+                        false,
+                        table_.frame.has_value(),
+                        {},
+                        secondary,
+                        options.events,
+                        table_.frame && table_.frame->has_given_values};
+      for (const std::size_t position : positions_of(fields)) {
+        cells.names.push_back(table_.columns[position].name);
+        for (std::size_t row = 0; row < lines.size(); ++row) lines[row].emplace_back(sample[row][position]);
+      }
+      return layout_of_cells(cells, lines, with_fields);
+    };
+    std::vector<JsonField> fields = all_fields();
+    TextLayout found = layout_of_named_fields(fields, detect, options, !table_.frame);
     positions_ = positions_of(fields);
-    if (found.has_values() && table_.columns()[positions_[found.places.value]].content == Content::kNumber)
+    if (found.has_values() && table_.columns[positions_[found.places.value]].content == Content::kNumber)
       found.decimal_mark = DecimalMark::kPoint;
-    found.read_as.is_parquet = true;
-    found.skipped_lines = 0;
+    found.read_as.is_parquet = !table_.files.empty();
+    found.read_as.is_frame = table_.frame.has_value();
     return found;
   }
 
   void begin(const TextLayout& layout, const ReadOptions& options, unsigned groups_ahead, Share share) override {
-    constexpr std::size_t kBytesOfRow = 16;
-    std::vector<std::size_t> wanted;
+    const std::size_t bytes_of_row = table_.files.empty() ? 8 : 16;  // Each batch of a frame takes calls into Python.
+    TablePass pass{{}, options.chunk_bytes / bytes_of_row + 1, groups_ahead, share};
     for (unsigned field = 0; field < positions_.size(); ++field) {
       const bool is_unused_time = field == layout.places.time && !options.keep_times;
-      if (layout.places.has(field) && !is_unused_time) wanted.push_back(positions_[field]);
+      if (layout.places.has(field) && !is_unused_time) pass.columns.push_back(positions_[field]);
     }
-    rows_.emplace(table_, std::move(wanted), options.chunk_bytes / kBytesOfRow + 1, groups_ahead, share);
-    ReadOptions used = options;
-    if (!options.keep_times) used.columns.time = "none";
-    rows_->check_parts([this, used, fields = all_fields()](const storage::ParquetReader& part) {
-      for (const storage::ParquetColumn& column : part.columns()) {
-        if (part.rows() > 0 && takes_open_role(column.name, fields, used))
-          reject_part_without(column.name, table_.files().front());
-      }
-    });
+    if (table_.frame && options.may_lack_values && layout.has_values())
+      pass.optional_column = positions_[layout.places.value];
+    ReadOptions used = with_frame_roles(options);
+    if (!options.keep_times) used.columns.time = kNoValueColumn;
+    pass.check_column = [this, used, fields = all_fields()](const TableColumn& column) {
+      if (takes_open_role(column.name, fields, used)) reject_part_without(column.name, table_.files.front());
+    };
+    rows_ = table_.rows(std::move(pass));
   }
 
   bool next(TextChunk& chunk) override {
+    if (table_.frame) table_.frame->before_batch();
     BatchLoader load = rows_->reserve();
     if (!load) return false;
     chunk.load_batch = [this, load = std::move(load)] {
@@ -110,104 +130,92 @@ class ParquetChunks final : public ChunkInput {
     return true;
   }
 
-  [[nodiscard]] std::string file() const override { return table_.files().front().path.string(); }
+  [[nodiscard]] std::string file() const override { return table_.name; }
   [[nodiscard]] std::string place_of(std::uint64_t line, std::uint64_t field) const override {
     std::string row = rows_ ? rows_->place_of(line) : file();
     if (field == 0 || field > positions_.size() || !rows_) return row;
-    return row + ": column " + quote(table_.columns()[positions_[field - 1]].name);
+    return row + ": column " + quote(table_.columns[positions_[field - 1]].name);
   }
   [[nodiscard]] std::uint64_t bytes() const override { return rows_ ? rows_->bytes() : 0; }
   [[nodiscard]] FileFormat format(const TextLayout& /*layout*/) const override { return FileFormat::kParquet; }
 
  private:
-  using Content = storage::ParquetColumn::Content;
+  using Content = TableColumn::Content;
 
   [[nodiscard]] std::vector<JsonField> all_fields() const {
     std::vector<JsonField> fields;
-    for (const storage::ParquetColumn& column : table_.columns())
+    for (const TableColumn& column : table_.columns)
       fields.push_back({column.name, true, column.content == Content::kList});
     return fields;
   }
 
-  void add_later_columns(std::vector<JsonField>& fields, const ReadOptions& options) {
-    for (const PartFile& file : later_parts(table_.files())) {
-      const auto part = open_parquet(file, table_.types());
-      for (const storage::ParquetColumn& column : part->columns()) {
+  /// A frame brings its own choice of columns. Those of a model apply if the frame makes none and has them.
+  [[nodiscard]] ReadOptions with_frame_roles(ReadOptions options) const {
+    if (!table_.frame) return options;
+    const ColumnNames trained = std::exchange(options.columns, table_.frame->columns);
+    const bool has_own_ids = !options.columns.user.empty() || !options.columns.item.empty();
+    for (const auto role : {&ColumnNames::user, &ColumnNames::item, &ColumnNames::value, &ColumnNames::time}) {
+      const bool is_there =
+          !is_digits(trained.*role) && std::ranges::count(table_.columns, trained.*role, &TableColumn::name) > 0;
+      if (is_there && (options.columns.*role).empty() && (!has_own_ids || role == &ColumnNames::value))
+        options.columns.*role = trained.*role;
+    }
+    return options;
+  }
+
+  void add_later_columns(const ReadOptions& options) {
+    for (const PartFile& file : later_parts(table_.files)) {
+      const auto part = open_parquet(file, storage::ParquetTypes::kFlat);
+      std::vector<JsonField> fields = all_fields();
+      for (const TableColumn& column : part->columns()) {
         if (!takes_open_role(column.name, fields, options) || part->rows() == 0) continue;
-        table_.add_column(column);
-        fields.push_back({column.name, true, column.content == Content::kList});
+        table_.columns.push_back(column);
+        fields.push_back({column.name});
       }
     }
   }
 
   [[nodiscard]] std::vector<std::size_t> positions_of(const std::vector<JsonField>& fields) const {
+    if (table_.frame) return table_.all_columns();
     std::vector<std::size_t> positions;
     for (const JsonField& field : fields) {
-      const auto& columns = table_.columns();
-      const auto found = std::ranges::find(columns, field.name, &storage::ParquetColumn::name);
-      positions.push_back(static_cast<std::size_t>(found - columns.begin()));
+      const auto found = std::ranges::find(table_.columns, field.name, &TableColumn::name);
+      positions.push_back(static_cast<std::size_t>(found - table_.columns.begin()));
     }
     return positions;
   }
 
-  /// If names tell the user and the item, other texts and lists are not needed to find the columns. They may be large.
+  /// Lists and texts may be large, so they are left out if the names show that they get no role.
   [[nodiscard]] std::vector<std::size_t> columns_to_sample(const ReadOptions& options) const {
     const ColumnNames& given = options.columns;
-    const auto has_role = [](const storage::ParquetColumn& column, ColumnRole role, const std::string& setting) {
-      if (!setting.empty()) return name_key(column.name) == name_key(setting);
-      return std::ranges::count(known_names(role), name_key(column.name)) > 0;
+    const auto is_named = [&](ColumnRole role, const std::string& setting) {
+      return !setting.empty() || std::ranges::any_of(table_.columns, [role](const TableColumn& one) {
+        return is_known_name(one.name, role);
+      });
     };
-    const auto is_user = [&](const auto& column) { return has_role(column, ColumnRole::kUser, given.user); };
-    const auto is_item = [&](const auto& column) { return has_role(column, ColumnRole::kItem, given.item); };
-    const auto& columns = table_.columns();
-    const bool are_named = std::ranges::any_of(columns, is_user) && std::ranges::any_of(columns, is_item);
-    const auto is_plain_text = [&](const storage::ParquetColumn& column, const std::string& number) {
-      return (column.content == Content::kText || column.content == Content::kList) && !is_user(column) &&
-             !is_item(column) && !has_role(column, ColumnRole::kValue, given.value) &&
-             !has_role(column, ColumnRole::kTime, given.time) && given.value != number && given.time != number &&
-             column.name.find('.') == std::string::npos;
-    };
-    std::vector<std::size_t> sampled;
-    for (std::size_t k = 0; k < first_columns_; ++k) {
-      const bool is_partition = k + table_.files().front().partitions.size() >= first_columns_;
-      const bool may_be_events = !options.events.empty() || is_name_of_events(columns[k].name);
-      if (!are_named || is_partition || may_be_events || !is_plain_text(columns[k], std::to_string(k + 1)))
-        sampled.push_back(k);
-    }
+    std::vector<std::size_t> sampled = table_.all_columns();
+    if (!is_named(ColumnRole::kUser, given.user) || !is_named(ColumnRole::kItem, given.item) || !options.events.empty())
+      return sampled;
+    const bool has_time = is_named(ColumnRole::kTime, given.time);
+    std::erase_if(sampled, [&](std::size_t k) {
+      const std::string& name = table_.columns[k].name;
+      const Content content = table_.columns[k].content;
+      const auto may_be = [&](ColumnRole role, const std::string& setting) {
+        return is_digits(setting) || name_key(name) == name_key(setting) || name_score(name, role) > 0;
+      };
+      const bool may_have_role = may_be(ColumnRole::kUser, given.user) || may_be(ColumnRole::kItem, given.item) ||
+                                 may_be(ColumnRole::kValue, given.value) || may_be(ColumnRole::kTime, given.time) ||
+                                 is_name_of_events(name) || name.find('.') != std::string::npos ||
+                                 table_.columns.size() <= 4;
+      return !may_have_role &&
+             (content == Content::kList || (content == Content::kText && has_time && !table_.files.empty()));
+    });
     return sampled;
   }
 
-  [[nodiscard]] std::vector<std::vector<std::string>> first_rows(const ReadOptions& options) const {
-    constexpr std::size_t kSampleRows = 2048;
-    std::vector<std::vector<std::string>> sample;
-    ParquetRows rows(table_, columns_to_sample(options), kSampleRows);
-    // Later parts may lack a column that turns out not to be needed.
-    const std::optional<RowBatch> batch = rows.next();
-    for (std::size_t row = 0; batch && row < batch->rows; ++row) {
-      std::vector<std::string>& cells = sample.emplace_back();
-      for (const Cells& column : batch->columns) cells.push_back(column.written(row));
-    }
-    return sample;
-  }
-
-  [[nodiscard]] static std::string lines_of(const std::vector<std::vector<std::string>>& sample,
-                                            const std::vector<std::size_t>& positions) {
-    std::string text;
-    for (std::size_t row = 0; row < sample.size() && text.size() < kSampleBytes; ++row) {
-      for (std::size_t k = 0; k < positions.size(); ++k) {
-        if (k > 0) text += '\t';
-        for (const char letter : sample[row][positions[k]])
-          text += static_cast<unsigned char>(letter) < ' ' ? ' ' : letter;
-      }
-      text += '\n';
-    }
-    return text;
-  }
-
-  ParquetTable table_;
-  std::size_t first_columns_ = table_.columns().size();  // Only later parts have the others.
-  std::vector<std::size_t> positions_;                   // in the table, of the layout's fields
-  std::optional<ParquetRows> rows_;
+  Table& table_;
+  std::vector<std::size_t> positions_;  // in the table, of the layout's fields
+  std::unique_ptr<TableRows> rows_;
 };
 
 }  // namespace
@@ -216,8 +224,8 @@ std::unique_ptr<ChunkInput> text_chunks(TextInput& text, const std::vector<PartF
   return std::make_unique<TextChunks>(text, files);
 }
 
-std::unique_ptr<ChunkInput> parquet_chunks(std::vector<PartFile> files) {
-  return std::make_unique<ParquetChunks>(std::move(files));
+std::unique_ptr<ChunkInput> table_chunks(Table& table) {
+  return std::make_unique<TableChunks>(table);
 }
 
 }  // namespace concerto::data

@@ -1,4 +1,4 @@
-// What the reader's pipeline reads from: lines of text, or batches of a Parquet table. Both go through one parser, so
+// What the reader's pipeline reads from: lines of text, or batches of a typed table. Both go through one parser, so
 // that ids, values, times and missing cells follow the same rules.
 #pragma once
 
@@ -12,6 +12,7 @@
 #include "data/bytes/text_input.hpp"
 #include "data/parser/line_chunks.hpp"
 #include "data/parser/text_layout.hpp"
+#include "data/table/table.hpp"
 
 namespace concerto::data {
 
@@ -33,8 +34,8 @@ class ChunkInput {
   [[nodiscard]] virtual FileFormat format(const TextLayout& layout) const = 0;
 };
 
-/// `text` and its `files` must outlive the result.
+/// The arguments must outlive the result.
 [[nodiscard]] std::unique_ptr<ChunkInput> text_chunks(TextInput& text, const std::vector<PartFile>& files);
-[[nodiscard]] std::unique_ptr<ChunkInput> parquet_chunks(std::vector<PartFile> files);
+[[nodiscard]] std::unique_ptr<ChunkInput> table_chunks(Table& table);
 
 }  // namespace concerto::data

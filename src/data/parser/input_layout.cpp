@@ -13,7 +13,6 @@
 #include "concerto/base/error.hpp"
 
 #include "data/bytes/json_lines.hpp"
-#include "data/parser/list_columns.hpp"
 #include "data/parser/part_columns.hpp"
 #include "data/text/header.hpp"
 #include "data/text/sample.hpp"
@@ -30,10 +29,7 @@ void find_inner_fields(const std::vector<JsonField>& fields, ColumnNames& column
        {ColumnRole::kValue, &ColumnNames::value},
        {ColumnRole::kTime, &ColumnNames::time}}};
   for (const auto& [role, setting] : kRoles) {
-    const auto known = known_names(role);
-    const auto is_known = [&](std::string_view name) {
-      return std::find(known.begin(), known.end(), name_key(name)) != known.end();
-    };
+    const auto is_known = [role = role](std::string_view name) { return is_known_name(name, role); };
     const auto is_outer = [&](const JsonField& field) { return is_known(field.name); };
     const auto is_inner = [&](const JsonField& field) {
       return !field.is_list && is_known(field.name.substr(field.name.rfind('.') + 1));
@@ -44,24 +40,9 @@ void find_inner_fields(const std::vector<JsonField>& fields, ColumnNames& column
   }
 }
 
-// Objects become a table under the names of `fields`, and columns are found in it as in any other.
-TextLayout table_layout(const NamedSample& sample, const std::vector<JsonField>& fields, const ReadOptions& options) {
-  std::string table;
-  for (const JsonField& field : fields) table += (table.empty() ? "" : "\t") + field.name;
-  std::replace_if(
-      table.begin(), table.end(), [](char character) { return character >= '\n' && character <= '\r'; }, ' ');
-  table += '\n' + sample.rows(fields);
-  ReadOptions as_table = options;
-  as_table.format = FileFormat::kText;
-  as_table.separator = "tab";
-  as_table.header = HeaderLine::kYes;
-  find_inner_fields(fields, as_table.columns);
-  TextLayout layout;
-  try {
-    layout = detect_layout(table, sample.is_whole, sample.file, as_table, true, sample.partitions);
-  } catch (const Error& error) {
-    throw Error(error.code(), error.message(), sample.where);
-  }
+TextLayout table_layout(const DetectLayout& detect, const std::vector<JsonField>& fields, ReadOptions options) {
+  find_inner_fields(fields, options.columns);
+  TextLayout layout = detect(fields, options);
   // An array is a list even if it is so rare that the column as a whole does not look like a column of lists.
   for (unsigned column = 0; column < fields.size(); ++column) {
     const bool is_known = std::ranges::find(layout.lists, column) != layout.lists.end();
@@ -71,16 +52,16 @@ TextLayout table_layout(const NamedSample& sample, const std::vector<JsonField>&
 }
 
 // Arrays are read only if they hold the users or the items. Otherwise they are removed from `fields`.
-TextLayout layout_of_fields(const NamedSample& sample, std::vector<JsonField>& fields, const ReadOptions& options) {
+TextLayout layout_of_fields(const DetectLayout& detect, std::vector<JsonField>& fields, const ReadOptions& options) {
   std::vector<JsonField> scalars = fields;
   std::erase_if(scalars, [](const JsonField& field) { return field.is_list; });
-  if (scalars.size() == fields.size()) return table_layout(sample, fields, options);
+  if (scalars.size() == fields.size()) return table_layout(detect, fields, options);
   // Arrays come last, so that they do not take the place of a field that is identified by its position.
   std::ranges::stable_partition(fields, [](const JsonField& field) { return !field.is_list; });
   std::exception_ptr failure;
   const auto try_fields = [&](const std::vector<JsonField>& candidates) -> std::optional<TextLayout> {
     try {
-      return table_layout(sample, candidates, options);
+      return table_layout(detect, candidates, options);
     } catch (const Error&) {
       if (!failure) failure = std::current_exception();  // the first message also lists the arrays
       return std::nullopt;
@@ -88,8 +69,8 @@ TextLayout layout_of_fields(const NamedSample& sample, std::vector<JsonField>& f
   };
   std::optional<TextLayout> with_lists = try_fields(fields);
   std::optional<TextLayout> plain = try_fields(scalars);
-  const bool is_rated =
-      plain && plain->places.value < scalars.size() && is_name_of_value(scalars[plain->places.value].name);
+  const bool is_rated = plain && plain->places.value < scalars.size() &&
+                        is_known_name(scalars[plain->places.value].name, ColumnRole::kValue);
   const auto is_list = [&](unsigned column) { return column < fields.size() && fields[column].is_list; };
   if (with_lists && !is_rated && (is_list(with_lists->places.user) || is_list(with_lists->places.item))) {
     return std::move(*with_lists);
@@ -112,10 +93,23 @@ TextLayout json_layout(TextInput& input, const std::vector<PartFile>& files, con
                 input.file().string());
   }
   if (!sample.is_whole) add_later_fields(fields, files, options);
-  const auto rows = [&](const std::vector<JsonField>& chosen) { return json_rows(sample.text, chosen); };
-  const std::string file = input.file().string();
-  TextLayout layout = layout_of_named_fields(
-      fields, {rows, file, place(file, 1, 0), sample.is_whole, input.partition_names()}, options);
+  // Objects become a table under the names of their fields, and columns are found in it as in any other.
+  const auto detect = [&](const std::vector<JsonField>& chosen, ReadOptions as_table) {
+    std::string table;
+    for (const JsonField& field : chosen) table += (table.empty() ? "" : "\t") + field.name;
+    std::ranges::replace_if(
+        table, [](char character) { return character >= '\n' && character <= '\r'; }, ' ');
+    as_table.format = FileFormat::kText;
+    as_table.separator = "tab";
+    as_table.header = HeaderLine::kYes;
+    try {
+      return detect_layout(table + '\n' + json_rows(sample.text, chosen), sample.is_whole, input.file(), as_table, true,
+                           input.partition_names());
+    } catch (const Error& error) {
+      throw Error(error.code(), error.message(), place(input.file().string(), 1, 0));
+    }
+  };
+  TextLayout layout = layout_of_named_fields(fields, detect, options, true);
   for (unsigned column = 0; column < fields.size(); ++column) fields[column].is_wanted = layout.places.has(column);
   input.set_json_fields(std::move(fields));
   return layout;
@@ -147,9 +141,9 @@ TextSample first_records(TextInput& input) {
 
 }  // namespace
 
-TextLayout layout_of_named_fields(std::vector<JsonField>& fields, const NamedSample& sample,
-                                  const ReadOptions& options) {
-  TextLayout layout = layout_of_fields(sample, fields, options);
+TextLayout layout_of_named_fields(std::vector<JsonField>& fields, const DetectLayout& detect,
+                                  const ReadOptions& options, bool moves_lists) {
+  TextLayout layout = moves_lists ? layout_of_fields(detect, fields, options) : table_layout(detect, fields, options);
   layout.skip_bytes = 0;
   layout.skip_lines = 0;
   layout.read_as.separator.clear();

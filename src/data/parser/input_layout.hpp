@@ -17,17 +17,12 @@ namespace concerto::data {
 [[nodiscard]] TextLayout layout_of(TextInput& input, const std::vector<PartFile>& files, const ReadOptions& options,
                                    bool may_have_size = true);
 
-/// The first records of a file whose fields have names, as in JSON and Parquet.
-struct NamedSample {
-  std::function<std::string(const std::vector<JsonField>&)> rows;  ///< lines of these fields, separated by tabs
-  std::string file;
-  std::string where;  ///< the place that errors name
-  bool is_whole = false;
-  std::vector<std::string> partitions;  ///< the fields that come from the names of folders
-};
+/// Finds the layout of a table that has only these fields.
+using DetectLayout = std::function<TextLayout(const std::vector<JsonField>&, const ReadOptions&)>;
 
-/// Reorders `fields`, and removes lists that are not read, so that they are the columns of the layout.
-[[nodiscard]] TextLayout layout_of_named_fields(std::vector<JsonField>& fields, const NamedSample& sample,
-                                                const ReadOptions& options);
+/// For fields with names, as in JSON and Parquet. With `moves_lists`, lists go to the end of `fields`, or are removed
+/// if they are not read. The columns of the layout are the fields that remain.
+[[nodiscard]] TextLayout layout_of_named_fields(std::vector<JsonField>& fields, const DetectLayout& detect,
+                                                const ReadOptions& options, bool moves_lists);
 
 }  // namespace concerto::data

@@ -94,4 +94,19 @@ bool LineChunks::next(TextChunk& chunk) {
   return true;
 }
 
+void for_each_line(std::unique_ptr<ByteSource> source, const std::string& name, Delimiter delimiter,
+                   std::uint64_t skip_bytes, std::uint64_t number,
+                   const std::function<void(std::string_view, std::uint64_t)>& visit) {
+  LineChunks chunks(std::move(source), name, kPassedBytes, skip_bytes, delimiter);
+  for (TextChunk chunk; chunks.next(chunk);) {
+    for (std::string_view text(chunk.begin(), chunk.size); !text.empty();) {
+      std::string_view line = text.substr(0, std::min(quoted_line_end(text, delimiter, true), text.size() - 1));
+      text.remove_prefix(line.size() + 1);
+      if (line.ends_with('\r')) line.remove_suffix(1);
+      visit(line, number);
+      number += 1 + static_cast<std::uint64_t>(std::ranges::count(line, '\n'));
+    }
+  }
+}
+
 }  // namespace concerto::data

@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "data/bytes/byte_source.hpp"
-#include "data/parquet/cells.hpp"
+#include "data/table/cells.hpp"
 #include "data/text/text_fields.hpp"
 
 namespace concerto::data {
@@ -21,7 +21,7 @@ namespace concerto::data {
 struct TextChunk {
   std::vector<char> buffer;
   std::size_t size = 0;
-  BatchLoader load_batch;  ///< rows of a Parquet table, instead of the text
+  BatchLoader load_batch;  ///< rows of a typed table, instead of the text
   double progress = 0.0;   ///< share of the stored file consumed when this chunk was cut
 
   [[nodiscard]] const char* begin() const noexcept { return buffer.data(); }
@@ -60,5 +60,11 @@ class LineChunks {
   bool at_end_ = false;
   std::uint64_t bytes_ = 0;
 };
+
+/// Calls `visit` with each line after `skip_bytes`, and with its number, which counts on from `number`. A quoted field
+/// may contain line breaks.
+void for_each_line(std::unique_ptr<ByteSource> source, const std::string& name, Delimiter delimiter,
+                   std::uint64_t skip_bytes, std::uint64_t number,
+                   const std::function<void(std::string_view, std::uint64_t)>& visit);
 
 }  // namespace concerto::data

@@ -8,8 +8,8 @@
 #include "base/storage/storage.hpp"
 #include "data/bytes/encoding.hpp"
 #include "data/bytes/text_input.hpp"
-#include "data/parquet/parquet_table.hpp"
-#include "data/text/events.hpp"
+#include "data/columns/events.hpp"
+#include "data/table/parquet_table.hpp"
 #include "data/text/header.hpp"
 
 namespace concerto::data {
@@ -46,7 +46,7 @@ bool takes_open_role(const std::string& name, const std::vector<JsonField>& fiel
     return fits(name) && std::ranges::none_of(fields, fits, &JsonField::name);
   };
   const auto known_as = [](ColumnRole role) {
-    return [role](const std::string& one) { return std::ranges::count(known_names(role), name_key(one)) > 0; };
+    return [role](const std::string& one) { return is_known_name(one, role); };
   };
   const ColumnNames& given = options.columns;
   return takes(given.user, known_as(ColumnRole::kUser)) || takes(given.item, known_as(ColumnRole::kItem)) ||

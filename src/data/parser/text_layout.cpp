@@ -12,9 +12,9 @@
 #include "concerto/base/error.hpp"
 
 #include "data/bytes/file_source.hpp"
-#include "data/parser/list_columns.hpp"
+#include "data/columns/events.hpp"
+#include "data/columns/list_columns.hpp"
 #include "data/text/dialect.hpp"
-#include "data/text/events.hpp"
 #include "data/text/foreign.hpp"
 #include "data/text/formats/adjacency.hpp"
 #include "data/text/header.hpp"
@@ -303,6 +303,31 @@ void refuse_columns_of(const ReadOptions& options, const char* kind, const std::
       file);
 }
 
+/// See find_listed_columns for `lines` and `texts`.
+void choose_columns(const TableSample& table, std::vector<Fields>& lines, std::deque<std::string>& texts,
+                    const ReadOptions& options, TextLayout& layout) {
+  ListedColumns found = find_listed_columns(table, options.columns, lines, texts);
+  layout.places = std::move(found.places);
+  layout.lists = std::move(found.lists);
+}
+
+/// Finds out how the chosen columns are written, and fills `layout.read_as`.
+void describe_cells(const TableSample& table, const std::string& file, const ReadOptions& options, TextLayout& layout) {
+  layout.has_booleans = has_booleans(table.lines, layout.places.value);
+  layout.has_dates = layout.places.time != kNoColumn && has_dates(table.lines, layout.places.time);
+  layout.decimal_mark = decimal_mark(table.lines, layout);
+  ReadAs& read_as = layout.read_as = explain(layout, table.names, table.lines.front());
+  read_as.event_hint = layout.places.advice();
+  read_as.is_by_contents = layout.places.is_by_contents;
+  const bool has_other_columns = layout.has_values() || !read_as.ignored.empty();
+  if (!options.events.empty() && !layout.places.has_events && has_other_columns &&
+      options.columns.event != kNoValueColumn) {
+    read_as.warning =
+        fmt::format("{}: no event column found, so the event weights do not apply; specify it with {}", file,
+                    table.is_in_memory ? R"(columns={"event": NAME})" : "--columns event=COLUMN, or pass event=none");
+  }
+}
+
 // A table or adjacency lines, whose first lines are taken away one after the other.
 class TableFinder {
  public:
@@ -446,26 +471,13 @@ void TableFinder::find_table(const FieldCounts& counts) {
   const bool may_be_lists = names.empty() && layout_.delimiter == Delimiter::kSpace && layout_.columns > 4;
   const TableSample table{layout_.filled_columns, names, fields_, where(), may_be_lists, false, {}, partitions_,
                           options_.events};
-  ListedColumns found = find_listed_columns(table, options_.columns, fields_, list_texts_);
-  layout_.places = found.places;
-  layout_.lists = std::move(found.lists);
-  layout_.has_booleans = has_booleans(fields_, layout_.places.value);
+  choose_columns(table, fields_, list_texts_, options_, layout_);
   if (!header_.empty()) take_units();
-  layout_.has_dates = layout_.places.time != kNoColumn && has_dates(fields_, layout_.places.time);
-  layout_.decimal_mark = decimal_mark(fields_, layout_);
-  refuse_grouped_values(fields_, layout_, where());
   std::string scratch;
   if (layout_.lists.empty()) unescape_quotes(lines_.text[0], fields_.front(), scratch);
-  layout_.read_as = explain(layout_, names, fields_.front());
+  describe_cells(table, name_, options_, layout_);
+  refuse_grouped_values(fields_, layout_, where());
   layout_.read_as.has_header = !header_.empty();
-  layout_.read_as.event_hint = event_hint(table, options_.columns, layout_.places);
-  const bool has_other_columns = layout_.has_values() || !layout_.read_as.ignored.empty();
-  if (!options_.events.empty() && !layout_.places.has_events && has_other_columns &&
-      options_.columns.event != kNoValueColumn) {
-    layout_.read_as.warning = name_ +
-                              ": no event column found, so the event weights do not apply; specify it with --columns "
-                              "event=COLUMN, or pass event=none";
-  }
 }
 
 void TableFinder::take_units() {
@@ -496,6 +508,17 @@ QuoteFacts split_line(std::string_view line, const TextLayout& layout, Fields& f
   if (layout.is_boxed && line.size() > 1 && line.starts_with('|')) line.remove_prefix(1);
   if (layout.has_bare_lists) return split_around_lists(line, layout.delimiter, fields, scratch);
   return split_fields(line, layout.delimiter, fields);
+}
+
+TextLayout layout_of_cells(const TableSample& table, std::vector<Fields>& lines, const ReadOptions& options) {
+  if (table.columns < 2) throw Error(ErrorCode::kBadInput, "expected at least 2 columns (user, item)", table.where);
+  TextLayout layout;
+  layout.delimiter = Delimiter::kTab;
+  layout.columns = layout.filled_columns = table.columns;
+  std::deque<std::string> texts;
+  choose_columns(table, lines, texts, options, layout);
+  describe_cells(table, table.where, options, layout);
+  return layout;
 }
 
 TextLayout detect_layout(std::string_view sample, bool is_whole, const std::filesystem::path& file,

@@ -1,5 +1,5 @@
 // What kind of text a file holds, told from its beginning: format, delimiter, columns, and the lines before the
-// entries. Columns are told apart in text/columns.hpp, headers in text/header.hpp.
+// entries. Columns are told apart in columns/columns.hpp, headers in text/header.hpp.
 #pragma once
 
 #include <cstdint>
@@ -12,7 +12,7 @@
 
 #include "concerto/data/reader.hpp"
 
-#include "data/text/columns.hpp"
+#include "data/columns/columns.hpp"
 #include "data/text/text_fields.hpp"
 #include "data/text/values.hpp"
 
@@ -61,6 +61,10 @@ QuoteFacts split_line(std::string_view line, const TextLayout& layout, Fields& f
 [[nodiscard]] TextLayout detect_layout(std::string_view sample, bool is_whole, const std::filesystem::path& file,
                                        const ReadOptions& options, bool may_have_size = true,
                                        std::span<const std::string> partitions = {});
+
+/// The same for the first rows of a typed table. `lines` are those of `table`, and cannot be used afterwards.
+[[nodiscard]] TextLayout layout_of_cells(const TableSample& table, std::vector<Fields>& lines,
+                                         const ReadOptions& options);
 
 /// The MatrixMarket banner, comments and size line.
 [[nodiscard]] TextLayout matrix_market_layout(std::string_view sample, const std::string& file);

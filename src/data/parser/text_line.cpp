@@ -2,8 +2,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "data/columns/events.hpp"
 #include "data/parser/text_parser.hpp"
-#include "data/text/events.hpp"
 #include "data/text/ids.hpp"
 #include "data/text/missing.hpp"
 #include "data/text/parse_number.hpp"
@@ -79,8 +79,21 @@ bool TextParser::take_line(const char*& at, const char* end) {
   return true;
 }
 
-bool TextParser::is_missing(std::size_t side, std::string_view cell) const {
-  if (cell.empty()) return true;
+void TextParser::tidy_key(std::size_t side, unsigned field) {
+  Key& key = keys_[side];
+  key.text = tidy_id(fields_[field], key.scratch);
+  key.is_blank = (rules_.keeps_any_id() ? fields_[field] : key.text).empty();
+  key.is_damaged = !rules_.keeps_any_id() && !rules_.layout.is_index && has_control_character(key.text);
+}
+
+bool TextParser::check_key(std::size_t side, unsigned field) {
+  return !keys_[side].is_damaged ||
+         reject_line(field + 1, quote(keys_[side].text) + " is not a valid id: it contains a control character");
+}
+
+bool TextParser::is_missing(std::size_t side) const {
+  const std::string_view cell = keys_[side].text;
+  if (keys_[side].is_blank) return true;
   if (rules_.missing == MissingEntries::kKeep) return false;
   const CellKind kind = cell_kind(cell);
   if (kind != CellKind::kMissingOfNumbers) return kind == CellKind::kMissing;
@@ -92,13 +105,13 @@ std::optional<unsigned> TextParser::missing_field() const {
   const TextLayout& layout = rules_.layout;
   if (layout.is_index) return std::nullopt;
   const ColumnPlaces& places = layout.places;
-  if (is_missing(0, fields_[places.user])) return places.user;
-  if (is_missing(1, fields_[places.item])) return places.item;
+  if (is_missing(0)) return places.user;
+  if (is_missing(1)) return places.item;
   if (layout.has_values() && !places.has_events && !rules_.may_lack_values &&
       cell_kind(fields_[places.value]) != CellKind::kData) {
     return places.value;
   }
-  if (rules_.keep_times && !rules_.may_lack_times && cell_kind(fields_[places.time]) != CellKind::kData) {
+  if (rules_.keep_times && !rules_.may_lack_times && is_missing_time_cell(fields_[places.time])) {
     return places.time;
   }
   return std::nullopt;
@@ -126,7 +139,8 @@ bool TextParser::skip_missing(unsigned field) {
     what += ": " + quote(text);
   }
   what += kSkipRemedy;
-  if (field == places.value && !is_total(user)) what += "; to ignore all values, use --columns value=none";
+  if (field == places.value && !is_total(user) && !rules_.layout.read_as.is_frame)
+    what += "; to ignore all values, use --columns value=none";
   return fail(field + 1, std::move(what));
 }
 
@@ -137,7 +151,7 @@ bool TextParser::take_row(std::string_view line) {
   const auto is_empty = [](std::string_view field) { return field.empty(); };
   const std::size_t known = std::min<std::size_t>(found, layout.columns);
   if (found < least || !std::all_of(fields_.begin() + static_cast<std::ptrdiff_t>(known), fields_.end(), is_empty)) {
-    return fail(0, wrong_field_count(layout, found, line));
+    return reject_line(0, wrong_field_count(layout, found, line)) || !problem_;
   }
   return layout.lists.empty() ? take_entry() : take_lists();
 }
@@ -149,11 +163,13 @@ bool TextParser::take_lists() {
   std::size_t lists = 0;
   is_repeated_ = {true, true};
   repeated_label_ = {};
+  tidy_key(0, layout.places.user);
+  tidy_key(1, layout.places.item);
   for (const unsigned column : layout.lists) {
     if (column == layout.places.time && !rules_.keep_times) continue;
     const ListKind kind = lists_[lists].split_in_list_column(fields_[column]);
     if (kind == ListKind::kNone) continue;
-    if (kind != ListKind::kFlat) return fail(column + 1, why_no_flat_list(fields_[column], kind));
+    if (kind != ListKind::kFlat) return reject_line(column + 1, why_no_flat_list(fields_[column], kind)) || !problem_;
     if (column == layout.places.user) is_repeated_[0] = false;
     if (column == layout.places.item) is_repeated_[1] = false;
     columns[lists++] = column;
@@ -166,8 +182,10 @@ bool TextParser::take_lists() {
   for (std::size_t list = 0; list < lists; ++list) {
     if (length_of(list) == length) continue;
     if (const auto field = missing_field()) return skip_missing(*field);
-    return fail(columns[list] + 1, "the list has " + counted(length_of(list), "element") + ", but the line has " +
-                                       counted(length, "interaction") + "; give all lists of a line the same length");
+    return reject_line(columns[list] + 1, "the list has " + counted(length_of(list), "element") +
+                                              ", but the line has " + counted(length, "interaction") +
+                                              "; give all lists of a line the same length") ||
+           !problem_;
   }
   for (std::size_t element = 0; element < length; ++element) {
     for (std::size_t list = 0; list < lists; ++list) fields_[columns[list]] = lists_[list].elements()[element];
@@ -183,22 +201,28 @@ bool TextParser::take_entry() {
     const std::string_view type = fields_[layout.places.value];
     if (cell_kind(type) != CellKind::kData && !rules_.events.listed(type)) return skip_missing(layout.places.value);
     const std::optional<float> weight = rules_.events.weight_of(type);
-    if (!weight) return fail(layout.places.value + 1, unlisted_event(type, /*is_in_memory=*/false));
+    if (!weight) return fail(layout.places.value + 1, unlisted_event(type, layout.read_as.is_frame));
     if (*weight == EventWeights::kSkip) {
       ++skipped_events_;
       return true;
     }
     value = *weight;
   }
+  if (!is_repeated_[0]) tidy_key(0, layout.places.user);
+  if (!is_repeated_[1]) tidy_key(1, layout.places.item);
   if (const auto field = missing_field()) return skip_missing(*field);
   std::uint32_t user = 0;
   std::uint32_t item = 0;
   std::int64_t time = 0;
+  // The ids are stored last, so that a skipped line leaves none behind.
+  const bool is_readable =
+      check_key(0, layout.places.user) && check_key(1, layout.places.item) &&
+      (!layout.has_values() || layout.places.has_events || take_value(layout.places.value, value)) &&
+      (!rules_.keep_times || take_time(layout.places.time, time));
+  if (!is_readable) return !problem_;
   const bool user_fits = take_id(0, layout.places.user, user);
   if (!user_fits && problem_) return false;
   if (!take_id(1, layout.places.item, item) || !user_fits) return false;
-  if (layout.has_values() && !layout.places.has_events && !take_value(layout.places.value, value)) return false;
-  if (rules_.keep_times && !take_time(layout.places.time, time)) return false;
   ids_[0][count_] = user;
   ids_[1][count_] = item;
   if (layout.has_values()) values_[count_] = value;
@@ -209,14 +233,18 @@ bool TextParser::take_entry() {
 
 bool TextParser::take_adjacency() {
   while (fields_.back().empty()) fields_.pop_back();  // of a spreadsheet; some field holds something
-  if (is_missing(0, fields_[0])) return skip_missing(0);
+  tidy_key(0, 0);
+  if (is_missing(0)) return skip_missing(0);
+  if (!check_key(0, 0)) return !problem_;
   std::uint32_t user = 0;
   const bool user_fits = take_id(0, 0, user);
   if (problem_) return false;
   bool fits = user_fits;
   for (unsigned field = 1; field < fields_.size(); ++field) {
-    if (is_missing(1, fields_[field])) {
-      if (!skip_missing(field)) return false;
+    tidy_key(1, field);
+    if (is_missing(1)) (void)skip_missing(field);
+    if (is_missing(1) || !check_key(1, field)) {
+      if (problem_) return false;
       continue;
     }
     std::uint32_t item = 0;
@@ -230,7 +258,7 @@ bool TextParser::take_adjacency() {
 }
 
 bool TextParser::take_id(std::size_t side, unsigned field, std::uint32_t& id) {
-  const std::string_view text = fields_[field];
+  const std::string_view text = keys_[side].text;
   if (rules_.is_label[side]) return take_label(side, field, id);
   if (rules_.layout.is_index) return take_index(side, field, id);
   const std::string_view whole = whole_number(text);
@@ -238,7 +266,8 @@ bool TextParser::take_id(std::size_t side, unsigned field, std::uint32_t& id) {
   const auto number = is_digits(whole) && !is_padded ? digits_value(whole) : exact_integer(text);
   if (number && *number < rules_.limit[side]) {
     id = static_cast<std::uint32_t>(*number);
-    return true;
+    needs_labels_[side] = rules_.keeps_spellings() && fields_[field] != std::to_string(id);
+    return !needs_labels_[side];
   }
   if (number && rules_.is_declared[side]) return fail(field + 1, beyond_limit(side, text));
   needs_labels_[side] = true;
@@ -265,9 +294,7 @@ bool TextParser::take_label(std::size_t side, unsigned field, std::uint32_t& id)
     id = *repeated_label_[side];
     return true;
   }
-  const std::string_view text = tidy_id(fields_[field], scratch_);
-  if (has_control_character(text))
-    return fail(field + 1, quote(text) + " is not a valid id: it contains a control character");
+  const std::string_view text = keys_[side].text;
   if (rules_.missing != MissingEntries::kKeep && cell_kind(text) == CellKind::kMissingOfNumbers) {
     if (!no_number_[side]) {
       const std::string what = is_total(text) ? quote(text) + " marks a row of totals, not an interaction"
@@ -278,7 +305,7 @@ bool TextParser::take_label(std::size_t side, unsigned field, std::uint32_t& id)
     saw_text_[side] = saw_text_[side] || (whole_number(text).empty() && !has_exponent(text));
   }
   if (text.ends_with('0')) saw_decimal_[side] = saw_decimal_[side] || text.find('.') != std::string_view::npos;
-  id = labels_[side].insert(text);
+  id = labels_[side].insert(rules_.keeps_spellings() ? fields_[field] : text);
   if (is_repeated_[side]) repeated_label_[side] = id;
   return true;
 }
@@ -299,24 +326,31 @@ bool TextParser::take_value(unsigned field, float& value) {
     case NumberKind::kFinite:
       return true;
     case NumberKind::kNotANumber:
-      return fail(field + 1, text.empty() ? std::string("the value is missing") : why_no_number(text));
+      return reject_line(field + 1, text.empty() ? std::string("the value is missing") : why_no_number(text));
     case NumberKind::kNotFinite:
-      return fail(field + 1, quote(text) + " is not a finite number");
+      return reject_line(field + 1, quote(text) + " is not a finite number");
     case NumberKind::kTooLarge:
-      return fail(field + 1, quote(text) + " is too large: the limit is 3.4e38");
+      return reject_line(field + 1, quote(text) + " is too large: the limit is 3.4e38");
   }
   return false;
 }
 
 bool TextParser::take_time(unsigned field, std::int64_t& time) {
-  if (rules_.may_lack_times && cell_kind(fields_[field]) != CellKind::kData) {
-    time = kMissingTime;
-    return true;
-  }
-  const auto parsed = read_time(fields_[field]);
-  if (!parsed) return fail(field + 1, quote(fields_[field]) + " " + kNoTimestamp);
-  time = *parsed;
+  const std::optional<std::int64_t> parsed = read_time(fields_[field]);
+  time = parsed.value_or(kMissingTime);
+  if (parsed || is_missing_time_cell(fields_[field])) return true;
+  reject_line(field + 1, quote(fields_[field]) + " " + kNoTimestamp);
+  if (problem_ || !rules_.may_lack_times) return false;
+  --skipped_;  // As with a missing time, the line stays if it can do without one.
   return true;
+}
+
+bool TextParser::reject_line(unsigned field, std::string message) {
+  if (rules_.missing != MissingEntries::kSkip || rules_.layout.is_index)
+    return fail(field, message + (rules_.layout.is_index ? "" : kSkipRemedy));
+  if (unreadable_++ == 0) first_unreadable_ = LineProblem{lines_, field, std::move(message)};
+  ++skipped_;
+  return false;
 }
 
 bool TextParser::fail(unsigned field, std::string message) {

@@ -67,13 +67,24 @@ bool skip_field(const char*& at, char delimiter, bool may_quote) noexcept {
   if (*at == '"') return may_quote && skip_quoted(at, delimiter);
   if (*at == '\t' && delimiter != '\t') return false;
   if (*at == ' ' || (delimiter == ' ' && (*at == '\r' || *at == '\n'))) return false;
-  const char* text = at;
+  const char* text = end_of_plain(at, delimiter);
   while (*text != '\n' && !(*text == delimiter && (!kTwoCharacters || text[1] == delimiter))) {
     if (delimiter == ' ' && *text == '\t') return false;
     ++text;
   }
   at = text;
   return true;
+}
+
+/// Takes printable ASCII, which may be in quotes. The result is empty if the quotes contain anything else.
+[[gnu::always_inline]] inline std::string_view take_plain_field(const char*& text, char delimiter,
+                                                                bool may_quote) noexcept {
+  const bool is_quoted = *text == '"' && may_quote;
+  const char* const begin = text + (is_quoted ? 1 : 0);
+  const char* const end = end_of_plain(begin, delimiter);
+  if (is_quoted && *end != '"') return {};
+  text = end + (is_quoted ? 1 : 0);
+  return {begin, end};
 }
 
 /// Can `parse_rows` read it: the ids first, the value behind them, then the time, and nothing else?
@@ -145,6 +156,8 @@ void TextParser::reset(std::size_t most) {
   count_ = 0;
   lines_ = 0;
   skipped_ = 0;
+  unreadable_ = 0;
+  first_unreadable_.reset();
   skipped_events_ = 0;
   saw_line_break_ = false;
   problem_.reset();
@@ -215,18 +228,20 @@ void TextParser::parse_columns(const char* at, const char* end) {
   if (layout.has_values()) fields[layout.places.value] = layout.places.has_events ? Field::kEvent : Field::kValue;
   if (rules_.keep_times) fields[layout.places.time] = Field::kTime;
   const auto take_id_at = [&](const char*& text, std::size_t side) {
-    if (rules_.is_label[side]) return take_plain_label(side, text, delimiter);
+    if (rules_.is_label[side]) {
+      const std::string_view label = take_plain_field(text, delimiter, may_quote);
+      ids_[side][count_] = labels_[side].refer(label);
+      return is_plain_label(side, label);
+    }
     std::uint64_t id = 0;
     if (!read_id(text, id) || id >= rules_.limit[side]) return false;
     ids_[side][count_] = static_cast<std::uint32_t>(id);
     return true;
   };
   const auto take_time_at = [&](const char*& text) {
-    const char* const begin = text;
-    if (!skip_field<kTwoCharacters>(text, delimiter, may_quote)) return false;
-    std::string_view field(begin, static_cast<std::size_t>(text - begin));
-    if (field.ends_with('\r')) field.remove_suffix(1);
-    const auto time = read_time(field);
+    // Between double colons, a time may contain colons. It is then plain only as the last field.
+    const auto time =
+        read_time(take_plain_field(text, kTwoCharacters && layout.has_dates ? '\n' : delimiter, may_quote));
     times_[count_] = time.value_or(0);
     return time.has_value();
   };
@@ -238,10 +253,8 @@ void TextParser::parse_columns(const char* at, const char* end) {
         return take_id_at(text, 1);
       case Field::kValue:
         return read_value(text, end, point, values_[count_]);
-      case Field::kEvent: {
-        const char* const begin = std::exchange(text, end_of_plain(text, delimiter));
-        return take_plain_event({begin, text});
-      }
+      case Field::kEvent:
+        return take_plain_event(take_plain_field(text, delimiter, may_quote), values_[count_]);
       case Field::kTime:
         return take_time_at(text);
       case Field::kOther:
@@ -251,9 +264,9 @@ void TextParser::parse_columns(const char* at, const char* end) {
   };
   const auto take = [&](const char*& line) {
     const char* text = line;
-    if (!take_field(text, fields[0])) return false;
-    for (std::size_t column = 1; column < fields.size(); ++column) {
-      if (!skip_delimiter<kTwoCharacters>(text, delimiter) || !take_field(text, fields[column])) return false;
+    for (const Field& field : fields) {
+      if ((&field != fields.data() && !skip_delimiter<kTwoCharacters>(text, delimiter)) || !take_field(text, field))
+        return false;
     }
     if (!skip_newline(text)) return false;
     ++count_;
@@ -302,29 +315,9 @@ void TextParser::parse_slowly(const char* at, const char* end) {
   }
 }
 
-/// What `take_label` does, for the usual id: printable ASCII that is what it seems. Where this is in doubt, nothing is
-/// taken.
-bool TextParser::take_plain_label(std::size_t side, const char*& text, char delimiter) {
-  const bool is_quoted = *text == '"' && has_quotes(rules_.layout.delimiter);
-  const char* const begin = text + (is_quoted ? 1 : 0);
-  const char* const end = end_of_plain(begin, delimiter);
-  if (is_quoted && *end != '"') return false;
-  if (!refer_to_plain_label(side, {begin, static_cast<std::size_t>(end - begin)})) return false;
-  text = end + (is_quoted ? 1 : 0);
-  return true;
-}
-
-bool TextParser::refer_to_plain_label(std::size_t side, std::string_view label) {
-  if (label.empty() || label.front() == ' ' || label.back() == ' ' || cell_kind(label) != CellKind::kData) return false;
-  if (!saw_text_[side]) saw_text_[side] = whole_number(label).empty() && !has_exponent(label);
-  if (label.ends_with('0')) saw_decimal_[side] = saw_decimal_[side] || label.find('.') != std::string_view::npos;
-  ids_[side][count_] = labels_[side].refer(label);
-  return true;
-}
-
-bool TextParser::take_plain_event(std::string_view type) {
-  values_[count_] = rules_.events.listed(type).value_or(EventWeights::kSkip);
-  return values_[count_] != EventWeights::kSkip;
+bool TextParser::take_plain_event(std::string_view type, float& value) const {
+  value = rules_.events.listed(type).value_or(EventWeights::kSkip);
+  return value != EventWeights::kSkip;
 }
 
 void TextParser::number_labels(std::size_t side, LabelTable& table) {

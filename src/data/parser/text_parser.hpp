@@ -16,7 +16,9 @@
 #include "data/labels/label_table.hpp"
 #include "data/parser/line_chunks.hpp"
 #include "data/parser/text_layout.hpp"
+#include "data/text/ids.hpp"
 #include "data/text/lists.hpp"
+#include "data/text/missing.hpp"
 
 namespace concerto::data {
 
@@ -33,6 +35,10 @@ struct ParseRules {
   std::array<std::vector<std::string>, 2> missing_words;  ///< ids such as "None" that turned out to be missing ones
   bool may_lack_values = false;                           ///< see ReadOptions
   EventWeights events{};
+
+  /// The labels of a frame keep their spelling until all of them are known. See data/spellings.hpp.
+  [[nodiscard]] bool keeps_spellings() const noexcept { return layout.read_as.is_frame; }
+  [[nodiscard]] bool keeps_any_id() const noexcept { return keeps_spellings() && missing == MissingEntries::kKeep; }
 };
 
 /// What is wrong with a line; the reader adds the file and the lines before the chunk.
@@ -77,6 +83,12 @@ class TextParser {
   [[nodiscard]] bool saw_line_break() const noexcept { return saw_line_break_; }
   /// Lines left out because something is missing.
   [[nodiscard]] std::uint64_t skipped() const noexcept { return skipped_; }
+  /// The lines that had a cell which could not be read, and the first of them. They are errors unless lines are
+  /// skipped.
+  [[nodiscard]] std::uint64_t unreadable() const noexcept { return unreadable_; }
+  [[nodiscard]] const std::optional<LineProblem>& first_unreadable() const noexcept { return first_unreadable_; }
+  /// Whether a typed batch had ids that are not numbers.
+  [[nodiscard]] bool saw_strings(std::size_t side) const noexcept { return saw_strings_[side] && count_ > 0; }
   /// Returns the number of events that were left out because of their type.
   [[nodiscard]] std::uint64_t skipped_events() const noexcept { return skipped_events_; }
 
@@ -97,22 +109,35 @@ class TextParser {
   bool take_entry();
   bool take_lists();
   bool take_adjacency();
-  [[nodiscard]] bool is_missing(std::size_t side, std::string_view cell) const;
+  /// Sets `keys_[side]`, which the functions for ids below look at.
+  void tidy_key(std::size_t side, unsigned field);
+  [[nodiscard]] bool is_missing(std::size_t side) const;
   [[nodiscard]] std::optional<unsigned> missing_field() const;
   /// False where it is an error, which it then describes.
   bool skip_missing(unsigned field);
   bool take_id(std::size_t side, unsigned field, std::uint32_t& id);
   bool take_index(std::size_t side, unsigned field, std::uint32_t& id);
   bool take_label(std::size_t side, unsigned field, std::uint32_t& id);
-  bool take_plain_label(std::size_t side, const char*& text, char delimiter);
-  bool take_plain_columns(const RowBatch& batch);
-  bool take_plain_id(const Cells& cells, std::size_t row, std::size_t side, bool is_all_plain, bool follows_plain_row);
-  /// `label` is printable ASCII without quotes.
-  bool refer_to_plain_label(std::size_t side, std::string_view label);
+  /// Takes up to `count` rows as long as they are plain, and returns their number.
+  std::size_t take_plain_rows(const RowBatch& batch, std::size_t first, std::size_t count);
+  bool take_plain_id(const Cells& cells, std::size_t row, std::size_t side, std::uint32_t& id);
+  bool take_written_row(const RowBatch& batch, std::size_t row);
+  /// Whether `take_label` would take this printable ASCII as it is. The first text and the first decimal are left to
+  /// it.
+  [[nodiscard]] bool is_plain_label(std::size_t side, std::string_view label) const noexcept {
+    if (label.empty() || label.front() == ' ' || label.back() == ' ' || cell_kind(label) != CellKind::kData)
+      return false;
+    if (label.front() > '9') return saw_text_[side];
+    return (saw_text_[side] || !whole_number(label).empty()) &&
+           (saw_decimal_[side] || !label.ends_with('0') || label.find('.') == std::string_view::npos);
+  }
   /// Stores the weight of a type. Returns false if the type is unlisted or skipped, which `take_entry` handles.
-  bool take_plain_event(std::string_view type);
+  bool take_plain_event(std::string_view type, float& value) const;
+  bool check_key(std::size_t side, unsigned field);
   bool take_value(unsigned field, float& value);
   bool take_time(unsigned field, std::int64_t& time);
+  /// Counts a line that cannot be read if such lines are skipped, and otherwise fails. Always returns false.
+  bool reject_line(unsigned field, std::string message);
   bool fail(unsigned field, std::string message);
   [[nodiscard]] std::string beyond_limit(std::size_t side, std::string_view text) const;
 
@@ -131,6 +156,14 @@ class TextParser {
   std::array<bool, 2> needs_labels_ = {false, false};
   std::array<bool, 2> saw_text_ = {false, false};
   std::array<bool, 2> saw_decimal_ = {false, false};
+  std::array<bool, 2> saw_strings_ = {false, false};
+  struct Key {
+    std::string_view text;  // The id in the form of `tidy_id`.
+    std::string scratch;
+    bool is_blank = false;  // Whether the cell is empty.
+    bool is_damaged = false;
+  };
+  std::array<Key, 2> keys_;
   std::string scratch_;
   std::string unescaped_;
   std::array<ListSplitter, 4> lists_;  // one for each of `layout.lists`
@@ -139,6 +172,8 @@ class TextParser {
   std::array<std::optional<std::uint32_t>, 2> repeated_label_;
   std::array<std::optional<LineProblem>, 2> no_number_;
   bool saw_line_break_ = false;
+  std::optional<LineProblem> first_unreadable_;
+  std::uint64_t unreadable_ = 0;
   std::uint64_t skipped_ = 0;
   std::uint64_t skipped_events_ = 0;
 };

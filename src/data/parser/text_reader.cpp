@@ -24,7 +24,6 @@
 #include "base/storage/listing_cache.hpp"
 #include "data/bytes/encoding.hpp"
 #include "data/bytes/text_input.hpp"
-#include "data/parquet/parquet_table.hpp"
 #include "data/parser/chunk_input.hpp"
 #include "data/parser/line_chunks.hpp"
 #include "data/parser/part_columns.hpp"
@@ -37,6 +36,9 @@ namespace {
 void check_columns(const TextLayout& layout, const ReadOptions& options, const ChunkInput& input) {
   const bool may_be_set = layout.format == FileFormat::kText;
   const auto refuse = [&](const char* role, unsigned field, const char* otherwise = "") {
+    if (layout.read_as.is_frame)
+      throw Error(ErrorCode::kBadInput,
+                  fmt::format(R"(no {0} column found; select it with columns={{"{0}": NAME}})", role), input.file());
     const std::string remedy =
         fmt::format("; if the file has one, specify it with data.columns.{0} or --columns {0}=COLUMN", role);
     throw Error(ErrorCode::kBadInput, fmt::format("no {} column found{}{}", role, may_be_set ? remedy : "", otherwise),
@@ -45,12 +47,15 @@ void check_columns(const TextLayout& layout, const ReadOptions& options, const C
   if (!options.events.empty() && !options.may_lack_events && !layout.places.has_events) refuse("event", 0);
   if (options.events.empty() && layout.places.has_events) {
     throw Error(ErrorCode::kBadInput,
-                "the event types have no weights; give them with --events (data.events), such as view=1,purchase=10",
+                fmt::format("the event types have no weights; give them with {}",
+                            layout.read_as.is_frame ? "events={TYPE: WEIGHT, ...}"
+                                                    : "--events (data.events), such as view=1,purchase=10"),
                 input.file());
   }
   if (options.need_values && !layout.has_values()) {
     if (const std::string& hint = layout.read_as.event_hint; !hint.empty()) {
-      throw Error(ErrorCode::kBadInput, "no value column found; " + hint + " and pass --objective implicit",
+      throw Error(ErrorCode::kBadInput,
+                  "no value column found; " + hint + "; for implicit feedback, pass --objective implicit",
                   input.file());
     }
     refuse(
@@ -64,7 +69,8 @@ ParseRules rules_of(const TextLayout& layout, const ReadOptions& options) {
   ParseRules rules;
   rules.layout = layout;
   rules.keep_times = options.keep_times;
-  rules.missing = options.missing;
+  const bool keeps_words = layout.read_as.is_frame && options.missing == MissingEntries::kError;
+  rules.missing = keeps_words ? MissingEntries::kKeep : options.missing;
   rules.may_lack_times = options.may_lack_times;
   rules.may_lack_values = options.may_lack_values;
   rules.events = options.events;
@@ -132,6 +138,7 @@ class TextPass {
   void append(const TextParser& parser, double progress);
   void note_labels(const TextParser& parser, std::size_t side);
   void check_busiest_word(const IdColumn& column, std::size_t side);
+  void refuse_many_unreadable() const;
   void refuse_cut_number(std::string_view cut) const;
   [[nodiscard]] Error problem_error(const LineProblem& problem) const {
     return {ErrorCode::kBadInput, problem.message, input_.place_of(lines_ + problem.line, problem.field)};
@@ -160,7 +167,10 @@ class TextPass {
   std::uint64_t lines_;
   std::uint64_t skipped_;
   std::uint64_t skipped_events_ = 0;
+  std::uint64_t unreadable_ = 0;
+  std::optional<Error> first_unreadable_;  // in this share
   EntryIndex entries_ = 0;
+  std::array<bool, 2> saw_strings_ = {false, false};
   std::array<bool, 2> saw_text_ = {false, false};
   std::array<bool, 2> saw_decimal_ = {false, false};
   std::array<std::optional<LineProblem>, 2> no_number_;
@@ -186,7 +196,8 @@ bool TextPass::has_every_share_ended() {
 }
 
 void TextPass::add_up_shares() {
-  for (std::uint64_t* count : {&lines_, &skipped_, &skipped_events_, &entries_}) *count = team_.sum(*count);
+  for (std::uint64_t* count : {&lines_, &skipped_, &skipped_events_, &unreadable_, &entries_})
+    *count = team_.sum(*count);
   for (std::size_t side = 0; side < 2; ++side) {
     if (!rules_.is_label[side]) continue;
     saw_text_[side] = team_.any(saw_text_[side]);
@@ -255,6 +266,7 @@ void TextPass::work() {
 }
 
 void TextPass::note_labels(const TextParser& parser, std::size_t side) {
+  saw_strings_[side] = saw_strings_[side] || parser.saw_strings(side);
   if (!rules_.is_label[side]) return;
   saw_text_[side] = saw_text_[side] || parser.saw_text(side);
   saw_decimal_[side] = saw_decimal_[side] || parser.saw_decimal(side);
@@ -275,6 +287,8 @@ void TextPass::append(const TextParser& parser, double progress) {
   sink_.append(parser, progress);
   step_.reach(progress);
   for (std::size_t side = 0; side < 2; ++side) note_labels(parser, side);
+  if (!first_unreadable_ && parser.first_unreadable()) first_unreadable_ = problem_error(*parser.first_unreadable());
+  unreadable_ += parser.unreadable();
   entries_ += parser.size();
   lines_ += parser.lines();
   skipped_ += parser.skipped();
@@ -306,7 +320,23 @@ void TextPass::refuse_cut_number(std::string_view cut) const {
               file_);
 }
 
+/// So many bad lines point to a wrong column or an unknown format, and skipping them would hide that.
+void TextPass::refuse_many_unreadable() const {
+  constexpr std::uint64_t kAlwaysSkipped = 10;
+  if (unreadable_ == 0 || (unreadable_ < size() && unreadable_ <= std::max(kAlwaysSkipped, size() / 10))) return;
+  team_.together([&] {
+    if (!first_unreadable_) return;
+    throw Error(
+        ErrorCode::kBadInput,
+        fmt::format(
+            "{}; {} of {} lines cannot be read, which is too many to skip; correct them, or choose other columns",
+            first_unreadable_->message(), unreadable_, size()),
+        first_unreadable_->where());
+  });
+}
+
 std::optional<RawRatings> TextPass::finish() {
+  refuse_many_unreadable();
   const TextLayout& layout = rules_.layout;
   for (std::size_t side = 0; side < 2; ++side) {
     if (!saw_text_[side] && no_number_[side]) reject_word(side);
@@ -340,6 +370,8 @@ std::optional<RawRatings> TextPass::finish() {
   ratings.bytes = team_.sum(input_.bytes());
   ratings.format = input_.format(layout);
   ratings.read_as = layout.read_as;
+  ratings.read_as.has_integer_users = layout.read_as.is_frame && !saw_strings_[0];
+  ratings.read_as.has_integer_items = layout.read_as.is_frame && !saw_strings_[1];
   ratings.read_as.skipped_lines = skipped_;
   ratings.read_as.skipped_events = skipped_events_;
   return ratings;
@@ -370,21 +402,18 @@ RawRatings read_input(ChunkInput& input, const ReadOptions& options, EntrySink& 
 template <class Read>
 auto in_one_encoding(const std::filesystem::path& path, const ReadOptions& options, const Read& read) {
   const storage::ListingCache listings;
-  std::vector<PartFile> files = files_of(path);
-  if (are_parquet(files)) return read(*parquet_chunks(std::move(files)));
+  if (const std::unique_ptr<Table> table = open_table(path)) return read(*table_chunks(*table));
+  const std::vector<PartFile> files = files_of(path);
   if (options.format == FileFormat::kParquet)
     throw Error(ErrorCode::kBadInput, "not a Parquet file; remove the format setting to detect the format",
                 path.string());
   TextInput input(path, files, options);
   try {
-    return read(*text_chunks(input, files));
-  } catch (const NotUtf8&) {
-    input.is_not_utf8();
+    return input.in_any_encoding([&] { return read(*text_chunks(input, files)); });
   } catch (const Error& error) {  // Different headers cause various errors, none of which names the column.
     if (error.code() == ErrorCode::kBadInput && files.size() > 1) require_same_columns(files, options);
     throw;
   }
-  return read(*text_chunks(input, files));
 }
 
 }  // namespace

@@ -6,6 +6,7 @@
 #include <cstdlib>
 #include <cstring>
 #include <memory>
+#include <numeric>
 #include <utility>
 #include <vector>
 
@@ -15,25 +16,6 @@
 
 namespace concerto::data {
 namespace {
-
-constexpr std::uint64_t kHighBits = 0x8080808080808080U;
-
-/// Has one of eight characters its highest bit set, or is below a space, or DEL? Borrows reach only bytes behind one
-/// for which it is so.
-bool has_odd_byte(std::uint64_t word) noexcept {
-  constexpr std::uint64_t kOnes = 0x0101010101010101U;
-  const std::uint64_t is_delete = (word ^ (kOnes * 0x7fU)) - kOnes;
-  return ((word | (word - kOnes * 0x20U) | is_delete) & kHighBits) != 0;
-}
-
-bool is_printable_ascii(std::string_view text) noexcept {
-  std::uint64_t word = 0;
-  for (; text.size() >= sizeof(word); text.remove_prefix(sizeof(word))) {
-    std::memcpy(&word, text.data(), sizeof(word));
-    if (has_odd_byte(word)) return false;
-  }
-  return std::all_of(text.begin(), text.end(), [](char character) { return character >= 0x20 && character < 0x7f; });
-}
 
 /// Line breaks and tabs in quoted fields are spaces too.
 bool is_odd_space(utf8proc_int32_t code) noexcept {
@@ -138,6 +120,13 @@ bool has_control_character(std::string_view text) noexcept {
   });
 }
 
+std::size_t visible_length(std::string_view text) noexcept {
+  utf8proc_int32_t code = 0;
+  const auto length = utf8proc_iterate(reinterpret_cast<const utf8proc_uint8_t*>(text.data()), std::ssize(text), &code);
+  const bool is_visible = length > 0 && (code == ' ' || utf8proc_category(code) < UTF8PROC_CATEGORY_ZS);
+  return is_visible ? static_cast<std::size_t>(length) : 0;
+}
+
 std::string_view tidy_id(std::string_view text, std::string& scratch) {
   if (is_printable_ascii(text)) return without_spaces_around(text);
   const auto* const bytes = reinterpret_cast<const utf8proc_uint8_t*>(text.data());
@@ -175,6 +164,8 @@ std::string integer_text(std::string_view id) {
 }
 
 std::optional<std::uint64_t> number_of_id(std::string_view text) {
+  std::string scratch;
+  text = tidy_id(text, scratch);
   if (const auto exact = exact_integer(text)) return exact;
   if (const std::string_view whole = whole_number(text); !whole.empty()) text = whole;
   std::uint64_t number = 0;
@@ -182,6 +173,12 @@ std::optional<std::uint64_t> number_of_id(std::string_view text) {
   const auto [stop, error] = std::from_chars(text.data(), end, number);
   if (error != std::errc{} || stop != end) return std::nullopt;
   return number;
+}
+
+bool is_own_key(std::string_view id) noexcept {
+  if (!is_printable_ascii(id) || id.starts_with(' ') || id.ends_with(' ')) return false;
+  const std::string_view whole = whole_number(id);
+  return whole.empty() ? !has_exponent(id) : whole.size() == id.size();
 }
 
 std::optional<RowIndex> find_spelling(std::string_view written, const FindLabel& find_label) {
@@ -196,26 +193,29 @@ std::optional<RowIndex> find_spelling(std::string_view written, const FindLabel&
   return has_only_digits ? find_label(std::string(id) + ".0") : std::nullopt;
 }
 
-void fold_whole_numbers(IdColumn& column) {
-  const std::vector<std::string>& labels = column.labels;
-  const bool are_all_whole =
-      std::all_of(labels.begin(), labels.end(), [](const std::string& label) { return !integer_text(label).empty(); });
-  std::vector<std::pair<std::string, std::uint32_t>> folded;  // the id that each label stands for
-  folded.reserve(labels.size());
-  for (std::uint32_t place = 0; place < labels.size(); ++place) {
-    const std::string whole = integer_text(labels[place]);
-    const bool is_folded = !whole.empty() && (are_all_whole || std::binary_search(labels.begin(), labels.end(), whole));
-    folded.emplace_back(is_folded ? whole : labels[place], place);
+void rename_labels(IdColumn& column, std::vector<std::string> names) {
+  std::vector<std::uint32_t> order(names.size());
+  std::iota(order.begin(), order.end(), 0U);
+  if (!std::ranges::is_sorted(names))
+    std::ranges::sort(order, {}, [&](std::uint32_t place) -> const std::string& { return names[place]; });
+  std::vector<std::uint32_t> new_place(names.size());
+  column.labels.clear();
+  for (const std::uint32_t place : order) {
+    if (column.labels.empty() || column.labels.back() != names[place]) column.labels.push_back(std::move(names[place]));
+    new_place[place] = static_cast<std::uint32_t>(column.labels.size() - 1);
   }
-  std::sort(folded.begin(), folded.end());
-  std::vector<std::uint32_t> new_place(labels.size());
-  std::vector<std::string> distinct;
-  for (auto& [id, place] : folded) {
-    if (distinct.empty() || distinct.back() != id) distinct.push_back(std::move(id));
-    new_place[place] = static_cast<std::uint32_t>(distinct.size() - 1);
-  }
-  column.labels = std::move(distinct);
   for (std::uint32_t& value : column.values) value = new_place[value];
+}
+
+void fold_whole_numbers(IdColumn& column) {
+  const bool are_all_whole =
+      std::ranges::none_of(column.labels, [](const std::string& label) { return integer_text(label).empty(); });
+  std::vector<std::string> folded = column.labels;
+  for (std::string& label : folded) {
+    std::string whole = integer_text(label);
+    if (!whole.empty() && (are_all_whole || std::ranges::binary_search(column.labels, whole))) label = std::move(whole);
+  }
+  rename_labels(column, std::move(folded));
 }
 
 }  // namespace concerto::data

@@ -1,7 +1,9 @@
 // Ids as text files write them: which spellings are one id.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
+#include <cstring>
 #include <functional>
 #include <optional>
 #include <string>
@@ -11,6 +13,21 @@
 #include "concerto/data/reader.hpp"
 
 namespace concerto::data {
+
+/// Looks at eight characters at a time.
+[[nodiscard]] inline bool is_printable_ascii(std::string_view text) noexcept {
+  constexpr std::uint64_t kOnes = 0x0101010101010101U;
+  std::uint64_t word = 0;
+  if (text.size() < sizeof(word))
+    return std::ranges::all_of(text, [](char letter) { return letter >= ' ' && letter <= '~'; });
+  // Adding 1 to DEL, and subtracting a space from a control character, sets the highest bit of its byte.
+  std::uint64_t marks = 0;
+  for (std::size_t at = 0; at < text.size(); at += sizeof(word)) {
+    std::memcpy(&word, text.data() + std::min(at, text.size() - sizeof(word)), sizeof(word));
+    marks |= word | (word + kOnes) | (word - kOnes * ' ');
+  }
+  return (marks & (kOnes * 0x80U)) == 0;
+}
 
 /// The whole number in "15", "15.0" or "-3.00", without its decimals: programs that hold numbers as decimals write ids
 /// so. Empty where the text is no such number.
@@ -30,6 +47,9 @@ namespace concerto::data {
 
 [[nodiscard]] bool has_control_character(std::string_view text) noexcept;
 
+/// Returns the length of the first character in bytes, or 0 if it is not valid UTF-8 or a terminal would not show it.
+[[nodiscard]] std::size_t visible_length(std::string_view text) noexcept;
+
 /// True for a text such as "9.78014E+12", which is what a spreadsheet leaves of a long number.
 [[nodiscard]] bool is_cut_number(std::string_view text) noexcept;
 
@@ -39,9 +59,15 @@ namespace concerto::data {
 /// Returns the number that an id such as "17", "017" or "17.0" stands for, if it fits.
 [[nodiscard]] std::optional<std::uint64_t> number_of_id(std::string_view text);
 
+/// A quick test that holds for nearly all ids: neither `tidy_id` nor `integer_text` would change this one.
+[[nodiscard]] bool is_own_key(std::string_view id) noexcept;
+
 using FindLabel = std::function<std::optional<RowIndex>(std::string_view)>;
 /// Looks up an id among labels: first as it is written, and then in its other spellings.
 [[nodiscard]] std::optional<RowIndex> find_spelling(std::string_view written, const FindLabel& find_label);
+
+/// Gives the label with the value k the text `names[k]`, and sorts the labels. Equal names become one label.
+void rename_labels(IdColumn& column, std::vector<std::string> names);
 
 /// Makes "15.0" and "15" one id, "15", in a column of text; and "15.0" is "15" if all of its ids are whole numbers. The
 /// same applies to "1e+05" and "100000".

@@ -13,8 +13,6 @@
 namespace concerto::data {
 namespace {
 
-constexpr std::size_t kSampleLines = 1000;
-
 /// Spreadsheets write empty rows as separators alone.
 bool is_blank(std::string_view line) noexcept {
   return line.find_first_not_of(" \t\r,;|") == std::string_view::npos;

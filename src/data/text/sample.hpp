@@ -10,6 +10,8 @@
 
 namespace concerto::data {
 
+inline constexpr std::size_t kSampleLines = 1000;
+
 /// Lines that are neither blank nor remarks at the top.
 struct SampleLines {
   std::vector<std::string_view> text;

@@ -6,6 +6,8 @@
 
 #include <fmt/format.h>
 
+#include "data/text/ids.hpp"
+
 namespace concerto::data {
 namespace {
 
@@ -155,18 +157,16 @@ std::size_t quoted_line_end(std::string_view text, Delimiter delimiter, bool is_
 std::string quote(std::string_view text) {
   constexpr std::size_t kMost = 40;
   std::string out = "\"";
-  for (const char character : text.substr(0, kMost)) {
-    const auto code = static_cast<unsigned char>(character);
-    if (code >= 0x20 && code < 0x7f) {
-      out += character;
-    } else if (character == '\t') {
-      out += "\\t";
+  for (std::size_t shown = 0; shown < kMost && !text.empty(); ++shown) {
+    const std::size_t length = visible_length(text);
+    if (length > 0) {
+      out += text.substr(0, length);
     } else {
-      out += fmt::format("\\x{:02x}", code);
+      out += text.front() == '\t' ? "\\t" : fmt::format("\\x{:02x}", static_cast<unsigned char>(text.front()));
     }
+    text.remove_prefix(std::max<std::size_t>(length, 1));
   }
-  out += text.size() > kMost ? "...\"" : "\"";
-  return out;
+  return out + (text.empty() ? "\"" : "...\"");
 }
 
 std::string counted(std::uint64_t count, std::string_view noun) {

@@ -17,6 +17,11 @@ enum class Delimiter : std::uint8_t { kTab, kSemicolon, kComma, kDoubleColon, kP
 
 using Fields = std::vector<std::string_view>;
 
+/// A line that is too short has empty cells.
+[[nodiscard]] inline std::string_view cell_at(const Fields& line, std::size_t column) noexcept {
+  return column < line.size() ? line[column] : std::string_view();
+}
+
 /// The characters of a delimiter: ",", "::"; " " for any run of spaces and tabs.
 [[nodiscard]] std::string_view delimiter_text(Delimiter delimiter) noexcept;
 

@@ -1,4 +1,5 @@
-// Columns of times from data frames and arrays, read with the code that reads files.
+// Whole columns of times: the order within their dates, their unit, and columns that a program passes as arrays.
+#include <algorithm>
 #include <cmath>
 #include <limits>
 
@@ -7,8 +8,125 @@
 #include "concerto/base/error.hpp"
 #include "concerto/data/reader.hpp"
 
-#include "data/text/missing.hpp"
+#include "data/text/time_scale.hpp"
 #include "data/text/times.hpp"
+#include "data/text/year_last.hpp"
+
+namespace concerto::data {
+namespace {
+
+using DateOrder = YearLast::Order;
+
+template <class Visit>
+void for_each_open_date(const TimePieces& pieces, const Visit& visit) {
+  pieces([&](std::span<std::int64_t> times) {
+    for (std::int64_t& time : times) {
+      if (time >= YearLast::kBegin) visit(YearLast::of(time), time);
+    }
+  });
+}
+
+/// Whether one reading of ambiguous dates puts them all near the end of a log. The others are at least 27 days off.
+bool continues_log(const TimePieces& pieces, DateOrder order, double end_of_log) {
+  bool continues = true;
+  for_each_open_date(pieces, [&](const YearLast& date, std::int64_t) {
+    const double days =
+        (static_cast<double>(date.time(order).value_or(kMissingTime)) / kTicksPerSecond - end_of_log) / 86'400.0;
+    continues = continues && days > -7.0 && days < 14.0;
+  });
+  return continues;
+}
+
+std::string written_date(const YearLast& date) {
+  return fmt::format("{:02}/{:02}/{:02}", date.first, date.second, date.is_short ? date.year % 100 : date.year);
+}
+
+DateOrder order_of_dates(const TimePieces& pieces, const std::string& file, std::optional<double> end_of_log,
+                         const Team& team) {
+  for (const DateOrder order : {DateOrder::kDayFirst, DateOrder::kMonthFirst, DateOrder::kYearFirst}) {
+    if (end_of_log && !team.any(!continues_log(pieces, order, *end_of_log))) return order;
+  }
+  constexpr int kMonths = 12;
+  std::optional<YearLast> day_first;
+  std::optional<YearLast> month_first;
+  std::optional<YearLast> unclear;
+  ShortYears years;
+  for_each_open_date(pieces, [&](const YearLast& date, std::int64_t) {
+    years.add(date);
+    std::optional<YearLast>& example = date.first > kMonths ? day_first : date.second > kMonths ? month_first : unclear;
+    if (!example && !date.is_dotted && date.first != date.second) example = date;
+  });
+  for (std::optional<YearLast>* date : {&day_first, &month_first, &unclear}) *date = team.first(*date);
+  for (const ShortYears& other : team.gather(years))
+    years = {years.firsts | other.firsts, years.lasts | other.lasts, years.may_be_first && other.may_be_first};
+  const auto refuse = [&](const std::string& problem) {
+    throw Error(ErrorCode::kBadInput, problem + "; write dates as YYYY-MM-DD", file);
+  };
+  if (years.are_first()) return DateOrder::kYearFirst;
+  if (day_first && month_first) {
+    refuse(fmt::format("file mixes dates with the day first, such as {}, and with the month first, such as {}",
+                       written_date(*day_first), written_date(*month_first)));
+  }
+  if (day_first ? !years.are_last() : unclear && !month_first) {
+    refuse(fmt::format("the date {} is ambiguous, and no other date shows whether the day or the {} comes first",
+                       written_date(day_first ? *day_first : *unclear), day_first ? "year" : "month"));
+  }
+  return month_first ? DateOrder::kMonthFirst : DateOrder::kDayFirst;
+}
+
+struct TimeCensus {
+  std::int64_t unit = kTicksPerSecond;  // The largest one in which all times are whole.
+  std::int64_t latest = 0;
+
+  void add(std::span<const std::int64_t> times) noexcept {
+    TimeCensus own = *this;
+    for (const std::int64_t time : times) {
+      own.latest = std::max(own.latest, time);
+      if (time % kTicksPerSecond != 0 && time < YearLast::kBegin)
+        own.unit = std::min<std::int64_t>(own.unit, time % 1000 == 0 ? 1000 : 1);
+    }
+    *this = own;
+  }
+};
+
+bool are_day_numbers(const TimePieces& pieces, const Team& team) {
+  std::uint64_t positive = 0;
+  std::uint64_t days = 0;
+  pieces([&](std::span<std::int64_t> times) {
+    positive += std::ranges::count_if(times, [](std::int64_t time) { return time > 0; });
+    days += std::ranges::count_if(times, [](std::int64_t time) { return is_day_number(time / kTicksPerSecond); });
+  });
+  days = team.sum(days);
+  return days > 0 && 10 * days >= 9 * team.sum(positive);
+}
+
+}  // namespace
+
+void settle_times(std::vector<std::int64_t>& times, const std::string& file, std::optional<double> end_of_log) {
+  settle_times([&times](const auto& visit) { visit(times); }, file, end_of_log);
+}
+
+void settle_times(const TimePieces& pieces, const std::string& file, std::optional<double> end_of_log,
+                  const Team& team) {
+  TimeCensus census;
+  pieces([&](std::span<std::int64_t> times) { census.add(times); });
+  if (team.any(census.latest >= YearLast::kBegin)) {
+    const DateOrder order = order_of_dates(pieces, file, end_of_log, team);
+    for_each_open_date(pieces, [&](const YearLast& date, std::int64_t& time) {
+      time = date.time(order).value();
+      census.add({&time, 1});
+    });
+  }
+  const std::int64_t unit = team.least(census.unit);
+  // In thousandths, a spreadsheet's 45292.5 could not be told from a number of seconds later on (see TimeScale).
+  if (unit == 1 || (unit == 1000 && are_day_numbers(pieces, team))) return;
+  pieces([unit](std::span<std::int64_t> times) {
+    for (std::int64_t& time : times)
+      time = unit == 1000 ? time / 1000 : time / kTicksPerSecond;  // Constants divide faster.
+  });
+}
+
+}  // namespace concerto::data
 
 namespace concerto {
 namespace {
@@ -16,7 +134,7 @@ namespace {
 std::int64_t ticks_of_cell(std::string_view text, std::size_t position, const std::string& where) {
   text.remove_prefix(std::min(text.find_first_not_of(" \t"), text.size()));
   text.remove_suffix(text.size() - (text.find_last_not_of(" \t") + 1));
-  if (data::cell_kind(text) != data::CellKind::kData) return data::kMissingTime;
+  if (data::is_missing_time_cell(text)) return data::kMissingTime;
   if (const std::optional<std::int64_t> ticks = data::read_time(text)) return *ticks;
   throw Error(ErrorCode::kBadInput, fmt::format(R"("{:.80}" at position {} {})", text, position, data::kNoTimestamp),
               where);
@@ -26,16 +144,9 @@ std::int64_t ticks_of_cell(std::int64_t number, std::size_t /*position*/, const 
   return data::ticks_of(number);
 }
 
-/// Decimals are those that a file would show.
 std::int64_t ticks_of_cell(double number, std::size_t position, const std::string& where) {
-  constexpr double kLargestInteger = 9e18;
-  if (std::isnan(number)) return data::kMissingTime;
-  if (number == std::trunc(number) && std::fabs(number) < kLargestInteger) {
-    return data::ticks_of(static_cast<std::int64_t>(number));
-  }
-  constexpr double kSmallestPlain = 1e-4;  // Smaller numbers would be shown with an exponent.
-  const bool is_tiny = std::fabs(number) < kSmallestPlain;
-  return ticks_of_cell(is_tiny ? fmt::format("{:.6f}", number) : fmt::format("{}", number), position, where);
+  const std::optional<std::int64_t> ticks = data::read_time(number);
+  return ticks ? *ticks : ticks_of_cell(fmt::to_string(number), position, where);
 }
 
 template <class Cell>
@@ -46,13 +157,11 @@ std::vector<std::int64_t> ticks_of_column(std::span<const Cell> cells, const std
 }
 
 std::vector<std::int64_t> ticks_of_column(const Microseconds& column, const std::string& where) {
-  constexpr std::int64_t kYear1800 = -5'364'662'400 * data::kTicksPerSecond;
-  constexpr std::int64_t kYear2200 = 7'258'118'400 * data::kTicksPerSecond;
   std::vector<std::int64_t> ticks(column.values.begin(), column.values.end());
   for (std::size_t k = 0; k < ticks.size(); ++k) {
     if (ticks[k] == std::numeric_limits<std::int64_t>::min()) {
       ticks[k] = data::kMissingTime;
-    } else if (ticks[k] < kYear1800 || ticks[k] >= kYear2200) {
+    } else if (!data::is_plausible_date(ticks[k])) {
       throw Error(ErrorCode::kBadInput,
                   fmt::format("the date at position {} is not between the years 1800 and 2199; correct or drop it", k),
                   where);

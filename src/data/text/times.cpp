@@ -1,26 +1,23 @@
 // Calendar dates by the civil calendar's arithmetic, without locales.
-//
-// A date whose year is last is kept in its parts, far above every other time, until the whole column has been read: one
-// day above 12 tells where the day stands in all of them.
 #include "data/text/times.hpp"
 
 #include <algorithm>
 #include <array>
-#include <chrono>
+#include <cmath>
 #include <utility>
 
 #include <fmt/format.h>
 
-#include "concerto/base/error.hpp"
-
 #include "data/text/ids.hpp"
+#include "data/text/missing.hpp"
 #include "data/text/parse_number.hpp"
-#include "data/text/time_scale.hpp"
+#include "data/text/year_last.hpp"
 
 namespace concerto::data {
 namespace {
 
-constexpr std::int64_t kDay = 86400 * kTicksPerSecond;
+using enum YearLast::Order;
+
 constexpr int kMostMonths = 12;
 constexpr int kMostDays = 31;
 
@@ -122,40 +119,6 @@ std::optional<std::int64_t> read_time_of_day(std::string_view text) noexcept {
   return (*hour * 3600 + *minute * 60 + *second) * kTicksPerSecond + fraction - *zone;
 }
 
-/// Of years in which nobody rated anything there are no dates: "1234-10-12" is an article's number.
-std::optional<std::int64_t> first_tick(int year, int month, int day) noexcept {
-  if (year < 1800 || year > 2199) return std::nullopt;
-  const std::chrono::year_month_day date{std::chrono::year(year), std::chrono::month(static_cast<unsigned>(month)),
-                                         std::chrono::day(static_cast<unsigned>(day))};
-  if (!date.ok()) return std::nullopt;
-  return std::chrono::sys_days(date).time_since_epoch().count() * kDay;
-}
-
-/// A date with the year last, as one number above all times that are certain.
-struct YearLast {
-  int first;
-  int second;
-  int year;
-  std::int64_t time_of_day;  // from -1 to 2 days
-
-  static constexpr std::int64_t kBegin = std::int64_t{1} << 62U;
-  static constexpr std::int64_t kRange = 32;
-
-  [[nodiscard]] std::int64_t packed() const noexcept {
-    return kBegin + ((year * kRange + first) * kRange + second) * 3 * kDay + time_of_day + kDay;
-  }
-  static YearLast of(std::int64_t packed) noexcept {
-    const std::int64_t date = (packed - kBegin) / (3 * kDay);
-    return {static_cast<int>(date / kRange % kRange), static_cast<int>(date % kRange),
-            static_cast<int>(date / kRange / kRange), (packed - kBegin) % (3 * kDay) - kDay};
-  }
-  [[nodiscard]] std::optional<std::int64_t> time(bool is_day_first) const noexcept {
-    const auto begin = first_tick(year, is_day_first ? second : first, is_day_first ? first : second);
-    return begin ? std::optional(*begin + time_of_day) : std::nullopt;
-  }
-  [[nodiscard]] std::string text() const { return fmt::format("{:02}/{:02}/{}", first, second, year); }
-};
-
 /// Years in short are those of 1969 to 2068, as strptime has it.
 std::optional<int> take_year(std::string_view& text, bool may_be_short) noexcept {
   const std::size_t before = text.size();
@@ -168,6 +131,7 @@ std::optional<int> take_year(std::string_view& text, bool may_be_short) noexcept
 
 /// Dates of digits. What has a short year may as well be an id, so only a column of times takes it.
 std::optional<std::int64_t> read_date(std::string_view text, bool may_be_short) noexcept {
+  const std::size_t length = text.size();
   const auto first = take_digits(text, 1, 4);
   if (!first || text.empty()) return std::nullopt;
   const char between = text.front();
@@ -182,12 +146,14 @@ std::optional<std::int64_t> read_date(std::string_view text, bool may_be_short) 
     const auto time = read_time_of_day(text);
     return begin && time ? std::optional(*begin + *time) : std::nullopt;
   }
+  const std::size_t before_year = text.size();
   const auto year = take_year(text, may_be_short && between != '-');  // 21-01-31 has the year first
+  const bool has_short_year = before_year - text.size() == 2;
   const auto time = read_time_of_day(text);
   if (!year || !time) return std::nullopt;
-  const YearLast date{*first, *second, *year, *time};
-  if (between == '.') return date.time(true);
-  return date.time(true) || date.time(false) ? std::optional(date.packed()) : std::nullopt;
+  const YearLast date{*first, *second, *year, *time, has_short_year && length - before_year >= 6, between == '.'};
+  if (date.is_dotted && !has_short_year) return date.time(kDayFirst);
+  return date.time(kDayFirst) || date.time(kMonthFirst) ? std::optional(date.packed()) : std::nullopt;
 }
 
 /// The name of a month in English, German, French, Spanish, Italian, Portuguese or Dutch, or three or more of its
@@ -272,62 +238,36 @@ std::optional<std::int64_t> read_rewritten_date(std::string_view text) {
   return read_date(plain, false);
 }
 
-template <class Visit>
-void for_each_time(const TimePieces& pieces, const Visit& visit) {
-  pieces([&](std::span<std::int64_t> times) { std::ranges::for_each(times, visit); });
+/// Eight characters of the form 12-34-56 give three numbers. They are all above 99 if the characters are any others.
+inline std::array<int, 3> read_three_pairs(const char* text, char between) noexcept {
+  constexpr std::uint64_t kMarks = 0x0000'0100'0001'0000U;
+  constexpr std::uint64_t kDigits = 0x0101'0001'0100'0101U;
+  std::uint64_t word = 0;
+  std::memcpy(&word, text, sizeof(word));
+  word ^= kDigits * '0' + kMarks * static_cast<std::uint64_t>(between);
+  if (((word | (word + kDigits * 6)) & ~(kDigits * 15)) != 0) return {100, 100, 100};
+  word = word * 10 + (word >> 8U);
+  return {static_cast<std::uint8_t>(word), static_cast<std::uint8_t>(word >> 24U),
+          static_cast<std::uint8_t>(word >> 48U)};
 }
 
-/// Whether one reading of ambiguous dates puts them all near the end of a log. The other is at least 27 days off.
-bool continues_log(const TimePieces& pieces, bool is_day_first, double end_of_log) {
-  bool continues = true;
-  for_each_time(pieces, [&](std::int64_t time) {
-    if (time < YearLast::kBegin) return;
-    const auto ticks = static_cast<double>(*YearLast::of(time).time(is_day_first));
-    const double days = (ticks / kTicksPerSecond - end_of_log) / 86'400.0;
-    continues = continues && days > -7.0 && days < 14.0;
-  });
-  return continues;
-}
-
-/// Decides where the day stands in dates with the year last.
-void settle_days(const TimePieces& pieces, const std::string& file, std::optional<double> end_of_log,
-                 const Team& team) {
-  std::optional<YearLast> with_day_first;
-  std::optional<YearLast> with_month_first;
-  std::optional<YearLast> unclear;
-  bool has_any = false;
-  for_each_time(pieces, [&](std::int64_t time) {
-    if (time < YearLast::kBegin) return;
-    has_any = true;
-    const YearLast date = YearLast::of(time);
-    if (date.first > kMostMonths && !with_day_first) with_day_first = date;
-    if (date.second > kMostMonths && !with_month_first) with_month_first = date;
-    const bool is_clear = date.first > kMostMonths || date.second > kMostMonths || date.first == date.second;
-    if (!is_clear && !unclear) unclear = date;
-  });
-  if (!team.any(has_any)) return;
-  for (std::optional<YearLast>* date : {&with_day_first, &with_month_first, &unclear}) *date = team.first(*date);
-  constexpr const char* kRemedy = "write dates as YYYY-MM-DD";
-  if (with_day_first && with_month_first) {
-    throw Error(ErrorCode::kBadInput,
-                fmt::format("file mixes dates with the day first, such as {}, and with the month first, such as {}; {}",
-                            with_day_first->text(), with_month_first->text(), kRemedy),
-                file);
-  }
-  if (end_of_log && !with_day_first && !with_month_first) {
-    if (continues_log(pieces, true, *end_of_log)) with_day_first = unclear;
-    if (continues_log(pieces, false, *end_of_log)) with_month_first = unclear;
-  }
-  if (unclear && !with_day_first && !with_month_first) {
-    throw Error(
-        ErrorCode::kBadInput,
-        fmt::format("the date {} is ambiguous, and no other date shows whether the day or the month comes first; {}",
-                    unclear->text(), kRemedy),
-        file);
-  }
-  for_each_time(pieces, [&](std::int64_t& time) {
-    if (time >= YearLast::kBegin) time = *YearLast::of(time).time(!with_month_first);
-  });
+/// A shortcut for "2021-01-31" and "2021-01-31T10:20:30", with any fraction and zone. `read_date` reads them too.
+inline std::optional<std::int64_t> read_iso_time(std::string_view text) noexcept {
+  constexpr std::size_t kDateLength = 10;
+  constexpr std::size_t kTimeLength = 19;
+  if (text.size() < kDateLength || text[0] != '2' || text[1] != '0') return std::nullopt;
+  const auto [year, month, day] = read_three_pairs(&text[2], '-');
+  const std::optional<std::int64_t> begin = first_tick(2000 + year, month, day);
+  if (!begin || text.size() == kDateLength) return begin;
+  if (text.size() < kTimeLength || (text[kDateLength] != 'T' && text[kDateLength] != ' ')) return std::nullopt;
+  const auto [hour, minute, second] = read_three_pairs(&text[kDateLength + 1], ':');
+  if (hour > 23 || minute > 59 || second > 59) return std::nullopt;
+  text.remove_prefix(kTimeLength);
+  const std::int64_t ticks =
+      *begin + (hour * 3600 + minute * 60 + second) * kTicksPerSecond + (take_one(text, '.') ? take_fraction(text) : 0);
+  if (text.empty() || text == "Z" || text == "+00:00") return ticks;
+  const std::optional<std::int64_t> zone = read_zone(text);
+  return zone ? std::optional(ticks - *zone) : std::nullopt;
 }
 
 }  // namespace
@@ -346,6 +286,7 @@ std::optional<std::int64_t> parse_date(std::string_view text) noexcept {
 }
 
 std::optional<std::int64_t> read_time(std::string_view text) {
+  if (const auto ticks = read_iso_time(text)) return ticks;
   const auto number = parse_time(text);
   if (!number) {
     if (const auto exact = exact_integer(text)) return ticks_of(static_cast<std::int64_t>(*exact));
@@ -361,35 +302,24 @@ std::optional<std::int64_t> read_time(std::string_view text) {
   return text.front() == '-' ? ticks - fraction : ticks + fraction;
 }
 
+std::optional<std::int64_t> read_time(double number) {
+  constexpr double kLargestInteger = 9e18;
+  constexpr double kSmallestPlain = 1e-4;  // Smaller numbers would be shown with an exponent.
+  if (!(std::fabs(number) < kLargestInteger)) return std::nullopt;
+  if (number == std::trunc(number)) return ticks_of(static_cast<std::int64_t>(number));
+  return read_time(std::fabs(number) < kSmallestPlain ? fmt::format("{:.6f}", number) : fmt::to_string(number));
+}
+
+bool is_missing_time_cell(std::string_view text) noexcept {
+  return cell_kind(text) != CellKind::kData || text.starts_with("0000-00-00");
+}
+
 DateReadings read_date_both_ways(std::string_view text) {
   const bool is_compact = is_compact_date(text);
   if (!is_compact && parse_float(text).kind != NumberKind::kNotANumber && !is_unix_time(text)) return {};
   const auto time = is_compact ? read_rewritten_date(text) : read_time(text);
   if (!time || *time < YearLast::kBegin) return {time, time};
-  return {YearLast::of(*time).time(true), YearLast::of(*time).time(false)};
-}
-
-void settle_times(std::vector<std::int64_t>& times, const std::string& file, std::optional<double> end_of_log) {
-  settle_times([&times](const auto& visit) { visit(times); }, file, end_of_log);
-}
-
-void settle_times(const TimePieces& pieces, const std::string& file, std::optional<double> end_of_log,
-                  const Team& team) {
-  settle_days(pieces, file, end_of_log, team);
-  std::int64_t unit = kTicksPerSecond;
-  std::uint64_t positive = 0;
-  std::uint64_t day_numbers = 0;
-  for_each_time(pieces, [&](std::int64_t time) {
-    while (unit > 1 && time % unit != 0) unit /= 1000;
-    positive += time > 0 ? 1 : 0;
-    day_numbers += is_day_number(time / kTicksPerSecond) ? 1 : 0;
-  });
-  unit = team.least(unit);
-  positive = team.sum(positive);
-  day_numbers = team.sum(day_numbers);
-  // In thousandths, a spreadsheet's 45292.5 could not be told from a number of seconds later on (see TimeScale).
-  if (unit == 1000 && day_numbers > 0 && 10 * day_numbers >= 9 * positive) unit = 1;
-  if (unit > 1) for_each_time(pieces, [unit](std::int64_t& time) { time /= unit; });
+  return {YearLast::of(*time).time(kDayFirst), YearLast::of(*time).time(kMonthFirst)};
 }
 
 bool is_unix_time(std::string_view text) noexcept {

@@ -40,6 +40,17 @@ inline constexpr const char* kNoTimestamp =
 /// 1970 (decimals count), or of milli-, micro- or nanoseconds where it is too large for seconds.
 [[nodiscard]] std::optional<std::int64_t> read_time(std::string_view text);
 
+/// The same for a number, with the decimals that a file would show.
+[[nodiscard]] std::optional<std::int64_t> read_time(double number);
+
+/// Whether a cell is missing, or has the zero date of MySQL.
+[[nodiscard]] bool is_missing_time_cell(std::string_view text) noexcept;
+
+/// Whether microseconds since 1970 lie in the years 1800 to 2199.
+[[nodiscard]] constexpr bool is_plausible_date(std::int64_t ticks) noexcept {
+  return ticks >= -5'364'662'400 * kTicksPerSecond && ticks < 7'258'118'400 * kTicksPerSecond;
+}
+
 /// The readings differ for "03/04/2021", and one is missing for "31/01/2021".
 struct DateReadings {
   std::optional<std::int64_t> day_first;

@@ -85,10 +85,22 @@ RawRatings read_other_lists(const std::filesystem::path& path, FileRules rules, 
   ReadOptions options = rules.layouts.fit(rules.reading, path);
   options.events = {};
   options.columns.event = "none";
-  for (const std::string& column : recognize(path, options).ignored) {
-    if (data::name_key(column) == "rank" || data::name_key(column) == "position") options.columns.value = column;
-  }
+  const ReadAs found = recognize(path, options);
+  const auto take_column = [&](std::string_view words) {
+    const auto named = std::ranges::find_if(found.ignored, [words](const std::string& name) {
+      return data::has_word_of(name, words) && !data::has_word_of(name, "id date time at type name version");
+    });
+    if (named != found.ignored.end()) options.columns.value = *named;
+  };
+  take_column("prediction predicted pred est estimate");
+  if (found.columns.value.empty()) take_column("score probability prob proba relevance similarity affinity confidence");
+  take_column("rank rnk ranking position pos");
   RawRatings lists = read_ratings(path, options, pool);
+  if (lists.values.empty() && !found.ignored.empty()) {
+    lists.read_as.warning = fmt::format(
+        R"({}: no column of ranks or scores was found, so the order of the lines counts; if a column such as {} has them, name it "rank" or "score")",
+        path.string(), data::quote(found.ignored.back()));
+  }
   log_read_as(path, lists.read_as, rules.log);
   return lists;
 }

@@ -108,6 +108,7 @@ ItemTable::ItemTable(const std::string& path, const Model& model, const std::str
     throw Error(ErrorCode::kBadInput, "a catalog must be a table, such as a CSV file, and not a matrix", path);
   if (table_.lines_without_id > 0)
     log.warn(fmt::format("{}: skipped {} lines without an id", path, table_.lines_without_id));
+  for (FeatureColumn& column : table_.columns) column.spell_out();
   if (has_long_rows(table_) && !has_weighted_features(table_)) pivot_long_rows(table_);
   values_.resize(table_.columns.size());
 

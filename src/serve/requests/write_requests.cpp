@@ -27,7 +27,7 @@ std::string checked_id(const Catalog& catalog, Side side, const std::string& giv
   if (std::string scratch; has_leading_zero(data::tidy_id(given, scratch)) && !has_leading_zero(id))
     throw unfit(fmt::format("the model's {} ids have no leading zeros; write {} as {}", name, shown(given), id));
   const IdType type = side == Side::kUsers ? catalog.model().user_id_type : catalog.model().item_id_type;
-  if (type == IdType::kInteger && !integer_of_id(id))
+  if (is_integer(type) && !integer_of_id(id))
     throw unfit(fmt::format("the model's {} ids are integers, but {} is not", name, shown(id)));
   if (data::cell_kind(id) == data::CellKind::kMissing && !catalog.ids(side).find(id))
     throw unfit(fmt::format("the {} {} stands for a missing value; pass an id", name, shown(id)));

@@ -99,17 +99,12 @@ DataConfig remembered_reading(DataConfig data, FileFormat format, const ReadAs& 
   const bool has_names = read_as.has_header && !has_numbers(read_as.columns);
   if (!has_names) return data;
   const bool is_told = data.header == "yes";  // by its names it is found again
-  const auto name = [is_told](std::string& wanted, const std::string& found) {
-    if (is_told || !wanted.empty()) wanted = found;
+  const auto name = [&](std::string& wanted, const std::string& found) {
+    if ((is_told || read_as.is_by_contents || !wanted.empty()) && !(wanted == "none" && found.empty())) wanted = found;
   };
   name(data.columns.user, read_as.columns.user);
   name(data.columns.item, read_as.columns.item);
-  const bool has_no_value = data.columns.value == "none" && read_as.columns.value.empty();
-  if (!read_as.columns.event.empty()) {
-    name(data.columns.event, read_as.columns.event);
-  } else if (!has_no_value) {
-    name(data.columns.value, read_as.columns.value);
-  }
+  name(read_as.columns.event.empty() ? data.columns.value : data.columns.event, read_as.columns.value);
   name(data.columns.time, read_as.columns.time);
   if (is_told) data.header = "auto";
   return data;

@@ -41,16 +41,19 @@ LoadedFeatures load_side(const Config& config, Side side, const Dataset& train, 
   LoadedFeatures loaded{path, {}, {}, {}};
   std::vector<RowIndex> trained(ids.size(), kNoRow);
   std::vector<RowIndex> cold;
-  const auto erased = read_erasures(of_users ? data.event_store : "").state.erasures;
+  Vocabulary erased_keys;
+  std::string scratch;
+  for (const auto& [user, erasure] : read_erasures(of_users ? data.event_store : "").state.erasures)
+    erased_keys.add(feature_token(user, scratch));
   std::vector<bool> is_trained(table.ids.size());
   for (RowIndex row = 0; row < table.ids.size(); ++row) {
-    const std::optional<RowIndex> known = ids.find(table.ids[row]);
+    const std::optional<RowIndex> known = ids.find(table.spelled_id(row));
     is_trained[row] = known && ids.is_used(*known);
     if (known && is_trained[row]) {
       trained[*known] = row;
-    } else if (!erased.contains(std::string(table.ids[row]))) {
+    } else if (erased_keys.find(table.ids[row]) == std::nullopt) {
       cold.push_back(row);
-      loaded.cold.ids.emplace_back(table.ids[row]);
+      loaded.cold.ids.emplace_back(table.spelled_id(row));
     }
   }
   const auto matched = static_cast<std::size_t>(std::ranges::count(is_trained, true));

@@ -18,7 +18,7 @@ namespace concerto {
 
 void require_integers(IdType type, const IdMap& before, const IdMap& after, const char* noun,
                       const std::string& where) {
-  for (RowIndex row = before.size(); type == IdType::kInteger && row < after.size(); ++row) {
+  for (RowIndex row = before.size(); is_integer(type) && row < after.size(); ++row) {
     const std::string id = after.text(row);
     if (data::whole_number(id) == id) continue;
     throw Error(ErrorCode::kBadInput,

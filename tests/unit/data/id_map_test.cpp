@@ -179,8 +179,9 @@ TEST(IdMap, WholeNumbersAreFoundHoweverTheyAreWritten) {
 TEST(IdMap, UnknownIdsAreNotFound) {
   const IdMap index = sample(IdKind::kIndex);
   EXPECT_FALSE(index.find(std::uint64_t{7}));
-  for (const char* text : {"7", "", "-1", "+1", "1x", " 1", "99999999999999999999999"})
+  for (const char* text : {"7", "", "-1", "+1", "1x", "1 1", "99999999999999999999999"})
     EXPECT_FALSE(index.find(text)) << text;
+  EXPECT_EQ(index.find(" 3"), index.find(std::uint64_t{3}));
   EXPECT_EQ(index.find("003"), index.find(std::uint64_t{3}));
   const IdMap integer = sample(IdKind::kInteger);
   EXPECT_FALSE(integer.find(std::uint64_t{4}));

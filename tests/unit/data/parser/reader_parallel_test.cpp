@@ -88,7 +88,7 @@ TEST_F(ParallelReader, FirstBadLineIsReported) {
     for (const std::size_t bytes : {std::size_t{10}, std::size_t{300}, std::size_t{1} << 20U}) {
       const Error error = error_of(path, with_chunks(bytes), threads);
       EXPECT_EQ(error.where(), "rows.txt:3001: field 3");
-      EXPECT_EQ(error.message(), "\"first\" is not a number");
+      EXPECT_THAT(error.message(), ::testing::StartsWith("\"first\" is not a number; to skip"));
     }
   }
 }

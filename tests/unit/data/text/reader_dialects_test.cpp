@@ -144,7 +144,7 @@ TEST_F(DialectReader, SkipsWhatIsMissingWhereAsked) {
       skip);
   expect_same_table(ratings, "skipped");
   EXPECT_EQ(ratings.read_as.skipped_lines, 6U);
-  EXPECT_THAT(describe(ratings.read_as), HasSubstr("6 lines skipped because of missing fields"));
+  EXPECT_THAT(describe(ratings.read_as), HasSubstr("6 lines skipped because of missing or unreadable fields"));
   const RawRatings padded = read_text("userId,itemId\n007,31\nNA,31\n008,31\n", skip);
   EXPECT_THAT(padded.users.labels, ElementsAre("007", "008"));
   ReadOptions adjacency = skip;

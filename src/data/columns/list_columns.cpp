@@ -1,5 +1,5 @@
 // Lists count only if they hold the users or the items. Any other table is read as if its lists were text.
-#include "data/parser/list_columns.hpp"
+#include "data/columns/list_columns.hpp"
 
 #include <algorithm>
 #include <exception>
@@ -47,11 +47,6 @@ std::vector<Fields> with_single_quotes(std::vector<Fields> lines, std::deque<std
 
 }  // namespace
 
-bool is_name_of_value(std::string_view name) {
-  const auto names = known_names(ColumnRole::kValue);
-  return std::ranges::find(names, name_key(name)) != names.end();
-}
-
 ListedColumns find_listed_columns(const TableSample& table, const ColumnNames& settings, std::vector<Fields>& lines,
                                   std::deque<std::string>& texts) {
   std::vector<Fields> elements = with_single_quotes(lines, texts);
@@ -73,15 +68,17 @@ ListedColumns find_listed_columns(const TableSample& table, const ColumnNames& s
   std::exception_ptr failure;
   try {
     const ColumnPlaces places = find_columns(table, settings);
-    const bool is_rated = places.value < table.names.size() && is_name_of_value(table.names[places.value]) &&
+    const bool is_rated = places.value < table.names.size() &&
+                          is_known_name(table.names[places.value], ColumnRole::kValue) &&
                           std::ranges::find(lists, places.value) == lists.end();
     if (is_rated && !has_listed_ids(places)) return {places, {}};
   } catch (const Error&) {
     failure = std::current_exception();
   }
   try {
-    const TableSample by_elements{table.columns, table.names, elements,         table.where, false,
-                                  false,         lists,       table.partitions, table.events};
+    const TableSample by_elements{table.columns, table.names,           elements, table.where,
+                                  false,         table.is_in_memory,    lists,    table.partitions,
+                                  table.events,  table.has_given_values};
     const ColumnPlaces places = find_columns(by_elements, settings);
     if (has_listed_ids(places)) return with_lists(places);
   } catch (const Error&) {

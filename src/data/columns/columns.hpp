@@ -1,5 +1,4 @@
-// Which column of a table is the user, the item, the value and the time: by settings, else by known names, else by
-// places where the values agree with that.
+// Chooses the columns of the user, the item, the value and the time, from settings, names, positions and contents.
 #pragma once
 
 #include <limits>
@@ -22,8 +21,12 @@ struct ColumnPlaces {
   unsigned item = 1;
   unsigned value = kNoColumn;
   unsigned time = kNoColumn;
-  bool is_by_place = false;  ///< no name or setting tells the user from the item
-  bool has_events = false;   ///< Whether the column `value` holds event types.
+  bool is_by_place = false;           ///< no name or setting tells the user from the item
+  bool has_events = false;            ///< Whether the column `value` holds event types.
+  bool is_by_contents = false;        ///< See ReadAs.
+  std::vector<std::string> doubts{};  ///< Warnings about guesses, and about columns that are not used.
+
+  [[nodiscard]] std::string advice() const;
   [[nodiscard]] bool has(unsigned column) const noexcept {
     return column == user || column == item || column == value || column == time;
   }
@@ -40,21 +43,15 @@ struct TableSample {
   std::vector<unsigned> lists{};     ///< the columns that hold lists, of which `lines` has the first elements
   /// The columns that come from the names of folders. They yield to the table's own, and have no role by position.
   std::span<const std::string> partitions{};
-  EventWeights events{};  ///< If there are any, a column of event types takes the place of the values.
+  EventWeights events{};          ///< If there are any, a column of event types takes the place of the values.
+  bool has_given_values = false;  ///< The last column was passed separately, as the values or the event types.
 };
 
 /// Error{kBadInput} where a setting names a column that is not there, and where the columns cannot be told apart; that
 /// one lists them.
 [[nodiscard]] ColumnPlaces find_columns(const TableSample& table, const ColumnNames& settings);
 
-/// `find_table_columns` for a table that has partitions.
-[[nodiscard]] TableColumns find_columns_in_memory(const std::vector<std::string>& names,
-                                                  const std::vector<std::vector<std::string>>& rows,
-                                                  const ColumnNames& columns, const std::string& where,
-                                                  std::span<const std::string> partitions,
-                                                  const EventWeights& events = {});
-
-/// The value setting that says that there is no value column, unless a column has this name.
+/// The setting that says that a role has no column, unless a column has this name.
 inline constexpr std::string_view kNoValueColumn = "none";
 
 /// True if `settings` choose any column. `kNoValueColumn` does not choose one.

@@ -1,27 +1,25 @@
 // Matches a file's columns to the table's, and shares their decoding among threads.
-#include "data/parquet/parquet_part.hpp"
+#include "data/table/parquet_part.hpp"
 
 #include <algorithm>
 
 #include <fmt/format.h>
 
 #include "base/storage/storage.hpp"
-#include "data/parquet/parquet_table.hpp"
+#include "data/table/parquet_table.hpp"
+#include "data/text/parse_number.hpp"
 
 namespace concerto::data {
 namespace {
 
-/// Empty structures of Arrow's C interface, which are released with their last owner.
-template <class T>
-std::shared_ptr<T> releasing(std::size_t count = 1) {
-  const auto release = [](std::vector<T>* all) {
-    const std::unique_ptr<std::vector<T>> owner(all);
-    for (T& one : *all) {
-      if (one.release != nullptr) one.release(&one);
-    }
-  };
-  const std::shared_ptr<std::vector<T>> all(std::make_unique<std::vector<T>>(count).release(), release);
-  return {all, all->data()};
+/// Restores what the module's few types do not tell.
+Cells with_stored_type(const Cells& cells, const TableColumn& column) {
+  const std::string& stored = column.stored_type;
+  if (cells.type() == Cells::Type::kMicroseconds && stored.starts_with("date"))
+    return cells.as(Cells::Type::kDay, false);
+  if (cells.type() != Cells::Type::kText) return cells;
+  return cells.as(column.content == TableColumn::Content::kList ? Cells::Type::kList : cells.type(),
+                  stored.starts_with("int") || stored.starts_with("uint"));
 }
 
 }  // namespace
@@ -31,16 +29,15 @@ std::unique_ptr<storage::ParquetReader> open_parquet(const PartFile& file, stora
   return storage::arrow_module(name).read_parquet(storage::open_readable(file.path), name, types);
 }
 
-ParquetPart::ParquetPart(const std::vector<storage::ParquetColumn>& columns, const PartFile& file,
-                         const std::vector<std::size_t>& wanted, std::size_t batch_rows, storage::ParquetTypes types,
-                         unsigned sections_ahead, ByteRange range)
+ParquetPart::ParquetPart(const std::vector<TableColumn>& columns, const PartFile& file, const TablePass& pass,
+                         storage::ParquetTypes types, ByteRange range)
     : reader_(open_parquet(file, types)),
       all_rows_(reader_->rows()),
-      batch_rows_(batch_rows),
-      sections_ahead_(storage::is_remote(file.path) ? 0 : sections_ahead),  // Requests are made one at a time.
+      batch_rows_(pass.batch_rows),
+      sections_ahead_(storage::is_remote(file.path) ? 0 : pass.groups_ahead),  // Requests are made one at a time.
       constants_(columns.size()) {
   const std::vector<storage::ParquetColumn>& present = reader_->columns();
-  for (const std::size_t column : wanted) {
+  for (const std::size_t column : pass.columns) {
     const std::string& name = columns[column].name;
     const bool is_in_place = column < present.size() && present[column].name == name;
     const auto found = is_in_place ? present.begin() + static_cast<std::ptrdiff_t>(column)
@@ -50,11 +47,14 @@ ParquetPart::ParquetPart(const std::vector<storage::ParquetColumn>& columns, con
       positions_.push_back(static_cast<std::size_t>(found - present.begin()));
       places_.push_back(column);
     } else if (partition != file.partitions.end()) {
-      constants_[column] = Cells(partition->value);
-    } else if (all_rows_ > 0) {
+      const std::optional<std::int64_t> number = parse_time(partition->value);
+      constants_[column] = Cells(std::vector<std::string_view>(batch_rows_, partition->value), nullptr)
+                               .as(Cells::Type::kText, number && std::to_string(*number) == partition->value);
+    } else if (all_rows_ > 0 && column != pass.optional_column) {
       reject_part_without(name, file);
     }
   }
+  if (pass.check_column && all_rows_ > 0) std::ranges::for_each(present, pass.check_column);
   batch_rows_ = static_cast<std::size_t>(reader_->set_batch_rows(positions_, static_cast<std::int64_t>(batch_rows_)));
   cut_sections(range, file.size);
 }
@@ -82,15 +82,16 @@ void ParquetPart::cut_sections(ByteRange range, std::uint64_t file_bytes) {
 }
 
 void ParquetPart::open(Section& section) {
-  const auto streams = releasing<arrow::Stream>(positions_.size());
+  const auto streams = arrow::releasing<arrow::Stream>(positions_.size());
   reader_->read(positions_, section.groups, streams.get());
   std::vector<Column> columns(positions_.size());
   for (std::size_t k = 0; k < columns.size(); ++k) {
     arrow::Stream* const stream = streams.get() + k;
-    const auto schema = releasing<arrow::Schema>();
+    const auto schema = arrow::releasing<arrow::Schema>();
     if (stream->get_schema(stream, schema.get()) != 0) reader_->fail("a column has an unknown type");
     columns[k].stream = {streams, stream};
     columns[k].format = schema->children[0]->format;
+    columns[k].stored = &reader_->columns()[positions_[k]];
     columns[k].next_row = section.first_row;
     columns[k].end_row = section.end_row;
   }
@@ -113,7 +114,7 @@ double ParquetPart::progress() const noexcept {
 }
 
 RowBatch ParquetPart::load(std::size_t section, std::uint64_t first_row, std::size_t rows) {
-  RowBatch batch{rows, constants_, {}};
+  RowBatch batch{rows, constants_};
   std::unique_lock lock(mutex_);
   for (std::size_t k = 0; k < places_.size(); ++k) {
     Column& column = sections_[section].columns[k];
@@ -122,8 +123,7 @@ RowBatch ParquetPart::load(std::size_t section, std::uint64_t first_row, std::si
       Column* const next = column.is_busy ? idle_column(section) : &column;
       next != nullptr ? decode_next(*next, lock) : decoded_.wait(lock);
     }
-    batch.memory.push_back(column.decoded.extract(first_row).mapped());
-    batch.columns[places_[k]] = Cells(*batch.memory.back()->children[0], column.format);
+    batch.columns[places_[k]] = column.decoded.extract(first_row).mapped();
   }
   return batch;
 }
@@ -145,17 +145,18 @@ void ParquetPart::decode_next(Column& column, std::unique_lock<std::mutex>& lock
   column.is_busy = true;
   lock.unlock();
   try {
-    const auto array = releasing<arrow::Array>();
+    const auto array = arrow::releasing<arrow::Array>();
     if (stream->get_next(stream, array.get()) != 0) {
       const char* const message = stream->get_last_error(stream);
       reader_->fail(message != nullptr ? message : "unknown error");
     }
     const auto rows = static_cast<std::uint64_t>(array->release == nullptr ? 0 : array->length);
+    const Cells cells = rows == 0 ? Cells() : Cells::of_arrow(*array->children[0], column.format, array);
     lock.lock();
     if (rows != wanted)
       reader_->fail(
           fmt::format("it has {} rows instead of {}", all_rows_ - column.end_row + column.next_row + rows, all_rows_));
-    column.decoded.emplace(column.next_row, array);
+    column.decoded.emplace(column.next_row, with_stored_type(cells, *column.stored));
     column.next_row += rows;
     if (column.next_row == column.end_row) column.stream.reset();
   } catch (...) {  // The thread that needs this batch reports the failure, so errors keep the order of the rows.

@@ -1,5 +1,5 @@
 // The weights of event types, and the detection of their column by its name and its contents.
-#include "data/text/events.hpp"
+#include "data/columns/events.hpp"
 
 #include <algorithm>
 #include <array>
@@ -81,7 +81,8 @@ unsigned detect_event_column(const TableSample& table, const EventWeights& event
 
 std::string event_hint(const TableSample& table, const ColumnNames& settings, const ColumnPlaces& places) {
   constexpr std::size_t kMostTypes = 20;
-  const bool is_decided = !table.events.empty() || !settings.event.empty() || !settings.value.empty();
+  const bool is_decided =
+      !table.events.empty() || !settings.event.empty() || !settings.value.empty() || table.has_given_values;
   if (is_decided) return {};
   for (unsigned column = 0; column < table.columns; ++column) {
     const bool has_codes_as_values = column == places.value && is_name_of_events(column_name(table.names, column));

@@ -14,7 +14,7 @@
 #include "base/storage/arrow_module.hpp"
 #include "data/bytes/file_shares.hpp"
 #include "data/bytes/part_files.hpp"
-#include "data/parquet/cells.hpp"
+#include "data/table/table.hpp"
 
 namespace concerto::data {
 
@@ -24,16 +24,14 @@ namespace concerto::data {
 /// thread at a time. A thread that would have to wait for that decodes a batch of another column or section.
 class ParquetPart : public std::enable_shared_from_this<ParquetPart> {
  public:
-  /// Finds the `wanted` ones of the table's `columns` by name. Throws Error{kBadInput} if one is missing. Each of the
-  /// `sections_ahead` can hold about a million decoded rows. Only the row groups that begin in `range` are read, as if
-  /// all rows had the same size.
-  ParquetPart(const std::vector<storage::ParquetColumn>& columns, const PartFile& file,
-              const std::vector<std::size_t>& wanted, std::size_t batch_rows, storage::ParquetTypes types,
-              unsigned sections_ahead, ByteRange range);
+  /// Finds the columns of the pass by name, and throws Error{kBadInput} if one is missing. Each section that is decoded
+  /// ahead can hold about a million rows. Only the row groups that begin in `range` are read, as if all rows had the
+  /// same size.
+  ParquetPart(const std::vector<TableColumn>& columns, const PartFile& file, const TablePass& pass,
+              storage::ParquetTypes types, ByteRange range);
 
   /// Returns what loads the next batch, or nothing at the end. One thread may call this at a time.
   [[nodiscard]] BatchLoader reserve();
-  [[nodiscard]] const storage::ParquetReader& file() const noexcept { return *reader_; }
   [[nodiscard]] std::uint64_t reserved_rows() const noexcept { return reserved_rows_; }
   [[nodiscard]] std::uint64_t rows_before() const noexcept { return rows_before_; }
   [[nodiscard]] double progress() const noexcept;
@@ -42,9 +40,10 @@ class ParquetPart : public std::enable_shared_from_this<ParquetPart> {
   struct Column {
     std::shared_ptr<arrow::Stream> stream;  // It is released after its last batch.
     std::string format;
+    const TableColumn* stored = nullptr;
     std::uint64_t next_row = 0;
     std::uint64_t end_row = 0;
-    std::map<std::uint64_t, std::shared_ptr<arrow::Array>> decoded;  // by first row
+    std::map<std::uint64_t, Cells> decoded;  // by first row
     std::exception_ptr failure;
     bool is_busy = false;
   };

@@ -8,7 +8,7 @@
 
 #include "concerto/data/reader.hpp"
 
-#include "data/text/columns.hpp"
+#include "data/columns/columns.hpp"
 
 namespace concerto::data {
 
@@ -17,9 +17,6 @@ struct ListedColumns {
   /// The columns among `places` that hold lists. It is empty unless the users or the items are lists.
   std::vector<unsigned> lists;
 };
-
-/// True for names such as "rating". A line with one such value is one interaction, whatever lists it also contains.
-[[nodiscard]] bool is_name_of_value(std::string_view name);
 
 /// Like `find_columns`, but judges a column of lists by its first elements. `lines` are those of `table`. If the result
 /// has lists, their fields in `lines` are replaced by their first elements, which `texts` then holds.

@@ -2,6 +2,8 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
+#include <vector>
 
 namespace concerto::arrow {
 
@@ -37,5 +39,18 @@ struct Stream {
   void (*release)(Stream*);
   void* owner;
 };
+
+/// Empty structures of Arrow's C interface, which are released with their last owner.
+template <class T>
+std::shared_ptr<T> releasing(std::size_t count = 1) {
+  const auto release = [](std::vector<T>* all) {
+    const std::unique_ptr<std::vector<T>> owner(all);
+    for (T& one : *all) {
+      if (one.release != nullptr) one.release(&one);
+    }
+  };
+  const std::shared_ptr<std::vector<T>> all(std::make_unique<std::vector<T>>(count).release(), release);
+  return {all, all->data()};
+}
 
 }  // namespace concerto::arrow

@@ -1,5 +1,5 @@
 // See pandas_index.hpp.
-#include "data/parquet/pandas_index.hpp"
+#include "data/table/pandas_index.hpp"
 
 #include <algorithm>
 #include <map>

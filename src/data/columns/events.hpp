@@ -4,7 +4,7 @@
 #include <string>
 #include <string_view>
 
-#include "data/text/columns.hpp"
+#include "data/columns/columns.hpp"
 
 namespace concerto::data {
 

@@ -1,0 +1,10 @@
+// Tables from Python, which the engine reads like files.
+#pragma once
+
+#include <nanobind/nanobind.h>
+
+namespace concerto::python {
+
+void bind_tables(nanobind::module_& module);
+
+}  // namespace concerto::python

@@ -1,0 +1,470 @@
+// See columns.hpp. Settings come first, and then standard names. Positions and the words of other names decide the
+// rest.
+#include "data/columns/columns.hpp"
+
+#include <algorithm>
+#include <array>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+
+#include "data/columns/contents.hpp"
+#include "data/columns/events.hpp"
+#include "data/columns/refusal.hpp"
+#include "data/text/header.hpp"
+#include "data/text/missing.hpp"
+#include "data/text/values.hpp"
+
+namespace concerto::data {
+namespace {
+
+constexpr std::size_t kMostByPlace = 4;
+/// Fewer repeated cells than this may be chance.
+constexpr std::size_t kEnoughRepeats = 10;
+
+struct Role {
+  ColumnRole role;
+  const char* name;
+  std::string ColumnNames::*setting;
+  unsigned ColumnPlaces::*place;
+};
+constexpr std::array<Role, 4> kRoles = {{{ColumnRole::kUser, "user", &ColumnNames::user, &ColumnPlaces::user},
+                                         {ColumnRole::kItem, "item", &ColumnNames::item, &ColumnPlaces::item},
+                                         {ColumnRole::kValue, "value", &ColumnNames::value, &ColumnPlaces::value},
+                                         {ColumnRole::kTime, "time", &ColumnNames::time, &ColumnPlaces::time}}};
+
+/// True if the name of a list fits `known`, the name of one element. "item_ids", "item_id_list" and "events.item_id"
+/// fit "itemid", and "items.id" fits "item".
+bool names_list_of(std::string_view name, std::string_view known) {
+  if (name.ends_with(".id")) name.remove_suffix(3);
+  std::string key = name_key(name.substr(name.rfind('.') + 1));
+  for (const std::string_view suffix : {"list", "seq", "sequence", "array", "s"}) {
+    if (key != known && key.ends_with(suffix)) key.resize(key.size() - suffix.size());
+  }
+  return key == known;
+}
+
+/// Some names mean items only if they are the names of lists.
+int list_name_score(std::string_view name, ColumnRole role) {
+  std::vector<std::string_view> known(known_names(role).begin(), known_names(role).end());
+  if (role == ColumnRole::kItem) {
+    known.insert(known.end(),
+                 {"aid", "history", "sequence", "basket", "cart", "event", "interaction", "click", "view", "purchase"});
+  }
+  const auto found = std::ranges::find_if(known, [name](std::string_view one) { return names_list_of(name, one); });
+  return static_cast<int>(known.end() - found);
+}
+
+bool is_long_number(std::string_view cell) {
+  return cell.size() > 2 && is_digits(cell);
+}
+
+bool selects(const std::string& setting) {
+  return !setting.empty() && setting != kNoValueColumn;
+}
+
+class ColumnChooser {
+ public:
+  ColumnChooser(const TableSample& table, ColumnNames settings) : table_(table), settings_(std::move(settings)) {}
+
+  ColumnPlaces choose() &&;
+
+ private:
+  [[nodiscard]] std::string_view name(unsigned column) const {
+    return table_.names.empty() ? std::string_view() : table_.names[column];
+  }
+  [[nodiscard]] bool is_partition(unsigned column) const {
+    return std::ranges::count(table_.partitions, name(column)) > 0;
+  }
+  [[nodiscard]] bool is_free(unsigned column) const { return !places_.has(column) && column != apart_; }
+  [[nodiscard]] bool has_ids() const { return places_.user != kNoColumn && places_.item != kNoColumn; }
+
+  /// Returns the first of the free columns with the highest positive score, or kNoColumn.
+  template <class Score>
+  [[nodiscard]] unsigned best_column(const Score& score) const {
+    std::pair best(0, kNoColumn);
+    for (unsigned column = 0; column < table_.columns; ++column) {
+      if (const int own = is_free(column) ? score(column) : 0; own > best.first) best = {own, column};
+    }
+    return best.second;
+  }
+
+  [[nodiscard]] unsigned column_of_setting(const char* role, const std::string& wanted) const;
+  [[nodiscard]] bool take_none(std::string& setting) const;
+  void take_settings();
+  [[nodiscard]] int known_name_score(unsigned column, ColumnRole role) const;
+  [[nodiscard]] bool is_time_by_place(unsigned column) const;
+  [[nodiscard]] bool is_third_feedback() const;
+  void take_third(ColumnPlaces& places) const;
+  [[nodiscard]] bool has_row_names() const;
+  [[nodiscard]] std::optional<ColumnPlaces> by_place() const;
+  [[nodiscard]] int id_score(unsigned column, ColumnRole role) const;
+  [[nodiscard]] std::pair<unsigned, unsigned> id_by_words(ColumnRole role) const;
+  void take_ids();
+  void replace_key_of_lines();
+  [[nodiscard]] int time_score(unsigned column) const;
+  void take_time();
+  void take_value();
+  void note_unused(unsigned column, const Role& role, const char* contents);
+
+  const TableSample& table_;
+  ColumnNames settings_;
+  ColumnPlaces places_{kNoColumn, kNoColumn};
+  unsigned apart_ = kNoColumn;   // The event types or the given values. The other columns are chosen without them.
+  std::vector<unsigned> order_;  // The columns that may get a role by their position.
+};
+
+unsigned ColumnChooser::column_of_setting(const char* role, const std::string& wanted) const {
+  if (is_digits(wanted)) {
+    const auto number = digits_value(wanted);
+    if (number && *number >= 1 && *number <= table_.columns) return static_cast<unsigned>(*number - 1);
+    refuse_columns(table_, fmt::format("there is no column {} for the {}", wanted, role), places_);
+  }
+  auto found = std::ranges::find(table_.names, wanted);
+  if (const std::string key = name_key(wanted); found == table_.names.end() && !key.empty())
+    found = std::ranges::find(table_.names, key, name_key);
+  if (found != table_.names.end()) return static_cast<unsigned>(found - table_.names.begin());
+  refuse_columns(table_,
+                 table_.names.empty() ? fmt::format("cannot find column {} because there is no header", quote(wanted))
+                                      : fmt::format("there is no column {} for the {}", quote(wanted), role),
+                 places_);
+}
+
+/// Clears a setting that says that there is no such column, and returns whether it did.
+bool ColumnChooser::take_none(std::string& setting) const {
+  if (setting != kNoValueColumn || std::ranges::count(table_.names, kNoValueColumn, name_key) > 0) return false;
+  setting.clear();
+  return true;
+}
+
+void ColumnChooser::take_settings() {
+  for (const Role& role : kRoles) {
+    const std::string& wanted = settings_.*role.setting;
+    if (wanted.empty()) continue;
+    const unsigned column = column_of_setting(role.name, wanted);
+    if (column == apart_) refuse_columns(table_, fmt::format("{} and event are the same column", role.name), places_);
+    for (const Role& other : kRoles) {
+      if (places_.*other.place == column)
+        refuse_columns(table_, fmt::format("{} and {} are the same column", other.name, role.name), places_);
+    }
+    places_.*role.place = column;
+  }
+}
+
+int ColumnChooser::known_name_score(unsigned column, ColumnRole role) const {
+  if (!is_known_name(name(column), role))
+    return std::ranges::count(table_.lists, column) > 0 ? list_name_score(name(column), role) : 0;
+  const int score = name_score(name(column), role);
+  if (is_partition(column)) return role == ColumnRole::kTime ? 0 : score - kKnownName / 2;
+  // If a date and a time of day have columns of their own, the date counts.
+  return role == ColumnRole::kTime && holds_times(table_, column) ? score + kKnownName : score;
+}
+
+bool ColumnChooser::is_time_by_place(unsigned column) const {
+  const std::string key = name_key(name(column));
+  return key == "t" || key.find("time") != std::string::npos || key.find("date") != std::string::npos ||
+         holds_times(table_, column);
+}
+
+/// Whether the third column holds booleans, and its name says that they are feedback, unlike "is_mobile".
+bool ColumnChooser::is_third_feedback() const {
+  if (order_.size() < 3) return false;
+  std::string key = name_key(name(order_[2]));
+  if (key.starts_with("is")) key.erase(0, 2);
+  return is_word_of(key,
+                    "liked like likes clicked click purchased bought watched favorite favourite recommend recommended "
+                    "thumbsup votedup positive label") &&
+         mostly(table_, order_[2], is_boolean, false);
+}
+
+/// A third column is the time if its name or its cells say so, and otherwise the value if it has numbers. Numbers under
+/// a name such as "category_id" are neither.
+void ColumnChooser::take_third(ColumnPlaces& places) const {
+  if (order_.size() < 3 || places.value != kNoColumn || places.has(order_[2])) return;
+  const unsigned third = order_[2];
+  if (is_time_by_place(third)) {
+    if (places.time == kNoColumn) places.time = third;
+  } else if ((!name_key(name(third)).ends_with("id") && mostly(table_, third, is_number)) ||
+             (table_.names.empty() && mostly(table_, third, is_boolean)) || is_third_feedback()) {
+    places.value = third;
+  }
+}
+
+/// Whether the first column numbers or names the lines. Ids would repeat.
+bool ColumnChooser::has_row_names() const {
+  const unsigned first = order_.front();
+  const bool counts = counts_lines(table_, first) && digits_value(table_.lines.front()[first]) <= 1U;
+  if (table_.names.empty()) {  // Ids then stand in the place of values, or values in the place of times.
+    return counts && (order_.size() == 3 ? mostly(table_, order_[2], is_long_number)
+                                         : order_.size() == 4 && !holds_times(table_, order_[3]));
+  }
+  const bool is_named = name(first).empty() ||
+                        is_word_of(name_key(name(first)), "unnamed0 index rownames rowname rownumber rowid row id");
+  return (counts && order_.size() > 2) || (is_named && count_cells(table_, first).repeats() == 0);
+}
+
+/// Returns the columns as `user item [value [time]]`, unless the contents or the roles chosen so far contradict that.
+std::optional<ColumnPlaces> ColumnChooser::by_place() const {
+  if (order_.size() < 2 || order_.size() > kMostByPlace) return std::nullopt;
+  if (settings_ != ColumnNames{}) {  // The roles that settings leave open keep their usual places.
+    ColumnPlaces places = places_;
+    if (places.user == kNoColumn) places.user = order_[places.has(order_[0]) ? 1 : 0];
+    if (places.item == kNoColumn) places.item = order_[places.has(order_[1]) ? 0 : 1];
+    if (table_.names.empty() && settings_.user.empty() && settings_.item.empty()) take_third(places);
+    const auto is_shared = [&](unsigned id) { return id == places.value || id == places.time; };
+    return places.user == places.item || is_shared(places.user) || is_shared(places.item) ? std::nullopt
+                                                                                          : std::optional(places);
+  }
+  if (has_row_names() || !may_hold_ids(table_, order_[0]) || !may_hold_ids(table_, order_[1])) return std::nullopt;
+  ColumnPlaces places{order_[0], order_[1]};
+  if (order_.size() == 3) {
+    take_third(places);
+    if (!places.has(order_[2])) return std::nullopt;
+  } else if (order_.size() == 4) {
+    const unsigned third = places.value = order_[2];
+    const unsigned fourth = order_[3];
+    // Times may count from the first interaction. Under a header, small numbers are more likely places in a cart.
+    if (is_time_by_place(fourth) || mostly(table_, fourth, table_.names.empty() ? is_digits : is_long_number))
+      places.time = fourth;
+    const bool has_values = mostly(table_, third, is_number, false) || mostly(table_, third, is_boolean, false);
+    const bool has_other_numbers = places.time == kNoColumn && mostly(table_, fourth, is_number);
+    if (!has_values || has_other_numbers || (holds_times(table_, third) && !holds_times(table_, fourth)))
+      return std::nullopt;
+  }
+  const auto agrees = [&](const Role& role) {
+    return places_.*role.place == kNoColumn || places_.*role.place == places.*role.place;
+  };
+  return std::ranges::all_of(kRoles, agrees) ? std::optional(places) : std::nullopt;
+}
+
+int ColumnChooser::id_score(unsigned column, ColumnRole role) const {
+  const int score = name_score(name(column), role);
+  if (score == 0 || !may_hold_ids(table_, column)) return 0;
+  const auto is_flag = [](std::string_view cell) { return cell == "0" || cell == "1" || is_boolean(cell); };
+  return score < kClearName && mostly(table_, column, is_flag) ? 0 : score;
+}
+
+/// Returns the likeliest column, and another one that is as likely and groups the lines differently.
+std::pair<unsigned, unsigned> ColumnChooser::id_by_words(ColumnRole role) const {
+  const unsigned best = best_column([&](unsigned column) { return id_score(column, role); });
+  if (best == kNoColumn) return {best, best};
+  const int highest = id_score(best, role);
+  const auto is_rival = [&](unsigned column) {
+    return column != best && id_score(column, role) == highest &&
+           (count_cells(table_, best).repeats() == 0 || !is_determined_by(table_, column, best) ||
+            !is_determined_by(table_, best, column));
+  };
+  return {best, best_column([&](unsigned column) { return is_rival(column) ? 1 : 0; })};
+}
+
+void ColumnChooser::take_ids() {
+  const std::optional<ColumnPlaces> placed = by_place();
+  std::string problem;
+  bool overrules_places = false;
+  for (const Role& role : std::span(kRoles).first(2)) {
+    if (places_.*role.place != kNoColumn) continue;
+    const auto [best, rival] = id_by_words(role.role);
+    places_.*role.place = best;
+    if (problem.empty() && (best == kNoColumn || rival != kNoColumn)) {
+      problem = fmt::format("cannot identify the {} column", role.name);
+      if (rival != kNoColumn) problem += fmt::format(", which may be {} or {}", quote(name(best)), quote(name(rival)));
+    }
+    if (placed && best != kNoColumn && rival == kNoColumn && best != (*placed).*role.place)
+      overrules_places =
+          overrules_places || id_score(best, role.role) >= kClearName || best == order_[0] || best == order_[1];
+  }
+  if (problem.empty() && (!placed || overrules_places)) return;
+  if (!placed) refuse_columns(table_, problem, places_);
+  const bool is_by_place = places_.user == kNoColumn && places_.item == kNoColumn && settings_ == ColumnNames{};
+  places_ = *placed;
+  places_.is_by_place = is_by_place;
+  if (overrules_places || (is_by_place && !table_.names.empty() && order_.size() > 2))
+    places_.doubts.push_back("columns were assigned by position; confirm or correct them with " +
+                             columns_setting(table_, places_));
+}
+
+/// A table of order lines may have a key "item_id" of its own, which unlike the product never repeats.
+void ColumnChooser::replace_key_of_lines() {
+  constexpr std::size_t kLargeLog = 100;
+  const unsigned rival = best_column([&](unsigned column) {
+    const int score = id_score(column, ColumnRole::kItem);
+    const bool is_group = has_word_of(name(column), "artist album artistid albumid") || score < kClearName * 2 / 3;
+    return !is_group && count_cells(table_, column).repeats() >= kEnoughRepeats ? score : 0;
+  });
+  if (rival == kNoColumn || table_.lines.size() < kLargeLog || count_cells(table_, places_.item).repeats() > 0) return;
+  // The first lines of a sorted log may belong to a few users, who have each item once.
+  if (count_cells(table_, places_.user).distinct < kEnoughRepeats && !counts_lines(table_, places_.item)) return;
+  places_.item = rival;
+  places_.is_by_contents = true;
+}
+
+int ColumnChooser::time_score(unsigned column) const {
+  const int score = name_score(name(column), ColumnRole::kTime);
+  if (is_partition(column) && score >= kKnownName) return score;
+  // Without a telling name, a long number may be an id, and "1.2.10" a version.
+  const auto is_written_date = [](std::string_view cell) { return cell.size() >= 8 && !is_number(cell); };
+  if (score < 0 || (score == 0 && !mostly(table_, column, is_written_date)) || !holds_times(table_, column)) return 0;
+  return score == 0 ? kClearName / 4 : score;
+}
+
+void ColumnChooser::take_time() {
+  const auto usable_score = [&](unsigned column) {
+    const int score = time_score(column);
+    if (score == 0 || score >= kKnownName) return score;
+    const CellCounts counts = count_cells(table_, column);  // One date for all lines may be that of the export.
+    return 10 * counts.filled >= 9 * table_.lines.size() && (counts.distinct > 1 || score >= kClearName) ? score : 0;
+  };
+  if (places_.time == kNoColumn) places_.time = best_column(usable_score);
+  const unsigned chosen = places_.time;
+  if (chosen == kNoColumn)
+    return note_unused(best_column([&](unsigned one) { return time_score(one); }), kRoles[3], "times");
+  const unsigned rival = best_column([&](unsigned column) { return is_partition(column) ? 0 : usable_score(column); });
+  if (rival == kNoColumn || time_score(rival) < kClearName / 2) return;
+  // The creation of an account or a product has the same date in all of its lines.
+  const auto describes = [&](unsigned ids) {
+    return count_cells(table_, ids).repeats() >= kEnoughRepeats && is_determined_by(table_, chosen, ids) &&
+           !is_in_time_order(table_, chosen) &&
+           (!is_determined_by(table_, rival, ids) || is_in_time_order(table_, rival));
+  };
+  const bool is_time_of_day = !holds_times(table_, chosen) && !mostly(table_, chosen, is_number, false);
+  if (is_time_of_day || describes(places_.user) || describes(places_.item)) {
+    places_.time = rival;
+    places_.is_by_contents = !is_time_of_day || places_.is_by_contents;
+  } else if (time_score(rival) >= time_score(chosen)) {
+    note_unused(rival, kRoles[3], "times");
+  }
+}
+
+void ColumnChooser::take_value() {
+  if (settings_ == ColumnNames{} && is_third_feedback() && is_free(order_[2])) places_.value = order_[2];
+  const unsigned best = best_column([&](unsigned column) {
+    const int score = name_score(name(column), ColumnRole::kValue);
+    return score > 0 && !is_partition(column) && mostly(table_, column, is_number, false) ? score : 0;
+  });
+  if (best == kNoColumn || places_.value != kNoColumn) return;
+  const int score = name_score(name(best), ColumnRole::kValue);
+  const bool is_complete =
+      std::ranges::all_of(table_.lines, [best](const Fields& line) { return is_number(cell_at(line, best)); });
+  const bool describes_items = count_cells(table_, places_.item).repeats() >= kEnoughRepeats &&
+                               count_cells(table_, best).distinct > 1 && is_determined_by(table_, best, places_.item);
+  if (describes_items) return;
+  if (score >= kClearName && is_complete && settings_ == ColumnNames{}) {
+    places_.value = best;
+  } else {
+    note_unused(best, kRoles[2], "ratings or counts");
+  }
+}
+
+void ColumnChooser::note_unused(unsigned column, const Role& role, const char* contents) {
+  if (column == kNoColumn) return;
+  ColumnPlaces with_it = places_;
+  with_it.*role.place = column;
+  const unsigned chosen = places_.*role.place;
+  places_.doubts.push_back(
+      fmt::format("column {} looks like {}, but is not used; select it with {}, or set the {} column to {}",
+                  quote(column_name(table_.names, column)), contents, columns_setting(table_, with_it), role.name,
+                  quote(chosen == kNoColumn ? std::string(kNoValueColumn) : column_name(table_.names, chosen))));
+}
+
+ColumnPlaces ColumnChooser::choose() && {
+  if (table_.has_given_values) {
+    apart_ = table_.columns - 1;
+  } else if (selects(settings_.event)) {
+    apart_ = column_of_setting("event types", settings_.event);
+  } else if (settings_.event.empty() && !table_.events.empty()) {
+    apart_ = detect_event_column(table_, table_.events);
+  }
+  if (apart_ != kNoColumn && table_.columns < 3 && !table_.has_given_values)
+    refuse_columns(table_, "expected columns for the user, the item and the event type", places_);
+  const bool has_no_value = take_none(settings_.value) || apart_ != kNoColumn;
+  const bool has_no_time = take_none(settings_.time);
+  if (has_no_value) settings_.value.clear();
+  settings_.event.clear();
+
+  take_settings();
+  for (const Role& role : kRoles) {
+    if (places_.*role.place == kNoColumn)
+      places_.*role.place = best_column([&](unsigned column) { return known_name_score(column, role.role); });
+  }
+  for (unsigned column = 0; column < table_.columns; ++column) {
+    if (column != apart_ && (!is_partition(column) || places_.has(column) || order_.size() < 2))
+      order_.push_back(column);
+  }
+  const bool has_known_ids = has_ids();
+  if (!has_known_ids) take_ids();
+  const bool is_swapped = !has_known_ids && places_.user == order_[1] && places_.item == order_[0];
+  const bool has_ids_first = is_swapped || (places_.user == order_[0] && places_.item == order_[1]);
+  if (has_ids_first && order_.size() <= kMostByPlace && settings_ == ColumnNames{}) take_third(places_);
+  if (settings_.item.empty()) replace_key_of_lines();
+
+  if (has_no_value) places_.value = table_.has_given_values ? kNoColumn : apart_;
+  places_.has_events = apart_ != kNoColumn && (!table_.has_given_values || !table_.events.empty());
+  if (has_no_time) places_.time = kNoColumn;
+  if (!has_no_time && settings_.time.empty()) take_time();
+  if (!has_no_value && places_.value == kNoColumn) take_value();
+  if (table_.has_given_values) places_.value = apart_;
+  return std::move(places_);
+}
+
+}  // namespace
+
+std::string ColumnPlaces::advice() const {
+  return fmt::format("{}", fmt::join(doubts, "; also, "));
+}
+
+ColumnPlaces find_columns(const TableSample& table, const ColumnNames& settings) {
+  ColumnPlaces places = ColumnChooser(table, settings).choose();
+  if (std::string hint = event_hint(table, settings, places); !hint.empty()) places.doubts.push_back(std::move(hint));
+  return places;
+}
+
+bool selects_columns(const ColumnNames& settings) {
+  return !settings.user.empty() || !settings.item.empty() || selects(settings.value) || selects(settings.time) ||
+         selects(settings.event);
+}
+
+bool is_named_by(const Fields& line, const ColumnNames& settings) {
+  bool has_name = selects(settings.event) && !is_digits(settings.event) && std::ranges::count(line, settings.event) > 0;
+  for (const Role& role : kRoles) {
+    const std::string& wanted = settings.*role.setting;
+    if (wanted.empty() || is_digits(wanted)) continue;
+    if (role.role >= ColumnRole::kValue && wanted == kNoValueColumn) {
+      has_name = has_name || names_ids(line);  // elsewhere, "none" is more likely a missing value than a name
+      continue;
+    }
+    const std::string key = name_key(wanted);
+    const auto names = [&](std::string_view field) {
+      return field == wanted || (!key.empty() && name_key(field) == key);
+    };
+    if (std::none_of(line.begin(), line.end(), names)) return false;
+    has_name = true;
+  }
+  return has_name;
+}
+
+std::string column_name(const std::vector<std::string>& names, unsigned column) {
+  return column < names.size() && !names[column].empty() ? names[column] : std::to_string(column + 1);
+}
+
+}  // namespace concerto::data
+
+namespace concerto {
+
+TableColumns find_table_columns(const std::vector<std::string>& names,
+                                const std::vector<std::vector<std::string>>& rows, const ColumnNames& columns,
+                                const std::string& where) {
+  std::vector<data::Fields> lines;
+  lines.reserve(rows.size());
+  for (const std::vector<std::string>& row : rows) lines.emplace_back(row.begin(), row.end());
+  if (lines.empty()) throw Error(ErrorCode::kBadInput, "the data contains no interactions", where);
+  const data::TableSample table{static_cast<unsigned>(names.size()), names, lines, where, false, true};
+  const data::ColumnPlaces places = data::find_columns(table, columns);
+  const auto if_there = [](unsigned column) {
+    return column == data::kNoColumn ? std::nullopt : std::optional<std::uint32_t>(column);
+  };
+  return {places.user,        places.item,       if_there(places.value), if_there(places.time),
+          places.is_by_place, places.has_events, places.advice()};
+}
+
+}  // namespace concerto

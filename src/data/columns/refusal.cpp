@@ -1,0 +1,84 @@
+// See refusal.hpp.
+#include "data/columns/refusal.hpp"
+
+#include <algorithm>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+
+#include "data/columns/contents.hpp"
+#include "data/text/column_names.hpp"
+
+namespace concerto::data {
+namespace {
+
+constexpr unsigned kMostListed = 40;
+
+/// `1 "userId" (such as "17")` for each column.
+std::string listed(const TableSample& table) {
+  std::string text;
+  for (unsigned column = 0; column < table.columns && column < kMostListed; ++column) {
+    std::string_view example;
+    for (const Fields& fields : table.lines) {
+      if (example.empty() && column < fields.size()) example = fields[column];
+    }
+    text += fmt::format("{}{}", text.empty() ? "" : ", ", column + 1);
+    if (!table.names.empty()) text += " " + quote(table.names[column]);
+    text += fmt::format(" (such as {})", quote(example));
+  }
+  if (table.columns > kMostListed) text += fmt::format(" and {} more", table.columns - kMostListed);
+  return text;
+}
+
+/// Ids have many different values, but repeat. Among equally likely columns, the first wins.
+unsigned guess_id_column(const TableSample& table, ColumnRole role, const ColumnPlaces& taken) {
+  std::vector<int> scores(table.columns, -1);
+  for (unsigned column = 0; column < table.columns; ++column) {
+    if (taken.has(column)) continue;
+    const std::string name = column_name(table.names, column);
+    const CellCounts counts = count_cells(table, column);
+    scores[column] = may_hold_ids(table, column)
+                         ? name_score(name, role) + (counts.repeats() > 0 ? 4 : 1) + (counts.distinct > 10 ? 2 : 0) +
+                               (name_key(name).ends_with("id") ? 1 : 0)
+                         : 0;
+  }
+  return static_cast<unsigned>(std::ranges::max_element(scores) - scores.begin());
+}
+
+}  // namespace
+
+std::string columns_setting(const TableSample& table, const ColumnPlaces& places) {
+  std::vector<std::string> parts;
+  for (const auto& [role, column] : {std::pair("user", places.user),
+                                     {"item", places.item},
+                                     {places.has_events ? "event" : "value", places.value},
+                                     {"time", places.time}}) {
+    if (column == kNoColumn) continue;
+    std::string name = column_name(table.names, column);
+    const auto is_safe = [](unsigned char letter) {
+      return std::isalnum(letter) != 0 || letter == '_' || letter == ' ' || letter == '.';
+    };
+    if (!std::ranges::all_of(name, is_safe) || name.front() <= '9' || std::ranges::count(table.names, name) > 1)
+      name = std::to_string(column + 1);
+    parts.push_back(table.is_in_memory ? fmt::format(R"("{}": "{}")", role, name) : fmt::format("{}={}", role, name));
+  }
+  if (table.is_in_memory) return fmt::format("columns={{{}}}", fmt::join(parts, ", "));
+  const std::string list = fmt::format("{}", fmt::join(parts, ","));
+  return "--columns " + (list.find(' ') == std::string::npos ? list : "'" + list + "'");
+}
+
+void refuse_columns(const TableSample& table, const std::string& problem, ColumnPlaces places) {
+  if (places.user == kNoColumn) places.user = guess_id_column(table, ColumnRole::kUser, places);
+  if (places.item == kNoColumn) places.item = guess_id_column(table, ColumnRole::kItem, places);
+  const char* const adjacency =
+      "for lines of the form `user item item ...`, use data.format = \"adjacency\" or --input-format adjacency; "
+      "otherwise ";
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("{}; the columns are {}; {}specify them by name or number{}, for example with {}", problem,
+                          listed(table), table.may_be_lists ? adjacency : "",
+                          table.is_in_memory ? "" : " (data.columns)", columns_setting(table, places)),
+              table.where);
+}
+
+}  // namespace concerto::data

@@ -1,0 +1,17 @@
+// The error for a table whose columns cannot be chosen.
+#pragma once
+
+#include <string>
+
+#include "data/columns/columns.hpp"
+
+namespace concerto::data {
+
+/// Returns a setting such as `--columns user=who,item=what`, or its form in Python, ready to be pasted.
+[[nodiscard]] std::string columns_setting(const TableSample& table, const ColumnPlaces& places);
+
+/// Throws Error{kBadInput} with the problem, an example from each column, and a complete setting. The setting keeps the
+/// roles in `places`, and guesses the user and the item if they are open.
+[[noreturn]] void refuse_columns(const TableSample& table, const std::string& problem, ColumnPlaces places);
+
+}  // namespace concerto::data

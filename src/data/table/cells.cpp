@@ -1,0 +1,146 @@
+// See cells.hpp. Arrays come from a library in the same process, so their offsets are trusted.
+#include "data/table/cells.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <cmath>
+
+#include <fmt/format.h>
+
+namespace concerto::data {
+namespace {
+
+template <class Offset>
+void texts_between_offsets(const arrow::Array& array, std::span<std::string_view> texts) {
+  const Offset* const offsets = static_cast<const Offset*>(array.buffers[1]) + array.offset;
+  const auto* const characters = static_cast<const char*>(array.buffers[2]);
+  for (std::size_t k = 0; k < texts.size(); ++k) texts[k] = {characters + offsets[k], characters + offsets[k + 1]};
+}
+
+void append_texts(const arrow::Array& array, std::string_view format, std::vector<std::string_view>& all) {
+  all.resize(all.size() + array.length);
+  const std::span<std::string_view> texts = std::span(all).last(array.length);
+  const auto* const validity = static_cast<const std::uint8_t*>(array.null_count == 0 ? nullptr : array.buffers[0]);
+  const bool has_views = format == "vu";
+  if (!has_views)
+    format == "U" ? texts_between_offsets<std::int64_t>(array, texts)
+                  : texts_between_offsets<std::int32_t>(array, texts);
+  for (std::size_t k = 0; (has_views || validity != nullptr) && k < texts.size(); ++k) {
+    const std::size_t row = array.offset + k;
+    if (validity != nullptr && (validity[row / 8] >> (row % 8) & 1U) == 0) {
+      texts[k] = {};
+    } else if (has_views) {
+      // A view is the length, and then either 12 bytes of text, or a prefix, the number of a buffer and an offset.
+      const std::uint32_t* const view = static_cast<const std::uint32_t*>(array.buffers[1]) + 4 * row;
+      texts[k] = {view[0] <= 12 ? reinterpret_cast<const char*>(view + 1)
+                                : static_cast<const char*>(array.buffers[2 + view[2]]) + view[3],
+                  view[0]};
+    }
+  }
+}
+
+std::string date_text(std::int64_t microseconds) {
+  constexpr std::int64_t kFarthest = 200'000'000'000'000'000;  // about the year 8300, which is rejected as a time too
+  const std::chrono::sys_time<std::chrono::microseconds> time{
+      std::chrono::microseconds(std::clamp(microseconds, -kFarthest, kFarthest))};
+  const auto day = std::chrono::floor<std::chrono::days>(time);
+  const std::chrono::year_month_day date(day);
+  const std::chrono::hh_mm_ss clock(time - day);
+  std::string text = fmt::format("{:04}-{:02}-{:02} {:02}:{:02}:{:02}", static_cast<int>(date.year()),
+                                 static_cast<unsigned>(date.month()), static_cast<unsigned>(date.day()),
+                                 clock.hours().count(), clock.minutes().count(), clock.seconds().count());
+  if (clock.subseconds().count() != 0) text += fmt::format(".{:06}", clock.subseconds().count());
+  return text;
+}
+
+}  // namespace
+
+Cells::Cells(Type type, const void* numbers, const void* validity, Memory memory)
+    : type_(type),
+      holds_numbers_(type == Type::kInteger || is_real()),
+      values_(numbers),
+      validity_(static_cast<const std::uint8_t*>(validity)),
+      memory_(std::move(memory)) {}
+
+Cells::Cells(std::vector<std::string_view> texts, Memory memory)
+    : values_(texts.data()),
+      memory_(std::make_shared<std::pair<decltype(texts), Memory>>(std::move(texts), std::move(memory))) {}
+
+Cells Cells::copy_of(Type type, std::span<const std::byte> numbers, std::span<const std::byte> validity) {
+  const auto bytes = std::make_shared<std::vector<std::byte>>(numbers.begin(), numbers.end());
+  bytes->insert(bytes->end(), validity.begin(), validity.end());
+  return {type, bytes->data(), validity.empty() ? nullptr : bytes->data() + numbers.size(), bytes};
+}
+
+Cells Cells::of_arrow(const arrow::Array& array, std::string_view format, Memory memory) {
+  if (format == "u" || format == "z") {
+    std::vector<std::string_view> texts;
+    append_texts(array, format, texts);
+    return Cells(std::move(texts), std::move(memory)).as(format == "z" ? Type::kVector : Type::kText, false);
+  }
+  const Type type = format == "l"   ? Type::kInteger
+                    : format == "f" ? Type::kFloat
+                    : format == "g" ? Type::kDouble
+                                    : Type::kMicroseconds;
+  return Cells(type, array.buffers[1], array.null_count == 0 ? nullptr : array.buffers[0], std::move(memory))
+      .from(array.offset);
+}
+
+std::optional<Cells> Cells::of_strings(arrow::Stream& stream) {
+  const auto schema = arrow::releasing<arrow::Schema>();
+  if (stream.get_schema(&stream, schema.get()) != 0) return std::nullopt;
+  const std::string_view format = schema->format;
+  if (format != "u" && format != "U" && format != "vu") return std::nullopt;
+  const auto chunks = std::make_shared<std::vector<std::shared_ptr<arrow::Array>>>();
+  for (std::vector<std::string_view> texts;;) {
+    arrow::Array& chunk = *chunks->emplace_back(arrow::releasing<arrow::Array>());
+    if (stream.get_next(&stream, &chunk) != 0) return std::nullopt;
+    if (chunk.release == nullptr) return Cells(std::move(texts), chunks);
+    append_texts(chunk, format, texts);
+  }
+}
+
+Cells Cells::as(Type type, bool holds_numbers) const {
+  Cells other = *this;
+  other.type_ = type;
+  other.holds_numbers_ = holds_numbers;
+  return other;
+}
+
+Cells Cells::from(std::size_t first) const {
+  Cells rest = *this;
+  rest.first_ += first;
+  return rest;
+}
+
+Cells Cells::select(std::span<const std::int64_t> rows) const {
+  std::vector<std::string_view> texts(rows.size());
+  std::ranges::transform(rows, texts.begin(),
+                         [this](std::int64_t row) { return row < 0 ? std::string_view() : text(row); });
+  return Cells(std::move(texts), memory_).as(type_, holds_numbers_);
+}
+
+std::string Cells::written(std::size_t row) const {
+  if (is_null(row) || (is_real() && std::isnan(real(row)))) return {};
+  switch (type_) {
+    case Type::kInteger:
+      return std::to_string(at<std::int64_t>(row));
+    case Type::kBoolean:
+      return at<std::int64_t>(row) != 0 ? "True" : "False";
+    case Type::kFloat:
+      return fmt::to_string(at<float>(row));
+    case Type::kDouble:
+      return fmt::to_string(at<double>(row));
+    case Type::kMicroseconds:
+      return date_text(at<std::int64_t>(row));
+    case Type::kDay:
+      return date_text(at<std::int64_t>(row)).substr(0, std::size("YYYY-MM-DD") - 1);
+    default:
+      break;
+  }
+  std::string_view cell = text(row);
+  cell.remove_prefix(std::min(cell.find_first_not_of(" \t"), cell.size()));
+  return std::string(cell.substr(0, cell.find_last_not_of(" \t") + 1));
+}
+
+}  // namespace concerto::data

@@ -1,0 +1,79 @@
+// Dates such as 03/04/2021 and 24/01/31, whose order only the whole column can show.
+#pragma once
+
+#include <bit>
+#include <chrono>
+#include <cstdint>
+#include <optional>
+
+#include "data/text/times.hpp"
+
+namespace concerto::data {
+
+inline constexpr std::int64_t kTicksPerDay = 86400 * kTicksPerSecond;
+
+/// Of years in which nobody rated anything there are no dates: "1234-10-12" is an article's number.
+[[nodiscard]] inline std::optional<std::int64_t> first_tick(int year, int month, int day) noexcept {
+  if (year < 1800 || year > 2199) return std::nullopt;
+  const std::chrono::year_month_day date{std::chrono::year(year), std::chrono::month(static_cast<unsigned>(month)),
+                                         std::chrono::day(static_cast<unsigned>(day))};
+  if (!date.ok()) return std::nullopt;
+  return std::chrono::sys_days(date).time_since_epoch().count() * kTicksPerDay;
+}
+
+/// Until its column has been read, such a date is packed into a number above all other times.
+struct YearLast {
+  int first = 0;
+  int second = 0;
+  int year = 0;
+  std::int64_t time_of_day = 0;  ///< From -1 to 2 days.
+  bool is_short = false;         ///< All three parts have two digits, so the year may be first after all.
+  bool is_dotted = false;        ///< With points between the parts, the month is never first.
+
+  static constexpr std::int64_t kBegin = std::int64_t{1} << 62U;
+  static constexpr int kRange = 32;
+
+  [[nodiscard]] std::int64_t packed() const noexcept {
+    const int date = ((year * kRange + first) * kRange + second) * 4 + (is_short ? 2 : 0) + (is_dotted ? 1 : 0);
+    return kBegin + date * (3 * kTicksPerDay) + time_of_day + kTicksPerDay;
+  }
+  [[nodiscard]] static YearLast of(std::int64_t packed) noexcept {
+    const auto code = static_cast<int>((packed - kBegin) / (3 * kTicksPerDay));
+    const int date = code / 4;
+    return {date / kRange % kRange, date % kRange,
+            date / kRange / kRange, (packed - kBegin) % (3 * kTicksPerDay) - kTicksPerDay,
+            code % 4 >= 2,          code % 2 == 1};
+  }
+
+  enum class Order : std::uint8_t { kDayFirst, kMonthFirst, kYearFirst };
+
+  [[nodiscard]] std::optional<std::int64_t> time(Order order) const noexcept {
+    const auto begin = order == Order::kYearFirst ? first_tick(is_short ? 2000 + first : 0, second, year % 100)
+                       : order == Order::kDayFirst || is_dotted ? first_tick(year, second, first)
+                                                                : first_tick(year, first, second);
+    return begin ? std::optional(*begin + time_of_day) : std::nullopt;
+  }
+};
+
+/// Tells YY/MM/DD from DD/MM/YY. A log has more different days of the month than years.
+struct ShortYears {
+  std::uint32_t firsts = 0;  ///< A bit for each first part that occurs.
+  std::uint32_t lasts = 0;
+  bool may_be_first = true;
+
+  void add(const YearLast& date) noexcept {
+    may_be_first = may_be_first && date.time(YearLast::Order::kYearFirst);
+    firsts |= 1U << date.first;
+    if (may_be_first) lasts |= 1U << (date.year % 100);
+  }
+  [[nodiscard]] bool are_first() const noexcept {
+    constexpr int kMoreThanYears = 14;
+    return may_be_first && std::popcount(lasts) >= std::max(kMoreThanYears, 3 * std::popcount(firsts));
+  }
+  /// Monthly data ends in 01 throughout.
+  [[nodiscard]] bool are_last() const noexcept {
+    return !may_be_first || (std::popcount(firsts) > std::popcount(lasts) && lasts != 2);
+  }
+};
+
+}  // namespace concerto::data
