@@ -1,6 +1,8 @@
 // See finishing.hpp.
 #include "pipeline/finishing.hpp"
 
+#include <utility>
+
 #include <fmt/format.h>
 
 #include "data/text/time_scale.hpp"
@@ -23,7 +25,8 @@ std::shared_ptr<const std::vector<double>> training_times(const Config& config, 
   const bool are_wanted =
       rules.is_implicit && rules.wants_times && do_times_fit(train.entries(), {config.compute.memory_limit_bytes});
   if (!rules.keep_times && !are_wanted) return nullptr;
-  const std::vector<std::int64_t> times = train.all_times();
+  const std::vector<std::int64_t> read = train.times().empty() ? train.all_times() : std::vector<std::int64_t>();
+  const std::vector<std::int64_t>& times = read.empty() ? train.times().times : read;
   if (times.empty() && !rules.keep_times) return nullptr;
   if (times.empty())
     throw Error(ErrorCode::kBadInput, "timestamps are required, but the data has none; select its time column",
@@ -38,8 +41,8 @@ std::shared_ptr<const std::vector<double>> training_times(const Config& config, 
 }
 
 SharedRows complete_rows(Model& model, const Config& config, const Dataset& train, const TrainingFeatures& features,
-                         ThreadPool& pool, const Log& log) {
-  DatedRows dated{{}, training_times(config, train)};
+                         ThreadPool& pool, const Log& log, const std::shared_ptr<const std::vector<double>>& seconds) {
+  DatedRows dated{{}, seconds ? seconds : training_times(config, train)};
   add_features(model, features, train, train_options(config), pool);
   dated.by_user = with_more_rows(train.all_by_user(), model.user_ids.size(), model.item_ids.size());
   adjust_model(model, config, dated, pool, log);
@@ -49,9 +52,11 @@ SharedRows complete_rows(Model& model, const Config& config, const Dataset& trai
 void finish_model(Model& model, const TrainingSetup& setup, const SharedData& data, TrainingOutcome& outcome,
                   Engine& engine, const Log& log) {
   const bool is_changed = rewrites_rows(setup.config, data.features);
-  if (!is_changed && !training_times(setup.config, data.train)) return;
+  auto seconds = training_times(setup.config, data.train);
+  if (!is_changed && !seconds) return;
   const TrainOptions& options = setup.options;
-  const SharedRows seen = complete_rows(model, setup.config, data.train, data.features, engine.pool(), log);
+  const SharedRows seen = complete_rows(model, setup.config, data.train, data.features, engine.pool(), log,
+                                        std::exchange(seconds, nullptr));
   if (!data.counts.filtered_items.empty()) change_adjustments(model).filtered_items = data.counts.filtered_items;
   const auto in_model = [&](const SharedHeldOut& warm, const SharedHeldOut& cold,
                             const std::vector<NamedEntry>& named) -> std::optional<HeldOut> {

@@ -14,8 +14,10 @@ namespace concerto {
 [[nodiscard]] std::shared_ptr<const std::vector<double>> training_times(const Config& config, const Dataset& train);
 
 /// Adds the cold rows to a model of `train`, and adjusts it. Returns the training set in the model's rows.
+/// A caller that has the result of training_times passes it as `seconds`.
 SharedRows complete_rows(Model& model, const Config& config, const Dataset& train, const TrainingFeatures& features,
-                         ThreadPool& pool, const Log& log);
+                         ThreadPool& pool, const Log& log,
+                         const std::shared_ptr<const std::vector<double>>& seconds = {});
 
 /// Completes the rows, measures the held-out sets again if that has changed any, and measures recent popularity.
 void finish_model(Model& model, const TrainingSetup& setup, const SharedData& data, TrainingOutcome& outcome,

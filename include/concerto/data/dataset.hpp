@@ -72,7 +72,7 @@ struct MergedEntry {
 struct EntryTimes {
   std::vector<std::int64_t> times;    ///< as RawRatings has them
   std::vector<std::uint32_t> places;  ///< of each entry among its user's as they were read: orders equal times
-  std::vector<MergedEntry> merged{};  ///< Sorted by entry and time. They are kept on request, and are not stored.
+  std::vector<MergedEntry> merged{};  ///< Sorted by entry and time. They are kept on request.
   [[nodiscard]] bool empty() const noexcept { return times.empty(); }
 };
 
@@ -212,6 +212,8 @@ struct DatasetOptions {
   /// Whether held-out pairs stay if they are in the training set too. They are then not in BuiltDataset::left_out.
   bool keeps_repeats = false;
   bool keeps_merged = false;  ///< With `keep_times`, whether to fill EntryTimes::merged.
+  bool keeps_places = true;   ///< With `keep_times`, whether to fill EntryTimes::places, which Dataset::write needs.
+  bool counts_not_positive = false;  ///< Whether to count values of 0 or less even if the values are used.
 
   /// Whether one rejected entry hides a pair that would be recommended again. A dislike does, but a return does not.
   [[nodiscard]] bool hides_rejected() const noexcept { return keeps_repeats && !events.empty(); }

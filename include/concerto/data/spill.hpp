@@ -30,7 +30,7 @@ struct SpillOptions {
   std::stop_token stop;            ///< looked at for each batch: Error{kCancelled}
   SharedKey key{};                 ///< of the directory; with one, spilled entries are encrypted too
   bool returns_labels = true;      ///< `read` loads all string ids into memory, which `memory_bytes` does not cover.
-  spill::JobPreparation* job = nullptr;  ///< Only the workers of a job set this.
+  spill::JobPreparation* job = nullptr;  ///< Only Concerto itself sets this.
 };
 
 /// What cannot be spilled does not fit. The message names it: "about 5000 users and items".

@@ -5,10 +5,9 @@
 #include <cmath>
 #include <cstddef>
 #include <functional>
+#include <utility>
 
 #include "concerto/base/check.hpp"
-
-#include "data/text/time_scale.hpp"
 
 namespace concerto::data {
 
@@ -18,37 +17,49 @@ Outliers weigh_by_age(const RawRatings& ratings, double half_life_seconds, std::
   CONCERTO_CHECK(half_life_seconds > 0.0 && (values.empty() || times.empty() || values.size() == times.size()),
                  "a value for each time");
   if (times.empty()) return {};
-  const TimeScale scale(times, half_life_seconds);
-  LargestNumbers latest(times.size());
-  for (const std::int64_t time : times) latest.add(scale.seconds(time));
-  const double last = latest.descending().front();
-  const double newest =
-      times.size() < least_for_outliers ? last : newest_ordinary_time(latest, times.size(), half_life_seconds);
-  AgeWeights weights{scale, half_life_seconds, newest, last, id_text_of(ratings)};
+  AgeWeights weights(TimeBatches::of(times), half_life_seconds, least_for_outliers, id_text_of(ratings));
   weights.apply(ratings, values);
-  if (reference != nullptr) *reference = newest;
-  return weights.outliers;
+  if (reference != nullptr) *reference = weights.newest();
+  return weights.outliers({});
+}
+
+AgeWeights::AgeWeights(const TimeBatches& times, double half_life_seconds, std::size_t least_for_outliers,
+                       IdText id_text)
+    : scale_(times.sample(), half_life_seconds), half_life_seconds_(half_life_seconds), id_text_(std::move(id_text)) {
+  const LargestNumbers latest = times.latest(scale_);
+  last_ = latest.descending().front();
+  newest_ = times.total < least_for_outliers ? last_ : newest_ordinary_time(latest, times.total, half_life_seconds);
 }
 
 void AgeWeights::apply(const RawRatings& ratings, std::vector<float>& values) {
   const std::vector<std::int64_t>& times = ratings.times;
   if (values.empty()) values.assign(times.size(), 1.0F);
   for (std::size_t i = 0; i < times.size(); ++i) {
-    const double seconds = scale.seconds(times[i]);
-    values[i] *= static_cast<float>(std::exp2(std::min(seconds - newest, 0.0) / half_life_seconds));
-    if (seconds <= newest) continue;
-    ++outliers.count;
-    if (seconds < last || !outliers.extreme.empty()) continue;
-    outliers = {outliers.count,
-                "timestamp",
-                scale.text(last),
-                id_text(Side::kUsers, ratings.users.values[i]),
-                id_text(Side::kItems, ratings.items.values[i]),
-                "the newest of which is " + scale.text(newest)};
-    if (const std::string number = std::to_string(times[i]); number != outliers.extreme && scale.is_unix_time()) {
-      outliers.extreme += " (" + number + ")";
+    const double seconds = in_seconds(scale_, times[i]);
+    values[i] *= static_cast<float>(std::exp2(std::min(seconds - newest_, 0.0) / half_life_seconds_));
+    if (seconds <= newest_) continue;
+    ++outliers_.count;
+    if (seconds < last_ || !outliers_.extreme.empty()) continue;
+    outliers_ = {outliers_.count,
+                 "timestamp",
+                 scale_.text(last_),
+                 id_text_(Side::kUsers, ratings.users.values[i]),
+                 id_text_(Side::kItems, ratings.items.values[i]),
+                 "the newest of which is " + scale_.text(newest_)};
+    if (const std::string number = std::to_string(times[i]); number != outliers_.extreme && scale_.is_unix_time()) {
+      outliers_.extreme += " (" + number + ")";
     }
   }
+}
+
+Outliers AgeWeights::outliers(const Team& team) const {
+  Outliers late = outliers_;
+  late.count = team.sum(late.count);
+  if (late.count == 0) return late;
+  const std::size_t first = team.least(late.extreme.empty() ? team.size() : team.index());
+  for (std::string* text : {&late.column, &late.extreme, &late.user, &late.item, &late.others})
+    *text = team.gather(*text).at(first);
+  return late;
 }
 
 Outliers weigh_histories_by_age(const RawRatings& histories, double half_life_seconds, std::vector<float>& values,

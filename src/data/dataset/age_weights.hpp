@@ -7,8 +7,8 @@
 
 #include "concerto/data/reader.hpp"
 
+#include "data/dataset/time_batches.hpp"
 #include "data/outliers/capping.hpp"
-#include "data/text/time_scale.hpp"
 
 namespace concerto::data {
 
@@ -24,16 +24,25 @@ Outliers weigh_by_age(const RawRatings& ratings, double half_life_seconds, std::
 Outliers weigh_histories_by_age(const RawRatings& histories, double half_life_seconds, std::vector<float>& values,
                                 std::optional<double>* reference = nullptr);
 
-/// The last step of weigh_by_age, for a column that is processed in batches.
-struct AgeWeights {
-  TimeScale scale;
-  double half_life_seconds;
-  double newest;  ///< The newest ordinary time, which has the weight 1.
-  double last;
-  IdText id_text;
-  Outliers outliers{};
+/// The steps of weigh_by_age, for a column that is processed in batches.
+class AgeWeights {
+ public:
+  /// `times` must not be empty.
+  AgeWeights(const TimeBatches& times, double half_life_seconds, std::size_t least_for_outliers, IdText id_text);
 
   void apply(const RawRatings& ratings, std::vector<float>& values);
+  /// Returns the newest ordinary time, which has the weight 1.
+  [[nodiscard]] double newest() const noexcept { return newest_; }
+  /// Returns the outliers that the members have met in `apply`.
+  [[nodiscard]] Outliers outliers(const Team& team) const;
+
+ private:
+  TimeScale scale_;
+  double half_life_seconds_;
+  IdText id_text_;
+  double newest_ = 0.0;
+  double last_ = 0.0;
+  Outliers outliers_;
 };
 
 /// Training data with fewer interactions has no outliers among its times.

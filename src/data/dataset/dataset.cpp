@@ -23,12 +23,12 @@ namespace {
 template <class T>
 void keep_part(std::vector<T>& values, const std::vector<Part>& parts, Part part) {
   if (values.empty()) return;
-  std::size_t kept = 0;
-  for (std::size_t i = 0; i < parts.size(); ++i) {
+  auto kept =
+      static_cast<std::size_t>(std::ranges::find_if(parts, [part](Part one) { return one != part; }) - parts.begin());
+  for (std::size_t i = kept; i < parts.size(); ++i) {
     if (parts[i] == part) values[kept++] = values[i];
   }
-  values.resize(kept);
-  values.shrink_to_fit();
+  truncate_array(values, kept);
 }
 
 [[nodiscard]] HeldOutSource take_part(const RawRatings& raw, const std::vector<Part>& parts, Part part,
@@ -53,6 +53,7 @@ void keep_part(std::vector<T>& values, const std::vector<Part>& parts, Part part
 /// Returns the sorted ids that have dropped entries and no training entries.
 [[nodiscard]] std::vector<std::string> filtered_ids(const IdColumn& column, const std::vector<Part>& parts,
                                                     ThreadPool& pool) {
+  if (std::ranges::count(parts, Part::kDropped) == 0) return {};
   const IdRanks ranks = IdRanks::of(column.values, pool);
   std::vector<bool> is_settled(ranks.size());
   std::vector<std::string> ids;
@@ -132,7 +133,7 @@ Dataset::Dataset(IdMap users, IdMap items, CompressedMatrix by_user, CompressedM
   CONCERTO_CHECK(by_user_.rows == users_.size() && by_user_.column_count == items_.size(), "a row for each user");
   CONCERTO_CHECK(by_item_.rows == items_.size() && by_item_.column_count == users_.size(), "a row for each item");
   CONCERTO_CHECK(by_user_.columns.size() == by_item_.columns.size(), "both orientations hold the same entries");
-  CONCERTO_CHECK(times_.times.size() == times_.places.size(), "a time has a place");
+  CONCERTO_CHECK(times_.places.empty() || times_.times.size() == times_.places.size(), "a time has a place");
   CONCERTO_CHECK(times_.empty() || times_.times.size() == by_user_.columns.size(), "all or no times");
   users_.set_used(by_user_view_);
   items_.set_used(by_item_view_);
@@ -164,7 +165,8 @@ BuiltDataset build_dataset(RawRatings raw, const DatasetOptions& options, const 
   RowEntries entries{std::move(raw.users.values), std::move(raw.items.values), std::move(raw.values),
                      std::move(raw.times)};
   GroupedEntries grouped = group_by_row(std::move(entries), users.map.size(), items.map.size(), pool);
-  if (options.keep_times) grouped.times.places.resize(grouped.times.times.size());
+  if (options.keep_times && options.keeps_places)
+    grouped.times.places = large_array<std::uint32_t>(grouped.times.times.size(), pool);
   split.counts.merged_duplicates += sort_and_merge(grouped, rule_of_training(rule, options), pool);
   CompressedMatrix by_user = std::move(grouped.matrix);
   if (!options.keep_times) grouped.times = {};

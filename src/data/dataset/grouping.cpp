@@ -3,7 +3,8 @@
 #include "data/dataset/grouping.hpp"
 
 #include <algorithm>
-#include <array>
+#include <bit>
+#include <numeric>
 #include <utility>
 
 #include "concerto/base/check.hpp"
@@ -17,80 +18,85 @@ void free_vector(std::vector<T>& values) {
   std::vector<T>().swap(values);
 }
 
-/// Of a counting sort in so many parts: does it go by `take_by_key`? One thread with keys in its cache has no use for
-/// that.
-bool goes_by_key(std::size_t parts, std::size_t key_count, const ThreadPool& pool) {
-  constexpr std::size_t kCachedKeys = std::size_t{1} << 16U;
-  return parts == 1 && (pool.size() > 1 || key_count > kCachedKeys);
-}
+using Cursors = std::vector<std::vector<EntryIndex>>;
 
-/// Where there are so many keys that parts of the entries cannot have counts of their own, each thread has a range of
-/// the keys and walks all entries. `take(positions)` gets those of its keys, in order and some at a time: so many keys
-/// are not in the cache, and `take` can ask for all that it needs before it begins.
-template <class Take>
-void take_by_key(std::span<const RowIndex> keys, RowIndex key_count, ThreadPool& pool, const Take& take) {
-  constexpr std::size_t kAtATime = 1024;
-  pool.parallel_for(pool.size(), 1, [&](std::size_t range, std::size_t, unsigned) {
-    const KeyPiece own = piece_of(key_count, pool.size(), range);
-    const std::size_t own_count = own.end - own.begin;
-    std::array<std::size_t, kAtATime> positions{};
-    for (std::size_t begin = 0; begin < keys.size(); begin += kAtATime) {
-      const std::size_t end = std::min(begin + kAtATime, keys.size());
-      std::size_t count = 0;
-      for (std::size_t i = begin; i < end; ++i) {
-        positions[count] = i;
-        count += keys[i] - own.begin < own_count ? 1 : 0;  // no branch: it could not be foreseen
-      }
-      take(std::span<const std::size_t>(positions.data(), count));
-    }
-  });
-}
-
-/// Moves source[i] to the next free place of row rows[i]. `cursors[part][row]` says where the part's first entry of the
-/// row goes; afterwards it stands behind the part's last one, which is where the next part began.
-template <class T>
-[[nodiscard]] std::vector<T> scatter(std::span<const RowIndex> rows, const std::vector<T>& source,
-                                     std::vector<std::vector<EntryIndex>>& cursors, ThreadPool& pool) {
-  std::vector<T> target = large_array<T>(source.size(), pool);
-  if (goes_by_key(cursors.size(), cursors.front().size(), pool)) {
-    EntryIndex* const cursor = cursors.front().data();
-    T* const places = target.data();
-    take_by_key(rows, static_cast<RowIndex>(cursors.front().size()), pool, [&](std::span<const std::size_t> own) {
-      for (const std::size_t i : own) __builtin_prefetch(cursor + rows[i], 1);
-      for (const std::size_t i : own) __builtin_prefetch(places + cursor[rows[i]], 1);
-      for (const std::size_t i : own) places[cursor[rows[i]]++] = source[i];
-    });
-    return target;
-  }
+/// Returns `value_of(i)` for all entries, ordered stably by rows[i] >> shift. `cursors[part][key]` is the place of the
+/// first entry with that key in a part of the entries.
+template <class ValueOf>
+auto scatter(std::span<const RowIndex> rows, unsigned shift, Cursors& cursors, std::span<const EntryIndex> offsets,
+             ThreadPool& pool, ValueOf value_of) {
+  auto target = large_array<decltype(value_of(0))>(rows.size(), pool);
   pool.parallel_for(cursors.size(), 1, [&](std::size_t part, std::size_t, unsigned) {
-    const KeyPiece piece = piece_of(rows.size(), cursors.size(), part);
-    deal_out(rows, piece, cursors[part], target.data(), [from = source.data()](std::size_t i) { return from[i]; });
+    deal_out(rows, piece_of(rows.size(), cursors.size(), part), cursors[part], target.data(), value_of, shift);
   });
+  // The cursors are set back for the next array. Each part now ends where the next one began.
+  std::rotate(cursors.begin(), cursors.end() - 1, cursors.end());
+  std::copy(offsets.begin(), offsets.end() - 1, cursors[0].begin());
   return target;
+}
+
+/// Returns how many low bits of a row to leave to a second pass. Writing to very many rows in no order misses the
+/// cache for every entry, so such entries first go to a few hundred bands of rows, each of which fits in the cache.
+unsigned bits_within_band(std::span<const RowIndex> rows, RowIndex row_count, const ThreadPool& pool) {
+  constexpr std::size_t kCachedEntries = std::size_t{1} << 19U;
+  constexpr RowIndex kCachedRows = 4096;
+  constexpr unsigned kBitsOfBands = 8;
+  constexpr std::size_t kSamples = 1000;
+  if (rows.size() < kCachedEntries || row_count < kCachedRows) return 0;
+  std::size_t changes = 0;
+  for (std::size_t i = 1; i < rows.size(); i += rows.size() / kSamples) changes += rows[i] != rows[i - 1] ? 1 : 0;
+  if (changes < kSamples / 8 && counting_parts(rows.size(), row_count, pool) >= std::min(pool.size(), 2U)) return 0;
+  return std::min(static_cast<unsigned>(std::bit_width(row_count)) - kBitsOfBands, 16U);
+}
+
+/// Groups entries that are in bands by their rows, which `row_in_band` counts from the first row of each band.
+void group_bands(GroupedEntries& grouped, std::span<const std::uint16_t> row_in_band, unsigned shift,
+                 ThreadPool& pool) {
+  CompressedMatrix& matrix = grouped.matrix;
+  const std::vector<EntryIndex> bands =
+      std::exchange(matrix.offsets, large_array<EntryIndex>(matrix.rows + std::size_t{1}));
+  matrix.offsets.back() = bands.back();
+  pool.parallel_for(bands.size() - 1, 1, [&](std::size_t band, std::size_t, unsigned) {
+    const auto rows = row_in_band.subspan(bands[band], bands[band + 1] - bands[band]);
+    const std::size_t first = band << shift;
+    const auto offsets =
+        std::span(matrix.offsets).subspan(first, std::min(std::size_t{1} << shift, matrix.rows - first));
+    for (const std::uint16_t row : rows) ++offsets[row];
+    std::exclusive_scan(offsets.begin(), offsets.end(), offsets.begin(), bands[band]);
+    const auto group = [&]<class T>(std::vector<T>& all) {
+      if (all.empty()) return;
+      const std::vector<T> copy(all.data() + bands[band], all.data() + bands[band + 1]);
+      std::vector<EntryIndex> next(offsets.begin(), offsets.end());
+      for (std::size_t i = 0; i < rows.size(); ++i) all[next[rows[i]]++] = copy[i];
+    };
+    group(matrix.columns);
+    group(matrix.values);
+    group(grouped.times.times);
+  });
 }
 
 void group_in_order(RowEntries& entries, GroupedEntries& grouped, ThreadPool& pool) {
   CompressedMatrix& matrix = grouped.matrix;
-  const std::size_t parts = counting_parts(entries.rows.size(), matrix.rows, pool);
-  std::vector<std::vector<EntryIndex>> cursors = count_keys(entries.rows, matrix.rows, parts, pool);
-  matrix.offsets = offsets_of(cursors, matrix.rows);
+  const std::span<const RowIndex> rows = entries.rows;
+  const unsigned shift = bits_within_band(rows, matrix.rows, pool);
+  const RowIndex keys = shift == 0 ? matrix.rows : ((matrix.rows - 1) >> shift) + 1;
+  Cursors cursors = count_keys(rows, keys, counting_parts(rows.size(), keys, pool), pool, shift);
+  matrix.offsets = offsets_of(cursors, keys);
   counts_to_cursors(cursors, matrix.offsets);
-  const auto move_cursors_back = [&] {
-    // They have moved on by one part: part p now ends where part p + 1 began.
-    std::rotate(cursors.begin(), cursors.end() - 1, cursors.end());
-    std::copy(matrix.offsets.begin(), matrix.offsets.end() - 1, cursors[0].begin());
+  const auto move_array = [&](auto& source, auto& target, bool is_spare) {
+    if (source.empty()) return;
+    target =
+        scatter(rows, shift, cursors, matrix.offsets, pool, [from = source.data()](std::size_t i) { return from[i]; });
+    if (!is_spare) free_vector(source);
   };
-  matrix.columns = scatter(entries.rows, entries.columns, cursors, pool);
-  free_vector(entries.columns);
-  if (!entries.values.empty()) {
-    move_cursors_back();
-    matrix.values = scatter(entries.rows, entries.values, cursors, pool);
-  }
-  if (!entries.times.empty()) {
-    free_vector(entries.values);
-    move_cursors_back();
-    grouped.times.times = scatter(entries.rows, entries.times, cursors, pool);
-  }
+  move_array(entries.columns, matrix.columns, false);
+  move_array(entries.values, matrix.values, entries.times.empty() && shift == 0);
+  move_array(entries.times, grouped.times.times, false);
+  if (shift == 0) return;
+  const auto row_in_band = [rows, shift](std::size_t i) {
+    return static_cast<std::uint16_t>(rows[i] & ((1U << shift) - 1));
+  };
+  group_bands(grouped, scatter(rows, shift, cursors, matrix.offsets, pool, row_in_band), shift, pool);
 }
 
 /// Runs of whole rows, each of at most about 1/128 of all entries or a single row.
@@ -203,24 +209,17 @@ std::size_t counting_parts(std::size_t keys, RowIndex key_count, const ThreadPoo
 }
 
 std::vector<std::vector<EntryIndex>> count_keys(std::span<const RowIndex> keys, RowIndex key_count, std::size_t parts,
-                                                ThreadPool& pool) {
+                                                ThreadPool& pool, unsigned shift) {
+  constexpr std::size_t kAhead = 32;
   std::vector<std::vector<EntryIndex>> counts(parts);
-  if (goes_by_key(parts, key_count, pool)) {
-    counts.front() = large_array<EntryIndex>(key_count);
-    EntryIndex* const count = counts.front().data();
-    take_by_key(keys, key_count, pool, [&](std::span<const std::size_t> own) {
-      for (const std::size_t i : own) __builtin_prefetch(count + keys[i], 1);
-      for (const std::size_t i : own) ++count[keys[i]];
-    });
-    return counts;
-  }
-  pool.parallel_for(parts, 1, [&](std::size_t part, std::size_t, unsigned) {
-    std::vector<EntryIndex> count(key_count);
+  pool.parallel_for(parts, 1, [&, keys, shift](std::size_t part, std::size_t, unsigned) {
+    std::vector<EntryIndex> count = large_array<EntryIndex>(key_count);
     const KeyPiece piece = piece_of(keys.size(), parts, part);
     for (std::size_t i = piece.begin; i < piece.end;) {
+      if (i + kAhead < piece.end) __builtin_prefetch(&count[keys[i + kAhead] >> shift], 1);
       const std::size_t first = i++;
       while (i < piece.end && keys[i] == keys[first]) ++i;
-      count[keys[first]] += i - first;
+      count[keys[first] >> shift] += i - first;
     }
     counts[part] = std::move(count);
   });
@@ -249,7 +248,7 @@ GroupedEntries group_by_row(RowEntries entries, RowIndex rows, RowIndex column_c
   } else {
     group_in_order(entries, grouped, pool);
   }
-  if (entries.times.empty()) grouped.spare = {std::move(entries.rows), std::move(entries.values)};
+  if (grouped.times.empty()) grouped.spare = {std::move(entries.rows), std::move(entries.values)};
   return grouped;
 }
 

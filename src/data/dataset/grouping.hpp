@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "concerto/base/pages.hpp"
 #include "concerto/base/thread_pool.hpp"
 #include "concerto/data/dataset.hpp"
 #include "concerto/data/ratings.hpp"
@@ -38,17 +39,29 @@ struct GroupedEntries {
   SpareArrays spare = {};  ///< what group_by_row may leave of its input; merging frees it
 };
 
+/// Cuts an array to at most `count` elements and frees the rest. A large array is not copied for that.
+template <class T>
+void truncate_array(std::vector<T>& array, std::size_t count) {
+  constexpr std::size_t kLarge = std::size_t{1} << 20U;
+  if (count >= array.size()) return;
+  if (count >= kLarge) clear_pages(array.data() + count, (array.size() - count) * sizeof(T));
+  array.resize(count);
+  if (count < kLarge) array.shrink_to_fit();
+}
+
 /// What to do with equal pairs. `pair_text(row, column)` names a pair for an error.
 struct MergeRule {
   Duplicates duplicates = Duplicates::kLast;
   bool use_values = true;  ///< false: merged entries stay without values even when summed
   std::function<std::string(RowIndex row, RowIndex column)> pair_text;
   bool keeps_merged = false;  ///< Whether to fill EntryTimes::merged.
+  bool by_time = true;        ///< Whether times order the entries of a pair. Otherwise they keep the order of the file.
 };
 
 /// Returns the rule for the training set, whose values may be weights of age.
 [[nodiscard]] inline MergeRule rule_of_training(MergeRule rule, const DatasetOptions& options) {
   rule.keeps_merged = options.keep_times && options.keeps_merged;
+  rule.by_time = options.by_time || options.duplicates != Duplicates::kLast || !options.use_values;
   if (options.half_life_seconds > 0.0) {
     rule.use_values = true;
     if (!options.use_values && rule.duplicates == Duplicates::kSum) rule.duplicates = Duplicates::kLast;
@@ -68,9 +81,10 @@ struct MergeRule {
 /// merged has the latest time. Returns how many entries were merged away.
 EntryIndex sort_and_merge(GroupedEntries& entries, const MergeRule& rule, ThreadPool& pool);
 
-/// counts[part][key]: how often each key occurs in the part-th of `parts` equal pieces of `keys`.
+/// counts[part][key]: how often each key occurs in the part-th of `parts` equal pieces of `keys`. The low `shift`
+/// bits of each key are dropped first.
 [[nodiscard]] std::vector<std::vector<EntryIndex>> count_keys(std::span<const RowIndex> keys, RowIndex key_count,
-                                                              std::size_t parts, ThreadPool& pool);
+                                                              std::size_t parts, ThreadPool& pool, unsigned shift = 0);
 /// How many pieces to count in, so that the counts of all pieces take at most about two bytes a key.
 [[nodiscard]] std::size_t counting_parts(std::size_t keys, RowIndex key_count, const ThreadPool& pool);
 /// Offsets (key_count + 1) of the counts summed over the pieces.
@@ -90,16 +104,16 @@ struct KeyPiece {
           count / parts * (part + 1) + std::min(part + 1, count % parts)};
 }
 
-/// Puts `value_of(i)` at the cursor of keys[i] and moves that on, for each i of the piece in order.
+/// Puts `value_of(i)` at the cursor of keys[i] >> shift and moves that on, for each i of the piece in order.
 template <class T, class ValueOf>
 void deal_out(std::span<const RowIndex> keys, KeyPiece piece, std::span<EntryIndex> cursors, T* target,
-              ValueOf value_of) {
+              ValueOf value_of, unsigned shift = 0) {
   for (std::size_t i = piece.begin; i < piece.end;) {
     const RowIndex key = keys[i];
-    EntryIndex place = cursors[key];  // in a register for as long as the key repeats, as users do in most files
+    EntryIndex place = cursors[key >> shift];  // It stays in a register while the key repeats, as users often do.
     target[place++] = value_of(i++);
     for (; i < piece.end && keys[i] == key; ++i) target[place++] = value_of(i);
-    cursors[key] = place;
+    cursors[key >> shift] = place;
   }
 }
 

@@ -52,14 +52,26 @@ namespace {
   return static_cast<std::uint64_t>(std::unique(users.begin(), users.end()) - users.begin());
 }
 
+[[nodiscard]] std::vector<RowIndex> rows_of_labels(const std::vector<std::string>& labels, const IdMap& map) {
+  std::vector<RowIndex> rows;
+  rows.reserve(labels.size());
+  RowIndex next = 0;  // Both lists ascend, so a label is often the one after the last match.
+  const bool walks = map.kind() == IdKind::kLabel && labels.size() > map.size() / 4;
+  for (const std::string& label : labels) {
+    int order = -1;
+    while (walks && next < map.size() && (order = map.text_at(next).compare(label)) < 0) ++next;
+    rows.push_back(order == 0 ? map.row_order()[next++] : map.find(label).value_or(kNoRow));
+  }
+  return rows;
+}
+
 }  // namespace
 
 RowLookup look_up(const IdColumn& column, const IdMap& map, ThreadPool& pool) {
   RowLookup lookup;
   if (column.is_label) {
     lookup.ranks = IdRanks::all_below(static_cast<RowIndex>(column.labels.size()));
-    lookup.rows.reserve(column.labels.size());
-    for (const std::string& label : column.labels) lookup.rows.push_back(map.find(label).value_or(kNoRow));
+    lookup.rows = rows_of_labels(column.labels, map);
     return lookup;
   }
   const std::uint64_t first = column.first_index_in(map).value_or(0);
@@ -142,12 +154,10 @@ HeldOut build_held_out(const RawRatings& raw, const IdMap& users, const IdMap& i
       may_be_older ? older_entries(raw, pool) : std::vector<std::uint8_t>(raw.size());
   std::vector<float> values = options.use_values ? raw.values : std::vector<float>();
   if (is_weighed) data::weigh_histories_by_age(raw, options.half_life_seconds, values);
-  EntryIndex not_positive = 0;
   for (std::size_t i = 0; i < raw.size(); ++i) {
     if (is_older[i] != 0) continue;
     const float value = raw.values.empty() ? 1.0F : raw.values[i];
     if (!options.accepts(value)) continue;
-    if (!options.use_values && value <= 0.0F) ++not_positive;
     source.users.push_back(raw.users.values[i]);
     source.items.push_back(raw.items.values[i]);
     if (!values.empty()) source.values.push_back(values[i]);
@@ -160,7 +170,7 @@ HeldOut build_held_out(const RawRatings& raw, const IdMap& users, const IdMap& i
   result.user_ids = match_of(user_rows, users);
   result.item_ids = match_of(item_rows, items);
   result.merged += static_cast<EntryIndex>(std::ranges::count(is_older, 1));
-  result.not_positive = not_positive;
+  result.not_positive = count_not_positive(raw.values, options);
   return result;
 }
 

@@ -59,11 +59,11 @@ void order_repeats_by_time(std::span<std::uint32_t> order, const RowSpans& row) 
 }
 
 /// Sorts one row by column, and by time where it has times; what is equal keeps its order.
-void sort_row(const RowSpans& row, Scratch& scratch) {
+void sort_row(const RowSpans& row, bool by_time, Scratch& scratch) {
   if (row.times.empty() && std::ranges::is_sorted(row.columns)) return;
   const std::span<std::uint32_t> order = scratch.sorter.order(row.columns);
   if (!row.times.empty()) {
-    order_repeats_by_time(order, row);
+    if (by_time) order_repeats_by_time(order, row);
     reorder(row.times, order, scratch.times);
   }
   if (!row.places.empty()) std::ranges::copy(order, row.places.begin());
@@ -78,14 +78,14 @@ void sort_row(const RowSpans& row, Scratch& scratch) {
 }
 
 /// Sorts all rows; returns the number of entries that repeat the pair before them.
-[[nodiscard]] EntryIndex sort_rows(GroupedEntries& entries, ThreadPool& pool) {
+[[nodiscard]] EntryIndex sort_rows(GroupedEntries& entries, bool by_time, ThreadPool& pool) {
   std::vector<Scratch> scratches(pool.size());
   std::atomic<EntryIndex> repeats{0};
   pool.parallel_for(entries.matrix.rows, kRowsAtATime, [&](std::size_t begin, std::size_t end, unsigned worker) {
     EntryIndex found = 0;
     for (std::size_t row = begin; row < end; ++row) {
       const RowSpans own = row_of(entries, row);
-      sort_row(own, scratches[worker]);
+      sort_row(own, by_time, scratches[worker]);
       found += count_repeats(own.columns);
     }
     repeats.fetch_add(found, std::memory_order_relaxed);
@@ -109,6 +109,7 @@ void sort_row(const RowSpans& row, Scratch& scratch) {
 [[nodiscard]] EntryIndex merge_row(const RowSpans& row, Duplicates duplicates) {
   const std::span<RowIndex> columns = row.columns;
   const std::span<float> values = row.values;
+  if (count_repeats(columns) == 0) return columns.size();
   EntryIndex kept = 0;
   for (std::size_t i = 0; i < columns.size(); ++kept) {
     const RowIndex column = columns[i];
@@ -174,21 +175,17 @@ void close_gaps(GroupedEntries& entries, std::span<const EntryIndex> kept) {
     target += kept[row];
   }
   matrix.offsets[matrix.rows] = target;
-  const auto cut = [target](auto& all) {
-    if (!all.empty()) all.resize(target);
-    all.shrink_to_fit();
-  };
-  cut(matrix.columns);
-  cut(matrix.values);
-  cut(entries.times.times);
-  cut(entries.times.places);
+  truncate_array(matrix.columns, target);
+  truncate_array(matrix.values, target);
+  truncate_array(entries.times.times, target);
+  truncate_array(entries.times.places, target);
 }
 
 }  // namespace
 
 EntryIndex sort_and_merge(GroupedEntries& entries, const MergeRule& rule, ThreadPool& pool) {
   CompressedMatrix& matrix = entries.matrix;
-  const EntryIndex repeats = sort_rows(entries, pool);
+  const EntryIndex repeats = sort_rows(entries, rule.by_time, pool);
   if (repeats == 0 || rule.duplicates == Duplicates::kKeep) return 0;
   entries.spare = {};
   if (rule.duplicates == Duplicates::kError) refuse_first_repeat(matrix, rule);

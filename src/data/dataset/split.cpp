@@ -134,21 +134,31 @@ void split_last(std::vector<Part>& parts, Part target, const RawRatings& raw, co
 }
 
 void split_by_time(std::vector<Part>& parts, Part target, const RawRatings& raw, const SplitOptions& options) {
-  const auto for_each_time = [&](const std::function<void(std::int64_t)>& visit) {
-    for (std::size_t i = 0; i < raw.times.size(); ++i) {
-      if (parts[i] == Part::kTrain) visit(raw.times[i]);
+  constexpr std::size_t kBatch = std::size_t{1} << 18U;
+  const auto total = static_cast<std::size_t>(raw.times.empty() ? 0 : std::ranges::count(parts, Part::kTrain));
+  const auto for_each = [&](const data::TimeBatches::Visit& visit) {
+    if (total == raw.times.size()) return visit(raw.times);
+    std::vector<std::int64_t> batch;
+    for (std::size_t i = 0; i < raw.times.size(); batch.clear()) {
+      for (; i < raw.times.size() && batch.size() < kBatch; ++i) {
+        if (parts[i] == Part::kTrain) batch.push_back(raw.times[i]);
+      }
+      visit(batch);
     }
   };
-  const std::int64_t first = first_held_out_time(for_each_time, options, target);
-  for (std::size_t i = 0; i < parts.size(); ++i) {
-    if (parts[i] == Part::kTrain && raw.times[i] >= first) parts[i] = target;
-  }
+  split_from(first_held_out_time({total, for_each}, options, target), raw.times, parts, target);
 }
 
 }  // namespace
 
 EntryIndex ceil_share(double share, EntryIndex count) {
   return static_cast<EntryIndex>(std::ceil(share * static_cast<double>(count) - kShareSlack));
+}
+
+void split_from(std::int64_t first, std::span<const std::int64_t> times, std::span<Part> parts, Part target) {
+  for (std::size_t i = 0; i < parts.size(); ++i) {
+    if (parts[i] == Part::kTrain && times[i] >= first) parts[i] = target;
+  }
 }
 
 void split_off(std::vector<Part>& parts, Part target, const RawRatings& raw, const IdHashes& hashes,
@@ -238,7 +248,7 @@ std::vector<Part> assign_parts(const RawRatings& raw, const DatasetOptions& opti
 }
 
 EntryIndex count_not_positive(const std::vector<float>& values, const DatasetOptions& options) {
-  if (options.use_values) return 0;
+  if (options.use_values && !options.counts_not_positive) return 0;
   const auto is_meant = [&](float value) { return value <= 0.0F && options.accepts(value); };
   return static_cast<EntryIndex>(std::ranges::count_if(values, is_meant));
 }

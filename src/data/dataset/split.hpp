@@ -68,6 +68,9 @@ struct IdHashes {
 /// Returns ceil(share * count), without the rounding errors of a decimal fraction.
 [[nodiscard]] EntryIndex ceil_share(double share, EntryIndex count);
 
+/// Moves the training entries from the time `first` on to `target`.
+void split_from(std::int64_t first, std::span<const std::int64_t> times, std::span<Part> parts, Part target);
+
 /// Moves training entries to `target`.
 void split_off(std::vector<Part>& parts, Part target, const RawRatings& raw, const IdHashes& hashes,
                const SplitOptions& options, ThreadPool& pool);

@@ -8,6 +8,7 @@
 
 #include "concerto/base/pages.hpp"
 
+#include "data/dataset/age_weights.hpp"
 #include "data/dataset/repeats.hpp"
 #include "data/dataset/split.hpp"
 #include "data/dataset/time_cut.hpp"
@@ -50,6 +51,24 @@ void cap_spilled_values(EntryFile& all, const SpilledRatings& file, const Datase
   capping.report(std::bind_front(&SpilledRatings::id_text, &file), counts);
 }
 
+void weigh_kept_by_age(Selection& selection, const SpilledRatings& file, const DatasetOptions& options,
+                       const Workspace& space) {
+  EntryFile& kept = selection.kept;
+  const data::TimeBatches times = times_of(kept, space);
+  if (times.total == 0) return;
+  data::AgeWeights weights(times, options.half_life_seconds, data::kLeastForLateTimes,
+                           std::bind_front(&SpilledRatings::id_text, &file));
+  Column<float> weighted(space.place());
+  space.for_each_batch(kept.size, [&](EntryIndex begin, EntryIndex end) {
+    RawRatings batch = as_ratings(kept.read(begin, end));
+    weights.apply(batch, batch.values);
+    weighted.write(begin, batch.values);
+  });
+  kept.values = std::move(weighted);
+  selection.reference_time = weights.newest();
+  data::report_outliers(weights.outliers(space.team()), options.outliers, selection.counts);
+}
+
 data::ColumnHashes hash_ids(const SpilledRatings& file, Side side) {
   std::vector<std::uint64_t> hashes = large_array<std::uint64_t>(file.labels(side).size());
   file.labels(side).for_each([&](std::uint32_t rank, std::string_view id) { hashes[rank] = data::hash_of_id(id); });
@@ -73,7 +92,7 @@ class SelectionPass {
     bool needs_users = filters_ && (keeps_newest || options_.min_item_entries > 1);
     for (const auto& [part, split] : splits_) {
       needs_users = needs_users || split.by == SplitBy::kUser || split.by == SplitBy::kLast;
-      if (split.by == SplitBy::kTime) first_time_ = find_cut(all, split, part);
+      if (split.by == SplitBy::kTime) first_time_ = first_held_out_time(times_of(all, *space_), split, part);
     }
     if (!needs_users) {
       find_hashes();
@@ -95,15 +114,6 @@ class SelectionPass {
   }
 
  private:
-  [[nodiscard]] std::int64_t find_cut(const EntryFile& all, const SplitOptions& split, Part part) const {
-    const auto for_each_time = [&](const std::function<void(std::int64_t)>& visit) {
-      space_->for_each_batch(all.size, [&](EntryIndex begin, EntryIndex end) {
-        std::ranges::for_each(all.times.read(begin, end), visit);
-      });
-    };
-    return first_held_out_time(for_each_time, split, part, space_->team());
-  }
-
   void find_hashes() {
     if (!splits_.empty() && splits_.back().options.by != SplitBy::kTime)
       hashes_.emplace(hash_ids(*file_, Side::kUsers), hash_ids(*file_, Side::kItems));
@@ -132,8 +142,7 @@ class SelectionPass {
     std::vector<std::pair<EntryFile*, Triples>> pieces;
     for (const HeldOutSplit& split : splits_) {
       if (split.options.by == SplitBy::kTime) {
-        std::ranges::transform(batch.times, parts.begin(),
-                               [&](std::int64_t time) { return time >= first_time_ ? split.part : Part::kTrain; });
+        split_from(first_time_, batch.times, parts, split.part);
       } else if (hashes_) {
         split_off(parts, split.part, batch, *hashes_, split.options, alone);
       }
@@ -162,6 +171,14 @@ class SelectionPass {
 
 }  // namespace
 
+data::TimeBatches times_of(const EntryFile& entries, const Workspace& space) {
+  const auto for_each = [&entries, &space](const data::TimeBatches::Visit& visit) {
+    space.for_each_batch(entries.size,
+                         [&](EntryIndex begin, EntryIndex end) { visit(entries.times.read(begin, end)); });
+  };
+  return {space.team().sum(entries.times.is_there() ? entries.size : 0), for_each, space.team()};
+}
+
 Selection select_entries(SpilledRatings& ratings, const DatasetOptions& options, std::span<const HeldOutSplit> splits,
                          const Workspace& space) {
   const data::Team& team = space.team();
@@ -169,12 +186,12 @@ Selection select_entries(SpilledRatings& ratings, const DatasetOptions& options,
   EntryFile& kept = result.kept = std::move(ratings.entries);
   BuildCounts& counts = result.counts;
   counts.read = team.sum(kept.size);
-  if (!options.use_values) {
+  if (!options.use_values || options.counts_not_positive) {
     space.for_each_batch(kept.size, [&](EntryIndex begin, EntryIndex end) {
       counts.not_positive += count_not_positive(kept.values.read(begin, end), options);
     });
-    if (!options.filters_values()) kept.values.discard();
   }
+  if (!options.use_values && !options.filters_values()) kept.values.discard();
   cap_spilled_values(kept, ratings, options, counts, space);
   const bool keeps_newest = team.any(kept.size > 0 && is_newest_kept(as_ratings(kept.read(0, 1)), options));
   const bool keeps_times = options.keep_times || options.half_life_seconds > 0.0;
@@ -189,6 +206,7 @@ Selection select_entries(SpilledRatings& ratings, const DatasetOptions& options,
     splits = splits.subspan(count);
   }
   if (!keeps_times) kept.times.discard();
+  if (options.half_life_seconds > 0.0) weigh_kept_by_age(result, ratings, options, space);
   for (const auto count : kFilterCounts) counts.*count = team.sum(counts.*count);
   counts.held_out = team.sum(result.test.size + result.validation.size);
   return result;

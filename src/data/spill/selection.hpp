@@ -5,6 +5,7 @@
 #include <span>
 
 #include "data/dataset/split.hpp"
+#include "data/dataset/time_batches.hpp"
 #include "data/spill/spilled_ratings.hpp"
 
 namespace concerto::spill {
@@ -15,8 +16,9 @@ struct Selection {
   EntryFile kept;
   EntryFile test;
   EntryFile validation;
-  EntryFile dropped;   ///< Only with DatasetOptions::keep_left_out or names_unknown.
-  BuildCounts counts;  ///< of the whole team
+  EntryFile dropped;                     ///< Only with DatasetOptions::keep_left_out or names_unknown.
+  BuildCounts counts;                    ///< of the whole team
+  std::optional<double> reference_time;  ///< See BuiltDataset.
 };
 
 /// A part to hold out of what the earlier ones have left.
@@ -24,6 +26,9 @@ struct HeldOutSplit {
   Part part;
   SplitOptions options;
 };
+
+/// Returns the times of the team's entries. The result refers to the arguments.
+[[nodiscard]] data::TimeBatches times_of(const EntryFile& entries, const Workspace& space);
 
 /// Takes the entries out of `ratings`. Values and times stay only where `options` have a use for them.
 [[nodiscard]] Selection select_entries(SpilledRatings& ratings, const DatasetOptions& options,

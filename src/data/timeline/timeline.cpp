@@ -5,16 +5,18 @@
 #include <cmath>
 #include <numeric>
 
+#include "concerto/base/large_array.hpp"
+
 #include "data/dataset/held_out.hpp"
+#include "data/dataset/time_batches.hpp"
 #include "data/outliers/extremes.hpp"
-#include "data/text/time_scale.hpp"
 
 namespace concerto::data {
 
 std::vector<double> seconds_of(std::span<const std::int64_t> times) {
-  const TimeScale scale(times);
-  std::vector<double> seconds(times.size());
-  std::ranges::transform(times, seconds.begin(), [&scale](std::int64_t time) { return scale.seconds(time); });
+  const TimeScale scale(TimeBatches::of(times).sample());
+  std::vector<double> seconds = large_array<double>(times.size());
+  std::ranges::transform(times, seconds.begin(), [&scale](std::int64_t time) { return in_seconds(scale, time); });
   return seconds;
 }
 

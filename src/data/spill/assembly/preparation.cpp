@@ -8,7 +8,6 @@
 #include "base/storage/storage.hpp"
 #include "data/dataset/split.hpp"
 #include "data/spill/assembly/assembly.hpp"
-#include "data/spill/spilled_ages.hpp"
 
 namespace concerto {
 namespace {
@@ -103,10 +102,8 @@ std::optional<PreparedFacts> SpilledPreparation::write(const DatasetOptions& opt
   DatasetOptions selecting = building;
   selecting.by_time = options.by_time && !stops_at_repeat;
   spill::Selection selected = spill::select_entries(*training, selecting, splits, state_->space);
-  if (state_->job != nullptr) results.sampled_times = spill::sample_times(selected.kept, state_->space);
-  if (options.half_life_seconds > 0.0 && !results.sampled_times.empty())
-    results.reference_time =
-        spill::weigh_kept_by_age(selected, results.sampled_times, *training, options, state_->space);
+  results.sampled_times = spill::times_of(selected.kept, state_->space).sample();
+  results.reference_time = selected.reference_time;
   require_training_part(team.sum(selected.kept.size), selected.counts, options);
   if (split) require_held_out_part(team.sum(selected.test.size), Part::kTest);
   if (job.validation) require_held_out_part(team.sum(selected.validation.size), Part::kValidation);

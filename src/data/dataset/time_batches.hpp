@@ -1,0 +1,38 @@
+// Passes over a column of times that may be in memory, on a disk, or divided among the members of a team.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <span>
+#include <vector>
+
+#include "data/outliers/extremes.hpp"
+#include "data/team/team.hpp"
+#include "data/text/time_scale.hpp"
+
+namespace concerto::data {
+
+struct TimeBatches {
+  using Visit = std::function<void(std::span<const std::int64_t>)>;
+
+  std::uint64_t total = 0;                     ///< The number of times that the whole team has.
+  std::function<void(const Visit&)> for_each;  ///< Visits this member's times.
+  Team team{};
+
+  /// The result refers to `times`.
+  [[nodiscard]] static TimeBatches of(std::span<const std::int64_t> times) {
+    return {times.size(), [times](const Visit& visit) { visit(times); }};
+  }
+  /// Returns enough of the times to tell their unit, including the earliest and the latest.
+  [[nodiscard]] std::vector<std::int64_t> sample() const;
+  /// Returns the latest times in seconds.
+  [[nodiscard]] LargestNumbers latest(const TimeScale& scale) const;
+};
+
+/// Returns scale.seconds(time), without a call for the usual seconds since 1970.
+[[nodiscard]] inline double in_seconds(const TimeScale& scale, std::int64_t time) {
+  constexpr std::int64_t kYear2255 = 9'000'000'000;
+  return scale.is_unix_time() && time >= 0 && time < kYear2255 ? static_cast<double>(time) : scale.seconds(time);
+}
+
+}  // namespace concerto::data
