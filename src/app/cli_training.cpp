@@ -107,6 +107,8 @@ void add_prepare(CLI::App& program, PrepareArguments& arguments) {
                      "if there are any");
   command.parse_complete_callback([&command, &arguments] {
     if (!arguments.data.events.empty() && command.count("--objective") == 0) arguments.is_implicit = true;
+    arguments.names_objective = arguments.is_implicit || command.count("--objective") > 0;
+    arguments.names_split_by = command.count("--split-by") > 0;
     if (command.count("--values") > 0 && !arguments.is_implicit) throw CLI::RequiresError("--values", "--implicit");
   });
   command.add_option("--duplicates", arguments.data.duplicates,
@@ -122,7 +124,12 @@ void add_prepare(CLI::App& program, PrepareArguments& arguments) {
       ->check(CLI::IsMember({"auto", "labels", "indices"}));
   command.add_option("--min-count", arguments.data.min_count, "Drop items with fewer interactions than this")
       ->check(whole(1, kMost32));
-  command.add_flag("--keep-times", arguments.keep_times, "Keep the timestamps, so that train can split by time");
+  command.add_flag("--keep-times", arguments.keep_times,
+                   "Keep the timestamps, for splits by time, half-lives, trends and recency");
+  command.add_flag("--auto", arguments.is_automatic,
+                   "Choose the objective, keep the timestamps and split as train --auto does");
+  command.add_flag("--repeats", arguments.keeps_repeats,
+                   "Keep held-out pairs that are also in the training set, for train --repeats");
   command.add_option("--users", arguments.data.users, "Number of users, if ids are integers starting at 0")
       ->check(whole(0, kMaxRows));
   command.add_option("--items", arguments.data.items, "Number of items, if ids are integers starting at 0")

@@ -181,7 +181,7 @@ void predict_needs(const Config& config, Rank ranks, Facts& facts, std::optional
   const bool streams = ranks == 0 && is_streamed(config.data.train, {.configured_bytes = limit});
   ThreadPool pool(config.compute.threads > 0 ? config.compute.threads : facts.threads);
   const std::uint64_t before = resident_bytes();
-  SharedData data = load_shared_data(config.data, rules, {limit}, pool, {});
+  LoadedData data = Loader{with_data_defaults(config).data, rules, {limit}, &pool, {}, {}, LoaderRole::kWorker}.load();
   const std::uint64_t with_interactions = resident_bytes();
   data.features = load_features(config, data.train, pool, {}, data.read_as.columns);
   const std::uint64_t side_data = std::max(resident_bytes(), with_interactions) - with_interactions;

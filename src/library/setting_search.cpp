@@ -238,7 +238,7 @@ DataConfig search_data(Config config, std::optional<bool> has_times) {
   config.data.test.clear();
   // Rankings need more interactions than ratings to be told apart.
   if (!config.data.has_validation()) config.data.validation_share = config.model.objective == "explicit" ? 0.1 : 0.2;
-  return with_split_for_auto(std::move(config), has_times).data;
+  return with_data_defaults(std::move(config), has_times).data;
 }
 
 }  // namespace concerto

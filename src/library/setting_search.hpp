@@ -55,7 +55,7 @@ class SettingSearch {
 };
 
 /// Returns the data settings of a search, which has a validation set and no test file. `has_times` is as in
-/// with_split_for_auto.
+/// with_data_defaults.
 [[nodiscard]] DataConfig search_data(Config config, std::optional<bool> has_times = {});
 
 }  // namespace concerto

@@ -125,7 +125,9 @@ void check_given(const RawRatings& entries, const RatingsOrigin& origin, const D
 LoadedData load_given(RawRatings entries, const RatingsOrigin& origin, const DataConfig& data,
                       const ReadingRules& rules, ThreadPool& pool, const Log& log) {
   check_given(entries, origin, data, rules, log);
-  LoadedData loaded = load_ratings(std::move(entries), name_of(origin), data, rules, pool, log);
+  Loader loader{data, rules, {}, &pool, log};
+  loader.data.train = name_of(origin);
+  LoadedData loaded = loader.load(std::move(entries));
   const bool keeps_newest =
       loaded.merging.duplicates == Duplicates::kLast && data.duplicates != "last_line" && rules.use_values;
   if (origin.time_error && keeps_newest && met_repeats(loaded.counts)) warn_of_unread_times(*origin.time_error, log);
@@ -149,7 +151,7 @@ class Training {
     const Log& log = control.log;
     const std::stop_token& stop = control.stop;
     const RatingsOrigin& origin = ratings.entries_->origin;
-    TrainingSetup setup(with_split_for_auto(checked(given), !ratings.entries_->read.times.empty()));
+    TrainingSetup setup(completed(given, ratings));
     warn_of_unused_settings(
         setup.config,
         [&](const std::string& key) { return why_unused_by_library(key, origin, ratings.read_as().is_frame); }, log);
@@ -166,18 +168,15 @@ class Training {
     auto state = std::make_unique<Recommender::State>(config.compute, warnings);
     Engine& engine = state->engine;
     const auto load = [&](const ReadingRules& rules, bool is_last, const Log& messages) {
-      DataConfig data = config.data;
-      if (ratings.entries_->is_prepared()) {
-        data.train = origin.file;
-        return load_data(data, rules, setup.budget(), engine.pool(), messages);
-      }
+      const DataConfig& data = config.data;
+      if (ratings.entries_->is_prepared()) return load_data(data, rules, setup.budget(), engine.pool(), messages);
       RawRatings entries = is_last && owned != nullptr ? owned->entries_->take() : ratings.entries_->all();
       return load_given(std::move(entries), origin, data, rules, engine.pool(), messages);
     };
     std::stop_source stops;
     const std::stop_callback also_stops(stop, [&] { stops.request_stop(); });
     TrainingHooks hooks{.begin = {}, .wants_seen = true};
-    hooks.begin = [&](const SharedData&, const HeldOut*, const TrainOptions& options, bool) {
+    hooks.begin = [&](const LoadedData&, const HeldOut*, const TrainOptions& options, bool) {
       EpochControl of_epochs;
       of_epochs.observer.on_epoch = [&, epochs = options.epochs](const EpochRecord& record) {
         if (control.on_epoch && !control.on_epoch(record, record.last_epoch > 0 ? record.last_epoch : epochs))
@@ -222,7 +221,7 @@ class Training {
 
   static void attach(Recommender& model, const Config& config) {
     Recommender::State& state = *model.state_;
-    Recommender::State::Run run{TrainingSetup(with_split_for_auto(config)), {}, {}};
+    Recommender::State::Run run{TrainingSetup(with_data_defaults(config)), {}, {}};
     TrainingSetup& setup = run.setup;
     setup.continue_from(state.model().config_json);
     for (const auto& [store, position] : event_mark_of(state.model().trained_json))
@@ -231,7 +230,7 @@ class Training {
     setup.rules.keep_left_out = false;
     setup.rules.trains_on_validation = config.solver.refit;
     const LoadedData data = load_data(setup.config.data, setup.rules, setup.budget(), state.engine.pool(), Log());
-    if (data.test) run.outcome.test = with_cold_entries(*data.test, state.model());
+    if (data.test.whole) run.outcome.test = with_cold_entries(*data.test.whole, state.model());
     state.run = std::move(run);
   }
 
@@ -246,14 +245,17 @@ class Training {
   static Config search(const Ratings& ratings, const Config& given, const SearchBudget& budget,
                        const std::string& metric, const std::function<void(const SearchTrial&)>& on_trial,
                        const std::stop_token& stop, const Log& log) {
-    const Config config = with_warm_shape(with_split_for_auto(checked(given), !ratings.entries_->read.times.empty()));
-    const DataConfig with_validation = search_data(config, !ratings.entries_->read.times.empty());
+    const Config config = with_warm_shape(completed(given, ratings));
+    const bool is_prepared = ratings.entries_->is_prepared();
+    const DataConfig with_validation =
+        is_prepared ? search_data(config) : search_data(config, !ratings.entries_->read.times.empty());
     const bool is_borrowed = !config.data.has_validation();
     Engine engine(config.compute, log);
-    LoadedData data = load_given(ratings.entries_->all(), ratings.entries_->origin, with_validation,
-                                 reading_rules(config), engine.pool(), log);
+    LoadedData data = is_prepared ? load_data(with_validation, reading_rules(config), {}, engine.pool(), log)
+                                  : load_given(ratings.entries_->all(), ratings.entries_->origin, with_validation,
+                                               reading_rules(config), engine.pool(), log);
     const Metric judge = metric.empty() ? train_options(config).metrics.front() : parse_metric(metric);
-    SettingSearch search(config, engine, {data.train, *data.validation, is_borrowed, data.read_as.columns}, judge,
+    SettingSearch search(config, engine, {data.train, *data.validation.whole, is_borrowed, data.read_as.columns}, judge,
                          budget, stop, log);
     const tune::Outcome outcome = search.run([&](const tune::Trial& trial) {
       if (on_trial) on_trial({search.space().settings(trial.point), trial.epochs, trial.score, trial.seconds});
@@ -269,6 +271,13 @@ class Training {
   }
 
  private:
+  static Config completed(const Config& given, const Ratings& ratings) {
+    Config config = checked(given);
+    if (!ratings.entries_->is_prepared()) return with_data_defaults(config, !ratings.entries_->read.times.empty());
+    config.data.train = ratings.entries_->origin.file;
+    return with_data_defaults(config);
+  }
+
   static Config checked(const Config& config) {
     if (!config.data.validation_file.empty()) require_data(config.data.validation_file, "data.validation");
     if (!config.data.test.empty()) {

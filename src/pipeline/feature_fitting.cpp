@@ -137,7 +137,7 @@ HeldOut with_cold_entries(const HeldOut& held_out, const Model& model) {
   return all;
 }
 
-void load_run_features(const Config& config, SharedData& data, ThreadPool& pool, const Log& log) {
+void load_run_features(const Config& config, LoadedData& data, ThreadPool& pool, const Log& log) {
   data.features = load_features(config, data.train, pool, log, data.read_as.columns);
   for (const Side side : {Side::kUsers, Side::kItems}) {
     std::optional<LoadedFeatures>& loaded = data.features.sides[static_cast<std::size_t>(side)];

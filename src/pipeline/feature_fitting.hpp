@@ -19,7 +19,7 @@ namespace concerto {
 
 /// Fills `data.features`, and sets aside the held-out sets that training cannot measure. Throws Error{kBadInput} if
 /// that leaves early stopping without a validation set.
-void load_run_features(const Config& config, SharedData& data, ThreadPool& pool, const Log& log);
+void load_run_features(const Config& config, LoadedData& data, ThreadPool& pool, const Log& log);
 
 /// `model` has the rows and ids of `train`. The cold items of an implicit model still need adjust_model().
 void add_features(Model& model, const TrainingFeatures& features, const Dataset& train, const TrainOptions& options,

@@ -49,7 +49,7 @@ SharedRows complete_rows(Model& model, const Config& config, const Dataset& trai
   return dated.by_user;
 }
 
-void finish_model(Model& model, const TrainingSetup& setup, const SharedData& data, TrainingOutcome& outcome,
+void finish_model(Model& model, const TrainingSetup& setup, const LoadedData& data, TrainingOutcome& outcome,
                   Engine& engine, const Log& log) {
   const bool is_changed = rewrites_rows(setup.config, data.features);
   auto seconds = training_times(setup.config, data.train);
@@ -58,30 +58,27 @@ void finish_model(Model& model, const TrainingSetup& setup, const SharedData& da
   const SharedRows seen = complete_rows(model, setup.config, data.train, data.features, engine.pool(), log,
                                         std::exchange(seconds, nullptr));
   if (!data.counts.filtered_items.empty()) change_adjustments(model).filtered_items = data.counts.filtered_items;
-  const auto in_model = [&](const SharedHeldOut& warm, const SharedHeldOut& cold,
-                            const std::vector<NamedEntry>& named) -> std::optional<HeldOut> {
-    const SharedHeldOut& shared = warm.is_there() ? warm : cold;
-    if (!shared.is_there()) return std::nullopt;
-    HeldOut whole = shared.of_users(std::vector<RowRange>{{0, data.train.lengths(Side::kUsers).rows}}, true);
-    whole.named_unknown = named;
-    whole.unknown_users = shared.facts().unknown_users;
+  const auto in_model = [&](const LoadedSet& warm, const LoadedSet& cold) -> std::optional<HeldOut> {
+    const LoadedSet& set = warm.is_there() ? warm : cold;
+    if (!set.is_there()) return std::nullopt;
+    HeldOut whole = set.read_all();
     if (data.features.empty()) return whole;
-    if (named.size() != whole.unknown.size()) {
+    if (whole.named_unknown.size() != whole.unknown.size()) {
       log.warn(
-          fmt::format("{} test interactions count as unknown, because prepared data does not store the ids of cold "
-                      "users and items; pass the test set as a file",
+          fmt::format("{} test interactions count as unknown, because this prepared directory does not store the ids "
+                      "of cold users and items; prepare it again, or pass the test set as a file",
                       whole.unknown.size()));
     }
     return with_cold_entries(whole, model);
   };
-  outcome.test = in_model(data.test, data.cold_test, data.named_test);
+  outcome.test = in_model(data.test, data.cold_test);
   TrainResult& result = outcome.result;
   const DataConfig& source = setup.config.data;
   const bool may_be_later = !source.splits_test() || splits_by_time(source);
   if (outcome.test && (may_be_later || setup.rules.keep_times))
     outcome.recent_popularity = evaluate_recent_popularity(model, *outcome.test, seen.rows, options.metrics);
   if (!is_changed || result.was_stopped) return;  // Nobody is kept waiting for metrics.
-  const std::optional<HeldOut> validation = in_model(data.validation, data.cold_validation, data.named_validation);
+  const std::optional<HeldOut> validation = in_model(data.validation, data.cold_validation);
   const auto measure = [&](const HeldOut& part) -> std::optional<MetricValues> {
     if (has_ranking(options.metrics) && !part.facts().has_known_user) return std::nullopt;
     return measure_model(model, part, seen.rows, options.metrics, options.clip_to_range, engine.ranker());

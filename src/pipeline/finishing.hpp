@@ -20,7 +20,7 @@ SharedRows complete_rows(Model& model, const Config& config, const Dataset& trai
                          const std::shared_ptr<const std::vector<double>>& seconds = {});
 
 /// Completes the rows, measures the held-out sets again if that has changed any, and measures recent popularity.
-void finish_model(Model& model, const TrainingSetup& setup, const SharedData& data, TrainingOutcome& outcome,
+void finish_model(Model& model, const TrainingSetup& setup, const LoadedData& data, TrainingOutcome& outcome,
                   Engine& engine, const Log& log);
 
 }  // namespace concerto

@@ -21,10 +21,10 @@ namespace concerto {
 namespace {
 
 /// Frees the data, except for what the model and its publication need.
-Trained train_once(TrainingSetup& setup, LoadedData loaded, const TrainingHooks& hooks, Engine& engine, const Log& log,
+Trained train_once(TrainingSetup& setup, LoadedData data, const TrainingHooks& hooks, Engine& engine, const Log& log,
                    const std::stop_token& stop) {
   const bool is_refit = setup.rules.trains_on_validation;
-  SharedData data = share_data(loaded);
+  const HeldOut* const any_validation = data.validation.whole.get();  // It may turn out to be cold.
   Dataset& train = data.train;
   setup.take_data(data, engine, is_refit ? Log() : log);
   if (!is_refit) {
@@ -33,12 +33,12 @@ Trained train_once(TrainingSetup& setup, LoadedData loaded, const TrainingHooks&
   }
   const Config& config = setup.config;
   const TrainOptions& options = setup.options;
-  const HeldOut* const test = data.test.is_there() ? &loaded.test.value() : nullptr;
-  const HeldOut* const validation = data.validation.is_there() ? &loaded.validation.value() : nullptr;
+  const HeldOut* const test = data.test.whole.get();
+  const HeldOut* const validation = data.validation.whole.get();
   require_training_memory(config, memory_shape(options, train, engine.pool().size()), engine, train.is_streamed(),
                           data.features.fitting_bytes(options), options);
   const std::optional<WarmTables> warm = setup.load_start(data, engine.pool(), &log);
-  EpochControl control = hooks.begin(data, loaded.validation ? &*loaded.validation : nullptr, options, is_refit);
+  EpochControl control = hooks.begin(data, any_validation, options, is_refit);
   Trained trained;
   auto& [model, outcome] = trained;
   outcome.result = concerto::train(engine.backend(), train, test, validation, options, start_from(warm),
@@ -47,7 +47,8 @@ Trained train_once(TrainingSetup& setup, LoadedData loaded, const TrainingHooks&
   const bool needs_seen =
       hooks.wants_seen || config.output.keep_seen || config.evaluate.item_to_item || !config.output.publish_if.empty();
   add_run_facts(setup, data, outcome.result.kept_epoch, needs_seen, model);
-  data.untrained = {};
+  data.left_out.clear();
+  data.unknown_left_out = {};
   model.trained_pairs = sample_pairs(train.by_user(), train.users(), train.items(), engine.pool());
   if (test != nullptr) {
     outcome.popularity =
@@ -59,7 +60,7 @@ Trained train_once(TrainingSetup& setup, LoadedData loaded, const TrainingHooks&
                     train.entries() + (validation != nullptr ? validation->entries() : 0));
   }
   finish_model(model, setup, data, outcome, engine, log);
-  if (!outcome.test) outcome.test = std::move(loaded.test);
+  if (!outcome.test && test != nullptr) outcome.test = std::move(*data.test.whole);
   setup.options.features = {};
   if (needs_seen) {  // So far, the seen items only refer to the data.
     SharedRows rows = with_more_rows(std::move(train).share_by_user(), model.user_ids.size(), model.item_ids.size());

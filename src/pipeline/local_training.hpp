@@ -31,7 +31,7 @@ struct EpochControl {
 
 struct TrainingHooks {
   /// Called before the epochs of the first training and of the refit, once it is clear that they fit in memory.
-  std::function<EpochControl(const SharedData& data, const HeldOut* validation, const TrainOptions& options,
+  std::function<EpochControl(const LoadedData& data, const HeldOut* validation, const TrainOptions& options,
                              bool is_refit)>
       begin;
   /// Loads the data again for solver.refit, with the validation set in the training set.

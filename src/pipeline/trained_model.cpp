@@ -12,7 +12,6 @@
 #include <fmt/format.h>
 
 #include "setup/data/reading_rules.hpp"
-#include "setup/data/user_items.hpp"
 #include "setup/json_text.hpp"
 #include "setup/paths.hpp"
 
@@ -76,17 +75,14 @@ void TrainingOutcome::follow(TrainResult first, EntryIndex entries) {
   if (!result.was_stopped) result.final_validation = std::move(first.final_validation);
 }
 
-void add_run_facts(const TrainingSetup& setup, const SharedData& data, std::uint32_t epochs, bool keeps_seen,
+void add_run_facts(const TrainingSetup& setup, const LoadedData& data, std::uint32_t epochs, bool keeps_seen,
                    Model& model) {
   add_training_facts(setup.source, data.train, epochs, model);
   model.reference_time = data.reference_time;
   model.lineage = setup.lineage;
   std::tie(model.user_id_type, model.item_id_type) = setup.id_types;
   if (model.seen || !keeps_seen) return;
-  UserItems untrained = data.untrained;
-  const std::vector<RowRange> all = {{0, data.train.lengths(Side::kUsers).rows}};
-  for (const SharedHeldOut& part : data.unread_untrained) add_pairs(untrained, part.of_users(all, false).known.view());
-  model.seen = std::make_shared<const SeenItems>(SeenItems{data.train.all_by_user(), std::move(untrained)});
+  model.seen = std::make_shared<const SeenItems>(SeenItems{data.train.all_by_user(), data.untrained()});
 }
 
 }  // namespace concerto

@@ -57,7 +57,7 @@ void add_training_facts(const DataSource& source, const Dataset& train, std::uin
 
 /// Also adds the rest of what a run's model stores: its lineage, its reference time and, with `keeps_seen`, the seen
 /// items. The model may refer to `data` afterwards.
-void add_run_facts(const TrainingSetup& setup, const SharedData& data, std::uint32_t epochs, bool keeps_seen,
+void add_run_facts(const TrainingSetup& setup, const LoadedData& data, std::uint32_t epochs, bool keeps_seen,
                    Model& model);
 
 }  // namespace concerto

@@ -110,7 +110,7 @@ void TrainingSetup::continue_from(const std::string& json) {
   began_warm = !json_text(json, "/model/warm_start").value_or("").empty();
 }
 
-void TrainingSetup::take_data(SharedData& data, Engine& engine, const Log& log) {
+void TrainingSetup::take_data(LoadedData& data, Engine& engine, const Log& log) {
   is_on_gpu = engine.backend().name() == "cuda";
   kept.data = remembered_reading(kept.data, data.format, data.read_as);
   if (!rules.use_values) log_ignored_weights(config.data, R"(set model.values = "weight")", log);
@@ -120,7 +120,7 @@ void TrainingSetup::take_data(SharedData& data, Engine& engine, const Log& log) 
   if (rules.keep_times) (void)training_times(config, data.train);  // Its errors are to come before training.
 }
 
-std::optional<WarmTables> TrainingSetup::load_start(const SharedData& data, ThreadPool& pool, const Log* log) {
+std::optional<WarmTables> TrainingSetup::load_start(const LoadedData& data, ThreadPool& pool, const Log* log) {
   const Dataset& train = data.train;
   std::optional<WarmTables> warm = load_warm_start(config.model.warm_start, train, options, log);
   if (!warm) return warm;
@@ -146,7 +146,7 @@ TrainingSetup TrainingSetup::for_refit(std::uint32_t epochs) const {
   return refit;
 }
 
-void TrainingSetup::choose(const SharedData& data, Engine& engine, const Log& log, const std::stop_token& stop) {
+void TrainingSetup::choose(const LoadedData& data, Engine& engine, const Log& log, const std::stop_token& stop) {
   if (std::exchange(is_choice_open, false))
     choices = choose_settings(config, data.train, data.validation, data.features, engine, log, stop);
 }

@@ -37,17 +37,17 @@ struct TrainingSetup {
   /// earlier part of this run, or else data.event_position, or else the newest one.
   void pin_events(const std::string& json = {});
   /// Completes loaded data with its features, and checks that it has the held-out sets that the settings need.
-  void take_data(SharedData& data, Engine& engine, const Log& log);
+  void take_data(LoadedData& data, Engine& engine, const Log& log);
   /// Makes the choices of model.auto and model.loss = "auto" if they are open, before settle(). Throws the errors of
   /// choose_settings.
-  void choose(const SharedData& data, Engine& engine, const Log& log, const std::stop_token& stop);
+  void choose(const LoadedData& data, Engine& engine, const Log& log, const std::stop_token& stop);
 
   /// Chooses the settings that depend on the data, logs them, and warns of settings without effect. `values` is as in
   /// shape_of.
   void settle(const Dataset& train, const Log& log, std::span<const float> values = {});
 
   /// Loads model.warm_start. With a `log`, it also warns if that model has seen the held-out sets.
-  [[nodiscard]] std::optional<WarmTables> load_start(const SharedData& data, ThreadPool& pool, const Log* log);
+  [[nodiscard]] std::optional<WarmTables> load_start(const LoadedData& data, ThreadPool& pool, const Log* log);
   /// Whether the result of continuing from a checkpoint with these settings would replace an update that it lacks.
   [[nodiscard]] bool would_undo_update(const std::string& json) const;
 

@@ -37,15 +37,15 @@ class Judge::Impl {
         by_loss_(by_loss),
         clips_(config.evaluate.clip == "range"),
         engine_(host_compute(config), log),
-        data_(load_data(config.data, reading_rules(config.model), {config.compute.memory_limit_bytes}, engine_.pool(),
-                        log, stop)) {
+        data_(load_data(with_data_defaults(config).data, reading_rules(config.model),
+                        {config.compute.memory_limit_bytes}, engine_.pool(), log, stop)) {
     if (by_loss) return;
-    if (!data_.test) {
+    if (!data_.test.is_there()) {
       throw Error(ErrorCode::kBadInput,
                   "a benchmark needs data.test or data.split, because its runs are evaluated on a test set",
                   "data.test");
     }
-    require_measurable(data_.test->facts(), metrics_, "the test set");
+    require_measurable(data_.test.facts(), metrics_, "the test set");
   }
 
   [[nodiscard]] Curve curve(const std::filesystem::path& folder, const std::filesystem::path& model_path,
@@ -100,7 +100,7 @@ class Judge::Impl {
       scorer.host_items = &history.items();
       const double value =
           by_loss_ ? loss(*users, *items, model.objective)
-                   : evaluate(scorer, *data_.test, data_.train.by_user(), metrics_).at(metrics_.front().name);
+                   : evaluate(scorer, *data_.test.whole, data_.train.by_user(), metrics_).at(metrics_.front().name);
       curve.push_back({moment, value});
     }
     return curve;

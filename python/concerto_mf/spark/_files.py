@@ -26,7 +26,7 @@ from ._results import ResultRows
 
 _EXPORTED_ROWS = 1 << 16
 _PIECE_BYTES = 1 << 18
-# The keys that `concerto prepare` applies, with its options. Training on prepared data does not accept them.
+# The keys that `concerto prepare` applies, with its options.
 PREPARING_OPTIONS = {"data.duplicates": "--duplicates", "data.ids": "--ids", "data.outliers": "--outliers",
                      "data.min_value": "--min-value", "data.max_value": "--max-value", "data.min_count": "--min-count"}
 

@@ -31,7 +31,7 @@ from .._job import Workspace, error_of, event_of, text_of
 from .._messages import tell, warn
 from .._programs import environment, path_of
 from ._columns import Interactions
-from ._files import PREPARING_OPTIONS, export, prepare, receive, with_encoded_ids
+from ._files import export, prepare, receive, with_encoded_ids
 from ._params import EstimatorParams
 from ._pieces import Piece, gathered, map_pieces, pack, release, replicated
 from ._resources import request_cores, task_gpu, task_threads
@@ -59,7 +59,7 @@ class _Job(NamedTuple):
 def train_with_workers(data: Interactions, settings: dict[str, Any], params: EstimatorParams) -> DataFrame:
     """Trains a model, and returns a frame of its `ResultRows`."""
     keys = {"replication.layout": "partitioned", **settings, "output.keep_seen": False}
-    arguments = [f"--set={key}={json.dumps(value)}" for key, value in keys.items() if key not in PREPARING_OPTIONS]
+    arguments = [f"--set={key}={json.dumps(value)}" for key, value in keys.items()]
     token = subprocess.run([path_of("concerto-launch"), "--new-join-token"], capture_output=True, text=True, check=True)
     job = _Job(f"concerto-{uuid.uuid4().hex}", params.getNumWorkers(), params.getNumThreads(), params.getJoinLimit(),
                token.stdout.strip(), arguments, ResultRows(data.frame))

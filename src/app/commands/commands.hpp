@@ -240,6 +240,10 @@ struct PrepareArguments {
   bool is_implicit = false;
   std::string values;  ///< empty: they are kept if they can be read
   bool keep_times = false;
+  bool is_automatic = false;
+  bool keeps_repeats = false;
+  bool names_objective = false;
+  bool names_split_by = false;
   std::string out;
   ComputeConfig compute;
   std::string at_rest_key;  ///< its source

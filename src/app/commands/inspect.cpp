@@ -127,13 +127,13 @@ std::string distribution_text(const CompressedRows& ratings) {
                      ratings.rows - counts.size(), at(0.1), at(0.5), at(0.9), counts.back());
 }
 
-void print_data(const std::string& path, const LoadedData& data, std::ostream& out) {
-  const CompressedRows by_user = data.train.by_user();
-  const CompressedRows by_item = data.train.by_item();
-  const double cells = static_cast<double>(data.train.users().used()) * data.train.items().used();
-  print_row(out, data.was_prepared ? "prepared data" : "data", path);
-  print_row(out, "users", id_text(data.train.users()));
-  print_row(out, "items", id_text(data.train.items()));
+void print_data(const std::string& path, const Dataset::Prepared& data, std::ostream& out) {
+  const CompressedRows by_user = data.dataset.by_user();
+  const CompressedRows by_item = data.dataset.by_item();
+  const double cells = static_cast<double>(data.dataset.users().used()) * data.dataset.items().used();
+  print_row(out, Dataset::is_prepared(path) ? "prepared data" : "data", path);
+  print_row(out, "users", id_text(data.dataset.users()));
+  print_row(out, "items", id_text(data.dataset.items()));
   print_row(out, "entries",
             fmt::format("{} ({:.4g} % of all user-item pairs)", by_user.entries(),
                         100.0 * static_cast<double>(by_user.entries()) / std::max(cells, 1.0)));
@@ -142,8 +142,8 @@ void print_data(const std::string& path, const LoadedData& data, std::ostream& o
         out, "duplicates",
         fmt::format("{} merged (duplicates = \"{}\")", data.merging.merged, duplicates_name(data.merging.duplicates)));
   }
-  if (data.test) print_row(out, "held out", fmt::format("{} interactions", data.test->entries()));
-  if (data.train.has_values()) {
+  if (data.held_out) print_row(out, "held out", fmt::format("{} interactions", data.held_out->entries()));
+  if (data.dataset.has_values()) {
     const auto [low, high] = std::minmax_element(by_user.values.begin(), by_user.values.end());
     const double sum = std::accumulate(by_user.values.begin(), by_user.values.end(), 0.0);
     print_row(out, "values",
@@ -156,23 +156,21 @@ void print_data(const std::string& path, const LoadedData& data, std::ostream& o
 }
 
 struct Inspected {
-  LoadedData data;
+  Dataset::Prepared data;
   std::string format;
   ReadAs read_as;
 };
 
 Inspected load_for_inspection(const InspectArguments& arguments, ThreadPool& pool) {
-  if (Dataset::is_prepared(arguments.path)) {
-    Dataset::Prepared prepared = Dataset::map(arguments.path, pool);
-    return {{std::move(prepared.dataset), std::move(prepared.held_out), std::nullopt, {}, prepared.merging, true},
-            "prepared",
-            {}};
-  }
-  BuiltFile file = build_file(arguments.path, {layout_options(arguments.files), {}}, {}, pool, [](const ReadAs&) {});
-  const MergeFacts merging{Duplicates::kLast, file.data.counts.merged_duplicates};
-  return {{std::move(file.data.train), std::nullopt, std::nullopt, file.data.counts, merging, false},
-          file_format_names()[static_cast<std::size_t>(file.format)],
-          std::move(file.read_as)};
+  if (Dataset::is_prepared(arguments.path)) return {Dataset::map(arguments.path, pool), "prepared", {}};
+  DataRecord record;
+  BuiltDataset built =
+      build_file([&](const ReadOptions& options) { return read_ratings(arguments.path, options, pool); },
+                 {layout_options(arguments.files), {}}, pool,
+                 [&record](const RawRatings& lines) { note_reading(lines, false, record); });
+  return {{std::move(built.train), std::nullopt, {Duplicates::kLast, built.counts.merged_duplicates}},
+          file_format_names()[static_cast<std::size_t>(record.format)],
+          std::move(record.read_as)};
 }
 
 }  // namespace
@@ -195,7 +193,7 @@ void run_inspect(const InspectArguments& arguments, Console& console) {
     const Inspected inspected = load_for_inspection(arguments, pool);
     log_reading(inspected.read_as, console.log);
     if (arguments.is_json) {
-      console.out << data_to_json(inspected.data.train, inspected.format, inspected.read_as) << '\n';
+      console.out << data_to_json(inspected.data.dataset, inspected.format, inspected.read_as) << '\n';
     } else {
       print_data(arguments.path, inspected.data, console.out);
     }

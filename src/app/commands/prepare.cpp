@@ -14,17 +14,37 @@
 namespace concerto {
 namespace {
 
+/// Returns the settings of the run that `train` would make of the same options.
+Config config_of_run(const PrepareArguments& arguments, const Log& log) {
+  Config config;
+  config.data = arguments.data;
+  if (arguments.names_split_by) config.named.emplace_back("data.split.by");
+  ModelConfig& model = config.model;
+  model.automatic = arguments.is_automatic;
+  model.repeats = arguments.keeps_repeats;
+  model.values = arguments.values.empty() && !arguments.data.events.empty() ? "weight" : arguments.values;
+  if (arguments.is_implicit) model.objective = "implicit";
+  const config::ValueKind kind = arguments.names_objective ? config::ValueKind::kRatings : kind_of_values(config);
+  if (kind == config::ValueKind::kNone || (kind == config::ValueKind::kAmounts && model.automatic)) {
+    log.info("the data has no column of ratings, so it is prepared as implicit feedback");
+    model.objective = "implicit";
+    model.automatic = true;
+  }
+  return with_data_defaults(config);
+}
+
 /// Keeps the counts, because a run with model.alpha uses them. Other runs ignore them, so they need not be valid.
-PreparedSizes prepare_with_counts(const Preparation& task, ThreadPool& pool, const Log& log) {
+DataRecord prepare_with_counts(const Preparation& task) {
   Preparation counting = task;
   counting.rules.use_values = true;
   try {
-    return prepare(counting, pool, log);
+    return prepare(counting);
   } catch (const Error& error) {
     if (error.code() != ErrorCode::kBadInput && error.code() != ErrorCode::kOutOfMemory) throw;
-    const PreparedSizes sizes = prepare(task, pool, log);
-    log.warn(fmt::format("the values are not kept: {}; pass --values ignore if you do not need them", error.what()));
-    return sizes;
+    DataRecord record = prepare(task);
+    task.log.warn(
+        fmt::format("the values are not kept: {}; pass --values ignore if you do not need them", error.what()));
+    return record;
   }
 }
 
@@ -52,19 +72,24 @@ void run_prepare(const PrepareArguments& arguments, Console& console) {
   }
   StopSignals signals(console.err);
   ThreadPool pool(arguments.compute.threads);
-  const std::string values = arguments.values.empty() && !arguments.data.events.empty() ? "weight" : arguments.values;
-  ReadingRules rules = reading_rules(arguments.is_implicit ? "implicit" : "explicit", values, false);
+  const Config config = config_of_run(arguments, console.log);
+  const std::string& values = config.model.values;
+  ReadingRules rules = reading_rules(config);
+  rules.is_for_any_run = rules.keep_left_out = true;
   rules.keep_times = arguments.keep_times;
   if (values == "ignore") log_ignored_weights(arguments.data, "remove --values ignore", console.log);
   const MemoryBudget budget{arguments.compute.memory_limit_bytes, "--memory-limit"};
   const auto on_last_step = [&signals] { signals.leaves("the prepared directory will be completed first"); };
-  const Preparation task{arguments.data, rules, budget, arguments.out, signals.token(), on_last_step, key};
-  const PreparedSizes sizes = arguments.is_implicit && values.empty() ? prepare_with_counts(task, pool, console.log)
-                                                                      : prepare(task, pool, console.log);
+  const Preparation task{
+      {config.data, rules, budget, &pool, console.log, signals.token()}, arguments.out, key, on_last_step};
+  DataRecord record = rules.is_implicit && values.empty() ? prepare_with_counts(task) : prepare(task);
+  if (!rules.use_values) record.counts.outliers.clear();  // A run that uses the counts gets this warning.
+  check_data(record, config.data, rules, console.log);
+  const prepared::TrainingSummary& sizes = record.summary;
+  const EntryIndex held_out = record.test_facts.entries;
   console.begin_summary();
   console.out << fmt::format("prepared {} users, {} items, {} interactions{} in {}\n", sizes.users, sizes.items,
-                             sizes.entries, sizes.held_out > 0 ? fmt::format(", {} held out", sizes.held_out) : "",
-                             arguments.out)
+                             sizes.entries, held_out > 0 ? fmt::format(", {} held out", held_out) : "", arguments.out)
               << std::flush;
 }
 

@@ -157,8 +157,8 @@ void run_tune(const TuneArguments& arguments, Console& console) {
   std::string& model = given.config.output.model;  // for the configuration that is written
   const bool is_model_named = !model.empty();
   if (!is_model_named) model = stem_of_data(arguments.out.empty() ? given.config.data.train : arguments.out) + ".model";
-  const Config config = with_warm_shape(with_split_for_auto(given.config));
-  const SharedKey key = AtRestKey::read(config.security.at_rest_key);  // held for what is read
+  const SharedKey key = AtRestKey::read(given.config.security.at_rest_key);  // held for what is read
+  const Config config = with_warm_shape(with_data_defaults(given.config));
   const TrainOptions options = train_options(config);
   const Metric metric = arguments.metric.empty() ? options.metrics.front() : parse_metric(arguments.metric);
   const Targets targets = targets_of(arguments, config, given.file);
@@ -174,7 +174,7 @@ void run_tune(const TuneArguments& arguments, Console& console) {
   LoadedData data = load_data(source, reading_rules(config), {config.compute.memory_limit_bytes}, engine.pool(),
                               console.log, signals.token());
   const bool is_borrowed = !config.data.has_validation();
-  SettingSearch search(config, engine, {data.train, *data.validation, is_borrowed, data.read_as.columns}, metric,
+  SettingSearch search(config, engine, {data.train, *data.validation.whole, is_borrowed, data.read_as.columns}, metric,
                        budget, signals.token(), console.log);
   const tune::Space& space = search.space();
   TrialTable table(console.out, space, metric.name);
@@ -192,7 +192,7 @@ void run_tune(const TuneArguments& arguments, Console& console) {
   tune::PageFacts facts;
   facts.title = given.file.empty() ? config.data.train : given.file;
   facts.data = fmt::format("{}: {} training and {} validation interactions", config.data.train, data.train.entries(),
-                           data.validation->entries());
+                           data.validation.whole->entries());
   facts.metric = metric.name;
   facts.higher_is_better = metric.higher_is_better();
   facts.result = targets.config;

@@ -55,7 +55,7 @@ class RunSnapshots final : public StateTaker {
   /// snapshot_fit.hpp, SnapshotFolder and restore_snapshot.
   [[nodiscard]] std::optional<TrainingState> begin_alone(const HeldOut* validation);
   /// By all ranks. The first one reads, and all get its state or its error.
-  [[nodiscard]] std::optional<TrainingState> begin_together(const SharedData& data, const RankShare& share,
+  [[nodiscard]] std::optional<TrainingState> begin_together(const LoadedData& data, const RankShare& share,
                                                             RankSteps& steps, const NeededUsers& needed = {});
   /// By a rank that joins, with the origin() of one that began. Touches no file.
   void begin_late(SnapshotOrigin origin);

@@ -126,7 +126,7 @@ std::optional<TrainingState> RunSnapshots::begin_alone(const HeldOut* validation
   return state;
 }
 
-std::optional<TrainingState> RunSnapshots::begin_together(const SharedData& data, const RankShare& share,
+std::optional<TrainingState> RunSnapshots::begin_together(const LoadedData& data, const RankShare& share,
                                                           RankSteps& steps, const NeededUsers& needed) {
   place_ = steps.rank();
   ranks_ = steps.ranks();

@@ -10,8 +10,8 @@
 
 #include <fmt/format.h>
 
-#include "cluster/exchange/record_bytes.hpp"
 #include "cluster/rendezvous/lasting_put.hpp"
+#include "data/team/record_bytes.hpp"
 
 namespace concerto {
 namespace {

@@ -17,7 +17,7 @@ struct MemoryVerdict;
 /// The arguments of train() on this rank.
 struct RankedInputs {
   const Config& config;
-  const SharedData& data;
+  const LoadedData& data;
   TrainOptions options;
   const std::optional<WarmStart>& warm_start;
   RunSnapshots* snapshots = nullptr;      ///< nullptr: none are taken

@@ -6,7 +6,7 @@
 
 #include "concerto/base/machine_name.hpp"
 
-#include "cluster/exchange/record_bytes.hpp"
+#include "data/team/record_bytes.hpp"
 #include "setup/paths.hpp"
 
 namespace concerto {

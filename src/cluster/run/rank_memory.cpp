@@ -247,7 +247,7 @@ std::string remedies(const WorkerMemory& job, Rank workers, std::uint64_t room) 
 
 }  // namespace
 
-bool needs_all_items(const Config& config, const SharedData& data) {
+bool needs_all_items(const Config& config, const LoadedData& data) {
   return !data.features.empty() || config.model.uses_times() ||
          (!config.output.publish_if.empty() && data.test.is_there());
 }
@@ -258,7 +258,7 @@ std::uint64_t predict_sampling_bytes(const MemoryShape& shape) {
   return (most_samples(bytes) + 1) * bytes;  // one more where they are compared
 }
 
-WorkerMemory::WorkerMemory(Config its_config, TrainOptions its_options, const SharedData& its_data, unsigned threads)
+WorkerMemory::WorkerMemory(Config its_config, TrainOptions its_options, const LoadedData& its_data, unsigned threads)
     : config(std::move(its_config)),
       options(std::move(its_options)),
       data(&its_data),
@@ -305,7 +305,7 @@ std::optional<Rank> WorkerMemory::fewest_workers(std::uint64_t room) const {
   return std::nullopt;
 }
 
-MemoryVerdict require_rank_memory(const Config& config, const TrainOptions& options, const SharedData& data,
+MemoryVerdict require_rank_memory(const Config& config, const TrainOptions& options, const LoadedData& data,
                                   Engine& engine, const JobEnvironment& job, unsigned local_ranks, double gpu_link) {
   const Rank workers = job.world_size;
   WorkerMemory memory(config, options, data, engine.pool().size());

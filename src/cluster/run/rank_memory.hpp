@@ -16,7 +16,7 @@ namespace concerto {
 
 /// Predicts from shapes alone. The data outlives it.
 struct WorkerMemory {
-  WorkerMemory(Config its_config, TrainOptions its_options, const SharedData& its_data, unsigned threads);
+  WorkerMemory(Config its_config, TrainOptions its_options, const LoadedData& its_data, unsigned threads);
 
   /// What a worker takes beyond what it holds once the data is open, while `workers` share a job of this layout.
   [[nodiscard]] std::uint64_t bytes(const ShardedOptions& layout, Rank workers) const;
@@ -33,7 +33,7 @@ struct WorkerMemory {
 
   Config config;
   TrainOptions options;
-  const SharedData* data;
+  const LoadedData* data;
   MemoryShape shape;
   std::uint64_t comparison_bytes;  ///< for measuring the previous model
   Rank min_workers = 0;            ///< --min-ranks; 0 if the job need not fit with fewer workers
@@ -56,13 +56,13 @@ struct MemoryVerdict {
 /// Error{kOutOfMemory} if the share of this worker does not fit, also when the job has shrunk to --min-ranks. The
 /// message names the settings or the number of workers with which it would. `local_ranks` share the machine.
 [[nodiscard]] MemoryVerdict require_rank_memory(const Config& config, const TrainOptions& options,
-                                                const SharedData& data, Engine& engine, const JobEnvironment& job,
+                                                const LoadedData& data, Engine& engine, const JobEnvironment& job,
                                                 unsigned local_ranks, double gpu_link = 0.0);
 
 /// A rank's samples for the consistency index, as many as it may come to hold.
 [[nodiscard]] std::uint64_t predict_sampling_bytes(const MemoryShape& shape);
 
 /// Whether the first worker must collect partitioned items after training, to adjust or to judge the model.
-[[nodiscard]] bool needs_all_items(const Config& config, const SharedData& data);
+[[nodiscard]] bool needs_all_items(const Config& config, const LoadedData& data);
 
 }  // namespace concerto

@@ -137,7 +137,7 @@ void RankedTraining::join() {
 /// All that shapes the factors follows from the number of founders, whoever trains later.
 void RankedTraining::make_strong_training() {
   const ReplicationConfig& config = inputs().config.replication;
-  const SharedData& data = inputs().data;
+  const LoadedData& data = inputs().data;
   layout_ = job_layout(has_changed_layout_ ? with_replicated_layout(inputs().config) : inputs().config,
                        inputs().options, data.train.lengths(Side::kUsers), data.train.lengths(Side::kItems), founders_,
                        origin_.lacks_memory, first_inputs_.gpu_link);

@@ -15,11 +15,14 @@
 #include "base/storage/listing_cache.hpp"
 #include "base/storage/remote_directory.hpp"
 #include "base/storage/storage.hpp"
-#include "cluster/start/text_directory.hpp"
 #include "data/bytes/file_shares.hpp"
+#include "setup/data/prepared_source.hpp"
+#include "setup/data/preparing.hpp"
 
 namespace concerto {
 namespace {
+
+constexpr const char* kPreparedName = "prepared";
 
 /// Changes with the files and with all settings that decide what is read from them.
 std::string key_of_text(const Config& config, const ReadingRules& rules, const SharedKey& key) {
@@ -38,9 +41,12 @@ std::string key_of_text(const Config& config, const ReadingRules& rules, const S
 }
 
 /// Nothing for data that is read faster than it is written, and where this worker may write nowhere.
-std::optional<std::filesystem::path> place_for_text(const Config& config) {
+std::optional<std::filesystem::path> place_for_text(const Config& config, const ReadingRules& rules, ThreadPool& pool) {
   constexpr std::uint64_t kSmallBytes = std::uint64_t{1} << 20U;
-  if (Dataset::is_prepared(config.data.train) || stamp_of_input(config.data.train).bytes < kSmallBytes)
+  const std::string& file = config.data.train;
+  const bool is_prepared = Dataset::is_prepared(file);
+  if (is_prepared && PreparedSource(file, pool).why_built_again(config.data, rules) == nullptr) return std::nullopt;
+  if ((is_prepared ? predict_loading_bytes(file, true, 0) : stamp_of_input(file).bytes) < kSmallBytes)
     return std::nullopt;
   for (const std::string& neighbor : {config.output.model, config.data.train}) {
     std::filesystem::path folder = storage::folder_beside(neighbor);
@@ -51,32 +57,33 @@ std::optional<std::filesystem::path> place_for_text(const Config& config) {
 
 /// If the workers' files differ, each directory is filled alone, and comparing the results then names the difference.
 bool shares_the_work(const Preparation& task, const data::Team& team) {
-  if (team.any(!can_fill_together(task)) || !data::have_same_files(team, task.data.train)) return false;
+  if (team.any(!can_spill(task)) || !data::have_same_files(team, task.data.train)) return false;
   const std::string& test = task.data.test;
   return !team.any(!test.empty() && !Dataset::is_prepared(test)) || data::have_same_files(team, test);
 }
 
 std::unique_ptr<SharedDirectory> filled_directory(const std::filesystem::path& folder, const JobLoading& job,
-                                                  ThreadPool& pool) {
+                                                  const Loader& loader) {
   const data::Team& team = job.team;
   const SharedKey key = AtRestKey::held_or_read(job.config.security.at_rest_key);
   const std::string name = key_of_text(job.config, job.rules, key);
   std::unique_ptr<SharedDirectory> found = SharedDirectory::find(folder, name);
   if (!team.any(found == nullptr)) return found;
-  const Preparation task{job.config.data, job.rules, job.budget, {}, job.stop, {}, key};
+  Preparation task{loader, {}, key};
   const auto fill = [&](const std::filesystem::path& path) {
     Preparation alone = task;
     alone.budget.ranks = 1;  // The other workers of this machine wait meanwhile, so their memory is free.
-    fill_alone(path, alone, pool, job.log);
+    alone.directory = path / kPreparedName;
+    alone.log = job.log;
+    prepare(alone);
   };
   if (team.size() == 1) return SharedDirectory::fill_or_await(folder, name, fill, job.stop);
 
   std::unique_ptr<SharedDirectory> made = SharedDirectory::make_for_team(folder, name, team);
   bool is_shared = shares_the_work(task, team);
   try {
-    if (is_shared)
-      team.together(
-          [&] { fill_together(made->path(), task, team, made->is_own(), pool, team.index() == 0 ? job.log : Log()); });
+    task.directory = made->path() / kPreparedName;
+    if (is_shared) team.together([&] { prepare_spilled(task, team, made->is_own()); });
   } catch (const MemoryShortage& shortage) {
     if (team.index() == 0)
       job.log.info(fmt::format("a worker's memory is too small for {}, so the workers do not share the preparation",
@@ -99,17 +106,25 @@ std::unique_ptr<SharedDirectory> filled_directory(const std::filesystem::path& f
 
 JobData load_job_data(const JobLoading& job, ThreadPool& pool) {
   const storage::ListingCache listings;
-  const std::optional<std::filesystem::path> folder = place_for_text(job.config);
+  const std::optional<std::filesystem::path> folder = place_for_text(job.config, job.rules, pool);
   const bool is_any_without_place = job.team.any(!folder);
+  const bool is_first = job.team.index() == 0;
+  const Loader loader{job.config.data,
+                      job.rules,
+                      job.budget,
+                      &pool,
+                      is_first ? job.log : Log(),
+                      job.stop,
+                      is_first ? LoaderRole::kFirstWorker : LoaderRole::kWorker};
   if (folder) {
     JobLoading loading = job;
     if (is_any_without_place) loading.team = {};
     try {
       std::unique_ptr<SharedDirectory> directory;
-      std::optional<SharedData> data;
-      loading.team.together([&] { directory = filled_directory(*folder, loading, pool); });
+      std::optional<LoadedData> data;
+      loading.team.together([&] { directory = filled_directory(*folder, loading, loader); });
       release_freed_memory();
-      loading.team.together([&] { data = open_text(directory->path(), pool); });
+      loading.team.together([&] { data = loader.load_prepared_for_job(directory->path() / kPreparedName); });
       if (data) return {std::move(directory), *std::move(data)};
     } catch (const Error& error) {
       if (error.code() != ErrorCode::kIo) throw;
@@ -118,7 +133,7 @@ JobData load_job_data(const JobLoading& job, ThreadPool& pool) {
                    error.what());
     }
   }
-  return {nullptr, load_shared_data(job.config.data, job.rules, job.budget, pool, job.log, job.stop)};
+  return {nullptr, loader.load()};
 }
 
 }  // namespace concerto

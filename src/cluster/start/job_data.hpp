@@ -13,7 +13,7 @@ namespace concerto {
 
 struct JobData {
   std::unique_ptr<SharedDirectory> directory;  ///< null if the data was prepared before, is small, or had no place
-  SharedData data;
+  LoadedData data;
 };
 
 struct JobLoading {
@@ -25,7 +25,7 @@ struct JobLoading {
   std::stop_token stop;
 };
 
-/// As load_shared_data, and with the same results. All members of the team call it within Team::together.
+/// Gives the results of Loader::load. All members of the team call it within Team::together.
 [[nodiscard]] JobData load_job_data(const JobLoading& job, ThreadPool& pool);
 
 }  // namespace concerto

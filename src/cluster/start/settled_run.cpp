@@ -15,7 +15,7 @@
 #include "concerto/node/run_records.hpp"
 
 #include "cluster/control/dial/dial_position.hpp"
-#include "cluster/exchange/record_bytes.hpp"
+#include "data/team/record_bytes.hpp"
 
 namespace concerto {
 namespace {

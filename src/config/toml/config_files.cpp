@@ -75,10 +75,8 @@ void add_flag(const config::KeyFlag& flag, config::Given& given) {
 
 /// Data without values, and with model.auto also quantities and prices, are implicit feedback. Returns a line for the
 /// log.
-std::string infer_objective(config::Given& given, bool is_command_line,
-                            const std::function<config::ValueKind(const Config&)>& look) {
-  if (given.has("model.objective") || given.has("data.events") || !(is_command_line || given.has("model.auto")))
-    return {};
+std::string infer_objective(config::Given& given, const std::function<config::ValueKind(const Config&)>& look) {
+  if (given.has("model.objective") || given.has("data.events")) return {};
   config::Given implicit = given;
   implicit.add({.name = "model.objective", .value = std::string("implicit"), .where = {}});
   if (!given.has("model.auto")) implicit.add({.name = "model.auto", .value = true, .where = {}});
@@ -166,7 +164,7 @@ config::RunConfig config::load_run_config(const RunSettings& settings, ConfigUse
   std::ranges::stable_partition(flags, [](const KeyFlag& flag) { return flag.key == "data.test"; });
   for (const KeyFlag& flag : flags) add_flag(flag, given);
   for (const std::string& one : settings.overrides) add_override(one, given);
-  const std::string note = look ? infer_objective(given, file.empty(), look) : "";
+  const std::string note = look ? infer_objective(given, look) : "";
   if (!file.empty()) {
     RunConfig run{given.config(use, file), file, note};
     if (run.config.data.train.empty()) check_complete(run.config, file);

@@ -85,6 +85,51 @@ IdMatch match_of(const RowLookup& lookup, const IdMap& map) {
   return {lookup.rows.size(), static_cast<std::uint64_t>(std::ranges::count_if(lookup.rows, is_unknown))};
 }
 
+void sort_distinct_pairs(RawRatings& pairs) {
+  std::vector<std::pair<std::uint32_t, std::uint32_t>> both(pairs.size());
+  for (std::size_t i = 0; i < both.size(); ++i) both[i] = {pairs.users.values[i], pairs.items.values[i]};
+  std::ranges::sort(both);
+  both.erase(std::ranges::unique(both).begin(), both.end());
+  pairs.users.values = std::vector<std::uint32_t>(both.size());
+  pairs.items.values = std::vector<std::uint32_t>(both.size());
+  for (std::size_t i = 0; i < both.size(); ++i) std::tie(pairs.users.values[i], pairs.items.values[i]) = both[i];
+}
+
+void drop_unused_labels(RawRatings& entries, ThreadPool& pool) {
+  for (IdColumn* column : {&entries.users, &entries.items}) {
+    if (!column->is_label) continue;
+    const IdRanks used = IdRanks::of(column->values, pool);
+    for (std::uint32_t& value : column->values) value = used.rank(value);
+    std::vector<std::string> all = std::exchange(column->labels, {});
+    for (const std::uint32_t place : used.ids()) column->labels.push_back(std::move(all[place]));
+  }
+}
+
+CompressedMatrix take_known_pairs(RawRatings& pairs, const IdMap& users, const IdMap& items, ThreadPool& pool) {
+  const RowLookup user_rows = look_up(pairs.users, users, pool);
+  const RowLookup item_rows = look_up(pairs.items, items, pool);
+  RowEntries known{std::exchange(pairs.users.values, {}), std::exchange(pairs.items.values, {}), {}, {}};
+  std::size_t kept = 0;
+  for (std::size_t i = 0; i < known.rows.size(); ++i) {
+    const RowIndex user = user_rows.row(known.rows[i]);
+    const RowIndex item = item_rows.row(known.columns[i]);
+    if (user != kNoRow && item != kNoRow) {
+      known.rows[kept] = user;
+      known.columns[kept++] = item;
+    } else {
+      pairs.users.values.push_back(known.rows[i]);
+      pairs.items.values.push_back(known.columns[i]);
+    }
+  }
+  known.rows.resize(kept);
+  known.columns.resize(kept);
+  sort_distinct_pairs(pairs);
+  drop_unused_labels(pairs, pool);
+  GroupedEntries grouped = group_by_row(std::move(known), users.size(), items.size(), pool);
+  (void)sort_and_merge(grouped, {Duplicates::kLast, false, {}}, pool);
+  return std::move(grouped.matrix);
+}
+
 std::string raw_pair_text(const IdColumn& users, const IdColumn& items, std::uint32_t user, std::uint32_t item) {
   return "user " + users.text(user) + ", item " + items.text(item);
 }

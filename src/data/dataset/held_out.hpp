@@ -40,6 +40,14 @@ void check_dropped_pairs(EntryIndex dropped, EntryIndex left, Duplicates duplica
 [[nodiscard]] RowLookup look_up(const IdColumn& column, const IdMap& map, ThreadPool& pool);
 [[nodiscard]] IdMatch match_of(const RowLookup& lookup, const IdMap& map);
 
+/// Sorts entries that have neither values nor times, and keeps one of each pair.
+void sort_distinct_pairs(RawRatings& pairs);
+/// Removes the labels that no entry uses.
+void drop_unused_labels(RawRatings& entries, ThreadPool& pool);
+/// Takes out the pairs whose user and item have rows, and returns them. The others remain, sorted and distinct.
+[[nodiscard]] CompressedMatrix take_known_pairs(RawRatings& pairs, const IdMap& users, const IdMap& items,
+                                                ThreadPool& pool);
+
 /// "user U, item I" in the file's own ids.
 [[nodiscard]] std::string raw_pair_text(const IdColumn& users, const IdColumn& items, std::uint32_t user,
                                         std::uint32_t item);

@@ -1,5 +1,5 @@
 // Data sets to and from prepared directories: writing one, mapping it whole, opening it for shares of it. What is in
-// the files is said in prepared_header.hpp.
+// the files is described in README.md.
 #include <mutex>
 #include <optional>
 
@@ -10,7 +10,6 @@
 
 #include "base/storage/remote_directory.hpp"
 #include "base/storage/storage.hpp"
-#include "data/prepared/held_out_parts.hpp"
 #include "data/prepared/prepared_directory.hpp"
 #include "data/prepared/prepared_header.hpp"
 #include "data/prepared/prepared_writer.hpp"
@@ -102,14 +101,9 @@ class PreparedHeldOut : public SharedHeldOut::Source {
 
 void Dataset::write(const fs::path& directory, const HeldOut* held_out, const MergeFacts& merging,
                     const SharedKey& key) const {
-  prepared::Writer writer(directory, prepared::image_of(users()), prepared::image_of(items()), key);
-  writer.by_user().append(0, by_user(), times_);
-  writer.by_item().append(0, by_item());
-  if (held_out != nullptr) {
-    prepared::PartWriter& test = writer.part(prepared::kTestPart);
-    test.known.append(0, held_out->known.view());
-    test.append_unknown(held_out->unknown, held_out->unknown_users);
-  }
+  prepared::Writer writer(directory, key);
+  writer.write_training(*this);
+  if (held_out != nullptr) writer.write_part(prepared::kTestPart, *held_out);
   writer.commit(merging);
 }
 
@@ -169,17 +163,13 @@ Dataset::Opened Dataset::open(const fs::path& directory, ThreadPool& pool) {
   dataset.by_item_view_ = lengths_alone(source->matrix(Side::kItems));
   dataset.has_values_ = header.has_values && header.entries > 0;
   dataset.source_ = source;
-  SharedHeldOut held_out;
-  if (header.has_test)
-    held_out =
-        SharedHeldOut(std::make_shared<const PreparedHeldOut>(files, prepared::kTestPart, header.test_unknown_users));
+  SharedHeldOut held_out = prepared::open_part(files, prepared::kTestPart, header.test_unknown_users);
   return {std::move(dataset), std::move(held_out), header.merging, files->digest(), header.has_times};
 }
 
-SharedHeldOut prepared::open_part(const fs::path& directory, const std::string& name, std::uint64_t unknown_users,
-                                  ThreadPool& pool) {
-  const auto files = std::make_shared<const PreparedDirectory>(directory, pool);
-  if (!files->has_file(name + ".offsets")) return {};
+SharedHeldOut prepared::open_part(const std::shared_ptr<const PreparedDirectory>& files, const std::string& name,
+                                  std::uint64_t unknown_users) {
+  if (name == kTestPart ? !files->header().has_test : !files->has_file(name + ".offsets")) return {};
   return SharedHeldOut(std::make_shared<const PreparedHeldOut>(files, name, unknown_users));
 }
 

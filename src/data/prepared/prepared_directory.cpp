@@ -14,8 +14,8 @@
 
 #include "base/storage/remote_directory.hpp"
 #include "base/storage/storage.hpp"
-#include "data/prepared/held_out_parts.hpp"
 #include "data/streaming/read_ahead.hpp"
+#include "data/team/record_bytes.hpp"
 
 namespace concerto {
 namespace {
@@ -308,6 +308,56 @@ IdMap PreparedDirectory::ids(Side side) const {
   IdMap map = IdMap::of_image(std::move(image), path(name));
   if (map.size() != rows) corrupt(path(name), fmt::format("file contains {} ids, expected {}", map.size(), rows));
   return map;
+}
+
+std::vector<NamedEntry> PreparedDirectory::named_unknown_of(const std::string& part) const {
+  const std::string name = part + ".names";
+  if (!has_file(name)) return {};
+  const MappedFile file = map_piece(name);
+  RecordDecoder ids(file.bytes());
+  std::vector<NamedEntry> entries;
+  for (const UnknownEntry& unknown : unknown_of(part)) {
+    NamedEntry& entry = entries.emplace_back(NamedEntry{{}, {}, unknown.value});
+    ids(entry.user, entry.item);
+  }
+  ids.require_whole(path(name));
+  return entries;
+}
+
+std::vector<MergedEntry> PreparedDirectory::merged() const {
+  if (!has_file(prepared::kMergedName)) return {};
+  const MappedFile file = map_piece(prepared::kMergedName);
+  std::vector<MergedEntry> entries;
+  for (LittleEndianReader in(file.bytes()); !in.rest().empty();) {
+    const EntryIndex before = entries.empty() ? 0 : entries.back().entry;
+    MergedEntry& one = entries.emplace_back();
+    in.read(one.time, one.entry, one.value);
+    if (!in.ok() || one.entry < before)
+      corrupt(path(prepared::kMergedName), "the interactions are incomplete or unsorted");
+  }
+  return entries;
+}
+
+std::uint64_t PreparedDirectory::digest_of(const std::string& name) const {
+  ChecksumStream all;
+  for (const char* ending : {".offsets", ".columns", ".values", ".ids"}) {
+    if (has_file(name + ending)) all.update(std::as_bytes(std::span(record(name + ending).checksums)));
+  }
+  return all.digest();
+}
+
+std::uint64_t prepared::digest_of(const CompressedRows& matrix) {
+  std::vector<std::uint64_t> sums{checksum(std::as_bytes(matrix.offsets))};
+  const auto add_chunks = [&](auto numbers) {
+    for (RowIndex chunk = 0; chunk < chunk_count(matrix.rows); ++chunk) {
+      const RowRange rows = chunk_range(matrix.rows, chunk);
+      sums.push_back(
+          checksum(std::as_bytes(numbers.first(matrix.offsets[rows.end]).subspan(matrix.offsets[rows.begin]))));
+    }
+  };
+  add_chunks(matrix.columns);
+  if (!matrix.values.empty()) add_chunks(matrix.values);
+  return checksum(std::as_bytes(std::span(sums)));
 }
 
 }  // namespace concerto

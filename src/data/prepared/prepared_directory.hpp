@@ -54,13 +54,20 @@ class PreparedDirectory {
   /// Of all entries of `by_user()`, where the header has times.
   [[nodiscard]] EntryTimes times(const Matrix& by_user) const;
   [[nodiscard]] std::vector<UnknownEntry> unknown_of(const std::string& part) const;
+  /// Returns the same entries with their ids, or none if the ids were not stored.
+  [[nodiscard]] std::vector<NamedEntry> named_unknown_of(const std::string& part) const;
+  /// Returns EntryTimes::merged.
+  [[nodiscard]] std::vector<MergedEntry> merged() const;
   [[nodiscard]] IdMap ids(Side side) const;
+  /// Returns a whole file that is one piece.
+  [[nodiscard]] MappedFile map_piece(const std::string& name) const;
+  [[nodiscard]] std::string path(const std::string& name) const { return (folder_ / name).string(); }
+  /// Returns the digest of a matrix, or of the ids of "users" or "items", from the checksums in the header.
+  [[nodiscard]] std::uint64_t digest_of(const std::string& name) const;
 
  private:
   [[nodiscard]] const prepared::FileRecord& record(const std::string& name) const;
-  [[nodiscard]] std::string path(const std::string& name) const { return (folder_ / name).string(); }
   void verify_piece(const std::string& name, std::span<const std::byte> bytes) const;
-  [[nodiscard]] MappedFile map_piece(const std::string& name) const;
   [[nodiscard]] Matrix open_matrix(const std::string& name, Side rows, EntryIndex entries, bool has_values) const;
   void require_pieces(const Matrix& matrix, const std::string& name, std::size_t bytes_per_entry) const;
   template <class T>
@@ -76,5 +83,22 @@ class PreparedDirectory {
   std::uint64_t digest_ = 0;
   std::vector<StoredInput> ids_;  ///< of users and items; held open, since a rank reads them when training is over
 };
+
+namespace prepared {
+
+/// Returns what PreparedDirectory::digest_of would, if the matrix were stored.
+[[nodiscard]] std::uint64_t digest_of(const CompressedRows& matrix);
+
+/// The result is not there if the directory has no such part.
+[[nodiscard]] SharedHeldOut open_part(const std::shared_ptr<const PreparedDirectory>& files, const std::string& name,
+                                      std::uint64_t unknown_users);
+
+/// Does what read_prepared does.
+[[nodiscard]] RawRatings training_lines(const PreparedDirectory& files);
+/// Returns the entries of a matrix with their ids. `times` may be empty.
+[[nodiscard]] RawRatings lines_of(const PreparedDirectory& files, const CompressedRows& entries,
+                                  const EntryTimes& times = {});
+
+}  // namespace prepared
 
 }  // namespace concerto

@@ -13,9 +13,10 @@ namespace concerto::prepared {
 namespace {
 
 constexpr std::uint64_t kMagic = 0x3150455250434e43;  // "CNCPREP1"
-constexpr std::uint32_t kVersion = 3;                 // 2: how duplicates were merged; 3: checksums of pieces
+constexpr std::uint32_t kOldestVersion = 3;
 constexpr std::uint32_t kVersionWithTimes = 4;
 constexpr std::uint32_t kVersionWithEvents = 5;
+constexpr std::uint32_t kVersion = 6;
 constexpr std::size_t kNameBytes = 24;
 
 }  // namespace
@@ -23,12 +24,10 @@ constexpr std::size_t kNameBytes = 24;
 std::vector<std::byte> header_image(const Header& header) {
   std::vector<std::byte> image;
   const std::string& events = header.merging.events;
-  const std::uint32_t plain_version = header.has_times ? kVersionWithTimes : kVersion;
-  append_numbers(image, kMagic, events.empty() ? plain_version : kVersionWithEvents, header.users, header.items,
-                 header.entries, std::uint32_t{header.has_values}, std::uint32_t{header.has_test}, header.test_entries,
-                 std::uint32_t{header.test_has_values}, header.test_unknown, header.test_unknown_users,
-                 static_cast<std::uint32_t>(header.merging.duplicates), header.merging.merged,
-                 static_cast<std::uint32_t>(header.files.size()));
+  append_numbers(image, kMagic, kVersion, header.users, header.items, header.entries, std::uint32_t{header.has_values},
+                 std::uint32_t{header.has_test}, header.test_entries, std::uint32_t{header.test_has_values},
+                 header.test_unknown, header.test_unknown_users, static_cast<std::uint32_t>(header.merging.duplicates),
+                 header.merging.merged, static_cast<std::uint32_t>(header.files.size()));
   for (const FileRecord& file : header.files) {
     std::array<char, kNameBytes> name{};
     file.name.copy(name.data(), name.size() - 1);
@@ -36,10 +35,8 @@ std::vector<std::byte> header_image(const Header& header) {
     append_numbers(image, file.bytes, std::uint64_t{file.checksums.size()});
   }
   for (const FileRecord& file : header.files) append_array(image, file.checksums);
-  if (!events.empty()) {
-    append_numbers(image, std::uint32_t{header.has_times}, static_cast<std::uint32_t>(events.size()));
-    append_array(image, events);
-  }
+  append_numbers(image, std::uint32_t{header.has_times}, static_cast<std::uint32_t>(events.size()));
+  append_array(image, events);
   append_numbers(image, checksum(image));
   return image;
 }
@@ -56,11 +53,11 @@ Header parse_header(std::span<const std::byte> bytes, const std::string& where) 
 
   LittleEndianReader in(content.subspan(sizeof(kMagic)));
   const auto version = in.number<std::uint32_t>();
-  if (version < kVersion || version > kVersionWithEvents) {
+  if (version < kOldestVersion || version > kVersion) {
     throw Error(ErrorCode::kUnsupported,
                 fmt::format("the prepared data has format version {}, but this version of Concerto reads {} to {}; "
                             "prepare the data again",
-                            version, kVersion, kVersionWithEvents),
+                            version, kOldestVersion, kVersion),
                 where);
   }
   Header header;
@@ -85,7 +82,7 @@ Header parse_header(std::span<const std::byte> bytes, const std::string& where) 
     pieces.push_back(in.number<std::uint64_t>());
   }
   for (std::size_t f = 0; f < pieces.size(); ++f) header.files[f].checksums = in.array<std::uint64_t>(pieces[f]);
-  if (version == kVersionWithEvents) {
+  if (version >= kVersionWithEvents) {
     header.has_times = in.number<std::uint32_t>() != 0;
     header.merging.events = in.text(in.number<std::uint32_t>());
   }

@@ -1,19 +1,6 @@
 // The header of a prepared directory: shapes, and every file's length and checksums. To bytes and back; it neither
 // opens nor checks the other files.
-//
-// Files: prepared.bin (the header), users.ids and items.ids (IdMap images), by_user.* and by_item.* (offsets: u64,
-// columns: u32, values: f32 where entries have values), and, with a held-out part, test.* (the same arrays) and
-// test.unknown (entries of unknown users or items). Where times were kept, by_user.times (i64) and by_user.places
-// (u32).
-//
-// The temporary directory of a job may have further parts with the same files as the test part (held_out_parts.hpp).
-//
-// Versions: 3, and 4 where times were kept. Version 5 is for weighted events, and adds a flag for the times and the
-// weights as text.
-//
-// Pieces. What has a number for each entry has a checksum for the entries of each chunk of rows (data/partition.hpp),
-// because whole chunks are what a rank owns: it reads exactly its own, however its blocks lie, and the list costs 16
-// bytes where the chunk's offsets alone take 512 or 8,192. The other files are read whole and are one piece.
+// README.md in this folder describes the format.
 #pragma once
 
 #include <array>
@@ -28,10 +15,20 @@
 namespace concerto::prepared {
 
 inline constexpr std::string_view kHeaderName = "prepared.bin";
-inline constexpr std::array<std::string_view, 15> kFileNames = {
-    kHeaderName,      "users.ids",     "items.ids",      "by_user.offsets", "by_user.columns",
-    "by_user.values", "by_user.times", "by_user.places", "by_item.offsets", "by_item.columns",
-    "by_item.values", "test.offsets",  "test.columns",   "test.values",     "test.unknown"};
+inline constexpr const char* kTestPart = "test";
+inline constexpr const char* kValidationPart = "validation";
+inline constexpr const char* kLeftOutPart = "left_out";
+inline constexpr const char* kLeftOutLines = "left_out.lines";
+inline constexpr const char* kSourceLines = "source.lines";
+inline constexpr const char* kMergedName = "by_user.merged";
+inline constexpr const char* kRecordName = "record";
+
+/// A directory may be replaced if it has no other files than these.
+inline constexpr auto kFileNames = std::to_array<std::string_view>(
+    {kHeaderName,        "users.ids",      "items.ids",       "by_user.offsets", "by_user.columns",  "by_user.values",
+     "by_user.times",    "by_user.places", "by_item.offsets", "by_item.columns", "by_item.values",   "test.offsets",
+     "test.columns",     "test.values",    "test.unknown",    "test.names",      "left_out.offsets", "left_out.columns",
+     "left_out.unknown", kLeftOutLines,    kSourceLines,      kMergedName,       kRecordName});
 
 struct FileRecord {
   std::string name;

@@ -11,7 +11,7 @@
 #include "concerto/base/check.hpp"
 #include "concerto/data/partition.hpp"
 
-#include "data/prepared/held_out_parts.hpp"
+#include "data/team/record_bytes.hpp"
 
 namespace concerto::prepared {
 
@@ -64,7 +64,8 @@ MatrixWriter::MatrixWriter(const std::filesystem::path& folder, const std::strin
       columns_(folder, name + ".columns", key),
       values_(folder, name + ".values", key),
       times_(folder, name + ".times", key),
-      places_(folder, name + ".places", key) {}
+      places_(folder, name + ".places", key),
+      merged_(folder, name + ".merged", key) {}
 
 template <class OffsetOf>
 void MatrixWriter::write_offsets(std::uint64_t end, const OffsetOf& offset_of) {
@@ -81,6 +82,9 @@ void MatrixWriter::append(RowIndex first, const CompressedRows& rows, const Entr
   CONCERTO_CHECK(first <= rows_ && rows.rows <= rows_ - first, "rows of the matrix");
   write_offsets(first + rows.rows,
                 [&](std::uint64_t row) { return entries() + (row < first ? 0 : rows.offsets[row - first]); });
+  std::vector<std::byte> merged;
+  for (const MergedEntry& one : times.merged) append_numbers(merged, one.time, entries() + one.entry, one.value);
+  if (!merged.empty()) merged_.append(0, merged);
   const auto append_to = [&](PieceWriter& file, auto numbers) {
     if (numbers.empty()) return;
     for (RowIndex row = 0; row < rows.rows;) {
@@ -104,48 +108,67 @@ void MatrixWriter::finish(std::vector<FileRecord>& files) {
   for (PieceWriter* file : {&values_, &times_, &places_}) {
     if (file->bytes() > 0) files.push_back(file->finish(chunk_count(rows_)));
   }
+  if (merged_.bytes() > 0) files.push_back(merged_.finish(1));
 }
 
-IdImage image_of(const IdMap& ids) {
-  return {ids.size(), [&ids](const IdImage::Sink& write) { ids.write_image(false, write); }};
-}
-
-Writer::Writer(const std::filesystem::path& directory, const IdImage& users, const IdImage& items, const SharedKey& key)
-    : staged_(directory, kFileNames),
-      key_(key),
-      user_ids_(staged_.path(), "users.ids", key),
-      item_ids_(staged_.path(), "items.ids", key),
-      by_user_(staged_.path(), "by_user", users.rows, key),
-      by_item_(staged_.path(), "by_item", items.rows, key) {
+void Writer::write_ids(const IdImage& users, const IdImage& items) {
   header_.users = users.rows;
   header_.items = items.rows;
-  users.write([this](std::span<const std::byte> bytes) { user_ids_.append(0, bytes); });
-  user_ids_.begin_storing();
-  items.write([this](std::span<const std::byte> bytes) { item_ids_.append(0, bytes); });
-  item_ids_.begin_storing();
+  by_user_ = std::make_unique<MatrixWriter>(staged_.path(), "by_user", users.rows, key_);
+  by_item_ = std::make_unique<MatrixWriter>(staged_.path(), "by_item", items.rows, key_);
+  for (const auto& [name, image] : {std::pair("users.ids", &users), {"items.ids", &items}}) {
+    image->write(std::bind_front(&PieceWriter::append, &file(name), 0));
+    file(name).begin_storing();
+  }
+}
+
+void Writer::write_training(const Dataset& train) {
+  CONCERTO_CHECK(train.times().places.size() == train.times().times.size(), "a stored time has a place");
+  const auto image_of = [](const IdMap& ids) {  // The lengths of the rows show which ids are used.
+    return IdImage{ids.size(), [&ids](const IdImage::Sink& write) { ids.write_image(false, write); }};
+  };
+  write_ids(image_of(train.users()), image_of(train.items()));
+  by_user_->append(0, train.by_user(), train.times());
+  by_item_->append(0, train.by_item());
+}
+
+void Writer::write_part(const std::string& name, const HeldOut& whole) {
+  part(name).known.append(0, whole.known.view());
+  part(name).append_unknown(whole);
+}
+
+PieceWriter& Writer::file(const std::string& name) {
+  return files_.try_emplace(name, staged_.path(), name, key_).first->second;
+}
+
+void Writer::discard(const std::string& name) {
+  if (files_.erase(name) > 0) std::filesystem::remove(staged_.path() / name);
 }
 
 PartWriter& Writer::part(const std::string& name) {
   return parts_.try_emplace(name, staged_.path(), name, header_.users, key_).first->second;
 }
 
-void PartWriter::append_unknown(std::span<const UnknownEntry> entries, std::uint64_t users) {
-  unknown.append(0, std::as_bytes(entries));
-  unknown_users += users;
+void PartWriter::append_unknown(const HeldOut& piece) {
+  unknown.append(0, std::as_bytes(std::span(piece.unknown)));
+  unknown_users += piece.unknown_users;
+  RecordEncoder ids;
+  for (const NamedEntry& entry : piece.named_unknown) ids(entry.user, entry.item);
+  if (!ids.bytes().empty()) names.append(0, std::as_bytes(std::span(ids.bytes())));
 }
 
 void Writer::commit(const MergeFacts& merging, const std::function<void()>& last_look) {
-  header_.entries = by_user_.entries();
-  header_.has_values = by_user_.has_values();
-  header_.has_times = by_user_.has_times();
+  header_.entries = by_user_->entries();
+  header_.has_values = by_user_->has_values();
+  header_.has_times = by_user_->has_times();
   header_.merging = merging;
-  header_.files.push_back(user_ids_.finish(1));
-  header_.files.push_back(item_ids_.finish(1));
-  by_user_.finish(header_.files);
-  by_item_.finish(header_.files);
+  for (auto& [name, whole] : files_) header_.files.push_back(whole.finish(1));
+  by_user_->finish(header_.files);
+  by_item_->finish(header_.files);
   for (auto& [name, files] : parts_) {
     files.known.finish(header_.files);
     header_.files.push_back(files.unknown.finish(1));
+    if (files.names.bytes() > 0) header_.files.push_back(files.names.finish(1));
     if (name != kTestPart) continue;
     header_.has_test = true;
     header_.test_entries = files.known.entries();
@@ -153,9 +176,9 @@ void Writer::commit(const MergeFacts& merging, const std::function<void()>& last
     header_.test_unknown = files.unknown.bytes() / sizeof(UnknownEntry);
     header_.test_unknown_users = files.unknown_users;
   }
-  StoredOutput file(staged_.path() / kHeaderName, key_);
-  file.write(header_image(header_));
-  file.finish();
+  StoredOutput output(staged_.path() / kHeaderName, key_);
+  output.write(header_image(header_));
+  output.finish();
   if (last_look) last_look();
   staged_.commit();
 }

@@ -6,6 +6,7 @@
 #include <functional>
 #include <future>
 #include <map>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
@@ -67,17 +68,19 @@ class MatrixWriter {
   PieceWriter values_;
   PieceWriter times_;
   PieceWriter places_;
+  PieceWriter merged_;
 };
 
 /// The files of a held-out part.
 struct PartWriter {
   PartWriter(const std::filesystem::path& folder, const std::string& name, RowIndex users, const SharedKey& key)
-      : known(folder, name, users, key), unknown(folder, name + ".unknown", key) {}
-  /// Adds entries, among which are so many more unknown `users`.
-  void append_unknown(std::span<const UnknownEntry> entries, std::uint64_t users);
+      : known(folder, name, users, key), unknown(folder, name + ".unknown", key), names(folder, name + ".names", key) {}
+  /// Adds the unknown entries of some users, with their ids if `piece` has them.
+  void append_unknown(const HeldOut& piece);
 
   MatrixWriter known;
   PieceWriter unknown;
+  PieceWriter names;
   std::uint64_t unknown_users = 0;
 };
 
@@ -88,16 +91,22 @@ struct IdImage {
   std::function<void(const Sink&)> write;
 };
 
-/// Leaves out which ids are used, because the lengths of the rows show that. The result refers to `ids`.
-[[nodiscard]] IdImage image_of(const IdMap& ids);
-
 /// The directory appears with `commit`; without it nothing is left. Error{kIo} naming the file.
 class Writer {
  public:
-  Writer(const std::filesystem::path& directory, const IdImage& users, const IdImage& items, const SharedKey& key);
+  Writer(const std::filesystem::path& directory, SharedKey key)
+      : staged_(directory, kFileNames), key_(std::move(key)) {}
 
-  [[nodiscard]] MatrixWriter& by_user() noexcept { return by_user_; }
-  [[nodiscard]] MatrixWriter& by_item() noexcept { return by_item_; }
+  /// One of these two must come before all matrices and parts.
+  void write_ids(const IdImage& users, const IdImage& items);
+  void write_training(const Dataset& train);
+  void write_part(const std::string& name, const HeldOut& whole);
+
+  [[nodiscard]] MatrixWriter& by_user() noexcept { return *by_user_; }
+  [[nodiscard]] MatrixWriter& by_item() noexcept { return *by_item_; }
+  /// Returns a file of one piece, which the directory then has unless it is discarded.
+  [[nodiscard]] PieceWriter& file(const std::string& name);
+  void discard(const std::string& name);
   /// The directory has the held-out parts that were asked for here.
   [[nodiscard]] PartWriter& part(const std::string& name);
   /// `last_look` is called when all is stored, and may throw to keep the directory from appearing.
@@ -107,10 +116,9 @@ class Writer {
   StagedDirectory staged_;
   SharedKey key_;
   Header header_;
-  PieceWriter user_ids_;
-  PieceWriter item_ids_;
-  MatrixWriter by_user_;
-  MatrixWriter by_item_;
+  std::map<std::string, PieceWriter> files_;
+  std::unique_ptr<MatrixWriter> by_user_;
+  std::unique_ptr<MatrixWriter> by_item_;
   std::map<std::string, PartWriter> parts_;
 };
 

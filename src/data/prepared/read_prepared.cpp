@@ -1,6 +1,5 @@
 // A prepared directory back into what a reader gives: so whatever is done to files can be done to it.
 #include <algorithm>
-#include <charconv>
 #include <numeric>
 #include <string>
 #include <vector>
@@ -19,7 +18,7 @@ struct ColumnOfRows {
   std::vector<std::uint32_t> value_of_row;
 };
 
-ColumnOfRows column_of(const IdMap& ids, const std::filesystem::path& directory) {
+ColumnOfRows column_of(const IdMap& ids, const std::string& file) {
   ColumnOfRows result;
   result.column.is_label = ids.kind() == IdKind::kLabel;
   if (ids.kind() != IdKind::kInteger) {  // labels and indices are called by their places
@@ -32,11 +31,10 @@ ColumnOfRows column_of(const IdMap& ids, const std::filesystem::path& directory)
   }
   result.value_of_row.resize(ids.size());
   for (RowIndex row = 0; row < ids.size(); ++row) {
-    const std::string text = ids.text(row);
-    const auto [end, status] = std::from_chars(text.data(), text.data() + text.size(), result.value_of_row[row]);
-    if (status != std::errc{} || end != text.data() + text.size() || result.value_of_row[row] == kNoRow) {
-      throw Error(ErrorCode::kCorrupt, "the prepared data contains the invalid id " + text, directory.string());
-    }
+    const std::uint64_t number = ids.number(row).value_or(kNoRow);
+    if (number >= kNoRow)
+      throw Error(ErrorCode::kCorrupt, "the prepared data contains the invalid id " + ids.text(row), file);
+    result.value_of_row[row] = static_cast<std::uint32_t>(number);
   }
   return result;
 }
@@ -50,26 +48,32 @@ RowIndex declared_count(const IdMap& ids, const RowLengths& lengths) {
 }  // namespace
 
 RawRatings read_prepared(const std::filesystem::path& directory, ThreadPool& pool) {
-  const PreparedDirectory files(directory, pool);
+  return prepared::training_lines(PreparedDirectory(directory, pool));
+}
+
+RawRatings prepared::training_lines(const PreparedDirectory& files) {
   const PreparedDirectory::Matrix matrix = files.by_user();
   const EntryTimes times = files.header().has_times ? files.times(matrix) : EntryTimes();
   const std::vector<RowRange> all(matrix.lengths.rows > 0 ? 1 : 0, RowRange{0, matrix.lengths.rows});
-  const CompressedMatrix entries = files.rows(matrix, all, true);
+  return prepared::lines_of(files, files.rows(matrix, all, true).view(), times);
+}
+
+RawRatings prepared::lines_of(const PreparedDirectory& files, const CompressedRows& entries, const EntryTimes& times) {
   const IdMap user_ids = files.ids(Side::kUsers);
   const IdMap item_ids = files.ids(Side::kItems);
-  ColumnOfRows users = column_of(user_ids, directory);
-  ColumnOfRows items = column_of(item_ids, directory);
+  ColumnOfRows users = column_of(user_ids, files.path("users.ids"));
+  ColumnOfRows items = column_of(item_ids, files.path("items.ids"));
 
   RawRatings raw;
   raw.format = FileFormat::kAuto;
-  raw.shape_users = declared_count(user_ids, matrix.lengths);
+  raw.shape_users = declared_count(user_ids, entries);
   raw.shape_items = declared_count(item_ids, files.by_item().lengths);
   raw.lines = entries.columns.size();
   users.column.values.reserve(entries.columns.size());
   items.column.values.reserve(entries.columns.size());
   std::vector<EntryIndex> order;
   for (RowIndex user = 0; user < entries.rows; ++user) {
-    order.resize(matrix.lengths.count(user));
+    order.resize(entries.count(user));
     std::iota(order.begin(), order.end(), entries.offsets[user]);
     if (!times.empty()) std::ranges::sort(order, {}, [&](EntryIndex e) { return times.places[e]; });
     for (const EntryIndex e : order) {

@@ -1,6 +1,7 @@
 // Entries of other files in the rows that there are.
 #include "setup/data/entry_files.hpp"
 
+#include <algorithm>
 #include <vector>
 
 #include <fmt/format.h>
@@ -8,6 +9,8 @@
 #include "concerto/base/error.hpp"
 
 #include "compute/row_copies.hpp"
+#include "data/dataset/held_out.hpp"
+#include "data/prepared/prepared_directory.hpp"
 #include "setup/data/built_file.hpp"
 #include "setup/data/large_entries.hpp"
 
@@ -21,6 +24,27 @@ HeldOut part_of(const Dataset::Opened& prepared, PreparedPart part) {
   HeldOut test = prepared.held_out.of_users(all, true);
   test.unknown_users = prepared.held_out.facts().unknown_users;
   return test;
+}
+
+/// Turns a stored test set back into lines. It must have the ids of its unknown entries.
+RawRatings with_ids(const HeldOut& test, const PreparedDirectory& files, ThreadPool& pool) {
+  RawRatings lines = prepared::lines_of(files, test.known.view());
+  drop_unused_labels(lines, pool);
+  if (test.unknown.empty()) return lines;
+  RawRatings more;
+  for (const auto& [column, id] : {std::pair(&more.users, &NamedEntry::user), {&more.items, &NamedEntry::item}}) {
+    std::vector<std::string>& labels = column->labels;
+    column->is_label = true;
+    for (const NamedEntry& entry : test.named_unknown) labels.push_back(entry.*id);
+    std::ranges::sort(labels);
+    labels.erase(std::ranges::unique(labels).begin(), labels.end());
+    for (const NamedEntry& entry : test.named_unknown)
+      column->values.push_back(
+          static_cast<std::uint32_t>(std::ranges::lower_bound(labels, entry.*id) - labels.begin()));
+  }
+  for (const UnknownEntry& entry : test.unknown) more.values.push_back(entry.value);
+  if (lines.size() > 0) append(more, std::move(lines));
+  return more;
 }
 
 HeldOut in_other_rows(HeldOut part, const Dataset& prepared, const IdMap& users, const IdMap& items) {
@@ -46,11 +70,6 @@ HeldOut in_other_rows(HeldOut part, const Dataset& prepared, const IdMap& users,
 
 bool has_same_ids(const Dataset& prepared, const IdMap& users, const IdMap& items) {
   return prepared.users().has_rows_of(users) && prepared.items().has_rows_of(items);
-}
-
-void require_test_part(const Dataset::Opened& prepared, const std::filesystem::path& path) {
-  if (prepared.held_out.is_there()) return;
-  throw Error(ErrorCode::kBadInput, "the prepared directory has no test set", path.string());
 }
 
 void log_unknown_ids(const std::filesystem::path& path, const IdMatch& users, const IdMatch& items, const Log& log) {
@@ -97,17 +116,30 @@ HeldOut load_into_rows(const std::filesystem::path& path, const IdMap& users, co
     return build_in_rows(path, read_entries(path, open, pool), users, items, open, pool);
   }
   Dataset::Opened prepared = Dataset::open(path, pool);
-  if (part == PreparedPart::kTest) require_test_part(prepared, path);
+  if (part == PreparedPart::kTest && !prepared.held_out.is_there())
+    throw Error(ErrorCode::kBadInput, "the prepared directory has no test set", path.string());
   if (!rules.building.use_values) {
     prepared.dataset.ignore_values();
     prepared.held_out.ignore_values();
   }
   HeldOut entries = part_of(prepared, part);
-  if (has_same_ids(prepared.dataset, users, items)) return entries;
+  const PreparedDirectory files(path, pool);
+  const bool is_test = part == PreparedPart::kTest;
+  const bool has_same_rows = has_same_ids(prepared.dataset, users, items);
+  const bool merges =
+      prepared.merging.duplicates == Duplicates::kKeep && rules.building.duplicates != Duplicates::kKeep;
+  if (is_test && (rules.building.names_unknown || merges || !has_same_rows))
+    entries.named_unknown = files.named_unknown_of(prepared::kTestPart);
+  if (is_test && (merges || !has_same_rows) && entries.named_unknown.size() == entries.unknown.size()) {
+    DatasetOptions building = rules.building;
+    building.accept_all_values();  // The filters were applied before values were summed.
+    return build_held_out(with_ids(entries, files, pool), users, items, building, pool);
+  }
+  if (has_same_rows) return entries;
   if (!entries.unknown.empty()) {
     rules.log.warn(
-        fmt::format("{}: {} test interactions count as unknown, because prepared data does not store their ids; pass "
-                    "the test set as a file",
+        fmt::format("{}: {} test interactions count as unknown, because this directory does not store their ids; "
+                    "prepare it again, or pass the test set as a file",
                     path.string(), entries.unknown.size()));
   }
   return in_other_rows(std::move(entries), prepared.dataset, users, items);

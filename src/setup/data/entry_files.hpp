@@ -10,8 +10,8 @@
 #include "concerto/base/thread_pool.hpp"
 #include "concerto/data/dataset.hpp"
 
-#include "data/event_store/interactions.hpp"
 #include "setup/data/file_layout.hpp"
+#include "setup/data/reading_rules.hpp"
 
 namespace concerto {
 
@@ -21,11 +21,10 @@ struct FileRules {
   DatasetOptions building;
   /// What a model calls the first user of a matrix, whatever number the file gives it.
   std::optional<std::uint32_t> first_user = {};
-  FileLayouts layouts = {};         ///< what `reading` says of text holds for files that have it
-  Log log = {};                     ///< is told how the file was read, and of times that cannot be read
-  std::filesystem::path also = {};  ///< a second file whose entries are added; empty: none
-  bool wants_times = false;         ///< As in ReadingRules, for a training file that has a time column.
-  std::shared_ptr<const StoredInteractions> stored = {};  ///< Events that are added to a training file, or null.
+  FileLayouts layouts = {};  ///< what `reading` says of text holds for files that have it
+  Log log = {};              ///< is told how the file was read, and of times that cannot be read
+  bool wants_times = false;  ///< As in ReadingRules, for a training file that has a time column.
+  Splits splits = {};
 };
 
 /// One line on how such a file was read, if it is text.
@@ -38,7 +37,7 @@ void log_read_as(const std::filesystem::path& path, const ReadAs& read_as, const
 enum class PreparedPart { kTraining, kTest };
 
 /// Reads a file, or a part of a prepared directory and nothing else of it, into the rows of two id maps.
-/// Error{kBadInput} for a directory that was prepared from other users or items, or without a test part.
+/// Error{kBadInput} for a directory that lacks the test part.
 [[nodiscard]] HeldOut load_into_rows(const std::filesystem::path& path, const IdMap& users, const IdMap& items,
                                      const FileRules& rules, PreparedPart part, ThreadPool& pool);
 
@@ -47,6 +46,5 @@ enum class PreparedPart { kTraining, kTest };
 void log_unknown_ids(const std::filesystem::path& path, const IdMatch& users, const IdMatch& items, const Log& log);
 
 [[nodiscard]] bool has_same_ids(const Dataset& prepared, const IdMap& users, const IdMap& items);
-void require_test_part(const Dataset::Opened& prepared, const std::filesystem::path& path);
 
 }  // namespace concerto

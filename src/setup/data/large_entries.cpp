@@ -6,7 +6,6 @@
 #include <numeric>
 #include <optional>
 #include <string>
-#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -17,6 +16,7 @@
 #include "concerto/data/partition.hpp"
 #include "concerto/data/spill.hpp"
 
+#include "data/dataset/grouping.hpp"
 #include "setup/data/built_file.hpp"
 #include "setup/data/user_items.hpp"
 #include "setup/memory.hpp"
@@ -89,22 +89,6 @@ void for_each_entry(const Dataset& data, const Visit& visit) {
   }
 }
 
-void sort_each_row(CompressedMatrix& matrix) {
-  std::vector<std::pair<RowIndex, float>> own;
-  for (RowIndex row = 0; row < matrix.rows; ++row) {
-    const EntryIndex first = matrix.offsets[row];
-    const std::span<RowIndex> columns = std::span(matrix.columns).subspan(first, matrix.offsets[row + 1] - first);
-    if (matrix.values.empty()) {
-      std::ranges::sort(columns);
-      continue;
-    }
-    own.clear();
-    for (std::size_t k = 0; k < columns.size(); ++k) own.emplace_back(columns[k], matrix.values[first + k]);
-    std::ranges::stable_sort(own, {}, &std::pair<RowIndex, float>::first);
-    for (std::size_t k = 0; k < own.size(); ++k) std::tie(columns[k], matrix.values[first + k]) = own[k];
-  }
-}
-
 /// A text file as a prepared directory in the system's temporary directory, with the model's row for each of its ids.
 class SpilledText {
  public:
@@ -120,6 +104,7 @@ class SpilledText {
   [[nodiscard]] CompressedMatrix known_entries(RowIndex rows) const;
 
   StagedDirectory scratch_;  // It is never committed, so it goes away with this object, or with the next after a kill.
+  ThreadPool* pool_;
   RowIndex model_users_;
   RowIndex model_items_;
   Dataset data_{CompressedRows{}, CompressedRows{}};
@@ -133,6 +118,7 @@ SpilledText::SpilledText(const std::filesystem::path& path, const IdMap& users, 
                          const FileRules& rules, ThreadPool& pool)
     : scratch_(std::filesystem::temp_directory_path() / fmt::format("concerto-interactions-{}", getuid()),
                std::array<std::string_view, 1>{"data"}),
+      pool_(&pool),
       model_users_(users.size()),
       model_items_(items.size()) {
   const std::filesystem::path directory = scratch_.path() / "data";
@@ -146,9 +132,10 @@ SpilledText::SpilledText(const std::filesystem::path& path, const IdMap& users, 
   how.building.min_item_entries = 1;
   how.building.outliers = OutlierAction::kKeep;
   how.building.ids = IdRule::kLabels;
+  Log once = rules.log;
   std::int64_t item_shift = 0;
-  const auto after_reading = [&](const RawRatings& about) {
-    log_read_as(path, about.read_as, rules.log);
+  const auto after_reading = [&](const RawRatings& about, const ReadOptions&) {
+    log_read_as(path, about.read_as, std::exchange(once, {}));
     const ColumnNames& columns = about.read_as.columns;
     if (!columns.user.empty() && columns.value.empty()) how.building.accept_all_values();
     user_shift_ = shift_to(users, about.users);
@@ -156,7 +143,7 @@ SpilledText::SpilledText(const std::filesystem::path& path, const IdMap& users, 
   };
   try {
     SpilledPreparation work(directory, {memory_left({}), 0, {}, {}, false}, pool);
-    const BuildCounts counts = spill_file(work, path, how, {}, after_reading, [] {}).counts;
+    const BuildCounts counts = spill_file(work, path, how, after_reading);
     counts_.merged = counts.merged_duplicates;
     counts_.not_positive = counts.not_positive;
   } catch (const MemoryShortage& shortage) {
@@ -192,8 +179,9 @@ CompressedMatrix SpilledText::known_entries(RowIndex rows) const {
     known.columns[place] = item;
     if (!known.values.empty()) known.values[place] = value;
   });
-  sort_each_row(known);
-  return known;
+  GroupedEntries sorted{std::move(known), {}};
+  (void)sort_and_merge(sorted, {Duplicates::kKeep, true, {}}, *pool_);
+  return std::move(sorted.matrix);
 }
 
 HeldOut SpilledText::in_model_rows() const {

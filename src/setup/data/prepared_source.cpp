@@ -1,44 +1,77 @@
 // See prepared_source.hpp.
 #include "setup/data/prepared_source.hpp"
 
+#include <algorithm>
+
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
+#include "concerto/data/partition.hpp"
+
+#include "data/dataset/repeats.hpp"
+#include "data/prepared/stored_lines.hpp"
 
 namespace concerto {
 namespace {
 
-/// What was decided when the directory was made cannot be asked for again.
-void refuse_reading_options(const DataConfig& data) {
-  const auto refuse = [&](const char* key) {
+bool is_same_split(const SplitConfig& one, const SplitConfig& other) {
+  return one.test == other.test && one.period == other.period && one.by == other.by && one.seed == other.seed;
+}
+
+bool keeps_newest_value(const std::string& duplicates, bool is_implicit, bool use_values) {
+  return use_values && (duplicates == "last" || (duplicates.empty() && !is_implicit));
+}
+
+/// The text is not parsed again. Filters can be applied again only to lines, and only if these have all values.
+void refuse_fixed_settings(const PreparedSource& source, const DataConfig& data) {
+  const auto is_text = [](const std::string& file) { return !file.empty() && !Dataset::is_prepared(file); };
+  const bool may_describe_other_file = is_text(data.test) || is_text(data.validation_file);
+  const bool has_values = source.record.use_values && source.files->header().has_values;
+  const DataConfig defaults;
+  const auto compare = [&](std::string_view key, SettingStage stage, const auto& given, const auto& stored,
+                           const auto& unset) {
+    if (given == stored || given == unset || stage == SettingStage::kValues) return;
+    if (stage == SettingStage::kParsing && may_describe_other_file) return;
+    const bool can_filter = key == "data.min_count" || (has_values && !source.has_separate_test());
+    if (stage == SettingStage::kSelecting && source.has_record && can_filter) return;
     throw Error(
         ErrorCode::kBadInput,
         fmt::format(
             "{} is a prepared directory, so this setting cannot be changed; pass it to `concerto prepare` instead",
             data.train),
-        key);
+        std::string(key));
   };
-  if (data.min_value) refuse("data.min_value");
-  if (data.max_value) refuse("data.max_value");
-  if (data.ids != "auto") refuse("data.ids");
-  if (data.min_count > 1) refuse("data.min_count");
-  if (data.users != 0) refuse("data.users");
-  if (data.items != 0) refuse("data.items");
-  const auto is_text = [](const std::string& file) { return !file.empty() && !Dataset::is_prepared(file); };
-  if (is_text(data.test) || is_text(data.validation_file)) return;  // the rest may be said of these
-  if (data.format != "auto") refuse("data.format");
-  if (!data.separator.empty()) refuse("data.separator");
-  if (data.header != "auto") refuse("data.header");
-  if (!data.encoding.empty()) refuse("data.encoding");
-  if (data.missing != "error") refuse("data.missing");
-  const ColumnsConfig& columns = data.columns;
-  if (!(columns.user + columns.item + columns.value + columns.time + columns.event).empty()) refuse("data.columns");
+  for_each_stored_setting(compare, data, source.record.settings, defaults);
+}
+
+/// Whether the run would treat repeated pairs differently, if there are any.
+bool merges_differently(const PreparedSource& source, const DataConfig& data, const ReadingRules& rules) {
+  const DataRecord& record = source.record;
+  const prepared::Header& header = source.files->header();
+  const Duplicates stored = header.merging.duplicates;
+  const Duplicates wanted = parse_duplicates(data.duplicates, rules.is_implicit);
+  if (stored == Duplicates::kKeep && wanted == stored)  // Times decide the order in which a pair's values are visited.
+    return source.has_record && rules.use_values && header.has_times && !rules.keep_times && !rules.wants_times;
+  if (stored == Duplicates::kKeep || !source.has_record) return stored == Duplicates::kKeep;
+  if (wanted == Duplicates::kKeep || wanted == Duplicates::kError) return true;
+  const bool kept_newest = keeps_newest_value(record.settings.duplicates, record.is_implicit, record.use_values);
+  if (rules.use_values)
+    return wanted != stored || kept_newest != keeps_newest_value(data.duplicates, rules.is_implicit, true);
+  // Without values, only the pairs count. But older lines were removed before filters, splits and model.auto saw them.
+  return kept_newest && record.has_read_times && (record.dropped() + record.counts.held_out > 0 || rules.is_automatic);
+}
+
+/// Whether the run might cap other values. The test for outliers is stricter for ratings than for counts.
+bool caps_differently(const DataRecord& record, const DataConfig& data, const ReadingRules& rules) {
+  if (!rules.use_values || !record.use_values || !data.events.empty()) return false;
+  if (record.counts.capped > 0) return data.outliers != "cap" || rules.is_implicit != record.is_implicit;
+  return data.outliers != "keep" && (record.settings.outliers == "keep" || (record.is_implicit && !rules.is_implicit));
 }
 
 /// Entries merged by another rule than this run's are other data. The rule matters only where it took entries away and
 /// their values, or their number, are looked at.
 void refuse_other_merging(const MergeFacts& merging, const std::string& path, Duplicates wanted, bool uses_values) {
-  const bool counts_alone = !uses_values && wanted != Duplicates::kKeep;
+  const bool counts_alone = !uses_values && wanted != Duplicates::kKeep && wanted != Duplicates::kError;
   if (merging.merged == 0 || merging.duplicates == wanted || counts_alone) return;
   throw Error(ErrorCode::kBadInput,
               fmt::format("{} was prepared with duplicates = \"{}\", which merged {} interactions; prepare it again "
@@ -47,60 +80,158 @@ void refuse_other_merging(const MergeFacts& merging, const std::string& path, Du
               "data.duplicates");
 }
 
-}  // namespace
-
-bool is_built_again(const DataConfig& data, const ReadingRules& rules) {
-  const bool changes_validation = rules.trains_on_validation ? !data.validation_file.empty() : data.splits_validation();
-  return data.splits_test() || changes_validation || rules.half_life_seconds > 0.0 || !data.event_store.empty();
+/// Checks a directory without a record, which has lost the lines that were dropped or merged.
+void check_lost_lines(const prepared::Header& header, const DataConfig& data, const ReadingRules& rules,
+                      const Log& log) {
+  if (rules.keep_left_out) {
+    const std::string line =
+        data.train +
+        " does not store the lines that `concerto prepare` dropped, so they do not count as seen; prepare it again";
+    header.merging.events.empty() ? log.info(line) : log.warn(line);
+  }
+  if (header.merging.merged == 0) return;
+  if (rules.is_implicit &&
+      (splits_by_time(data) || (rules.is_automatic && header.has_times) || (rules.keeps_repeats && header.has_test)))
+    log.warn(data.train +
+             " has merged its repeated pairs, so a held-out set cannot tell first interactions from repeats; prepare "
+             "it again");
+  if (header.merging.duplicates == Duplicates::kSum && rules.use_values && rules.half_life_seconds > 0.0)
+    throw Error(ErrorCode::kBadInput,
+                data.train + " is a prepared directory in which counts of different ages were summed; prepare it again",
+                "model.half_life");
 }
 
-Dataset::Opened open_prepared(const DataConfig& data, const ReadingRules& rules, ThreadPool& pool, const Log& log) {
-  refuse_reading_options(data);
-  Dataset::Opened prepared = Dataset::open(data.train, pool);
+}  // namespace
+
+PreparedSource::PreparedSource(const std::filesystem::path& directory, ThreadPool& pool)
+    : files(std::make_shared<const PreparedDirectory>(directory, pool)),
+      has_record(files->has_file(prepared::kRecordName)),
+      record(has_record ? read_record(*files) : DataRecord()) {}
+
+void PreparedSource::complete_settings(Config& config) const {
+  const auto is_open = [&config](const char* key) { return std::ranges::count(config.named, key) == 0; };
+  DataConfig& data = config.data;
+  DataConfig stored = record.settings;
+  if (stored.duplicates == "keep") stored.duplicates.clear();  // Keeping them has left the choice to the run.
+  const DataConfig defaults;
+  if (is_open("data.duplicates") && !stored.duplicates.empty() &&
+      data.duplicates == duplicates_name(parse_duplicates("", config.model.objective == "implicit")))
+    data.duplicates.clear();
+  const auto complete = [&](const char* key, SettingStage, auto& given, const auto& prepared, const auto& unset) {
+    if (given == unset && is_open(key)) given = prepared;
+  };
+  for_each_stored_setting(complete, data, stored, defaults);
+  if (!has_record || !data.test.empty()) return;
+  if (has_separate_test() && !data.splits_test()) data.test = data.train;
+  if (!stored.split) return;
+  if (!data.split) data.split = stored.split;
+  if (is_open("data.split.by")) data.split->by = stored.split->by;
+}
+
+bool PreparedSource::has_times() const {
+  return files->header().has_times || (record.has_read_times && !record.is_lossless());
+}
+
+bool PreparedSource::has_repeats() const {
+  const prepared::Header& header = files->header();
+  const bool were_kept = header.merging.duplicates == Duplicates::kKeep;
+  // Dropped lines, and kept ones in different sets, may repeat a pair without having been counted.
+  if (has_record)
+    return met_repeats(record.counts) || record.summary.has_repeats || record.dropped() > 0 ||
+           ((were_kept || record.keeps_repeats) && header.has_test);
+  const PreparedDirectory::Matrix matrix = files->by_user();
+  prepared::TrainingSummary summary;
+  for (const RowRange batch : cut_batches(header.users, 8 * (1 + header.entries / std::max(header.users, 1U)))) {
+    if (!summary.has_repeats) summary.add(batch.begin, files->local_rows(matrix, std::span(&batch, 1), false).view());
+  }
+  return summary.has_repeats;
+}
+
+void PreparedSource::check(const DataConfig& data, const ReadingRules& rules, const Log& log) const {
+  const prepared::Header& header = files->header();
+  refuse_fixed_settings(*this, data);
   const auto refuse = [&](const char* key, const char* why) {
     throw Error(ErrorCode::kBadInput, fmt::format("{} is a prepared directory {}", data.train, why), key);
   };
-  if (const std::string& events = prepared.merging.events; EventWeights(events) != EventWeights(data.events)) {
+  if (const std::string& events = header.merging.events; EventWeights(events) != EventWeights(data.events)) {
     const std::string why =
         events.empty()
             ? "without event weights; prepare it again with --events"
             : fmt::format("of weighted events; pass --events '{}', or prepare it again to change the weights", events);
     refuse("data.events", why.c_str());
   }
-  if (data.splits_test() && prepared.held_out.is_there())
+  if (data.splits_test() && header.has_test &&
+      !is_same_split(data.split.value_or(SplitConfig{}), record.settings.split.value_or(SplitConfig{})))
     refuse("data.split", "that already has a test set; remove data.split");
-  if (!prepared.has_times && (splits_by_time(data) || rules.key_of_times != nullptr))
-    refuse(splits_by_time(data) ? "data.split" : rules.key_of_times,
-           "without timestamps; prepare it again with --keep-times");
-  if (prepared.merging.merged > 0 && rules.is_implicit &&
-      (splits_by_time(data) || (rules.is_automatic && prepared.has_times) ||
-       (rules.keeps_repeats && prepared.held_out.is_there()))) {
-    log.warn(data.train +
-             " has merged its repeated pairs, so a held-out set cannot tell first interactions from repeats; train on "
-             "the original file, or prepare it again with --duplicates keep");
+  constexpr const char* kLacksTimes = "without timestamps; prepare it again with --keep-times";
+  if (!has_times() && (splits_by_time(data) || rules.key_of_times != nullptr))
+    refuse(splits_by_time(data) ? "data.split" : rules.key_of_times, kLacksTimes);
+  if (!has_times() && !record.read_as.columns.time.empty()) {
+    const bool has_surely_repeats = met_repeats(record.counts) || record.summary.has_repeats;
+    if (has_surely_repeats && keeps_newest_value(data.duplicates, rules.is_implicit, rules.use_values) &&
+        merges_differently(*this, data, rules))
+      log.warn(
+          fmt::format("duplicate user-item pairs keep the last line instead of the newest one, because {} is a "
+                      "prepared directory {}",
+                      data.train, kLacksTimes));
+    if (rules.wants_times)
+      log.warn(
+          fmt::format("the timestamps are ignored, because {} is a prepared directory {}", data.train, kLacksTimes));
   }
-  const bool has_sums = prepared.merging.merged > 0 && prepared.merging.duplicates == Duplicates::kSum;
-  if (has_sums && rules.use_values && rules.half_life_seconds > 0.0)
-    refuse("model.half_life", "in which counts of different ages were summed; prepare it again with --duplicates keep");
-  refuse_other_merging(prepared.merging, data.train, parse_duplicates(data.duplicates, rules.is_implicit),
-                       rules.use_values);
-  if (rules.need_values && !prepared.dataset.has_values()) {
+  for (const std::string& line : record.reading_warnings) log.warn(line);
+  if (!has_record) check_lost_lines(header, data, rules, log);
+  if (!has_record || has_separate_test())
+    refuse_other_merging(header.merging, data.train, parse_duplicates(data.duplicates, rules.is_implicit),
+                         rules.use_values);
+  if (rules.need_values && !header.has_values) {
     throw Error(ErrorCode::kBadInput,
                 "the directory was prepared without values, but this run needs them; to train on implicit feedback "
                 "without values, pass --objective implicit",
                 data.train);
   }
-  if (rules.use_values && !prepared.dataset.has_values()) {
+  if (rules.use_values && !header.has_values && !(has_record && record.use_values)) {
     log.warn(data.train +
              " has no values, so model.alpha takes every count as 1; if the original data has counts, prepare it again "
              "with --values weight");
   }
-  return prepared;
+}
+
+const char* PreparedSource::why_built_again(const DataConfig& data, const ReadingRules& rules) const {
+  if (data.splits_test() && !files->header().has_test) return "data.split";
+  if (rules.trains_on_validation ? !data.validation_file.empty() : data.splits_validation()) return "data.validation";
+  if (rules.half_life_seconds > 0.0) return "model.half_life";
+  if (!data.event_store.empty()) return "data.event_store";
+  if (merges_differently(*this, data, rules) && has_repeats()) return "data.duplicates";
+  if (!has_record) return nullptr;
+  if (caps_differently(record, data, rules)) return "data.outliers";
+  if (rules.keeps_repeats != record.keeps_repeats &&
+      (record.counts.held_out > 0 || (record.dropped() > 0 && data.events.empty())))
+    return "model.repeats";
+  if ((rules.keep_times || rules.wants_times) && has_times() && !files->header().has_times) return "data.columns.time";
+  const char* filter = nullptr;
+  const auto compare = [&filter](const char* key, SettingStage stage, const auto& given, const auto& stored) {
+    if (stage == SettingStage::kSelecting && given != stored) filter = key;
+  };
+  for_each_stored_setting(compare, data, record.settings);
+  return filter;
+}
+
+RawRatings PreparedSource::lines(bool with_times) const {
+  RawRatings raw =
+      record.is_lossless() ? prepared::training_lines(*files) : prepared::read_lines(*files, prepared::kSourceLines);
+  if (!with_times) raw.times = std::vector<std::int64_t>();
+  if (!record.use_values && !record.settings.min_value && !record.settings.max_value &&
+      files->header().merging.events.empty())
+    raw.values = std::vector<float>();
+  raw.format = record.format;
+  raw.read_as = record.read_as;
+  if (has_record) std::tie(raw.shape_users, raw.shape_items) = std::pair(record.shape_users, record.shape_items);
+  return raw;
 }
 
 void require_same_merging(const std::filesystem::path& path, Duplicates wanted, bool uses_values, ThreadPool& pool) {
   if (Dataset::is_prepared(path))
-    refuse_other_merging(Dataset::open(path, pool).merging, path.string(), wanted, uses_values);
+    refuse_other_merging(PreparedDirectory(path, pool).header().merging, path.string(), wanted, uses_values);
 }
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// Which way is taken, and what is said of spilled data: the lines of load_data, from what was seen on the way.
+// See preparing.hpp.
 #include "setup/data/preparing.hpp"
 
 #include <algorithm>
@@ -7,10 +7,11 @@
 
 #include "concerto/base/pages.hpp"
 
+#include "data/bytes/file_source.hpp"
+#include "data/bytes/part_files.hpp"
+#include "data/prepared/stored_lines.hpp"
 #include "data/spill/id_shortage.hpp"
 #include "data/spill/job_preparation.hpp"
-#include "setup/data/overlaps.hpp"
-#include "setup/data/value_checks.hpp"
 
 namespace concerto {
 namespace {
@@ -43,39 +44,33 @@ bool surely_fits(const Preparation& task, std::uint64_t left) {
   return least <= left / kTimesForAnyIds || 3 * least + most_label_bytes(task) <= left;
 }
 
-PreparedSizes prepare_in_memory(const Preparation& task, ThreadPool& pool, const Log& log) {
-  const LoadedData loaded = load_data(task.data, task.rules, task.budget, pool, log, task.stop);
-  if (task.on_last_step) task.on_last_step();
-  loaded.train.write(task.directory, loaded.test ? &*loaded.test : nullptr, loaded.merging, task.key);
-  return {loaded.train.users().used(),
-          loaded.train.items().used(),
-          loaded.train.entries(),
-          loaded.test ? loaded.test->entries() : 0,
-          loaded.counts,
-          loaded.format,
-          loaded.read_as};
+/// The lines are stored before it is known whether the matrices will hold all of them.
+void complete_directory(const DataRecord& record, prepared::Writer& writer) {
+  if (record.is_lossless()) writer.discard(prepared::kSourceLines);
+  const std::string bytes = encode_record(record);
+  writer.file(prepared::kRecordName).append(0, std::as_bytes(std::span(bytes)));
 }
 
-void log_prepared(const PreparedFacts& facts, const Preparation& task, const Log& log) {
-  const PreparedTestFacts test = facts.test.value_or(PreparedTestFacts{});
-  if (const std::string& file = task.data.test; !file.empty()) {
-    if (!dataset_options(task.data, task.rules).names_unknown) log_unknown_ids(file, test.user_ids, test.item_ids, log);
-    if (!Dataset::is_prepared(file))
-      log_held_out_match(file, test.known, test.entries, dataset_options(task.data, task.rules).names_unknown, log);
-    if (!task.rules.keeps_repeats) warn_of_known_answers(file, test.trained, test.known, log);
-    log_not_positive(test.not_positive, file, log);
-  }
-  const PreparedTestFacts validation = task.job != nullptr ? task.job->results.validation : PreparedTestFacts{};
-  if (task.job != nullptr && task.rules.wants_times) log_latest_time(task.job->results.sampled_times, log);
-  log.info(fmt::format("{} users, {} items, {} training interactions{}{}", facts.users, facts.items, facts.entries,
-                       facts.test ? fmt::format(", {} test interactions", test.entries) : "",
-                       validation.entries > 0 ? fmt::format(", {} validation interactions", validation.entries) : ""));
-  log_counts(facts.counts, log);
-  log_not_positive(facts.counts.not_positive, task.data.train, log);
-  log_equal_values(facts.extremes, task.rules, log);
-  log_large_values(facts.extremes, task.rules, log);
-  if (task.rules.is_implicit) log_dislikes(test.dislikes, "test", log);
-  if (task.rules.is_implicit) log_dislikes(validation.dislikes, "validation", log);
+DataRecord prepare_in_memory(Preparation task) {
+  task.role = LoaderRole::kSingleProcess;
+  std::unique_ptr<prepared::Writer> writer;
+  LoadedData loaded = task.build({}, [&](const RawRatings& lines) {
+    writer.reset();
+    writer = std::make_unique<prepared::Writer>(task.directory, task.key);
+    if (task.rules.is_for_any_run) prepared::write_lines(lines, writer->file(prepared::kSourceLines));
+  });
+  if (task.stop.stop_requested())
+    throw Error(ErrorCode::kCancelled, "stopped while preparing the data; nothing was saved");
+  if (task.on_last_step) task.on_last_step();
+  writer->write_training(loaded.train);
+  if (loaded.test.whole) writer->write_part(prepared::kTestPart, *loaded.test.whole);
+  if (loaded.validation.whole) writer->write_part(prepared::kValidationPart, *loaded.validation.whole);
+  if (const RawRatings unknown = std::exchange(loaded.unknown_left_out, {}); unknown.size() > 0)
+    prepared::write_lines(unknown, writer->file(prepared::kLeftOutLines));
+  if (!loaded.left_out.empty()) writer->write_part(prepared::kLeftOutPart, {loaded.untrained().items, {}});
+  complete_directory(loaded, *writer);
+  writer->commit(loaded.merging);
+  return static_cast<const DataRecord&>(loaded);
 }
 
 /// The memory for a test set that cannot be spilled.
@@ -84,51 +79,7 @@ std::uint64_t bytes_of_test(const Preparation& task) {
                                                                       : 3 * predict_part_bytes(task.data.test, true);
 }
 
-}  // namespace
-
-PreparedSizes prepare_spilled(const Preparation& task, ThreadPool& pool, const Log& log) {
-  const DataConfig& data = task.data;
-  const std::size_t workers = task.job != nullptr ? task.job->team.size() : 1;
-  log.info(workers > 1
-               ? fmt::format("reading {} with {} workers", data.train, workers)
-               : fmt::format("reading {}; the data may not fit in memory, so it is spilled to disk", data.train));
-  const std::uint64_t left = memory_left(task.budget);
-  SpilledPreparation work(task.directory,
-                          {left - std::min(left, bytes_of_test(task)), 0, task.stop, task.key, false, task.job}, pool);
-  FileRules how{read_options(data, task.rules), dataset_options(data, task.rules), {}, {}, log};
-  how.wants_times = task.rules.wants_times && !recognize(data.train, how.reading).columns.time.empty();
-  FileRules beside;
-  FileFormat format = FileFormat::kAuto;
-  ReadAs read_as;
-  const auto after_reading = [&](const RawRatings& about) {
-    log_reading(about.read_as, log);
-    format = about.format;
-    read_as = about.read_as;
-    beside = held_out_rules(data, task.rules, about.format, log);
-  };
-  const auto add_test = [&] {
-    if (is_text_file(data.test, task)) {
-      spill_test_file(work, data.test, beside);
-      beside.log = {};  // it has said how the file is read
-    } else if (!data.test.empty()) {
-      work.take_test_from([&](const IdMap& users, const IdMap& items) {
-        return load_into_rows(data.test, users, items, beside, PreparedPart::kTest, pool);
-      });
-    }
-  };
-  const PreparedFacts facts = spill_file(work, data.train, how, held_out_splits(data), after_reading, add_test);
-  log_prepared(facts, task, log);
-  return {facts.users, facts.items, facts.entries, facts.test ? facts.test->entries : 0, facts.counts, format, read_as};
-}
-
-bool can_spill(const Preparation& task) {
-  return is_text_file(task.data.train, task) && task.data.event_store.empty();
-}
-
-bool needs_spilling(const Preparation& task) {
-  return !surely_fits(task, memory_left(task.budget)) && can_spill(task);
-}
-
+/// Returns if the data may fit in memory after all, and otherwise throws the error of `prepare`.
 void require_room_without_spilling(const Preparation& task, const MemoryShortage& shortage) {
   const DataConfig& data = task.data;
   release_freed_memory();
@@ -144,13 +95,66 @@ void require_room_without_spilling(const Preparation& task, const MemoryShortage
   throw memory_error(needed, left, task.budget, fmt::format("preparing {} ({})", data.train, shortage.message()), "");
 }
 
-PreparedSizes prepare(const Preparation& task, ThreadPool& pool, const Log& log) {
+}  // namespace
+
+DataRecord prepare_spilled(const Preparation& task, const data::Team& team, bool writes) {
+  constexpr const char* kRemedy =
+      "to share this work, use several files, uncompressed CSV in UTF-8, or Parquet with several row groups";
+  constexpr double kUnevenShare = 1.8;
+  const std::string& file = task.data.train;
+  const std::string& test = task.data.test;
+  DataRecord record;
+  const FileRules how = task.training_rules(record, task.finds_times(), estimate_entries(file), team);
+  task.log.info(team.size() > 1
+                    ? fmt::format("reading {} with {} workers", file, team.size())
+                    : fmt::format("reading {}; the data may not fit in memory, so it is spilled to disk", file));
+  const std::vector<data::PartFile> files = data::files_of(file);
+  const bool is_one_stream = team.size() > 1 && files.size() == 1 && data::is_compressed(files.front().path);
+  if (is_one_stream)
+    task.log.info(fmt::format("{} is one compressed stream, so one worker parses it; {}", file, kRemedy));
+
+  spill::JobPreparation job{team, writes, how.splits.validation, task.rules.is_for_any_run};
+  job.complete = [&](prepared::Writer& writer) {
+    static_cast<prepared::BuildResults&>(record) = job.results;
+    complete_directory(record, writer);
+  };
+  const std::uint64_t left = memory_left(task.budget);
+  SpilledPreparation work(
+      task.directory, {left - std::min(left, bytes_of_test(task)), 0, task.stop, task.key, false, &job}, *task.pool);
+  Log of_file = how.log;  // Each file is described once, even if it is read again.
+  Log of_test = task.log;
+  const auto after_reading = [&](const RawRatings& about, const ReadOptions& options) {
+    log_reading(about.read_as, std::exchange(of_file, {}));
+    note_reading(about, options.keep_times, record);
+  };
+  const auto add_test = [&] {
+    FileRules beside = task.held_out_rules(record.format);
+    beside.log = std::exchange(of_test, {});
+    if (is_text_file(test, task)) {
+      spill_test_file(work, test, beside);
+    } else if (!test.empty()) {
+      work.take_test_from([&, beside](const IdMap& users, const IdMap& items) {
+        return load_into_rows(test, users, items, beside, PreparedPart::kTest, *task.pool);
+      });
+    }
+  };
+  spill_file(work, file, how, after_reading, add_test);
+  if (!is_one_stream && job.largest_share * static_cast<double>(team.size()) > kUnevenShare)
+    task.log.info(fmt::format("one worker parsed {:.0f}% of {}; {}", 100.0 * job.largest_share, file, kRemedy));
+  return record;
+}
+
+bool can_spill(const Preparation& task) {
+  return is_text_file(task.data.train, task) && task.data.event_store.empty() && !task.joins_validation_file();
+}
+
+DataRecord prepare(const Preparation& task) {
   try {
-    if (needs_spilling(task)) return prepare_spilled(task, pool, log);
+    if (!surely_fits(task, memory_left(task.budget)) && can_spill(task)) return prepare_spilled(task);
   } catch (const MemoryShortage& shortage) {
     require_room_without_spilling(task, shortage);
   }
-  return prepare_in_memory(task, pool, log);
+  return prepare_in_memory(task);
 }
 
 }  // namespace concerto

@@ -11,6 +11,8 @@
 #include "concerto/base/error.hpp"
 #include "concerto/config/condition.hpp"
 
+#include "config/period.hpp"
+#include "setup/data/prepared_source.hpp"
 #include "setup/paths.hpp"
 
 namespace concerto {
@@ -19,6 +21,17 @@ namespace {
 constexpr std::array<std::string_view, 4> kDuplicatesNames = {"sum", "last", "keep", "error"};  // as enumerated
 
 constexpr std::string_view kLastLine = "last_line";
+
+SplitBy parse_split_by(const std::string& name) {
+  if (name == "random") return SplitBy::kRandom;
+  if (name == "user") return SplitBy::kUser;
+  if (name == "last" || name == "last_basket") return SplitBy::kLast;
+  if (name == "time") return SplitBy::kTime;
+  if (name == "new_items") return SplitBy::kNewItems;
+  if (name == "new_users") return SplitBy::kNewUsers;
+  throw Error(ErrorCode::kBadInput, "must be random, user, last, last_basket, time, new_items or new_users",
+              fmt::format("data.split.by = \"{}\"", name));
+}
 
 }  // namespace
 
@@ -65,14 +78,17 @@ bool is_name_of_ratings(std::string column) {
 
 config::ValueKind kind_of_values(const Config& config) {
   using config::ValueKind;
-  if (Dataset::is_prepared(config.data.train)) {
-    ThreadPool pool(1);
-    const Dataset::Opened prepared = Dataset::open(config.data.train, pool);
-    if (!prepared.dataset.has_values()) return ValueKind::kNone;
-    return prepared.merging.duplicates == Duplicates::kSum ? ValueKind::kAmounts : ValueKind::kRatings;
-  }
+  const bool is_prepared = Dataset::is_prepared(config.data.train);
+  ThreadPool pool(1);
+  const auto source = is_prepared ? std::make_unique<PreparedSource>(config.data.train, pool) : nullptr;
   ReadOptions options = layout_options(config.data);
-  const ReadAs read_as = recognize(config.data.train, options);
+  const ReadAs read_as = source ? source->record.read_as : recognize(config.data.train, options);
+  if (source) {
+    const prepared::Header& header = source->files->header();
+    const bool has_only_counts = !read_as.columns.user.empty() && read_as.columns.value.empty();
+    if (!header.has_values || has_only_counts) return ValueKind::kNone;
+    if (header.merging.duplicates == Duplicates::kSum) return ValueKind::kAmounts;
+  }
   const std::string& name = read_as.columns.value;
   if (!name.empty()) {
     const bool is_unnamed =
@@ -89,9 +105,17 @@ config::ValueKind kind_of_values(const Config& config) {
   return ValueKind::kRatings;
 }
 
-Config with_split_for_auto(Config config, std::optional<bool> has_times) {
+Config with_data_defaults(Config config, std::optional<bool> has_times) {
   DataConfig& data = config.data;
   const bool is_open = std::ranges::count(config.named, "data.split.by") == 0;
+  if (!has_times && Dataset::is_prepared(data.train)) {
+    ThreadPool pool(1);
+    const SharedKey key = AtRestKey::held_or_read(config.security.at_rest_key);
+    const PreparedSource source(data.train, pool);
+    source.complete_settings(config);
+    if (source.record.settings.splits_test()) return config;
+    has_times = source.has_times();
+  }
   if (!config.model.automatic || !is_open || !(data.splits_test() || data.splits_validation())) return config;
   if (!has_times) require_data(data.train, "data.train");
   if (has_times ? *has_times : !recognize(data.train, layout_options(data)).columns.time.empty())
@@ -167,6 +191,25 @@ bool splits_by_time(const DataConfig& data) {
          (data.split && (data.split->by.starts_with("last") || data.split->by == "time"));
 }
 
+Splits held_out_splits(const DataConfig& data) {
+  const SplitConfig manner = data.split.value_or(SplitConfig{});
+  const auto split_of = [&manner](double share, const std::string& period, const char* key) {
+    if (period.empty())
+      return SplitOptions{.share = share,
+                          .by = parse_split_by(manner.by),
+                          .seed = manner.seed,
+                          .keeps_baskets = manner.by == "last_basket"};
+    if (const std::optional<SplitOptions> split = config::parse_period(period)) return *split;
+    throw Error(ErrorCode::kBadInput,
+                fmt::format(R"("{}" is neither a duration such as 14d nor a date such as 2024-03-01)", period), key);
+  };
+  Splits splits;
+  if (data.splits_test()) splits.test = split_of(manner.test, manner.period, "data.split");
+  if (data.splits_validation())
+    splits.validation = split_of(data.validation_share, data.validation_period, "data.validation");
+  return splits;
+}
+
 ReadOptions read_options(const DataConfig& data, const ReadingRules& rules) {
   ReadOptions options = layout_options(data);
   options.need_values = rules.need_values || data.min_value || data.max_value;
@@ -184,7 +227,8 @@ DatasetOptions dataset_options(const DataConfig& data, const ReadingRules& rules
   options.use_values = rules.use_values;
   options.keep_times = rules.keep_times;
   options.keeps_repeats = rules.keeps_repeats;
-  options.keeps_merged = rules.is_automatic && rules.is_implicit;
+  options.keeps_merged = rules.is_for_any_run || (rules.is_automatic && rules.is_implicit);
+  options.counts_not_positive = rules.is_for_any_run;
   options.half_life_seconds = rules.half_life_seconds;
   options.events = data.events;
   options.min_value = data.min_value;
@@ -195,7 +239,7 @@ DatasetOptions dataset_options(const DataConfig& data, const ReadingRules& rules
   options.has_ratings = !rules.is_implicit;
   options.ids = data.ids == "auto" ? IdRule::kAuto : data.ids == "labels" ? IdRule::kLabels : IdRule::kIndices;
   options.keep_left_out = rules.keep_left_out;
-  options.names_unknown = !data.item_features.empty() || !data.user_features.empty();
+  options.names_unknown = rules.is_for_any_run || !data.item_features.empty() || !data.user_features.empty();
   options.min_item_entries = data.min_count;
   options.declared_users = data.users;
   options.declared_items = data.items;

@@ -25,6 +25,7 @@ struct ReadingRules {
   bool is_automatic = false;  ///< model.auto divides the training set by time, so it wants the merged entries too.
   const char* key_of_times = nullptr;  ///< A setting of the model that cannot do without times, for messages.
   bool keeps_repeats = false;          ///< model.repeats
+  bool is_for_any_run = false;         ///< The data is stored, so it keeps what features and model.auto would need.
 
   /// Whether held-out pairs are stored as seen.
   [[nodiscard]] bool hides_held_out() const noexcept { return keep_left_out && !keeps_repeats; }
@@ -38,12 +39,14 @@ struct ReadingRules {
 [[nodiscard]] ReadingRules reading_rules(const Config& config);
 
 [[nodiscard]] bool is_name_of_ratings(std::string column);
+
 /// Looks at the beginning of data.train. Values without a name count as ratings. Throws the errors of `recognize`.
 [[nodiscard]] config::ValueKind kind_of_values(const Config& config);
 
-/// With model.auto, a fraction that is held out of data with times is its latest part, unless data.split.by is set.
-/// Without `has_times`, this looks at the beginning of data.train.
-[[nodiscard]] Config with_split_for_auto(Config config, std::optional<bool> has_times = {});
+/// Completes the [data] table from the data. A prepared directory supplies the settings that it was made with. With
+/// model.auto, a fraction that is held out of data with times is its latest part, unless data.split.by is set.
+/// Data in memory says whether it `has_times`. Otherwise this looks at data.train.
+[[nodiscard]] Config with_data_defaults(Config config, std::optional<bool> has_times = {});
 
 /// "text" -> FileFormat::kText; Error{kBadInput} listing the names.
 [[nodiscard]] FileFormat parse_format(const std::string& name);
@@ -66,6 +69,14 @@ void set_duplicates(DatasetOptions& options, const std::string& name, bool is_im
 
 /// Whether the split needs timestamps.
 [[nodiscard]] bool splits_by_time(const DataConfig& data);
+
+/// Held-out parts to split off.
+struct Splits {
+  std::optional<SplitOptions> test;
+  std::optional<SplitOptions> validation;
+};
+/// Returns what `data` holds out. The validation set is split off in the manner of the test set, which it predicts.
+[[nodiscard]] Splits held_out_splits(const DataConfig& data);
 
 /// The data layer's options for a file of the [data] table.
 [[nodiscard]] ReadOptions read_options(const DataConfig& data, const ReadingRules& rules);

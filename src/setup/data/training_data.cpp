@@ -1,6 +1,7 @@
-// Which calls of the data layer make a run's data, and what a prepared directory has decided already.
+// See training_data.hpp.
 #include "setup/data/training_data.hpp"
 
+#include <algorithm>
 #include <array>
 #include <filesystem>
 #include <span>
@@ -15,11 +16,10 @@
 
 #include "base/storage/listing_cache.hpp"
 #include "base/storage/storage.hpp"
-#include "config/period.hpp"
-#include "data/text/time_scale.hpp"
-#include "setup/data/built_file.hpp"
-#include "setup/data/entry_files.hpp"
-#include "setup/data/overlaps.hpp"
+#include "data/dataset/held_out.hpp"
+#include "data/dataset/time_batches.hpp"
+#include "data/event_store/interactions.hpp"
+#include "data/prepared/stored_lines.hpp"
 #include "setup/data/prepared_source.hpp"
 #include "setup/data/user_items.hpp"
 #include "setup/data/value_checks.hpp"
@@ -38,61 +38,6 @@ void require_loading_memory(std::uint64_t bytes, const MemoryBudget& budget, con
                      "training will need even more; to load the file, use less data" + share);
 }
 
-SplitBy parse_split_by(const std::string& name) {
-  if (name == "random") return SplitBy::kRandom;
-  if (name == "user") return SplitBy::kUser;
-  if (name == "last" || name == "last_basket") return SplitBy::kLast;
-  if (name == "time") return SplitBy::kTime;
-  if (name == "new_items") return SplitBy::kNewItems;
-  if (name == "new_users") return SplitBy::kNewUsers;
-  throw Error(ErrorCode::kBadInput, "must be random, user, last, last_basket, time, new_items or new_users",
-              fmt::format("data.split.by = \"{}\"", name));
-}
-
-void ignore_values(HeldOut& part) {
-  part.known.values = {};
-  for (UnknownEntry& entry : part.unknown) entry.value = 1.0F;
-}
-
-LoadedData loaded_from(BuiltDataset built, const MergeFacts& merging, const DatasetOptions& options, ThreadPool& pool) {
-  LoadedData loaded{std::move(built.train), std::move(built.test), std::move(built.validation), std::move(built.counts),
-                    merging};
-  loaded.reference_time = built.reference_time;
-  loaded.untrained = untrained_pairs(built.left_out, loaded.train.users(), loaded.train.items(), pool);
-  if (CompressedMatrix& hidden = loaded.untrained.items;
-      hidden.rows > 0 && options.keeps_repeats && !options.hides_rejected())
-    hidden = without_pairs(hidden.view(), loaded.train.by_user());
-  return loaded;
-}
-
-LoadedData map_prepared(const DataConfig& data, const ReadingRules& rules, bool streams, ThreadPool& pool,
-                        const Log& log) {
-  Dataset::Prepared prepared = streams ? Dataset::map_streamed(data.train, pool) : Dataset::map(data.train, pool);
-  BuildCounts counts;
-  if (rules.keep_times || (rules.wants_times && !streams))
-    prepared.dataset.set_times({Dataset::open(data.train, pool).dataset.all_times(), {}});
-  else if (rules.is_automatic && Dataset::open(data.train, pool).has_times)
-    log.warn("model.auto ignores the timestamps, because the data is streamed from disk; set model.trend to use them");
-  if (!rules.use_values) {
-    counts.not_positive = count_not_positive(prepared.dataset.by_user());
-    prepared.dataset.ignore_values();
-    if (prepared.held_out) ignore_values(*prepared.held_out);
-  }
-  LoadedData loaded{
-      std::move(prepared.dataset), std::move(prepared.held_out), std::nullopt, counts, prepared.merging, true};
-  loaded.counts.read = loaded.train.entries();
-  if (rules.keep_left_out) {
-    log.info(
-        "lines that `concerto prepare` dropped are not stored as seen; to leave them out of recommendations, pass the "
-        "original file as --exclude");
-  }
-  if (rules.use_values && data.events.empty()) {
-    log_outliers(loaded.train.by_user(), loaded.train.users(), loaded.train.items(), dataset_options(data, rules),
-                 data.train, R"(prepare the data again to cap outliers, or set data.outliers = "keep")", log);
-  }
-  return loaded;
-}
-
 void end_if_stopped(const std::stop_token& stop) {
   if (stop.stop_requested()) throw Error(ErrorCode::kCancelled, "stopped while loading data; nothing was saved");
 }
@@ -104,52 +49,9 @@ StoredInteractions stored_interactions(const DataConfig& data, const ReadingRule
                            {dataset_options(data, rules), !rules.is_implicit}, log);
 }
 
-/// `also`: a second file of training entries, or none.
-LoadedData read_and_build(const DataConfig& data, const std::string& also, const ReadingRules& rules, ThreadPool& pool,
-                          const Log& log, const std::stop_token& stop) {
-  require_times(data, rules);
-  FileRules how{read_options(data, rules), dataset_options(data, rules)};
-  how.layouts = FileLayouts(data);
-  how.also = also;
-  if (!data.event_store.empty())
-    how.stored = std::make_shared<StoredInteractions>(stored_interactions(data, rules, log));
-  how.wants_times = rules.wants_times && !recognize(data.train, how.reading).columns.time.empty();
-  how.log = log;
-  const auto after_reading = [&](const ReadAs& read_as) {
-    log_reading(read_as, log);
-    end_if_stopped(stop);
-  };
-  BuiltFile file = build_file(data.train, how, held_out_splits(data), pool, after_reading);
-  leave_out_validation_file(file.data.left_out, file.format, data, rules, pool);
-  const MergeFacts merging{how.building.duplicates, file.data.counts.merged_duplicates, data.events};
-  LoadedData loaded = loaded_from(std::move(file.data), merging, how.building, pool);
-  loaded.format = file.format;
-  loaded.read_as = std::move(file.read_as);
-  return loaded;
-}
-
-std::uint64_t digest_of(const CompressedRows& rows) {
-  ChecksumStream stream;
-  for (const auto bytes : {std::as_bytes(rows.offsets), std::as_bytes(rows.columns), std::as_bytes(rows.values)}) {
-    stream_pages(bytes, [&](std::span<const std::byte> piece) { stream.update(piece); });
-  }
-  return stream.digest();
-}
-
 std::uint64_t combined(std::uint64_t first, std::uint64_t second) {
   const std::array<std::uint64_t, 2> both = {first, second};
   return checksum(std::as_bytes(std::span(both)));
-}
-
-DataPart training_part(const Dataset& train, std::uint64_t digest) {
-  return {"data.train", digest,
-          fmt::format("{} users, {} items, {} entries", train.lengths(Side::kUsers).rows,
-                      train.lengths(Side::kItems).rows, train.entries())};
-}
-
-/// `entries` counts those of unknown users and items too, which `digest` has not seen.
-DataPart held_out_part(const char* key, std::uint64_t digest, EntryIndex entries) {
-  return {key, combined(digest, entries), fmt::format("{} entries", entries)};
 }
 
 bool is_same_directory(const fs::path& one, const fs::path& other) {
@@ -158,231 +60,387 @@ bool is_same_directory(const fs::path& one, const fs::path& other) {
          (storage::normal(one) == storage::normal(other) || fs::equivalent(one, other, ignored));
 }
 
-struct SharedPart {
-  SharedHeldOut held_out;
-  std::uint64_t digest = 0;
-  std::vector<NamedEntry> named_unknown = {};
-};
-
-/// With features, users and items that training does not know are expected.
-void log_held_out_match(const fs::path& file, const HeldOut& part, const Log& log) {
-  if (part.named_unknown.empty()) return log_match(file, part, "the training data", FitLog(log));
-  concerto::log_held_out_match(file.string(), part.known.columns.size(), part.entries(), true, log);
+LoadedSet set_in_memory(std::optional<HeldOut> entries) {
+  return entries ? LoadedSet(std::make_shared<HeldOut>(*std::move(entries))) : LoadedSet();
 }
 
-/// A file beside opened training data, whose header has the digest `train_digest`: opened too where it is prepared.
-SharedPart open_part(const fs::path& file, std::uint64_t train_digest, const Dataset& train, const DataConfig& data,
-                     const ReadingRules& rules, ThreadPool& pool, const Log& log) {
-  if (Dataset::is_prepared(file)) {
-    Dataset::Opened opened = Dataset::open(file, pool);
-    require_test_part(opened, file);
-    if (!rules.use_values) opened.held_out.ignore_values();
-    if (opened.digest == train_digest || has_same_ids(opened.dataset, train.users(), train.items()))
-      return {std::move(opened.held_out), opened.digest};
+LoadedSet stored_set(const Loader& loader, const PreparedSource& source, const std::string& name) {
+  const std::uint64_t unknown_users =
+      name == prepared::kTestPart ? source.files->header().test_unknown_users : source.record.unknown_validation_users;
+  LoadedSet set(prepared::open_part(source.files, name, unknown_users));
+  if (!set.is_there()) return set;
+  if (!loader.rules.use_values) set.ignore_values();
+  if (dataset_options(loader.data, loader.rules).names_unknown)
+    set.named_unknown = source.files->named_unknown_of(name);
+  set.digest = source.files->digest_of(name);
+  return loader.role == LoaderRole::kSingleProcess ? set_in_memory(set.read_all()) : set;
+}
+
+/// With `train`, this also counts the pairs that are in both.
+PreparedTestFacts facts_of_set(const LoadedSet& set, const Dataset* train = nullptr) {
+  PreparedTestFacts facts;
+  if (set.whole) facts = {0, 0, 0, 0, set.whole->user_ids, set.whole->item_ids, set.whole->not_positive};
+  if (set.whole && train == nullptr) prepared::count_held_out(set.whole->known.view(), nullptr, facts);
+  if (const RowIndex users = set.facts().users; train != nullptr && users > 0) {
+    for (const RowRange batch : cut_batches(users, 8 * (1 + train->entries() / users))) {
+      const std::vector rows{batch};
+      const SharedRows trained(train->local_rows(Side::kUsers, rows));
+      prepared::count_held_out(set.of_users(rows, false, LocalRows(rows)).known.view(), &trained.rows, facts);
+      train->drop_pages();
+    }
   }
-  HeldOut part = load_into_rows(file, train.users(), train.items(), held_out_rules(data, rules, FileFormat::kAuto, log),
-                                PreparedPart::kTest, pool);
-  log_held_out_match(file, part, log);
-  const std::uint64_t digest = digest_of(part.known.view());
-  std::vector<NamedEntry> named = std::move(part.named_unknown);
-  return {SharedHeldOut(std::move(part)), digest, std::move(named)};
+  facts.known = set.facts().known_entries;
+  facts.entries = set.facts().entries();
+  return facts;
 }
 
-void log_loaded(const Dataset& train, const SharedHeldOut& test, const SharedHeldOut& validation,
-                const BuildCounts& counts, const Log& log) {
-  const auto entries_of = [](const SharedHeldOut& part, const char* name) {
-    return part.is_there() ? fmt::format(", {} {} interactions", part.facts().entries(), name) : std::string();
-  };
-  log.info(fmt::format("{} users, {} items, {} training interactions{}{}",
-                       train.lengths(Side::kUsers).rows_with_entries(), train.lengths(Side::kItems).rows_with_entries(),
-                       train.entries(), entries_of(test, "test"), entries_of(validation, "validation")));
-  log_counts(counts, log);
+/// `by_user` may have only the offsets.
+void summarize(LoadedData& loaded, const CompressedRows& by_user) {
+  prepared::TrainingSummary& summary = loaded.summary;
+  summary.add(0, by_user);
+  summary.items = loaded.train.lengths(Side::kItems).rows_with_entries();
+  if (summary.has_dominant_user()) summary.busiest_user = loaded.train.users().text(summary.busiest_row);
+  summary.note_times(data::TimeBatches::of(loaded.train.times().times).sample());
+  loaded.test_facts = facts_of_set(loaded.test);
+  loaded.validation_facts = facts_of_set(loaded.validation);
+  loaded.unknown_validation_users = loaded.validation.facts().unknown_users;
 }
 
-void check_loaded(const LoadedData& loaded, const std::string& name, const ReadingRules& rules, const Log& log) {
-  if (rules.wants_times) log_latest_time(loaded.train.times().times, log);
-  log_loaded(loaded.train, loaded.test ? &*loaded.test : nullptr, loaded.validation ? &*loaded.validation : nullptr,
-             loaded.counts, log);
-  log_not_positive(loaded.counts.not_positive, name, log);
-  log_equal_values(loaded.train.by_user().values, rules, log);
-  log_large_values(loaded.train.by_user().values, rules, log);
-  log_unrated_marks(loaded.train.by_user().values, rules, log);
-  log_odd_users(loaded.train, log);
-  if (rules.is_implicit) {
-    if (loaded.test) log_dislikes(count_not_positive(loaded.test->known.view()), "test", log);
-    if (loaded.validation) log_dislikes(count_not_positive(loaded.validation->known.view()), "validation", log);
+/// Lets the pairs of `lines` count as seen. With `spares_trained`, those of the training set do not.
+void leave_out(RawRatings lines, bool spares_trained, LoadedData& loaded, ThreadPool& pool) {
+  if (lines.size() == 0) return;
+  lines.values = std::vector<float>();
+  CompressedMatrix known = take_known_pairs(lines, loaded.train.users(), loaded.train.items(), pool);
+  if (!known.columns.empty()) {
+    if (spares_trained) known = without_pairs(known.view(), loaded.train.by_user());
+    loaded.left_out.push_back(set_in_memory(HeldOut{std::move(known), {}}));
   }
+  if (loaded.unknown_left_out.size() > 0) append(lines, std::move(loaded.unknown_left_out));
+  loaded.unknown_left_out = std::move(lines);
 }
 
-void read_held_out_files(LoadedData& loaded, const DataConfig& data, const ReadingRules& rules,
-                         const MemoryBudget& budget, ThreadPool& pool, const Log& log) {
-  const auto read_part = [&](const std::string& file) {
-    return read_held_out_file(file, loaded.train, loaded.format, data, rules, budget, pool, log);
-  };
-  const bool has_it = loaded.test && is_same_directory(data.test, data.train);  // it came with the training data
-  if (!data.test.empty() && !has_it) loaded.test = read_part(data.test);
-  if (!data.validation_file.empty()) loaded.validation = read_part(data.validation_file);
-  if (!data.validation_file.empty() && rules.hides_held_out())
-    add_pairs(loaded.untrained, loaded.validation->known.view());
-}
-
-LoadedData load(const DataConfig& data, const std::string& also, ReadingRules rules, const MemoryBudget& budget,
-                ThreadPool& pool, const Log& log, const std::stop_token& stop) {
-  const storage::ListingCache listings;
-  constexpr std::uint64_t kBytesOfAge = 12;  // of an entry's time and weight
-  const bool has_ages =
-      !Dataset::is_prepared(data.train) &&
-      (rules.key_of_times != nullptr ||
-       (rules.is_automatic && !recognize(data.train, read_options(data, rules)).columns.time.empty()));
-  const std::uint64_t ages = has_ages ? kBytesOfAge * estimate_entries(data.train) : 0;
-  if (rules.wants_times && !rules.is_automatic)
-    rules.wants_times =
-        do_times_fit(Dataset::is_prepared(data.train) ? Dataset::open(data.train, pool).dataset.entries()
-                                                      : estimate_entries(data.train),
-                     budget);
-  const bool is_prepared = Dataset::is_prepared(data.train);
-  const bool has_own_test = is_prepared && open_prepared(data, rules, pool, log).held_out.is_there();
-  const bool is_mapped = is_prepared && also.empty() && !is_built_again(data, rules);
-  std::uint64_t added = also.empty() ? 0 : predict_loading_bytes(also, rules.use_values, 0);
-  if (is_prepared && !is_mapped) added += predict_loading_bytes(data.train, rules.use_values, 0) / 2;
-  const bool streams = is_mapped && is_streamed(data.train, budget);
-  require_loading_memory(
-      streams ? predict_part_bytes(data.train, rules.use_values)
-              : predict_loading_bytes(data.train, rules.use_values, data.users + data.items) + added + ages,
-      budget, data.train);
-
-  log.info("reading " + data.train +
-           (streams ? "; it is too large to stay in memory, so it is streamed from disk" : ""));
-  LoadedData loaded =
-      is_mapped ? map_prepared(data, rules, streams, pool, log) : read_and_build(data, also, rules, pool, log, stop);
-  loaded.was_prepared = is_prepared;
-  if (has_own_test && !is_mapped) {
-    loaded.test = load_into_rows(data.train, loaded.train.users(), loaded.train.items(),
-                                 held_out_rules(data, rules, loaded.format, Log()), PreparedPart::kTest, pool);
+/// Reads a test or validation file into the rows of the training set, and sets its `facts`.
+LoadedSet read_held_out_file(const Loader& loader, const std::string& file, const LoadedData& loaded,
+                             PreparedTestFacts& facts) {
+  end_if_stopped(loader.stop);
+  const Dataset& train = loaded.train;
+  LoadedSet set;
+  if (loader.role != LoaderRole::kSingleProcess && Dataset::is_prepared(file) && file != loader.data.train &&
+      has_same_ids(Dataset::open(file, *loader.pool).dataset, train.users(), train.items()))
+    set = stored_set(loader, PreparedSource(file, *loader.pool), prepared::kTestPart);
+  if (!set.is_there()) {
+    require_loading_memory(predict_part_bytes(file, loader.rules.use_values), loader.budget, file);
+    set = set_in_memory(load_into_rows(file, train.users(), train.items(), loader.held_out_rules(loaded.format),
+                                       PreparedPart::kTest, *loader.pool));
   }
-  if (has_own_test && rules.hides_held_out()) add_pairs(loaded.untrained, loaded.test.value().known.view());
-  end_if_stopped(stop);
-  read_held_out_files(loaded, data, rules, budget, pool, log);
-  end_if_stopped(stop);
-  release_freed_memory();
-  check_loaded(loaded, data.train, rules, log);
-  if (streams) loaded.train.drop_pages();
+  facts = facts_of_set(set, loader.role == LoaderRole::kWorker ? nullptr : &train);
+  return set;
+}
+
+/// Reads data.test, unless it names the test set that came with the training data.
+void add_test_file(const Loader& loader, LoadedData& loaded) {
+  const std::string& file = loader.data.test;
+  if (!file.empty() && !(loaded.test.is_there() && is_same_directory(file, loader.data.train)))
+    loaded.test = read_held_out_file(loader, file, loaded, loaded.test_facts);
+}
+
+/// Reads the lines of the validation file, without those of erased users. They get the columns that `like` has.
+RawRatings validation_lines(const Loader& loader, const RawRatings& like, FileFormat format) {
+  const std::string& file = loader.data.validation_file;
+  FileRules rules = loader.held_out_rules(format);
+  rules.log = {};
+  const bool needs_times = loader.rules.key_of_times != nullptr;
+  rules.reading.keep_times =
+      !like.times.empty() &&
+      (needs_times || !recognize(file, rules.layouts.fit(rules.reading, file)).columns.time.empty());
+  rules.reading.may_lack_times = !needs_times;
+  rules.reading.need_values = loader.rules.use_values && !like.values.empty();
+  RawRatings lines = read_entries(file, rules, *loader.pool);
+  add_interactions(lines, read_erasures(loader.data.event_store));
+  return lines;
+}
+
+/// Gives stored data the times that the run has a use for. Workers read those of the pairs when they need them.
+void add_stored_times(const Loader& loader, const PreparedDirectory& files, Dataset& train) {
+  const ReadingRules& rules = loader.rules;
+  if (!files.header().has_times) return;
+  if (train.is_streamed() && !rules.keep_times) {
+    if (rules.is_automatic)
+      loader.log.warn(
+          "model.auto ignores the timestamps, because the data is streamed from disk; set model.trend to use them");
+    return;
+  }
+  EntryTimes times;
+  const bool are_used =
+      rules.keep_times || rules.is_automatic || (rules.wants_times && do_times_fit(train.entries(), loader.budget));
+  if (are_used && loader.role == LoaderRole::kSingleProcess) times.times = files.times(files.by_user()).times;
+  if (rules.is_automatic && rules.is_implicit) {
+    if (do_times_fit(files.header().merging.merged, loader.budget)) {
+      times.merged = files.merged();
+    } else {
+      loader.log.warn(
+          "the data exceeds the memory, so model.auto validates with only the latest time of each repeated pair");
+    }
+  }
+  train.set_times(std::move(times));
+}
+
+/// Makes up for the record that a directory lacks. A worker knows only the lengths of the rows.
+void survey_stored(const Loader& loader, LoadedData& loaded) {
+  const Dataset& train = loaded.train;
+  const RowLengths lengths = train.lengths(Side::kUsers);
+  const CompressedRows rows = loader.role == LoaderRole::kSingleProcess
+                                  ? train.by_user()
+                                  : CompressedRows{lengths.rows, 0, lengths.offsets, {}, {}};
+  summarize(loaded, rows);
+  loaded.counts.read = train.entries();
+  loaded.counts.not_positive =
+      static_cast<EntryIndex>(std::ranges::count_if(rows.values, [](float value) { return value <= 0.0F; }));
+  if (loader.rules.hides_held_out() && loaded.test.is_there()) loaded.left_out.push_back(loaded.test);
+  if (rows.values.empty() || !loader.rules.use_values || !loader.data.events.empty()) return;
+  log_outliers(rows, train.users(), train.items(), dataset_options(loader.data, loader.rules), loader.data.train,
+               R"(prepare the data again to cap outliers, or set data.outliers = "keep")", loader.log);
+}
+
+/// Maps a directory whose matrices suit the run, or opens it for a worker.
+LoadedData take_stored(const Loader& loader, const PreparedSource& source, const fs::path& directory, bool streams) {
+  ThreadPool& pool = *loader.pool;
+  const PreparedDirectory& files = *source.files;
+  LoadedData loaded;
+  static_cast<DataRecord&>(loaded) = source.record;
+  loaded.merging = files.header().merging;
+  if (loader.role != LoaderRole::kSingleProcess) {
+    loaded.train = Dataset::open(directory, pool).dataset;
+  } else {
+    loaded.train = (streams ? Dataset::map_streamed(directory, pool) : Dataset::map(directory, pool)).dataset;
+  }
+  add_stored_times(loader, files, loaded.train);
+  loaded.test = stored_set(loader, source, prepared::kTestPart);
+  loaded.validation = stored_set(loader, source, prepared::kValidationPart);
+  if (!source.has_record) survey_stored(loader, loaded);
+  if (loader.rules.keep_left_out) {
+    if (LoadedSet set = stored_set(loader, source, prepared::kLeftOutPart); set.is_there())
+      loaded.left_out.push_back(std::move(set));
+    if (files.has_file(prepared::kLeftOutLines))
+      loaded.unknown_left_out = prepared::read_lines(files, prepared::kLeftOutLines);
+  }
+  if (!dataset_options(loader.data, loader.rules).names_unknown) loaded.counts.filtered_items.clear();
+  if (source.record.use_values && !loader.rules.use_values) {
+    loaded.train.ignore_values();
+    loaded.counts.capped = 0;
+    loaded.counts.outliers.clear();
+  }
   return loaded;
+}
+
+/// Describes the data for comparison with that of other workers. `digest` is that of the training set.
+std::vector<DataPart> data_parts(const LoadedData& loaded, const DataConfig& data, std::uint64_t digest) {
+  const Dataset& train = loaded.train;
+  std::vector<DataPart> parts{{"data.train", digest,
+                               fmt::format("{} users, {} items, {} entries", train.lengths(Side::kUsers).rows,
+                                           train.lengths(Side::kItems).rows, train.entries())}};
+  const auto add = [&](const char* key, const std::string& file, const LoadedSet& set) {
+    if (!set.is_there()) return;
+    const EntryIndex entries = set.facts().entries();
+    const std::uint64_t own = combined(set.whole ? prepared::digest_of(set.whole->known.view()) : set.digest, entries);
+    if (file.empty()) {
+      parts.front().digest = combined(parts.front().digest, own);
+    } else {
+      parts.push_back({key, own, fmt::format("{} entries", entries)});
+    }
+  };
+  add("data.test", data.test, loaded.test);
+  add("data.validation", data.validation_file, loaded.validation);
+  return parts;
+}
+
+/// Outliers among held-out ratings are not capped, because that would falsify the metrics.
+void check_held_out_ratings(const Loader& loader, const std::string& file, const LoadedSet& set, const Dataset& train) {
+  if (loader.rules.is_implicit || file.empty() || !set.is_there()) return;
+  const std::uint64_t bytes = 8 * set.facts().entries() + 32 * std::uint64_t{set.facts().users};
+  if (!set.whole && (loader.role == LoaderRole::kWorker || bytes > memory_left(loader.budget) / 2)) return;
+  const auto whole = set.whole ? set.whole : std::make_shared<HeldOut>(set.read_all());
+  log_outliers(whole->known.view(), train.users(), train.items(), dataset_options(loader.data, loader.rules), file,
+               "correct the file, because such a value dominates the error metrics", loader.log);
+}
+
+/// Adds the validation file and checks everything. A training set that is not in memory comes with its `digest`.
+LoadedData completed_data(const Loader& loader, LoadedData loaded, std::optional<std::uint64_t> digest = {}) {
+  const DataConfig& data = loader.data;
+  if (!data.validation_file.empty() && !loader.rules.trains_on_validation) {
+    loaded.validation = read_held_out_file(loader, data.validation_file, loaded, loaded.validation_facts);
+    if (loader.rules.hides_held_out()) loaded.left_out.push_back(loaded.validation);
+    if (loader.rules.hides_held_out() && !Dataset::is_prepared(data.validation_file))
+      leave_out(validation_lines(loader, {}, loaded.format), false, loaded, *loader.pool);
+  }
+  end_if_stopped(loader.stop);
+  check_held_out_ratings(loader, data.test, loaded.test, loaded.train);
+  check_held_out_ratings(loader, data.validation_file, loaded.validation, loaded.train);
+  check_data(loaded, data, loader.rules, loader.log);
+  if (loader.role != LoaderRole::kSingleProcess)
+    loaded.parts = data_parts(loaded, data, digest ? *digest : prepared::digest_of(loaded.train.by_user()));
+  release_freed_memory();
+  loaded.train.drop_pages();
+  return loaded;
+}
+
+/// Checks that data.train can be built in memory, and says that this begins. `source` is null unless it is prepared.
+void begin_building(const Loader& loader, const PreparedSource* source, bool has_times, EntryIndex entries) {
+  constexpr std::uint64_t kBytesOfAge = 12;  // An entry then has a time and a weight.
+  constexpr std::uint64_t kBytesOfStoredLine = 24;
+  const DataConfig& data = loader.data;
+  const ReadingRules& rules = loader.rules;
+  std::uint64_t bytes = source != nullptr
+                            ? kBytesOfStoredLine * entries
+                            : predict_loading_bytes(data.train, rules.use_values, data.users + data.items);
+  if (has_times && (source != nullptr || rules.key_of_times != nullptr || rules.is_automatic))
+    bytes += kBytesOfAge * entries;
+  if (loader.joins_validation_file()) {
+    require_joinable_validation(data, rules, "data.validation");
+    bytes += predict_loading_bytes(data.validation_file, rules.use_values, 0);
+  }
+  const char* const key = source != nullptr ? source->why_built_again(data, rules) : nullptr;
+  const std::string name =
+      key == nullptr ? data.train : fmt::format("{} (which is built again because of {})", data.train, key);
+  require_loading_memory(bytes, loader.budget, name);
+  loader.log.info("reading " + name);
 }
 
 }  // namespace
 
-void require_times(const DataConfig& data, const ReadingRules& rules) {
-  if (rules.key_of_times == nullptr || !recognize(data.train, read_options(data, rules)).columns.time.empty()) return;
+HeldOut LoadedSet::read_all() const {
+  if (whole) return *whole;
+  HeldOut all = of_users(std::array{RowRange{0, facts().users}}, true);
+  all.unknown_users = facts().unknown_users;
+  all.named_unknown = named_unknown;
+  return all;
+}
+
+UserItems LoadedData::untrained() const {
+  ThreadPool alone(1);
+  UserItems all = untrained_pairs(unknown_left_out, train.users(), train.items(), alone);
+  for (const LoadedSet& set : left_out)
+    add_pairs(all, set.whole ? set.whole->known.view() : set.read_all().known.view());
+  return all;
+}
+
+bool Loader::finds_times() const {
+  if (!rules.wants_times && rules.key_of_times == nullptr) return false;
+  const bool has_times = !recognize(data.train, read_options(data, rules)).columns.time.empty();
+  if (has_times || rules.key_of_times == nullptr) return has_times;
   throw Error(ErrorCode::kBadInput,
               fmt::format("timestamps are required, but no timestamp column was found in {}; set data.columns.time",
                           data.train),
               rules.key_of_times);
 }
 
-DataConfig without_validation(DataConfig data) {
-  data.validation_share = 0.0;
-  data.validation_period.clear();
-  data.validation_file.clear();
-  return data;
+FileRules Loader::training_rules(DataRecord& record, bool has_times, EntryIndex entries, const data::Team& team) const {
+  record.settings = data;
+  record.is_implicit = rules.is_implicit;
+  record.use_values = rules.use_values;
+  record.keeps_repeats = rules.keeps_repeats;
+  FileRules how{read_options(data, rules), dataset_options(data, rules)};
+  how.log = Log([this, &record](LogLevel level, const std::string& line) {
+    level == LogLevel::kWarning ? log.warn(record.reading_warnings.emplace_back(line)) : log.info(line);
+  });
+  how.splits = held_out_splits(data);
+  if (rules.trains_on_validation) how.splits.validation.reset();
+  how.wants_times =
+      rules.wants_times && has_times &&
+      (rules.is_automatic || rules.is_for_any_run || !team.any(!do_times_fit(entries, {budget.configured_bytes})));
+  return how;
 }
 
-void log_latest_time(std::span<const std::int64_t> times, const Log& log) try {
-  if (times.empty() || std::ranges::max(times) <= 0) return;
-  const data::TimeScale scale(times);
-  log.info("the latest training interaction is from " + scale.text(scale.seconds(std::ranges::max(times))));
-} catch (const Error& error) {
-  log.info(error.message());  // A split needs only the order of the times.
-}
-
-HeldOut read_held_out_file(const std::string& file, const Dataset& train, FileFormat format, const DataConfig& data,
-                           const ReadingRules& rules, const MemoryBudget& budget, ThreadPool& pool, const Log& log) {
-  require_loading_memory(predict_part_bytes(file, rules.use_values), budget, file);
-  HeldOut part = load_into_rows(file, train.users(), train.items(), held_out_rules(data, rules, format, log),
-                                PreparedPart::kTest, pool);
-  if (!Dataset::is_prepared(file)) log_held_out_match(file, part, log);
-  if (!rules.keeps_repeats)
-    warn_of_known_answers(file, count_common(part.known.view(), train.all_by_user().rows), part.known.columns.size(),
-                          log);
-  log_not_positive(part.not_positive, file, log);
-  if (!rules.is_implicit) {
-    log_outliers(part.known.view(), train.users(), train.items(), dataset_options(data, rules), file,
-                 "correct the file, because such a value dominates the error metrics", log);
-  }
-  return part;
-}
-
-void leave_out_validation_file(RawRatings& left_out, FileFormat format, const DataConfig& data,
-                               const ReadingRules& rules, ThreadPool& pool) {
-  if (!rules.hides_held_out() || data.validation_file.empty() || Dataset::is_prepared(data.validation_file)) return;
-  FileRules beside = held_out_rules(data, rules, format, Log());
-  beside.reading.declared_users = beside.reading.declared_items = 0;
-  RawRatings validation = read_entries(data.validation_file, beside, pool);
-  add_interactions(validation, read_erasures(data.event_store));
-  if (left_out.size() > 0) append(validation, std::move(left_out));
-  left_out = std::move(validation);
-}
-
-void log_held_out_match(const std::string& file, EntryIndex known, EntryIndex entries, bool expects_unknown,
-                        const Log& log) {
-  if (!expects_unknown || known == entries) return log_match(file, known, entries, "the training data", FitLog(log));
-  log.info(fmt::format("{}: {} of {} interactions have a user or an item that is not in the training data", file,
-                       entries - known, entries));
-}
-
-Splits held_out_splits(const DataConfig& data) {
-  const SplitConfig manner = data.split.value_or(SplitConfig{});
-  const auto split_of = [&manner](double share, const std::string& period, const char* key) {
-    if (period.empty())
-      return SplitOptions{.share = share,
-                          .by = parse_split_by(manner.by),
-                          .seed = manner.seed,
-                          .keeps_baskets = manner.by == "last_basket"};
-    if (const std::optional<SplitOptions> split = config::parse_period(period)) return *split;
-    throw Error(ErrorCode::kBadInput,
-                fmt::format(R"("{}" is neither a duration such as 14d nor a date such as 2024-03-01)", period), key);
-  };
-  Splits splits;
-  if (data.splits_test()) splits.test = split_of(manner.test, manner.period, "data.split");
-  if (data.splits_validation())
-    splits.validation = split_of(data.validation_share, data.validation_period, "data.validation");
-  return splits;
-}
-
-bool do_times_fit(EntryIndex entries, const MemoryBudget& budget) {
-  constexpr std::uint64_t kBytesOfDatedEntry = 48;  // with the entry itself, and the copies that sorting needs
-  return 2 * kBytesOfDatedEntry * entries <= memory_left(budget);
-}
-
-FileRules held_out_rules(const DataConfig& data, const ReadingRules& rules, FileFormat format, const Log& log) {
+FileRules Loader::held_out_rules(FileFormat format) const {
   FileRules beside{read_options(data, rules), dataset_options(data, rules), std::nullopt, FileLayouts(data), log};
   beside.reading.expects_adjacency = format == FileFormat::kAdjacency;
+  beside.reading.declared_users = beside.reading.declared_items = 0;  // Further ids are unknown, and no error.
   beside.building.keep_times = false;
   return beside;
 }
 
-void log_counts(const BuildCounts& counts, const Log& log) {
-  if (counts.merged_duplicates > 0) {
-    log.info(fmt::format("merged {} duplicate interactions", counts.merged_duplicates));
+LoadedData Loader::build(std::optional<RawRatings> lines,
+                         const std::function<void(const RawRatings&)>& on_lines) const {
+  const auto source =
+      !lines && Dataset::is_prepared(data.train) ? std::make_unique<PreparedSource>(data.train, *pool) : nullptr;
+  bool has_times = lines.has_value();
+  EntryIndex entries = 0;
+  if (!lines) {
+    if (source) source->check(data, rules, log);
+    has_times = source ? source->has_times() : finds_times();
+    entries =
+        source ? std::max(source->record.counts.read, source->files->header().entries) : estimate_entries(data.train);
+    begin_building(*this, source.get(), has_times, entries);
   }
-  if (counts.held_out_known > 0) {
-    log.info(fmt::format(
-        "dropped {} held-out interactions that are also in the training set; model.repeats = true keeps them",
-        counts.held_out_known));
+  LoadedData loaded;
+  FileRules how = training_rules(loaded, has_times, entries);
+  how.building.keeps_places = on_lines != nullptr;
+  how.reading.keep_times = lines || (source && has_times && !source->has_record);  // These are built in one attempt.
+  if (source && source->record.settings.splits_test()) how.splits.test = held_out_splits(source->record.settings).test;
+
+  const StoredInteractions events =
+      data.event_store.empty() ? StoredInteractions() : stored_interactions(data, rules, log);
+  Log once = source ? Log() : how.log;
+  const auto read = [&](const ReadOptions& options) {
+    RawRatings raw = lines    ? *std::move(lines)
+                     : source ? source->lines(options.keep_times)
+                              : read_ratings(data.train, options, *pool);
+    log_reading(raw.read_as, std::exchange(once, {}));
+    note_reading(raw, !raw.times.empty(), loaded);
+    if (!data.event_store.empty()) add_interactions(raw, events);
+    if (joins_validation_file()) append(raw, validation_lines(*this, raw, raw.format));
+    end_if_stopped(stop);
+    return raw;
+  };
+  BuiltDataset built = build_file(read, how, *pool, on_lines);
+  loaded.train = std::move(built.train);
+  loaded.test = set_in_memory(std::move(built.test));
+  loaded.validation = set_in_memory(std::move(built.validation));
+  loaded.counts = std::move(built.counts);
+  loaded.reference_time = built.reference_time;
+  loaded.merging = {how.building.duplicates, loaded.counts.merged_duplicates, data.events};
+  leave_out(std::move(built.left_out), rules.keeps_repeats && !how.building.hides_rejected(), loaded, *pool);
+  summarize(loaded, loaded.train.by_user());
+  if (source && source->has_separate_test()) {
+    loaded.test = read_held_out_file(*this, data.train, loaded, loaded.test_facts);
+    loaded.test_facts.not_positive = source->record.test_facts.not_positive;
+    if (!source->has_record && rules.hides_held_out()) loaded.left_out.push_back(loaded.test);
   }
-  if (counts.of_rare_items > 0) {
-    log.info(fmt::format("dropped {} interactions with items that occur fewer than data.min_count times",
-                         counts.of_rare_items));
-  }
-  if (counts.only_seen > 0) log.info(fmt::format("{} events have the weight 0 and are not learned", counts.only_seen));
-  if (counts.below_min_value > counts.only_seen) {
-    log.info(fmt::format("dropped {} interactions with a value below data.min_value",
-                         counts.below_min_value - counts.only_seen));
-  }
-  if (counts.above_max_value > 0) {
-    log.info(fmt::format("dropped {} interactions with a value above data.max_value", counts.above_max_value));
-  }
-  for (const std::string& line : counts.outliers) log.warn(line);
+  add_test_file(*this, loaded);
+  return loaded;
+}
+
+LoadedData Loader::load(std::optional<RawRatings> lines) const {
+  const storage::ListingCache listings;
+  if (lines || !Dataset::is_prepared(data.train)) return completed_data(*this, build(std::move(lines)));
+  const PreparedSource source(data.train, *pool);
+  if (source.why_built_again(data, rules) != nullptr) return completed_data(*this, build({}));
+  source.check(data, rules, log);
+  const bool is_mapped = role == LoaderRole::kSingleProcess;
+  const bool streams = is_mapped && is_streamed(data.train, budget);
+  if (is_mapped)
+    require_loading_memory(streams ? predict_part_bytes(data.train, true) : predict_loading_bytes(data.train, true, 0),
+                           budget, data.train);
+  log.info((is_mapped ? "reading " : "opening ") + data.train +
+           (streams ? "; it is too large to stay in memory, so it is streamed from disk" : ""));
+  LoadedData loaded = take_stored(*this, source, data.train, streams);
+  add_test_file(*this, loaded);
+  const PreparedDirectory& files = *source.files;
+  const std::uint64_t of_ids = combined(files.digest_of("users"), files.digest_of("items"));
+  return completed_data(*this, std::move(loaded), combined(files.digest_of("by_user"), of_ids));
+}
+
+LoadedData Loader::load_prepared_for_job(const fs::path& directory) const {
+  const PreparedSource source(directory, *pool);
+  return completed_data(*this, take_stored(*this, source, directory, false), source.files->digest_of("by_user"));
+}
+
+void note_reading(const RawRatings& about, bool has_times, DataRecord& record) {
+  record.format = about.format;
+  record.read_as = about.read_as;
+  record.shape_users = about.shape_users;
+  record.shape_items = about.shape_items;
+  record.has_read_times = has_times;
 }
 
 void log_reading(const ReadAs& read_as, const Log& log) {
@@ -391,49 +449,17 @@ void log_reading(const ReadAs& read_as, const Log& log) {
   if (!read_as.event_hint.empty()) log.warn(read_as.event_hint);
 }
 
-LoadedData load_data(const DataConfig& data, const ReadingRules& rules, const MemoryBudget& budget, ThreadPool& pool,
-                     const Log& log, const std::stop_token& stop) {
-  if (!rules.trains_on_validation) return load(data, "", rules, budget, pool, log, stop);
-  require_joinable_validation(data, rules, "data.validation");
-  return load(without_validation(data), data.validation_file, rules, budget, pool, log, stop);
-}
-
-LoadedData load_ratings(RawRatings ratings, const std::string& name, const DataConfig& given, const ReadingRules& rules,
-                        ThreadPool& pool, const Log& log) {
-  if (!given.event_store.empty()) add_interactions(ratings, stored_interactions(given, rules, log));
-  if (rules.trains_on_validation && !given.validation_file.empty()) {
-    FileRules beside = held_out_rules(given, rules, ratings.format, log);
-    const bool has_times = !recognize(given.validation_file, beside.layouts.fit(beside.reading, given.validation_file))
-                                .columns.time.empty();
-    beside.reading.keep_times = !ratings.times.empty() && (has_times || rules.key_of_times != nullptr);
-    beside.reading.need_values = rules.use_values && !ratings.values.empty();
-    RawRatings validation = read_entries(given.validation_file, beside, pool);
-    add_interactions(validation, read_erasures(given.event_store));
-    append(ratings, std::move(validation));
-  }
-  const DataConfig data = rules.trains_on_validation ? without_validation(given) : given;
-  DatasetOptions options = dataset_options(data, rules);
-  options.keep_times = rules.keep_times || rules.wants_times;
-  const Splits splits = held_out_splits(data);
-  const FileFormat format = ratings.format;
-  ReadAs read_as = ratings.read_as;
-  log_reading(read_as, log);
-  BuiltDataset built = build_dataset(std::move(ratings), options, splits.test, splits.validation, pool);
-  const MergeFacts merging{options.duplicates, built.counts.merged_duplicates, data.events};
-  LoadedData loaded = loaded_from(std::move(built), merging, options, pool);
-  loaded.format = format;
-  loaded.read_as = std::move(read_as);
-  read_held_out_files(loaded, data, rules, {}, pool, log);
-  check_loaded(loaded, name, rules, log);
-  return loaded;
+bool do_times_fit(EntryIndex entries, const MemoryBudget& budget) {
+  constexpr std::uint64_t kBytesOfDatedEntry = 48;  // with the entry itself, and the copies that sorting needs
+  return 2 * kBytesOfDatedEntry * entries <= memory_left(budget);
 }
 
 void require_joinable_validation(const DataConfig& data, const ReadingRules& rules, const std::string& key) {
   if (data.validation_file.empty()) return;
   if (Dataset::is_prepared(data.validation_file)) {
     throw Error(ErrorCode::kBadInput,
-                fmt::format("cannot add data.validation to data.train because {} is a prepared directory, whose test "
-                            "set does not store all ids; set data.validation to a file or a fraction",
+                fmt::format("cannot add data.validation to data.train because {} is a prepared directory; set "
+                            "data.validation to a file or a fraction",
                             data.validation_file),
                 key);
   }
@@ -451,87 +477,6 @@ void require_joinable_validation(const DataConfig& data, const ReadingRules& rul
   require(rules.use_values, first.value, second.value, "values");
   require(rules.key_of_times != nullptr || (rules.is_automatic && rules.is_implicit) || splits_by_time(data),
           first.time, second.time, "timestamps");
-}
-
-std::vector<DataPart> data_parts(const Dataset& train, const SharedHeldOut& test, const SharedHeldOut& validation,
-                                 const DataConfig& data) {
-  const RowIndex users = train.lengths(Side::kUsers).rows;
-  const auto digest_in_batches = [&](const auto& read) {
-    std::uint64_t digest = 0;
-    for (const RowRange batch : cut_batches(users, 8 * (1 + train.entries() / users)))
-      digest = combined(digest, digest_of(read(std::vector{batch}).view()));
-    return digest;
-  };
-  std::vector<DataPart> parts = {
-      training_part(train, digest_in_batches([&](const auto& rows) { return train.local_rows(Side::kUsers, rows); }))};
-  const auto add = [&](const char* key, const std::string& file, const SharedHeldOut& part) {
-    const std::uint64_t digest =
-        digest_in_batches([&](const auto& rows) { return part.of_users(rows, false, LocalRows(rows)).known; });
-    if (file.empty()) {
-      parts.front().digest = combined(parts.front().digest, digest);
-    } else {
-      parts.push_back(held_out_part(key, digest, part.facts().entries()));
-    }
-  };
-  if (test.is_there()) add("data.test", data.test, test);
-  if (validation.is_there()) add("data.validation", data.validation_file, validation);
-  return parts;
-}
-
-SharedData share_data(LoadedData& whole) {
-  SharedData shared{std::move(whole.train),
-                    whole.test ? &*whole.test : nullptr,
-                    whole.validation ? &*whole.validation : nullptr,
-                    whole.counts,
-                    {},
-                    whole.format,
-                    std::move(whole.read_as),
-                    std::move(whole.untrained),
-                    whole.reference_time};
-  if (whole.test) shared.named_test = std::move(whole.test->named_unknown);
-  if (whole.validation) shared.named_validation = std::move(whole.validation->named_unknown);
-  return shared;
-}
-
-SharedData load_shared_data(const DataConfig& data, const ReadingRules& rules, const MemoryBudget& budget,
-                            ThreadPool& pool, const Log& log, const std::stop_token& stop) {
-  const storage::ListingCache listings;
-  if (!Dataset::is_prepared(data.train) || is_built_again(data, rules)) {
-    LoadedData whole = load_data(data, rules, budget, pool, log, stop);
-    std::vector<DataPart> parts = data_parts(whole.train, whole.test ? &*whole.test : nullptr,
-                                             whole.validation ? &*whole.validation : nullptr, data);
-    SharedData shared = share_data(whole);
-    shared.parts = std::move(parts);
-    if (whole.test) shared.test = SharedHeldOut(std::move(*whole.test));
-    if (whole.validation) shared.validation = SharedHeldOut(std::move(*whole.validation));
-    return shared;
-  }
-  log.info("opening " + data.train);
-  Dataset::Opened opened = open_prepared(data, rules, pool, log);
-  SharedData shared{std::move(opened.dataset), std::move(opened.held_out), {}, {}, {}};
-  if (!rules.use_values) {
-    shared.train.ignore_values();
-    shared.test.ignore_values();
-  }
-  shared.counts.read = shared.train.entries();
-  shared.parts = {training_part(shared.train, opened.digest)};
-  const auto note_untrained = [&](const SharedHeldOut& part) {
-    if (rules.hides_held_out() && part.is_there()) shared.unread_untrained.push_back(part);
-  };
-  note_untrained(shared.test);
-  const auto share_part = [&](const char* key, const std::string& file) {
-    const SharedPart part = open_part(file, opened.digest, shared.train, data, rules, pool, log);
-    shared.parts.push_back(held_out_part(key, part.digest, part.held_out.facts().entries()));
-    if (file == data.test) shared.named_test = part.named_unknown;
-    if (file == data.validation_file) shared.named_validation = part.named_unknown;
-    return part.held_out;
-  };
-  if (!data.test.empty()) shared.test = share_part("data.test", data.test);
-  if (!data.validation_file.empty()) shared.validation = share_part("data.validation", data.validation_file);
-  note_untrained(shared.validation);
-  end_if_stopped(stop);
-  log_loaded(shared.train, shared.test, shared.validation, shared.counts, log);
-  return shared;
 }
 
 }  // namespace concerto

@@ -1,84 +1,40 @@
-// The data of a run, from the files or prepared directories that a configuration names.
+// The loader. It gives a run its data from a file, from memory or from a prepared directory, in three steps:
+//
+//   1. The training set and its splits are built from lines, or taken from a directory that has them already.
+//   2. Held-out files are read into the rows of the training set.
+//   3. check_data describes and checks the result.
 #pragma once
 
 #include <cstdint>
+#include <functional>
+#include <memory>
 #include <optional>
-#include <span>
 #include <stop_token>
 #include <string>
 #include <vector>
 
-#include "concerto/base/log.hpp"
-#include "concerto/base/thread_pool.hpp"
-#include "concerto/config/config.hpp"
-#include "concerto/data/dataset.hpp"
 #include "concerto/model/model.hpp"
 
+#include "data/team/team.hpp"
 #include "setup/data/built_file.hpp"
-#include "setup/data/reading_rules.hpp"
+#include "setup/data/data_record.hpp"
 #include "setup/data/training_features.hpp"
 #include "setup/memory.hpp"
 
 namespace concerto {
 
-/// What `data` holds out of its training entries. The validation part is split off in the manner of the test part, so
-/// that it predicts it.
-[[nodiscard]] Splits held_out_splits(const DataConfig& data);
+/// A test or validation set, in memory or in a prepared directory.
+struct LoadedSet : SharedHeldOut {
+  LoadedSet() = default;
+  explicit LoadedSet(SharedHeldOut stored) : SharedHeldOut(std::move(stored)) {}
+  explicit LoadedSet(std::shared_ptr<HeldOut> entries) : SharedHeldOut(entries.get()), whole(std::move(entries)) {}
 
-/// Whether there is memory for the times of so many interactions, if they are merely useful.
-[[nodiscard]] bool do_times_fit(EntryIndex entries, const MemoryBudget& budget);
+  [[nodiscard]] HeldOut read_all() const;
 
-struct LoadedData {
-  Dataset train;
-  std::optional<HeldOut> test;
-  std::optional<HeldOut> validation;
-  BuildCounts counts;
-  MergeFacts merging;
-  bool was_prepared = false;
-  FileFormat format = FileFormat::kAuto;  ///< of the training file; kAuto: it was prepared
-  ReadAs read_as = {};                    ///< how that file was read
-  /// With ReadingRules::keep_left_out: the pairs of data.train and data.validation that are not trained on.
-  UserItems untrained = {};
-  std::optional<double> reference_time = {};  ///< See BuiltDataset.
+  std::shared_ptr<HeldOut> whole;         ///< A single process always has the whole set in memory.
+  std::vector<NamedEntry> named_unknown;  ///< This and `digest` are set only if `whole` is null.
+  std::uint64_t digest = 0;
 };
-
-/// How a file beside the training data is read, whose format is `format`.
-[[nodiscard]] FileRules held_out_rules(const DataConfig& data, const ReadingRules& rules, FileFormat format,
-                                       const Log& log);
-
-/// A line for each reason that entries were merged or left out.
-void log_counts(const BuildCounts& counts, const Log& log);
-
-/// One line on how a file of text was read, so that columns taken for others are seen before anything is trained.
-void log_reading(const ReadAs& read_as, const Log& log);
-
-// These steps of load_data are also those of a job that spills its data.
-
-/// Says which setting wants times of a file that has none.
-void require_times(const DataConfig& data, const ReadingRules& rules);
-[[nodiscard]] DataConfig without_validation(DataConfig data);
-void log_latest_time(std::span<const std::int64_t> times, const Log& log);
-void log_held_out_match(const std::string& file, EntryIndex known, EntryIndex entries, bool expects_unknown,
-                        const Log& log);
-[[nodiscard]] HeldOut read_held_out_file(const std::string& file, const Dataset& train, FileFormat format,
-                                         const DataConfig& data, const ReadingRules& rules, const MemoryBudget& budget,
-                                         ThreadPool& pool, const Log& log);
-/// Adds the pairs of the validation file, if they are to be stored as seen.
-void leave_out_validation_file(RawRatings& left_out, FileFormat format, const DataConfig& data,
-                               const ReadingRules& rules, ThreadPool& pool);
-
-/// Reads data.train and the held-out parts that `data` names, which `require_data` passed. Predicts memory first.
-/// Error{kCancelled} where a stop was requested by the time something is read or built.
-[[nodiscard]] LoadedData load_data(const DataConfig& data, const ReadingRules& rules, const MemoryBudget& budget,
-                                   ThreadPool& pool, const Log& log, const std::stop_token& stop = {});
-
-/// Filters, splits and checks interactions in memory as load_data does those of a file. Messages call them `name`.
-[[nodiscard]] LoadedData load_ratings(RawRatings ratings, const std::string& name, const DataConfig& given,
-                                      const ReadingRules& rules, ThreadPool& pool, const Log& log);
-
-/// Throws Error{kBadInput} at `key` if the validation set cannot be added to the training set. It reads no
-/// interactions.
-void require_joinable_validation(const DataConfig& data, const ReadingRules& rules, const std::string& key);
 
 /// What one file of the configuration gave a rank.
 struct DataPart {
@@ -88,37 +44,81 @@ struct DataPart {
   friend bool operator==(const DataPart&, const DataPart&) = default;
 };
 
-/// Of data that was read from text.
-[[nodiscard]] std::vector<DataPart> data_parts(const Dataset& train, const SharedHeldOut& test,
-                                               const SharedHeldOut& validation, const DataConfig& data);
+struct LoadedData : DataRecord {
+  Dataset train{CompressedRows{}, CompressedRows{}};
+  LoadedSet test;
+  LoadedSet validation;
+  MergeFacts merging;
+  /// With ReadingRules::keep_left_out, the pairs that are not trained on but count as seen. Those whose user or item
+  /// has no row are in `unknown_left_out`.
+  std::vector<LoadedSet> left_out;
+  RawRatings unknown_left_out;
+  std::vector<DataPart> parts;  ///< Only workers have these. The first is data.train, with what is split off it.
 
-/// The data of a run as one of its ranks has it. Prepared data is opened, and only the rank's own rows are ever read of
-/// it; other files are read whole.
-struct SharedData {
-  Dataset train;
-  SharedHeldOut test;
-  SharedHeldOut validation;
-  BuildCounts counts;
-  std::vector<DataPart> parts;            ///< data.train first, with what is split off it
-  FileFormat format = FileFormat::kAuto;  ///< this and the next as at LoadedData
-  ReadAs read_as = {};
-  UserItems untrained = {};  ///< likewise
-  std::optional<double> reference_time = {};
-  std::vector<SharedHeldOut> unread_untrained = {};  ///< more of that, which only the writer of the model reads
-  std::vector<NamedEntry> named_test = {};           ///< HeldOut::named_unknown of the test set
-  std::vector<NamedEntry> named_validation = {};
-  TrainingFeatures features = {};
-  /// With features, a test set that has only cold users or items is here instead, because it is measured after
-  /// training.
-  SharedHeldOut cold_test = {};
-  SharedHeldOut cold_validation = {};
+  TrainingFeatures features;
+  /// With features, a set that has only cold users or items is here instead, because it is measured after training.
+  LoadedSet cold_test;
+  LoadedSet cold_validation;
+
+  /// Reads and unites the left-out pairs.
+  [[nodiscard]] UserItems untrained() const;
 };
 
-/// Moves the data out of `whole`, except for the held-out sets, to which the result refers.
-[[nodiscard]] SharedData share_data(LoadedData& whole);
+/// Workers read only their own rows of a prepared directory. The first one also checks held-out files against all rows.
+enum class LoaderRole : std::uint8_t { kSingleProcess, kFirstWorker, kWorker };
 
-/// load_data for one of several workers. `pool` outlives what is returned.
-[[nodiscard]] SharedData load_shared_data(const DataConfig& data, const ReadingRules& rules, const MemoryBudget& budget,
-                                          ThreadPool& pool, const Log& log, const std::stop_token& stop = {});
+/// All functions may throw the errors of reading and building, Error{kOutOfMemory} before they would exceed the
+/// budget, and Error{kCancelled} after a request to stop.
+struct Loader {
+  DataConfig data;  ///< It has passed with_data_defaults, and its files have passed require_data.
+  ReadingRules rules;
+  MemoryBudget budget;
+  ThreadPool* pool;  ///< It must outlive the loaded data.
+  Log log{};
+  std::stop_token stop{};
+  LoaderRole role = LoaderRole::kSingleProcess;
+
+  /// Takes all three steps. If `lines` are given, data.train is only their name in messages.
+  [[nodiscard]] LoadedData load(std::optional<RawRatings> lines = {}) const;
+  /// Does the same with the directory in which a job has prepared the data for exactly these settings.
+  [[nodiscard]] LoadedData load_prepared_for_job(const std::filesystem::path& directory) const;
+
+  // `prepare` shares the following steps.
+
+  /// Builds the training set, its splits and the test set in memory. A caller that will store them passes `on_lines`,
+  /// which sees the lines before each attempt.
+  [[nodiscard]] LoadedData build(std::optional<RawRatings> lines,
+                                 const std::function<void(const RawRatings&)>& on_lines = {}) const;
+  /// Resolves the settings for the training file, and notes them in `record`. The log of the result refers to `record`,
+  /// to which it adds its warnings.
+  [[nodiscard]] FileRules training_rules(DataRecord& record, bool has_times, EntryIndex entries,
+                                         const data::Team& team = {}) const;
+  /// Resolves the settings for a held-out file. `format` is that of the training file.
+  [[nodiscard]] FileRules held_out_rules(FileFormat format) const;
+  /// Returns whether the run has a use for times, and data.train has them. Throws Error{kBadInput} if it needs them.
+  [[nodiscard]] bool finds_times() const;
+  /// Whether the validation file is added to the training set.
+  [[nodiscard]] bool joins_validation_file() const {
+    return rules.trains_on_validation && !data.validation_file.empty();
+  }
+};
+
+[[nodiscard]] inline LoadedData load_data(const DataConfig& data, const ReadingRules& rules, const MemoryBudget& budget,
+                                          ThreadPool& pool, const Log& log, const std::stop_token& stop = {}) {
+  return Loader{data, rules, budget, &pool, log, stop}.load();
+}
+
+/// Notes in `record` what a reader has found out about the training file.
+void note_reading(const RawRatings& about, bool has_times, DataRecord& record);
+
+/// One line on how a file of text was read, so that columns taken for others are seen before anything is trained.
+void log_reading(const ReadAs& read_as, const Log& log);
+
+/// Whether there is memory for the times of so many interactions, if they are merely useful.
+[[nodiscard]] bool do_times_fit(EntryIndex entries, const MemoryBudget& budget);
+
+/// Throws Error{kBadInput} at `key` if the validation set cannot be added to the training set. It reads no
+/// interactions.
+void require_joinable_validation(const DataConfig& data, const ReadingRules& rules, const std::string& key);
 
 }  // namespace concerto

@@ -3,7 +3,6 @@
 
 #include <algorithm>
 #include <cmath>
-#include <functional>
 #include <map>
 
 #include <fmt/format.h>
@@ -12,13 +11,42 @@
 #include "concerto/train/trainer.hpp"
 
 #include "data/outliers/capping.hpp"
+#include "setup/data/data_record.hpp"
+#include "setup/data/entry_files.hpp"
+#include "setup/data/overlaps.hpp"
 
 namespace concerto {
+namespace {
 
-void log_equal_values(std::span<const float> values, const ReadingRules& rules, const Log& log) {
-  const bool is_weighted = rules.is_implicit && rules.need_values;  // with model.alpha equal values have a meaning
-  if (values.size() < 2 || (rules.is_implicit && !is_weighted)) return;
-  if (std::ranges::adjacent_find(values, std::ranges::not_equal_to()) != values.end()) return;
+using prepared::TrainingSummary;
+
+void log_counts(const BuildCounts& counts, const Log& log) {
+  if (counts.merged_duplicates > 0) {
+    log.info(fmt::format("merged {} duplicate interactions", counts.merged_duplicates));
+  }
+  if (counts.held_out_known > 0) {
+    log.info(fmt::format(
+        "dropped {} held-out interactions that are also in the training set; model.repeats = true keeps them",
+        counts.held_out_known));
+  }
+  if (counts.of_rare_items > 0) {
+    log.info(fmt::format("dropped {} interactions with items that occur fewer than data.min_count times",
+                         counts.of_rare_items));
+  }
+  if (counts.only_seen > 0) log.info(fmt::format("{} events have the weight 0 and are not learned", counts.only_seen));
+  if (counts.below_min_value > counts.only_seen) {
+    log.info(fmt::format("dropped {} interactions with a value below data.min_value",
+                         counts.below_min_value - counts.only_seen));
+  }
+  if (counts.above_max_value > 0) {
+    log.info(fmt::format("dropped {} interactions with a value above data.max_value", counts.above_max_value));
+  }
+}
+
+void log_equal_values(const TrainingSummary& train, const ReadingRules& rules, const Log& log) {
+  const std::vector<float>& values = train.extremes;
+  const bool is_weighted = rules.is_implicit && rules.need_values;  // With model.alpha, equal values have a meaning.
+  if (train.entries < 2 || values.front() != values.back() || (rules.is_implicit && !is_weighted)) return;
   if (is_weighted) {
     log.info(fmt::format("all interactions have the weight {:g}, so the weights carry no information", values.front()));
     return;
@@ -29,28 +57,21 @@ void log_equal_values(std::span<const float> values, const ReadingRules& rules, 
                   values.front()));
 }
 
-void log_large_values(std::span<const float> values, const ReadingRules& rules, const Log& log) {
+void log_large_rating(float largest, const Log& log) {
   constexpr float kLargeValue = 1e6F;  // ratings and counts are below; ids and times are not
-  const auto is_large = [](float value) { return value > kLargeValue; };
-  if (rules.is_implicit || std::ranges::count_if(values, is_large) == 0) return;  // counting is vector code
-  const float largest = std::ranges::max(values);
+  if (largest <= kLargeValue) return;
   log.warn(
       fmt::format("the largest rating is {:g}, which looks like a timestamp or an id; select another column with "
                   "data.columns, or set model.objective = \"implicit\" if the values are counts",
                   largest));
 }
 
-void log_unrated_marks(std::span<const float> values, const ReadingRules& rules, const Log& log) {
-  constexpr std::size_t kSampledValues = 100'000;
-  constexpr std::size_t kMostLevels = 101;
-  if (rules.is_implicit) return;
-  std::map<float, double> counts;
+/// Warns if a rating such as 0, -1 or 99 looks like a mark for "not rated".
+void log_unrated_marks(const TrainingSummary& train, const Log& log) {
+  std::map<float, double> counts(train.levels.begin(), train.levels.end());
   double sampled = 0.0;
-  for (std::size_t k = 0; k < values.size() && counts.size() <= kMostLevels; k += values.size() / kSampledValues + 1) {
-    ++counts[values[k]];
-    ++sampled;
-  }
-  if (counts.size() < 4 || counts.size() > kMostLevels || counts.rbegin()->first < 3.0F) return;
+  for (const auto& [value, count] : counts) sampled += count;
+  if (counts.size() < 4 || counts.size() > TrainingSummary::kMostLevels || counts.rbegin()->first < 3.0F) return;
   const auto [highest, of_highest] = *counts.rbegin();
   if (const float next = std::next(counts.rbegin())->first; next >= 3.0F && highest > 5.0F * next) {
     log.warn(fmt::format(
@@ -73,6 +94,68 @@ void log_unrated_marks(std::span<const float> values, const ReadingRules& rules,
       100.0 * marked / sampled, has_both ? "-1 or 0" : fmt::format("{:g}", mark), lowest, lowest));
 }
 
+void log_odd_users(const TrainingSummary& train, const Log& log) {
+  constexpr RowIndex kEnoughUsers = 100;
+  if (train.users < kEnoughUsers) return;
+  if (train.most_of_user == 1) {
+    log.warn(
+        "every user has only one interaction, so there is nothing to learn; check that data.columns.user names the "
+        "user and not the event");
+  } else if (train.has_dominant_user()) {
+    log.warn(
+        fmt::format("user {:.100} has {} of the {} interactions, and no other user has more than {}; if this is a "
+                    "bot or a guest account, remove its interactions",
+                    train.busiest_user, train.most_of_user, train.entries, train.second_most_of_user));
+  }
+}
+
+void check_held_out(const PreparedTestFacts& set, const char* name, const std::string& file, bool has_features,
+                    const ReadingRules& rules, const Log& log) {
+  const bool has_ids = set.user_ids.ids > 0;
+  if (has_ids && has_features && set.known < set.entries) {  // Unknown users and items are then expected.
+    log.info(fmt::format("{}: {} of {} interactions have a user or an item that is not in the training data", file,
+                         set.entries - set.known, set.entries));
+  } else if (has_ids) {
+    log_unknown_ids(file, set.user_ids, set.item_ids, log);
+    log_match(file, set.known, set.entries, "the training data", FitLog(log));
+  }
+  if (!rules.keeps_repeats) warn_of_known_answers(file, set.trained, set.known, log);
+  if (!rules.use_values) log_not_positive(set.not_positive, file, log);
+  if (rules.is_implicit && rules.use_values && set.dislikes > 0)
+    log.warn(
+        fmt::format("{} interactions in the {} set have a value of 0 or less, but ranking metrics count them as hits",
+                    set.dislikes, name));
+}
+
+}  // namespace
+
+void check_data(const DataRecord& record, const DataConfig& data, const ReadingRules& rules, const Log& log) {
+  const bool has_features = !data.item_features.empty() || !data.user_features.empty();
+  check_held_out(record.test_facts, "test", data.test.empty() ? data.train : data.test, has_features, rules, log);
+  check_held_out(record.validation_facts, "validation", data.validation_file, has_features, rules, log);
+  const TrainingSummary& train = record.summary;
+  if (rules.wants_times && !train.latest_time.empty()) log.info(train.latest_time);
+  const auto size_of = [](const PreparedTestFacts& set, const char* name) {
+    return set.entries > 0 ? fmt::format(", {} {} interactions", set.entries, name) : std::string();
+  };
+  log.info(fmt::format("{} users, {} items, {} training interactions{}{}", train.users, train.items, train.entries,
+                       size_of(record.test_facts, "test"), size_of(record.validation_facts, "validation")));
+  log_counts(record.counts, log);
+  for (const std::string& line : record.counts.outliers) log.warn(line);
+  if (!rules.use_values) log_not_positive(record.counts.not_positive, data.train, log);
+  if (!train.extremes.empty()) log_equal_values(train, rules, log);
+  if (!train.extremes.empty() && !rules.is_implicit) {
+    log_large_rating(train.extremes.back(), log);
+    log_unrated_marks(train, log);
+  }
+  log_odd_users(train, log);
+  if (rules.keep_left_out && record.lacks_unknown_left_out) {
+    log.warn(
+        "the data exceeds the memory, so dropped and held-out interactions of unknown users or items are not stored as "
+        "seen; to leave them out of recommendations, pass the original file as --exclude");
+  }
+}
+
 void log_outliers(const CompressedRows& matrix, const IdMap& users, const IdMap& items, const DatasetOptions& options,
                   const std::string& name, const std::string& remedy, const Log& log) {
   if (options.outliers == OutlierAction::kKeep) return;
@@ -83,41 +166,12 @@ void log_outliers(const CompressedRows& matrix, const IdMap& users, const IdMap&
   log.warn(line);
 }
 
-void log_odd_users(const Dataset& train, const Log& log) {
-  constexpr RowIndex kEnoughUsers = 100;
-  const RowLengths users = train.lengths(Side::kUsers);
-  if (users.rows_with_entries() < kEnoughUsers) return;
-  RowIndex busiest = 0;
-  EntryIndex second = 0;
-  for (RowIndex user = 1; user < users.rows; ++user) {
-    second = std::max(second, std::min(users.count(user), users.count(busiest)));
-    if (users.count(user) > users.count(busiest)) busiest = user;
-  }
-  const EntryIndex most = users.count(busiest);
-  if (most == 1) {
-    log.warn(
-        "every user has only one interaction, so there is nothing to learn; check that data.columns.user names the "
-        "user and not the event");
-  } else if (10 * most > users.entries() && most > 20 * second) {
-    log.warn(
-        fmt::format("user {:.100} has {} of the {} interactions, and no other user has more than {}; if this is a "
-                    "bot or a guest account, remove its interactions",
-                    train.users().text(busiest), most, users.entries(), second));
-  }
-}
-
 void log_not_positive(EntryIndex count, const std::string& file, const Log& log) {
   if (count == 0) return;
   log.warn(
       fmt::format("{}: {} interactions have a value of 0 or less but still count as positive feedback; set "
                   "data.min_value = 1 (--min-value 1) to drop values below 1",
                   file, count));
-}
-
-void log_dislikes(EntryIndex count, const std::string& name, const Log& log) {
-  if (count == 0) return;
-  log.warn(fmt::format(
-      "{} interactions in the {} set have a value of 0 or less, but ranking metrics count them as hits", count, name));
 }
 
 void log_ignored_weights(const DataConfig& data, const std::string& remedy, const Log& log) {
@@ -127,10 +181,6 @@ void log_ignored_weights(const DataConfig& data, const std::string& remedy, cons
     log.warn(fmt::format(R"(the values in column "{}" are ignored, so every interaction counts as 1; to use them, {})",
                          data.columns.value, remedy));
   }
-}
-
-EntryIndex count_not_positive(const CompressedRows& entries) {
-  return static_cast<EntryIndex>(std::ranges::count_if(entries.values, [](float value) { return value <= 0.0F; }));
 }
 
 void require_weights(const CompressedRows& entries, const Objective& objective, const std::string& file) {

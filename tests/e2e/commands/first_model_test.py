@@ -208,7 +208,8 @@ class FirstModelTest(ProgramTest):
 
     def test_remedies_can_be_followed(self):
         self.write("clicks.csv", "user,item\n1,2\n")
-        self.assertIn("--objective implicit", self.error_of("prepare", "clicks.csv", "--out", "p"))
+        self.assertIn("--objective implicit",
+                      self.error_of("prepare", "clicks.csv", "--objective", "explicit", "--out", "p"))
         self.run_well("prepare", "clicks.csv", "--out", "p", "--objective", "implicit")
         config = self.config_of("ratings.csv", "--out", "m", "--columns", "user=2,item=1", "--columns", "value=3")
         self.assertEqual(config["data"]["columns"],

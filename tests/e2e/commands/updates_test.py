@@ -143,16 +143,15 @@ class ObjectiveTest(ModelTest):
             self.data("new.csv", [f"u{count},i2,{count},{START + 6 * DAY}"], header)
             self.assertEqual(self.call("update", "m", "new.csv", "--out", "m").returncode, status)
 
-    def test_prepared_data_that_would_give_another_result_is_rejected(self):
+    def test_prepared_data_gives_the_same_result_or_is_rejected(self):
         self.data("twice.csv", [f"{row},2,{START + day * DAY}" for row in self.clicks for day in (0, 3)],
                   "user,item,count,timestamp")
         aged = ("--set", "model.alpha=1", "--set", "model.half_life=1 day")
-        self.run_well("prepare", "twice.csv", "--implicit", "--keep-times", "--out", "p")
-        self.assertIn("--duplicates keep", self.call("train", "p", *USUAL, *aged, "--out", "m").stderr)
-        self.run_well("prepare", "twice.csv", "--implicit", "--keep-times", "--duplicates", "keep", "--out", "p")
-        self.train(*aged, data="p")
         self.train(*aged, data="twice.csv", out="again")
-        self.assertEqual(self.digests("m"), self.digests("again"))
+        for rule in ("sum", "keep"):
+            self.run_well("prepare", "twice.csv", "--implicit", "--keep-times", "--duplicates", rule, "--out", "p")
+            self.train(*aged, data="p")
+            self.assertEqual(self.digests("m"), self.digests("again"))
         self.run_well("prepare", "twice.csv", "--implicit", "--split", 0.2, "--out", "p")
         self.assertIn("would be lost", self.call("update", "m", "p", "--out", "m").stderr)
 

@@ -424,13 +424,16 @@ TEST_F(CliTest, AWarmStartOfAnotherRankIsRefused) {
   EXPECT_EQ(same.status, 0) << same.err;
 }
 
-TEST_F(CliTest, PreparedDataMergedByAnotherRuleIsRefused) {
+TEST_F(CliTest, PreparedDataMergedByAnotherRuleIsBuiltAgainUnlessItHasATestFile) {
   write("repeated.txt", "0 0 3\n0 0 4\n1 1 2\n1 0 5\n");
   const auto train_prepared = [&](const std::string& setting) {
     return train_arguments({"data.train=" + path("prepared"), setting});
   };
   ASSERT_EQ(run({"prepare", path("repeated.txt"), "--out", path("prepared")}).status, 0);
   EXPECT_EQ(run(train_prepared("data.duplicates=last")).status, 0);
+  EXPECT_THAT(run(train_prepared("data.duplicates=sum")).err, HasSubstr("built again because of data.duplicates"));
+  ASSERT_EQ(run({"prepare", path("repeated.txt"), "--test", path("repeated.txt"), "--out", path("prepared")}).status,
+            0);
   expect_refused(train_prepared("data.duplicates=sum"), "data.duplicates: ");
 }
 
@@ -449,7 +452,7 @@ TEST_F(CliTest, APreparedDirectoryRefusesWhatItHasDecided) {
   ASSERT_EQ(run({"prepare", path("ratings.txt"), "--out", path("prepared"), "--split", "0.2"}).status, 0);
   const std::string prepared = "data.train=" + path("prepared");
   (void)train_arguments();
-  expect_refused(train_arguments({prepared, "data.min_value=2"}), "data.min_value: ");
+  expect_refused(train_arguments({prepared, "data.missing=skip"}), "data.missing: ");
   expect_refused(train_arguments({prepared, "data.split.test=0.1"}), "data.split: ");
   EXPECT_THAT(run(train_arguments({prepared, "data.validation=0.1"})).out, HasSubstr("on the validation set"));
   EXPECT_EQ(run(train_arguments({prepared})).status, 0);

@@ -41,7 +41,7 @@ class LocalTrainingTest : public testing::Test {
     TrainingSetup setup(config_);
     Engine engine(config_.compute, log_);
     const TrainingHooks hooks{
-        .begin = [](const SharedData&, const HeldOut*, const TrainOptions&, bool) { return EpochControl(); }};
+        .begin = [](const LoadedData&, const HeldOut*, const TrainOptions&, bool) { return EpochControl(); }};
     return train_locally(setup, load_ratings(clicks(), "clicks", config_.data, setup.rules, engine.pool(), log_), hooks,
                          engine, log_, {});
   }

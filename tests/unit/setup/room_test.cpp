@@ -67,7 +67,7 @@ void expect_predicted_size(const std::string& objective, const std::string& id_p
   TrainingSetup setup(config);
   ModelSize size;
   const TrainingHooks hooks{
-      .begin = [&size](const SharedData& data, const HeldOut*, const TrainOptions& options, bool) {
+      .begin = [&size](const LoadedData& data, const HeldOut*, const TrainOptions& options, bool) {
         size = predict_model_size(data.train, options);
         return EpochControl();
       }};

@@ -108,7 +108,7 @@ int run_train(const TrainArguments& arguments, Console& console) {
                            storage::DirectoryInUse::by_run(config.data.train),
                            storage::DirectoryInUse::by_run(config.model.warm_start)};
   if (!joins) begin_without_warm_start(config, console.log);
-  TrainingSetup setup(with_split_for_auto(config));
+  TrainingSetup setup(with_data_defaults(config));
   // What a rank that joins finds at the outputs is the work of its own run.
   const bool is_first = !job || (job->rank == 0 && !joins);
   if (is_first && !note.empty()) console.log.info(note);

@@ -45,13 +45,11 @@ int train_alone(TrainRun& run) {
   run.signals.cuts_short("stopped while loading data; nothing was saved");
   LoadedData loaded = load_data(config.data, run.rules, run.budget(), run.engine.pool(), log, stop);
   run.signals.cuts_short(nullptr);
-  require_test_set_for_baseline(config, loaded.test.has_value());
-  if (run.resumes_automatically)
-    prepare_auto_resume(run, loaded.train, loaded.validation ? &*loaded.validation : nullptr);
+  require_test_set_for_baseline(config, loaded.test.is_there());
+  if (run.resumes_automatically) prepare_auto_resume(run, loaded.train, loaded.validation);
   TrainReport report;
   report.load_seconds = run.seconds();
-  report.data = data_facts(loaded.train, loaded.test ? &*loaded.test : nullptr,
-                           loaded.validation ? &*loaded.validation : nullptr, loaded.counts);
+  report.data = data_facts(loaded.train, loaded.test, loaded.validation, loaded.counts);
   std::optional<AuditLog> audit_log;
   std::optional<RunSnapshots> snapshots;
   std::optional<LocalProgress> progress;
@@ -61,7 +59,7 @@ int train_alone(TrainRun& run) {
   };
 
   TrainingHooks hooks;
-  hooks.begin = [&](const SharedData& data, const HeldOut* validation, const TrainOptions& options,
+  hooks.begin = [&](const LoadedData& data, const HeldOut* validation, const TrainOptions& options,
                     bool is_refit) -> EpochControl {
     require_disk(predict_model_size(data.train, options, config), disk_of_model(config.output.model), log);
     EpochControl control;

@@ -109,7 +109,7 @@ void LastEpochKeeper::write_in_turn(RankAchievement achieved, bool may_go_on) {
       "training cannot continue; this rank begins to write epoch {} and must finish within the launcher's --grace",
       training_.kept_epoch()));
   Model model = achieved.model ? std::move(*achieved.model) : salvaged_model();
-  const SharedData& data = training_.inputs().data;
+  const LoadedData& data = training_.inputs().data;
   add_run_facts(run_, data, training_.kept_epoch(), output.keep_seen, model);
   if (rewrites_rows(run_.config, data.features)) {
     load_items(model);

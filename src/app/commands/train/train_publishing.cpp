@@ -67,7 +67,7 @@ void make_places_for_outputs(const OutputConfig& output, const std::string& page
 
 RankPublisher::RankPublisher(TrainRun& run, const JobEnvironment& job, RankedTraining& training)
     : run_(run), job_(job), training_(training), snapshots_(training.first_inputs().snapshots) {
-  const SharedData& first = training.first_inputs().data;
+  const LoadedData& first = training.first_inputs().data;
   report_.load_seconds = training.founder().load_seconds;
   report_.data = data_facts(first.train, first.test.is_there() ? first.test : first.cold_test,
                             first.validation.is_there() ? first.validation : first.cold_validation, first.counts);

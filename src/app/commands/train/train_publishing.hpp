@@ -35,7 +35,7 @@ class RankPublisher {
   void measure(const Roster& roster, Communicator& communicator, RankSteps& steps);
   void fence_predecessor();
   void agree_on_verdict(RankSteps& steps);
-  [[nodiscard]] const SharedData& data() const { return training_.inputs().data; }
+  [[nodiscard]] const LoadedData& data() const { return training_.inputs().data; }
   [[nodiscard]] Model& model_to_write(const RowReader& all_rows);
   [[nodiscard]] ModelVerdict judged(const Model& model, bool was_terminated);
   void place_model(const Roster& roster, Communicator& communicator, RankSteps& steps);

@@ -1,7 +1,7 @@
 // A verdict as bytes (see train_verdict.hpp).
 #include "app/commands/train/train_verdict.hpp"
 
-#include "cluster/exchange/record_bytes.hpp"
+#include "data/team/record_bytes.hpp"
 
 namespace concerto {
 namespace {

@@ -16,10 +16,10 @@
 #include "app/commands/train/train_checks.hpp"
 #include "base/progress/activity.hpp"
 #include "cluster/exchange/critical_path.hpp"
-#include "cluster/exchange/record_bytes.hpp"
 #include "cluster/membership/participation.hpp"
 #include "cluster/run/layout.hpp"
 #include "cluster/run/too_few_workers.hpp"
+#include "data/team/record_bytes.hpp"
 #include "model/lineage.hpp"
 #include "setup/disk_space.hpp"
 #include "setup/model/fitted_settings.hpp"
@@ -248,7 +248,7 @@ void WorkerStart::agree_on_settings(const data::Team& team) {
 }
 
 void WorkerStart::settle_as_leader() {
-  const SharedData& data = data_->data;
+  const LoadedData& data = data_->data;
   place_leases(run_, data.train, job_.world_size);  // The defaults that a checkpoint is compared with depend on it.
   if (run_.resumes_automatically) {
     prepare_auto_resume(run_, data.train, data.validation);
@@ -283,7 +283,7 @@ void WorkerStart::settle(Rank founders, const Log& log) {
 }
 
 void WorkerStart::load_start(bool is_replicated) {
-  const SharedData& data = data_->data;
+  const LoadedData& data = data_->data;
   const Log& log = run_.console.log;
   refit_ = run_.for_refit(run_.options.epochs);
   if (refit_data_) refit_.take_data(refit_data_->data, run_.engine, Log());

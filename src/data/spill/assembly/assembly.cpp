@@ -3,7 +3,6 @@
 
 #include <algorithm>
 #include <array>
-#include <iterator>
 #include <utility>
 
 #include "concerto/base/pages.hpp"
@@ -12,7 +11,7 @@
 #include "data/dataset/repeats.hpp"
 #include "data/dataset/row_assignment.hpp"
 #include "data/dataset/split.hpp"
-#include "data/prepared/held_out_parts.hpp"
+#include "data/prepared/stored_lines.hpp"
 
 namespace concerto::spill {
 namespace {
@@ -35,29 +34,7 @@ Buckets::Dealt deal_to_items(CompressedMatrix& by_user, RowIndex first, const Bu
   return dealt;
 }
 
-void widen_extremes(std::vector<float>& extremes, std::span<const float> values) {
-  if (values.empty()) return;
-  float low = extremes.empty() ? values.front() : extremes.front();
-  float high = extremes.empty() ? values.front() : extremes.back();
-  for (const float value : values) {
-    low = std::min(low, value);
-    high = std::max(high, value);
-  }
-  extremes = {low, high};
-}
-
 constexpr std::array kTestCounts{&PreparedTestFacts::known, &PreparedTestFacts::dislikes, &PreparedTestFacts::trained};
-
-/// `train` is null if pairs that it has too are not to be counted.
-void count_held_out(const CompressedRows& part, const CompressedRows* train, PreparedTestFacts& facts) {
-  for (RowIndex row = 0; row < part.rows; ++row) {
-    facts.known += part.count(row);
-    for (const float value : part.row_values(row)) facts.dislikes += value <= 0.0F ? 1 : 0;
-    if (train == nullptr) continue;
-    for (const RowIndex item : part.row_columns(row))
-      facts.trained += std::ranges::binary_search(train->row_columns(row), item) ? 1 : 0;
-  }
-}
 
 }  // namespace
 
@@ -72,20 +49,22 @@ struct Assembly::RowPiece {
   }
 };
 
-Assembly::Assembly(const std::filesystem::path& directory, const SpilledRatings& file, Selection training,
-                   const DatasetOptions& options, JobResults& results, const Workspace& space)
+Assembly::Assembly(prepared::Writer* writer, const SpilledRatings& file, Selection training,
+                   const DatasetOptions& options, prepared::BuildResults& results, const Workspace& space)
     : space_(&space),
       options_(options),
       results_(&results),
       train_(std::move(training.kept)),
       users_(Side::kUsers, file, train_, options, space),
       items_(Side::kItems, file, train_, options, space),
+      writer_(writer),
       other_counts_(users_.size()) {
-  if (space.writes())
-    writer_ = std::make_unique<prepared::Writer>(directory, users_.image(), items_.image(), space.key());
-  facts_.counts = training.counts;
+  if (writer_ != nullptr) writer_->write_ids(users_.image(), items_.image());
+  results.counts = training.counts;
+  results.reference_time = training.reference_time;
+  if (options.keep_times) results.summary.note_times(times_of(train_, space).sample());
   const FileRows rows{&file, &users_.lookup(), &items_.lookup()};
-  if (options.names_unknown) facts_.counts.filtered_items = filtered_items(training.dropped, file, items_, space);
+  if (options.names_unknown) results_->counts.filtered_items = filtered_items(training.dropped, file, items_, space);
   if (options.keep_left_out) take_left_out(training, rows);
   if (space.team().any(training.test.size > 0))
     take_held_out(prepared::kTestPart, "data.split", std::move(training.test), rows);
@@ -111,15 +90,11 @@ void Assembly::add_test(SpilledRatings file) {
 
 void Assembly::add_test(const SpilledPreparation::MakeTest& make) {
   HeldOut part = make(users_.id_map(), items_.id_map());
-  if (writer_) {
-    writer_->part(prepared::kTestPart).known.append(0, part.known.view());
-    writer_->part(prepared::kTestPart).append_unknown(part.unknown, part.unknown_users);
-  }
+  if (writer_ != nullptr) writer_->write_part(prepared::kTestPart, part);
   OtherPart& test = others_.emplace_back(
       OtherPart{prepared::kTestPart, nullptr, Duplicates::kKeep, false, false, EntryFile(space_->place())});
   test.facts = {0, 0, 0, 0, part.user_ids, part.item_ids, part.not_positive};
   test.unknown = part.unknown.size();
-  results_->named_test = std::move(part.named_unknown);
   made_test_ = std::move(part.known);
 }
 
@@ -134,13 +109,11 @@ Assembly::OtherPart& Assembly::take_held_out(const char* name, const char* key, 
   entries.clear();
   const bool is_test = part.name == prepared::kTestPart;
   const auto write = [&](HeldOut& piece) {
-    writer_->part(name).append_unknown(piece.unknown, piece.unknown_users);
-    std::ranges::move(piece.named_unknown,
-                      std::back_inserter(is_test ? results_->named_test : results_->named_validation));
+    writer_->part(name).append_unknown(piece);
     if (!is_test) results_->unknown_validation_users += piece.unknown_users;
   };
   part.unknown = merge_unknown_entries(unknown, rows, options_, write, *space_);
-  if (key != nullptr) facts_.counts.held_out_merged += space_->team().sum(unknown.size) - part.unknown;
+  if (key != nullptr) results_->counts.held_out_merged += space_->team().sum(unknown.size) - part.unknown;
   return part;
 }
 
@@ -159,7 +132,9 @@ void Assembly::take_left_out(const Selection& selection, const FileRows& rows) {
   part.known.values.discard();
   constexpr std::uint64_t kBytesOfPair = 50;
   results_->lacks_unknown_left_out = !space_->can_keep(kBytesOfPair * space_->team().sum(unknown.size));
-  if (!results_->lacks_unknown_left_out) results_->unknown_left_out = collect_pairs(unknown, *rows.file, *space_);
+  const RawRatings pairs =
+      results_->lacks_unknown_left_out ? RawRatings() : collect_pairs(unknown, *rows.file, *space_);
+  if (pairs.size() > 0) prepared::write_lines(pairs, writer_->file(prepared::kLeftOutLines));
   if (space_->team().any(part.known.size > 0)) others_.push_back(std::move(part));
 }
 
@@ -200,7 +175,7 @@ Workspace::InTurn Assembly::merge_other(OtherPart& part, std::size_t bucket, con
   if (is_made)
     counted = {train.rows, counted.column_count, counted.offsets.subspan(piece.first), counted.columns, counted.values};
   PreparedTestFacts facts;
-  count_held_out(counted, part.key == nullptr ? &train : nullptr, facts);
+  prepared::count_held_out(counted, part.key == nullptr ? &train : nullptr, facts);
   return [facts, dropped, merged, is_made, this, &part, piece = std::move(piece)]() mutable {
     for (const auto count : kTestCounts) part.facts.*count += facts.*count;
     if (part.key != nullptr) {
@@ -213,20 +188,6 @@ Workspace::InTurn Assembly::merge_other(OtherPart& part, std::size_t bucket, con
           piece, [&](RowPiece& one) { writer_->part(part.name).known.append(one.first, one.matrix.view()); });
     return true;
   };
-}
-
-void Assembly::write_training(RowPiece& own) {
-  facts_.entries += own.matrix.columns.size();
-  widen_extremes(facts_.extremes, own.matrix.values);
-  space_->deliver<RowPiece>(own, [this](RowPiece& piece) {
-    prepared::MatrixWriter& by_user = writer_->by_user();
-    for (const MergedEntry& one : piece.times.merged)
-      results_->merged.push_back({one.time, by_user.entries() + one.entry, one.value});
-    constexpr std::uint64_t kCopies = 4;  // while they are written and read
-    results_->lacks_merged |= !space_->can_keep(kCopies * sizeof(MergedEntry) * results_->merged.size());
-    if (results_->lacks_merged) results_->merged = std::vector<MergedEntry>();
-    by_user.append(piece.first, piece.matrix.view(), piece.times);
-  });
 }
 
 /// False where it stopped at a repeated pair.
@@ -266,9 +227,12 @@ bool Assembly::write_users(Buckets& items, bool stops_at_repeat) {
     return [&, bucket, merged = std::move(merged), others = std::move(others), dealt = std::move(dealt)]() mutable {
       repeats_.merged_duplicates += train.entries(bucket) - merged.matrix.columns.size();
       for (const Workspace::InTurn& write_other : others) write_other();
-      write_training(merged);
+      space_->deliver<RowPiece>(merged, [this](RowPiece& piece) {
+        results_->summary.add(piece.first, piece.matrix.view());
+        writer_->by_user().append(piece.first, piece.matrix.view(), piece.times);
+      });
       items.add(dealt);
-      return !stops_at_repeat || !space_->team().any(met_repeats(repeats_) || met_repeats(facts_.counts));
+      return !stops_at_repeat || !space_->team().any(met_repeats(repeats_) || met_repeats(results_->counts));
     };
   };
   return space_->in_lanes(train.rounds(), most, sort_bucket, "sorting the interactions by user");
@@ -314,34 +278,28 @@ void Assembly::add_up() {
   const data::Team& team = space_->team();
   for (const auto count :
        {&BuildCounts::merged_duplicates, &BuildCounts::held_out_merged, &BuildCounts::held_out_known})
-    facts_.counts.*count += team.sum(repeats_.*count);
-  facts_.users = users_.used();
-  facts_.items = items_.used();
-  facts_.entries = team.sum(facts_.entries);
-  for (const std::vector<float>& extremes : team.gather(facts_.extremes)) widen_extremes(facts_.extremes, extremes);
+    results_->counts.*count += team.sum(repeats_.*count);
+  prepared::TrainingSummary& summary = results_->summary;
+  summary.items = items_.used();
+  if (summary.has_dominant_user()) summary.busiest_user = users_.text(summary.busiest_row);
   for (OtherPart& part : std::exchange(others_, {})) {
     for (const auto count : kTestCounts) part.facts.*count = team.sum(part.facts.*count);
     part.facts.entries = part.facts.known + part.unknown;
     if (part.key != nullptr)
       check_dropped_pairs(team.sum(part.dropped), part.facts.entries, options_.duplicates, part.key);
-    if (part.name == prepared::kTestPart) facts_.test = part.facts;
-    if (part.name == prepared::kValidationPart) results_->validation = part.facts;
+    if (part.name == prepared::kTestPart) results_->test_facts = part.facts;
+    if (part.name == prepared::kValidationPart) results_->validation_facts = part.facts;
   }
 }
 
-std::optional<PreparedFacts> Assembly::write(bool stops_at_repeat) {
+bool Assembly::write(bool stops_at_repeat) {
   release_freed_memory();
-  {  // its files are gone before the disk is waited for
-    const CountOf count_of = [this](RowIndex item) { return items_.counts()[item]; };
-    Buckets items(cut_keys(items_.size(), count_of, space_->batch()), count_of, *space_, Buckets::Order::kByCall);
-    if (!write_users(items, stops_at_repeat)) return std::nullopt;
-    add_up();
-    write_items(items);
-  }
-  if (writer_)
-    writer_->commit({options_.duplicates, facts_.counts.merged_duplicates, options_.events},
-                    [this] { space_->end_if_stopped(); });
-  return facts_;
+  const CountOf count_of = [this](RowIndex item) { return items_.counts()[item]; };
+  Buckets items(cut_keys(items_.size(), count_of, space_->batch()), count_of, *space_, Buckets::Order::kByCall);
+  if (!write_users(items, stops_at_repeat)) return false;
+  add_up();
+  write_items(items);
+  return true;
 }
 
 }  // namespace concerto::spill

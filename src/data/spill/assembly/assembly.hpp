@@ -3,9 +3,7 @@
 // team, the owner of a bucket does this, and sends the finished rows to the members that write.
 #pragma once
 
-#include <filesystem>
 #include <memory>
-#include <optional>
 #include <string>
 #include <vector>
 
@@ -21,16 +19,17 @@ namespace concerto::spill {
 
 class Assembly {
  public:
-  /// `training` was selected from `file`, which must outlive this, as must `results`.
-  Assembly(const std::filesystem::path& directory, const SpilledRatings& file, Selection training,
-           const DatasetOptions& options, JobResults& results, const Workspace& space);
+  /// `training` was selected from `file`. `writer` is null on a member that does not write. The arguments that are not
+  /// copied must outlive this.
+  Assembly(prepared::Writer* writer, const SpilledRatings& file, Selection training, const DatasetOptions& options,
+           prepared::BuildResults& results, const Workspace& space);
 
   /// A test part of another file, or one that is made in memory.
   void add_test(SpilledRatings file);
   void add_test(const SpilledPreparation::MakeTest& make);
 
-  /// See SpilledPreparation::write. Once.
-  [[nodiscard]] std::optional<PreparedFacts> write(bool stops_at_repeat);
+  /// Writes the matrices and completes the results. Returns false if it stopped at a repeated pair. Call it once.
+  [[nodiscard]] bool write(bool stops_at_repeat);
 
  private:
   /// A part that is not trained on. Its counts are this member's until `add_up`.
@@ -59,22 +58,20 @@ class Assembly {
   [[nodiscard]] bool write_users(Buckets& items, bool stops_at_repeat);
   [[nodiscard]] Workspace::InTurn merge_other(OtherPart& part, std::size_t bucket, const CompressedRows& train,
                                               ThreadPool& pool);
-  void write_training(RowPiece& own);
   void write_items(const Buckets& items);
   void add_up();
 
   const Workspace* space_;
   DatasetOptions options_;
-  JobResults* results_;
+  prepared::BuildResults* results_;
   EntryFile train_;  ///< in the ids of the file
   SpilledIds users_;
   SpilledIds items_;
-  std::unique_ptr<prepared::Writer> writer_;  ///< null on a member that does not write
+  prepared::Writer* writer_;
   std::vector<OtherPart> others_;
   KeyCounts other_counts_;      ///< of the known entries of all other parts, by user
   CompressedMatrix made_test_;  ///< the known entries of a test part that was made in memory
-  PreparedFacts facts_;
-  BuildCounts repeats_;  ///< that this member has met
+  BuildCounts repeats_;         ///< that this member has met
 };
 
 }  // namespace concerto::spill

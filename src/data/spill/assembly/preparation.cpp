@@ -7,6 +7,7 @@
 
 #include "base/storage/storage.hpp"
 #include "data/dataset/split.hpp"
+#include "data/prepared/stored_lines.hpp"
 #include "data/spill/assembly/assembly.hpp"
 
 namespace concerto {
@@ -17,6 +18,23 @@ std::filesystem::path folder_around(const std::filesystem::path& directory) {
   if (storage::is_remote(directory)) return storage::folder_beside(directory);
   const std::filesystem::path real = std::filesystem::weakly_canonical(std::filesystem::absolute(directory));
   return (real.has_filename() ? real : real.parent_path()).parent_path();
+}
+
+void write_spilled_lines(const spill::SpilledRatings& file, prepared::LinesWriter out, const spill::Workspace& space) {
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    out.begin_labels(file.column(side), file.labels(side).size());
+    file.labels(side).for_each([&out](std::uint32_t, std::string_view label) { out.add_label(label); });
+  }
+  const spill::EntryFile& entries = file.entries;
+  const auto write = [&](const auto& column) {
+    out.begin_array(column.is_there() ? entries.size : 0);
+    space.for_each_batch(entries.size,
+                         [&](EntryIndex begin, EntryIndex end) { out.add_numbers(column.read(begin, end)); });
+  };
+  write(entries.users);
+  write(entries.items);
+  write(entries.values);
+  write(entries.times);
 }
 
 }  // namespace
@@ -92,9 +110,12 @@ std::optional<PreparedFacts> SpilledPreparation::write(const DatasetOptions& opt
   }
   spill::JobPreparation alone;
   spill::JobPreparation& job = state_->job != nullptr ? *state_->job : alone;
-  spill::JobResults& results = job.results = {};
+  job.results = {};
+  const auto writer = job.writes ? std::make_unique<prepared::Writer>(state_->directory, state_->space.key()) : nullptr;
+  if (job.stores_source)
+    write_spilled_lines(*training, prepared::LinesWriter(writer->file(prepared::kSourceLines)), state_->space);
   DatasetOptions building = options;
-  if (state_->job == nullptr) building.keep_left_out = building.names_unknown = building.keeps_merged = false;
+  if (state_->job == nullptr) building.keep_left_out = false;
   std::vector<spill::HeldOutSplit> splits;
   if (split) splits.push_back({Part::kTest, *split});
   if (job.validation) splits.push_back({Part::kValidation, *job.validation});
@@ -102,19 +123,28 @@ std::optional<PreparedFacts> SpilledPreparation::write(const DatasetOptions& opt
   DatasetOptions selecting = building;
   selecting.by_time = options.by_time && !stops_at_repeat;
   spill::Selection selected = spill::select_entries(*training, selecting, splits, state_->space);
-  results.sampled_times = spill::times_of(selected.kept, state_->space).sample();
-  results.reference_time = selected.reference_time;
   require_training_part(team.sum(selected.kept.size), selected.counts, options);
   if (split) require_held_out_part(team.sum(selected.test.size), Part::kTest);
   if (job.validation) require_held_out_part(team.sum(selected.validation.size), Part::kValidation);
 
-  spill::Assembly assembly(state_->directory, *training, std::move(selected), building, results, state_->space);
+  spill::Assembly assembly(writer.get(), *training, std::move(selected), building, job.results, state_->space);
   if (test) {
     assembly.add_test(std::move(*test));
   } else if (state_->make_test) {
     assembly.add_test(state_->make_test);
   }
-  return assembly.write(stops_at_repeat);
+  if (!assembly.write(stops_at_repeat)) return std::nullopt;
+  const prepared::BuildResults& results = job.results;
+  if (writer) {
+    if (job.complete) job.complete(*writer);
+    writer->commit({options.duplicates, results.counts.merged_duplicates, options.events},
+                   [this] { state_->space.end_if_stopped(); });
+  }
+  const prepared::TrainingSummary& summary = results.summary;
+  return PreparedFacts{
+      summary.users,   summary.items,
+      summary.entries, summary.extremes,
+      results.counts,  split || test || state_->make_test ? std::optional(results.test_facts) : std::nullopt};
 }
 
 }  // namespace concerto

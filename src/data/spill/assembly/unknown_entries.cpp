@@ -104,6 +104,7 @@ RawRatings collect_pairs(const EntryFile& entries, const SpilledRatings& file, c
       pairs.items.values.insert(pairs.items.values.end(), piece.items.begin(), piece.items.end());
     });
   });
+  sort_distinct_pairs(pairs);
   attach_labels(pairs.users, file.user_labels, space.pool());
   attach_labels(pairs.items, file.item_labels, space.pool());
   return pairs;

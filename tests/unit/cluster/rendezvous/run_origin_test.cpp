@@ -9,7 +9,7 @@
 
 #include <gtest/gtest.h>
 
-#include "cluster/exchange/record_bytes.hpp"
+#include "data/team/record_bytes.hpp"
 
 namespace concerto {
 namespace {

@@ -52,7 +52,7 @@ struct JobOfShape {
     return "";
   }
 
-  SharedData data;
+  LoadedData data;
   TrainOptions options;
   Config config;
   JobEnvironment job;

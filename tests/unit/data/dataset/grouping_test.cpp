@@ -1,4 +1,4 @@
-// Grouping in place, which only many entries without values reach.
+// The ways of grouping that only many entries reach.
 #include "data/dataset/grouping.hpp"
 
 #include <gtest/gtest.h>
@@ -28,6 +28,33 @@ TEST(Grouping, InPlaceEveryEntryReachesItsRowOnAnyNumberOfThreads) {
       }
     }
     EXPECT_EQ(wrong, 0U) << threads;
+  }
+}
+
+TEST(Grouping, BandsKeepTheOrderWithinEachRow) {
+  constexpr RowIndex kEntries = 600'001;
+  ThreadPool pool(3);
+  for (const RowIndex rows : {4096U, 70'001U, 2'000'000U}) {
+    const auto row_of = [rows](RowIndex entry) { return entry % 7 == 0 ? rows - 1 : entry * 2654435761U % rows; };
+    RowEntries entries;
+    for (RowIndex entry = 0; entry < kEntries; ++entry) {
+      entries.rows.push_back(row_of(entry));
+      entries.columns.push_back(entry);
+      entries.values.push_back(static_cast<float>(entry));
+      entries.times.push_back(entry);
+    }
+    const GroupedEntries grouped = group_by_row(std::move(entries), rows, kEntries, pool);
+    const CompressedMatrix& matrix = grouped.matrix;
+    std::size_t right = 0;
+    for (RowIndex row = 0; row < rows; ++row) {
+      for (EntryIndex e = matrix.offsets[row]; e < matrix.offsets[row + 1]; ++e) {
+        const RowIndex entry = matrix.columns[e];
+        const bool is_whole = matrix.values[e] == static_cast<float>(entry) && grouped.times.times[e] == entry;
+        const bool ascends = e == matrix.offsets[row] || matrix.columns[e - 1] < entry;
+        right += row_of(entry) == row && is_whole && ascends ? 1 : 0;
+      }
+    }
+    EXPECT_EQ(right, kEntries) << rows;
   }
 }
 

@@ -214,7 +214,7 @@ TEST_F(OpenedTest, PreparedByAnOlderVersionSaysSo) {
     EXPECT_EQ(error.code(), ErrorCode::kUnsupported);
     EXPECT_EQ(std::string(error.what()), path("prepared.bin") +
                                              ": the prepared data has format version 2, but this version of Concerto "
-                                             "reads 3 to 5; prepare the data again");
+                                             "reads 3 to 6; prepare the data again");
   }
 }
 

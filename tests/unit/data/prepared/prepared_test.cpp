@@ -190,8 +190,8 @@ TEST_F(PreparedTest, OnlyKeptTimesChangeTheFormat) {
   timed.built->train.write(directory(), nullptr, {});
   build_dataset(raw_ratings(timed.entries, true, true), {}, {}, {}, pool_).train.write(root_ / "without", nullptr, {});
   const auto version_of = [](const fs::path& path) { return static_cast<int>(read_file(path / "prepared.bin").at(8)); };
-  EXPECT_EQ(version_of(directory()), 4);
-  EXPECT_EQ(version_of(root_ / "without"), 3);
+  EXPECT_EQ(version_of(directory()), 6);
+  EXPECT_EQ(version_of(root_ / "without"), 6);
   EXPECT_FALSE(fs::exists(root_ / "without" / "by_user.times"));
   EXPECT_FALSE(Dataset::open(root_ / "without", pool_).has_times);
 }

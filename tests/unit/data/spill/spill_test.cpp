@@ -12,6 +12,7 @@
 #include "concerto/base/checksum.hpp"
 #include "concerto/base/rng.hpp"
 
+#include "data/prepared/prepared_directory.hpp"
 #include "data/spill/job_preparation.hpp"
 #include "unit/data/reader_support.hpp"
 
@@ -146,10 +147,10 @@ TEST_F(SpillTest, KeepsOptionalResultsOnlyIfTheyFitInMemory) {
   for (const bool is_short : {false, true}) {
     room_.memory_bytes = std::uint64_t{is_short ? 18U : 256U} << 20U;
     spill(text);
-    EXPECT_EQ(job.results.lacks_merged, is_short);
-    EXPECT_EQ(job.results.merged.empty(), is_short);
+    const PreparedDirectory files(directory_ / "spilled", pool_);
+    EXPECT_EQ(files.merged().size(), 100'000U - 500 * 7);
     EXPECT_EQ(job.results.lacks_unknown_left_out, is_short);
-    EXPECT_EQ(job.results.unknown_left_out.size() == 0, is_short);
+    EXPECT_EQ(!files.has_file(prepared::kLeftOutLines), is_short);
   }
 }
 
@@ -164,6 +165,7 @@ TEST_F(SpillTest, GivesTheSameBytesUnderAllSettings) {
     options_.by_time = random.below(4) != 0;
     options_.keep_times = random.below(3) == 0;
     options_.min_value = random.below(3) == 0 ? std::optional(1.5) : std::nullopt;
+    options_.names_unknown = options_.keeps_merged = round % 2 == 0;
     options_.min_item_entries = random.below(3) == 0 ? 3 : 1;
     reading_.keep_times = options_.keep_times || random.below(3) != 0;
     split_.reset();

@@ -1,4 +1,4 @@
-// Small records as bytes, between the ranks of one run. A record's fields are listed once, in a function that is called
+// Small records as bytes, for workers and for files. A record's fields are listed once, in a function that is called
 // with a RecordEncoder or a RecordDecoder.
 #pragma once
 
@@ -39,6 +39,9 @@ class RecordEncoder {
     put(std::uint64_t{text.size()});
     bytes_ += text;
   }
+  void put(const std::optional<double>& number) {
+    each(number, [this](double value) { put(value); });
+  }
   void put(const std::filesystem::path& path) { put(path.string()); }
 
   std::string bytes_;
@@ -47,6 +50,7 @@ class RecordEncoder {
 /// Takes memory only for elements that are there.
 class RecordDecoder {
  public:
+  explicit RecordDecoder(std::span<const std::byte> bytes) : in_(bytes) {}
   explicit RecordDecoder(std::string_view bytes) : in_(std::as_bytes(std::span(bytes))) {}
 
   void operator()(auto&... fields) { (take(fields), ...); }
@@ -70,6 +74,9 @@ class RecordDecoder {
   void take(PlainNumber auto& number) { in_.read(number); }
   void take(bool& flag) { flag = in_.number<std::uint8_t>() != 0; }
   void take(std::string& text) { text = in_.text(in_.number<std::uint64_t>()); }
+  void take(std::optional<double>& number) {
+    each(number, [this](double& value) { take(value); });
+  }
   void take(std::filesystem::path& path) { path = in_.text(in_.number<std::uint64_t>()); }
 
   LittleEndianReader in_;

@@ -1,0 +1,57 @@
+// See summary.hpp.
+#include "data/prepared/summary.hpp"
+
+#include <algorithm>
+
+#include "data/text/time_scale.hpp"
+
+namespace concerto::prepared {
+
+void TrainingSummary::add(RowIndex first, const CompressedRows& rows) {
+  constexpr EntryIndex kSampledValues = 250'000;  // Users are in random order, so the first ones are a sample.
+  for (EntryIndex k = 0; k < rows.values.size() && entries + k < kSampledValues && levels.size() <= kMostLevels; ++k) {
+    const std::pair<float, EntryIndex> unseen(rows.values[k], 0);
+    auto level = std::ranges::lower_bound(levels, unseen);
+    if (level == levels.end() || level->first != unseen.first) level = levels.insert(level, unseen);
+    ++level->second;
+  }
+  if (!rows.values.empty()) {
+    float low = extremes.empty() ? rows.values.front() : extremes.front();
+    float high = extremes.empty() ? low : extremes.back();
+    for (const float value : rows.values) {
+      low = std::min(low, value);
+      high = std::max(high, value);
+    }
+    extremes = {low, high};
+  }
+  for (RowIndex row = 0; row < rows.rows; ++row) {
+    const EntryIndex count = rows.count(row);
+    users += count > 0 ? 1 : 0;
+    entries += count;
+    second_most_of_user = std::max(second_most_of_user, std::min(count, most_of_user));
+    if (count > most_of_user) busiest_row = first + row;
+    most_of_user = std::max(most_of_user, count);
+    if (!has_repeats && !rows.columns.empty())
+      has_repeats = std::ranges::adjacent_find(rows.row_columns(row)) != rows.row_columns(row).end();
+  }
+}
+
+void TrainingSummary::note_times(std::span<const std::int64_t> sample) try {
+  if (sample.empty() || std::ranges::max(sample) <= 0) return;
+  const data::TimeScale scale(sample);
+  latest_time = "the latest training interaction is from " + scale.text(scale.seconds(std::ranges::max(sample)));
+} catch (const Error& error) {
+  latest_time = error.message();  // A split needs only the order of the times.
+}
+
+void count_held_out(const CompressedRows& part, const CompressedRows* train, PreparedTestFacts& facts) {
+  for (RowIndex row = 0; row < part.rows; ++row) {
+    facts.known += part.count(row);
+    for (const float value : part.row_values(row)) facts.dislikes += value <= 0.0F ? 1 : 0;
+    if (train == nullptr) continue;
+    for (const RowIndex item : part.row_columns(row))
+      facts.trained += std::ranges::binary_search(train->row_columns(row), item) ? 1 : 0;
+  }
+}
+
+}  // namespace concerto::prepared

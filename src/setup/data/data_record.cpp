@@ -1,0 +1,58 @@
+// The stored form of a DataRecord. Changing the list of fields needs a new version of the prepared format.
+#include "setup/data/data_record.hpp"
+
+#include "data/prepared/prepared_directory.hpp"
+#include "data/team/record_bytes.hpp"
+
+namespace concerto {
+namespace {
+
+void data_record_fields(auto& fields, auto& record) {
+  const auto plain = [&](auto& value) { fields(value); };
+  for_each_stored_setting([&](const char*, SettingStage, auto& value) { fields(value); }, record.settings);
+  fields.each(record.settings.split, [&](auto& split) { fields(split.test, split.by, split.seed, split.period); });
+  fields(record.is_implicit, record.use_values, record.keeps_repeats);
+
+  auto& read_as = record.read_as;
+  auto& columns = read_as.columns;
+  fields(record.format, record.shape_users, record.shape_items, record.has_read_times, read_as.has_header,
+         read_as.encoding, read_as.is_parquet, columns.user, columns.item, columns.value, columns.time, columns.event);
+  fields.each(record.reading_warnings, plain);
+
+  auto& counts = record.counts;
+  fields(counts.read, counts.below_min_value, counts.above_max_value, counts.only_seen, counts.of_rare_items,
+         counts.capped, counts.not_positive, counts.merged_duplicates, counts.held_out, counts.held_out_known,
+         counts.held_out_merged);
+  fields.each(counts.outliers, plain);
+  fields.each(counts.filtered_items, plain);
+
+  auto& summary = record.summary;
+  fields(summary.users, summary.items, summary.entries, summary.has_repeats, summary.most_of_user,
+         summary.second_most_of_user, summary.busiest_user, summary.latest_time);
+  fields.each(summary.extremes, plain);
+  fields.each(summary.levels, [&](auto& level) { fields(level.first, level.second); });
+  for (auto* set : {&record.test_facts, &record.validation_facts}) {
+    fields(set->entries, set->known, set->dislikes, set->trained, set->not_positive, set->user_ids.ids,
+           set->user_ids.unknown, set->item_ids.ids, set->item_ids.unknown);
+  }
+  fields(record.unknown_validation_users, record.reference_time, record.lacks_unknown_left_out);
+}
+
+}  // namespace
+
+std::string encode_record(const DataRecord& record) {
+  RecordEncoder encoder;
+  data_record_fields(encoder, record);
+  return encoder.bytes();
+}
+
+DataRecord read_record(const PreparedDirectory& files) {
+  const MappedFile file = files.map_piece(prepared::kRecordName);
+  RecordDecoder decoder(file.bytes());
+  DataRecord record;
+  data_record_fields(decoder, record);
+  decoder.require_whole(files.path(prepared::kRecordName));
+  return record;
+}
+
+}  // namespace concerto

@@ -1,0 +1,68 @@
+// Everything about a data set besides its ids and interactions. A prepared directory stores it in the file "record".
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "concerto/config/config.hpp"
+
+#include "data/prepared/summary.hpp"
+
+namespace concerto {
+
+class PreparedDirectory;
+
+struct DataRecord : prepared::BuildResults {
+  /// The settings that the data was built with. Only those of for_each_stored_setting, and the split, are stored.
+  DataConfig settings;
+  bool is_implicit = false;  ///< This and the next two are as in ReadingRules.
+  bool use_values = true;
+  bool keeps_repeats = false;
+
+  FileFormat format = FileFormat::kAuto;  ///< This and the following describe the training file.
+  ReadAs read_as;
+  RowIndex shape_users = 0;
+  RowIndex shape_items = 0;
+  bool has_read_times = false;
+  std::vector<std::string> reading_warnings;
+
+  [[nodiscard]] EntryIndex dropped() const noexcept {
+    return counts.below_min_value + counts.above_max_value + counts.of_rare_items;
+  }
+  /// Whether the training set has every line as it was read.
+  [[nodiscard]] bool is_lossless() const noexcept {
+    return dropped() + counts.merged_duplicates + counts.capped + counts.held_out == 0;
+  }
+};
+
+/// When a setting takes effect.
+enum class SettingStage : std::uint8_t { kParsing, kNumbering, kSelecting, kValues };
+
+/// Calls `visit(key, stage, value...)` with the values of each setting in some [data] tables. The order is stored.
+void for_each_stored_setting(const auto& visit, auto&... data) {
+  using enum SettingStage;
+  visit("data.format", kParsing, data.format...);
+  visit("data.separator", kParsing, data.separator...);
+  visit("data.header", kParsing, data.header...);
+  visit("data.encoding", kParsing, data.encoding...);
+  visit("data.missing", kParsing, data.missing...);
+  visit("data.columns.user", kParsing, data.columns.user...);
+  visit("data.columns.item", kParsing, data.columns.item...);
+  visit("data.columns.value", kParsing, data.columns.value...);
+  visit("data.columns.time", kParsing, data.columns.time...);
+  visit("data.columns.event", kParsing, data.columns.event...);
+  visit("data.users", kNumbering, data.users...);
+  visit("data.items", kNumbering, data.items...);
+  visit("data.ids", kNumbering, data.ids...);
+  visit("data.min_value", kSelecting, data.min_value...);
+  visit("data.max_value", kSelecting, data.max_value...);
+  visit("data.min_count", kSelecting, data.min_count...);
+  visit("data.outliers", kValues, data.outliers...);
+  visit("data.duplicates", kValues, data.duplicates...);
+}
+
+[[nodiscard]] std::string encode_record(const DataRecord& record);
+/// Throws Error{kCorrupt}.
+[[nodiscard]] DataRecord read_record(const PreparedDirectory& files);
+
+}  // namespace concerto

@@ -1,0 +1,122 @@
+"""Training on prepared data gives the model, the metrics and the warnings of training on its text."""
+import json
+import random
+import re
+import unittest
+
+from launching import PROGRAM
+from long_runs import variants
+from training_jobs import TrainingJobsTest
+
+CONFIG = """
+model = {rank = 4}
+solver = {epochs = 2}
+compute = {backend = "cpu", threads = 1, deterministic = true}
+output = {model = "out/model", report = "report.json"}
+"""
+IMPLICIT = "--objective implicit"
+EVENTS = "--events 0=0,1=1,2=1,*=5"
+CATALOG = "--item-features items.csv"
+WEIGHTED = "--set model.values=weight"
+
+
+def log(count, seed):
+    """Has repeated pairs, rare users and items, and values of 0."""
+    draw = random.Random(seed)
+    return "user,item,rating,timestamp\n" + "".join(
+        f"u{int(draw.expovariate(25 / count))},i{int(draw.expovariate(1 / 25))},{draw.randrange(6)},"
+        f"{draw.randrange(10**9, 10**9 + 10**7)}\n" for _ in range(count))
+
+
+class PreparedDataTest(TrainingJobsTest):
+    maxDiff = None
+
+    def setUp(self):
+        super().setUp()
+        catalog = "item,kind\n" + "".join(f"i{k},k{k % 7}\n" for k in range(300))
+        for name, text in {"run.toml": CONFIG, "log.csv": log(3000, 1) + "u1,i1,9999,1000000000\n",
+                           "test.csv": log(3000, 2), "items.csv": catalog}.items():
+            (self.scratch / name).write_text(text)
+
+    def prepare(self, options):
+        return self.call(PROGRAM, "prepare", "log.csv", "--threads", 1, "--out", "p", *options.split())
+
+    def run_on(self, data, options, workers=0, status=0):
+        command = [PROGRAM, "train", "run.toml", "--set", f"data.train={data}", *options.split()]
+        if workers == 0:
+            return self.call(*command, status=status).stderr
+        return self.await_end(self.start("--nproc-per-node", workers, "--", *command), status)
+
+    def outcome(self, *arguments):
+        said = self.run_on(*arguments)
+        report = json.loads((self.scratch / "report.json").read_text(), parse_float=lambda text: round(float(text), 6))
+        files = {path.name: hash(path.read_bytes()) for path in (self.scratch / "out/model").glob("*.bin")}
+        final = {name: report["final"].get(name) for name in ("metrics", "popularity", "recent_popularity", "parts")}
+        warnings = sorted(re.sub(r"\b(\w+\.csv|p)\b", "FILE", line) for line in re.findall("warning: (.*)", said))
+        return {**files, **report["data"], **final, "warnings": warnings}, said
+
+    def expect_same(self, both, at_prepare, at_train, is_built_again, extra="--keep-times", workers=0):
+        with self.subTest(both=both, at_prepare=at_prepare, at_train=at_train, extra=extra):
+            keys = re.sub(r"--(duplicates|outliers|min-count) ", r"--set data.\1=", at_prepare).replace("n-c", "n_c")
+            expected, _ = self.outcome("log.csv", f"{both} {keys} {at_train}")
+            self.prepare(f"{both} {at_prepare} {extra}")
+            found, said = self.outcome("p", f"{both} {at_train}", workers)
+            self.assertEqual(found, expected)
+            self.assertEqual("built again" in said, is_built_again, said)
+
+    def test_the_stored_matrices_serve_runs_with_their_settings(self):
+        for case in ((EVENTS, "--columns event=rating", ""), (IMPLICIT, "--split 14d", "--set model.trend=7d"),
+                     (IMPLICIT, "--min-count 5 --min-value 2 --split 0.2 --split-by new_items", CATALOG),
+                     (IMPLICIT, "--test test.csv", CATALOG), (IMPLICIT, "", "--set model.recency=1"),
+                     (f"{IMPLICIT} --repeats --split 14d", "--min-value 1", ""),
+                     (f"{IMPLICIT} --auto", "--split 0.2", ""), (IMPLICIT, "", f"{WEIGHTED} --validation test.csv"),
+                     ("", "--test test.csv", ""), ("", "--duplicates last_line", ""), ("", "--duplicates sum", "")):
+            self.expect_same(*case, is_built_again=False)
+
+    def test_other_runs_build_their_own(self):
+        for case in ((EVENTS, "--columns event=rating", "--split 14d"), (IMPLICIT, "--split 14d", "--repeats"),
+                     (IMPLICIT, "--min-value 1", f"{WEIGHTED} --set model.half_life=9d"),
+                     (IMPLICIT, "--test test.csv", f"--validation 0.3 {CATALOG}"),
+                     (IMPLICIT, "", "--set data.min_count=5 --min-value 2"), ("", "--split 0.2", IMPLICIT),
+                     ("", "--min-count 3", "--validation test.csv --refit"), ("", "", "--set data.outliers=keep")):
+            self.expect_same(*case, is_built_again=True)
+        self.expect_same("", "--split 0.2 --split-by last", "--validation 0.1", True, extra="")
+
+    def test_every_rule_for_duplicates_is_obeyed(self):
+        for extra in ("--keep-times --duplicates keep", "--keep-times --duplicates last_line"):
+            for rule in ("sum", "last", "keep"):
+                self.expect_same("", "", f"--set data.duplicates={rule}", True, extra)
+            self.assertIn("more than once", self.run_on("p", "--set data.duplicates=error", status=2))
+
+    def test_jobs(self):
+        (self.scratch / "log.csv").write_text(log(60_000, 1))  # Workers share only data of a megabyte or more.
+        for case in variants((EVENTS, "--columns event=rating --split 14d", "", False),
+                             (IMPLICIT, "--min-count 3", "--split 14d", True),
+                             long=[(IMPLICIT, "--test test.csv", CATALOG, False), (IMPLICIT, "", "--auto", False)]):
+            self.expect_same(*case, workers=2)
+
+    def test_what_was_not_stored_is_named(self):
+        self.prepare(f"{IMPLICIT} --values ignore")
+        self.assertRegex(self.run_on("p", f"{IMPLICIT} {CATALOG}"), "timestamps are ignored.*--keep-times")
+        self.assertIn("data.min_value", self.run_on("p", f"{IMPLICIT} --min-value 2", status=2))
+
+    def test_damaged_files_are_found(self):
+        self.prepare(f"{IMPLICIT} --keep-times --split 0.2 --split-by new_items")
+        for name, options in {"record": "", "left_out.lines": "", "test.names": CATALOG, "by_user.merged": "--auto",
+                              "source.lines": "--validation 0.1"}.items():
+            file = self.scratch / "p" / name
+            content = file.read_bytes()
+            file.write_bytes(content[:-1] + bytes([content[-1] ^ 1]))
+            self.assertIn(f"{name}: file is corrupt", self.run_on("p", f"{IMPLICIT} {options}", status=2))
+            file.write_bytes(content)
+
+    def test_clean_lines_are_not_stored_twice(self):
+        self.assertFalse((self.scratch / "data/source.lines").exists())
+
+    def test_clicks_need_no_objective(self):
+        (self.scratch / "log.csv").write_text(re.sub(r",(rating|\d),", ",", log(3000, 1)))
+        self.expect_same("", "--split 0.2", "", False, extra="")
+
+
+if __name__ == "__main__":
+    unittest.main()
