@@ -2,6 +2,7 @@
 #include "pipeline/local_training.hpp"
 
 #include <exception>
+#include <future>
 #include <memory>
 #include <utility>
 
@@ -50,9 +51,15 @@ Trained train_once(TrainingSetup& setup, LoadedData data, const TrainingHooks& h
   data.left_out.clear();
   data.unknown_left_out = {};
   model.trained_pairs = sample_pairs(train.by_user(), train.users(), train.items(), engine.pool());
+  // If finish_model rewrites rows, it measures this baseline itself. Otherwise both take one thread, and can overlap.
+  std::future<MetricValues> popularity;
   if (test != nullptr) {
-    outcome.popularity =
-        evaluate_popularity(*test, train.by_user(), train.by_item(), train.items().rank_order(), options.metrics);
+    const bool has_idle_thread = engine.pool().size() > 1 && !rewrites_rows(config, data.features);
+    popularity =
+        std::async(has_idle_thread ? std::launch::async | std::launch::deferred : std::launch::deferred,
+                   [&, order = train.items().rank_order()] {
+                     return evaluate_popularity(*test, train.by_user(), train.by_item(), order, options.metrics);
+                   });
   }
   if (config.solver.refit && !outcome.result.was_stopped) {
     outcome.awaited_sizes_json =
@@ -60,6 +67,7 @@ Trained train_once(TrainingSetup& setup, LoadedData data, const TrainingHooks& h
                     train.entries() + (validation != nullptr ? validation->entries() : 0));
   }
   finish_model(model, setup, data, outcome, engine, log);
+  if (test != nullptr && !outcome.popularity) outcome.popularity = popularity.get();
   if (!outcome.test && test != nullptr) outcome.test = std::move(*data.test.whole);
   setup.options.features = {};
   if (needs_seen) {  // So far, the seen items only refer to the data.

@@ -20,7 +20,7 @@
 #include "concerto/data/dataset.hpp"
 #include "concerto/data/partition.hpp"
 
-#include "data/prepared/prepared_header.hpp"
+#include "data/prepared/stored_lines.hpp"
 
 namespace {
 
@@ -82,10 +82,18 @@ class Directory {
     test.known.offsets.front() = 0;
     test.unknown = {{concerto::kNoRow, 1, 3.0F}, {2, concerto::kNoRow, 1.0F}};
     test.unknown_users = 1;
-    Dataset(concerto::IdMap::indices(kUsers, concerto::kRowOrderSeed, 0),
-            concerto::IdMap::labels({"a", "b", "c"}, concerto::kRowOrderSeed, 1), std::move(by_user),
-            std::move(by_item), std::move(times))
-        .write(path_, &test, {});
+    test.named_unknown = {{"ann", "b"}, {"2", "d"}};
+    times.merged = {{1'500'000'000, 1, 1.0F}};
+    concerto::RawRatings lines;
+    lines.users.values = {7, 3};
+    lines.items = {{1, 0}, true, {"a", "b"}, {}};
+    concerto::prepared::Writer writer(path_, {});
+    write_lines(lines, writer.file(concerto::prepared::kSourceLines));
+    writer.write_training(Dataset(concerto::IdMap::indices(kUsers, concerto::kRowOrderSeed, 0),
+                                  concerto::IdMap::labels({"a", "b", "c"}, concerto::kRowOrderSeed, 1),
+                                  std::move(by_user), std::move(by_item), std::move(times)));
+    writer.write_part(concerto::prepared::kTestPart, test);
+    writer.commit({});
     header_text_ = concerto::read_file(path_ / concerto::prepared::kHeaderName);
     header_ = concerto::prepared::parse_header(bytes_of(header_text_), "header");
     for (const auto& file : header_.files) contents_.push_back(concerto::read_file(path_ / file.name));
@@ -155,6 +163,11 @@ class Directory {
       const concerto::RawRatings raw = read_prepared(path_, pool_);
       CONCERTO_CHECK(raw.times.size() == raw.size() && raw.items.values.size() == raw.size(),
                      "an entry has all its parts");
+      const concerto::PreparedDirectory files(path_, pool_);
+      (void)files.merged();
+      (void)files.named_unknown_of(concerto::prepared::kTestPart);
+      const concerto::RawRatings lines = concerto::prepared::read_lines(files, concerto::prepared::kSourceLines);
+      for (std::size_t k = 0; k < lines.size(); ++k) (void)lines.items.text(lines.items.values.at(k));
     } catch (const concerto::Error&) {
       // Refusing is an answer; anything else thrown ends the program.
     }

@@ -19,18 +19,6 @@
 namespace concerto {
 namespace {
 
-/// Moves the entries of `part` to the front of `values` and drops the others.
-template <class T>
-void keep_part(std::vector<T>& values, const std::vector<Part>& parts, Part part) {
-  if (values.empty()) return;
-  auto kept =
-      static_cast<std::size_t>(std::ranges::find_if(parts, [part](Part one) { return one != part; }) - parts.begin());
-  for (std::size_t i = kept; i < parts.size(); ++i) {
-    if (parts[i] == part) values[kept++] = values[i];
-  }
-  truncate_array(values, kept);
-}
-
 [[nodiscard]] HeldOutSource take_part(const RawRatings& raw, const std::vector<Part>& parts, Part part,
                                       bool use_values) {
   HeldOutSource source;
@@ -42,12 +30,10 @@ void keep_part(std::vector<T>& values, const std::vector<Part>& parts, Part part
 
 /// One column of the entries that are not trained on.
 [[nodiscard]] IdColumn untrained_ids(const IdColumn& column, const std::vector<Part>& parts, bool only_dropped) {
-  IdColumn ids{{}, column.is_label, column.labels, column.first_index};
-  ids.values.reserve(parts.size() - static_cast<std::size_t>(std::ranges::count(parts, Part::kTrain)));
-  for (std::size_t i = 0; i < parts.size(); ++i) {
-    if (only_dropped ? parts[i] == Part::kDropped : parts[i] != Part::kTrain) ids.values.push_back(column.values[i]);
-  }
-  return ids;
+  const auto is_untrained = [only_dropped](Part part) {
+    return only_dropped ? part == Part::kDropped : part != Part::kTrain;
+  };
+  return {copy_parts(column.values, parts, is_untrained), column.is_label, column.labels, column.first_index};
 }
 
 /// Returns the sorted ids that have dropped entries and no training entries.
@@ -99,10 +85,7 @@ struct SplitRatings {
       result.left_out.users = untrained_ids(raw.users, parts, options.keeps_repeats);
       result.left_out.items = untrained_ids(raw.items, parts, options.keeps_repeats);
     }
-    keep_part(raw.users.values, parts, Part::kTrain);
-    keep_part(raw.items.values, parts, Part::kTrain);
-    keep_part(raw.values, parts, Part::kTrain);
-    keep_part(raw.times, parts, Part::kTrain);
+    keep_training_part(raw, parts);
   }
   if (!keeps_times) std::vector<std::int64_t>().swap(raw.times);
   if (options.half_life_seconds > 0.0) {
@@ -179,10 +162,8 @@ BuiltDataset build_dataset(RawRatings raw, const DatasetOptions& options, const 
     source->item_rows = &items.lookup;
     source->user_count = users.map.size();
     source->item_count = items.map.size();
-    if (options.names_unknown) source->names = data::id_text_of(raw);
-    source->pair_text = [&](std::uint32_t user, std::uint32_t item) {
-      return raw_pair_text(raw.users, raw.items, user, item);
-    };
+    source->id_text = data::id_text_of(raw);
+    source->names_unknown = options.names_unknown;
     HeldOut part = make_held_out(std::move(*source), rule, pool);
     split.counts.held_out_merged += part.merged;
     if (options.duplicates != Duplicates::kKeep && !options.keeps_repeats) {

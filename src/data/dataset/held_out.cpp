@@ -28,13 +28,15 @@ namespace {
     const float value = source.values.empty() ? 1.0F : source.values[i];
     const bool repeats = k > 0 && key(i) == key(positions[k - 1]);
     if (repeats && rule.duplicates == Duplicates::kError) {
-      throw Error(ErrorCode::kBadInput, source.pair_text(source.users[i], source.items[i]) + " occurs more than once",
+      throw Error(ErrorCode::kBadInput,
+                  fmt::format("user {}, item {} occurs more than once", source.id_text(Side::kUsers, source.users[i]),
+                              source.id_text(Side::kItems, source.items[i])),
                   "data.duplicates");
     }
     if (!repeats || rule.duplicates == Duplicates::kKeep) {
       merged.push_back({source.user_rows->row(source.users[i]), source.item_rows->row(source.items[i]), value});
-      if (source.names != nullptr)
-        named.push_back({source.names(Side::kUsers, source.users[i]), source.names(Side::kItems, source.items[i])});
+      if (source.names_unknown)
+        named.push_back({source.id_text(Side::kUsers, source.users[i]), source.id_text(Side::kItems, source.items[i])});
     } else if (rule.use_values) {
       merged.back().value = rule.duplicates == Duplicates::kSum ? merged.back().value + value : value;
     }
@@ -130,10 +132,6 @@ CompressedMatrix take_known_pairs(RawRatings& pairs, const IdMap& users, const I
   return std::move(grouped.matrix);
 }
 
-std::string raw_pair_text(const IdColumn& users, const IdColumn& items, std::uint32_t user, std::uint32_t item) {
-  return "user " + users.text(user) + ", item " + items.text(item);
-}
-
 HeldOut make_held_out(HeldOutSource source, const MergeRule& rule, ThreadPool& pool) {
   HeldOut result;
   RowEntries known;
@@ -189,24 +187,19 @@ HeldOut build_held_out(const RawRatings& raw, const IdMap& users, const IdMap& i
   source.item_rows = &item_rows;
   source.user_count = users.size();
   source.item_count = items.size();
-  if (options.names_unknown) source.names = data::id_text_of(raw);
-  source.pair_text = [&](std::uint32_t user, std::uint32_t item) {
-    return raw_pair_text(raw.users, raw.items, user, item);
-  };
+  source.id_text = data::id_text_of(raw);
+  source.names_unknown = options.names_unknown;
   const bool is_weighed = options.half_life_seconds > 0.0 && !raw.times.empty();
   const bool may_be_older = is_newest_kept(raw, options) || (is_weighed && !options.use_values);
-  const std::vector<std::uint8_t> is_older =
-      may_be_older ? older_entries(raw, pool) : std::vector<std::uint8_t>(raw.size());
+  std::vector<Part> parts = may_be_older ? older_entries(raw, pool) : std::vector(raw.size(), Part::kTrain);
+  const auto older = static_cast<EntryIndex>(std::ranges::count(parts, Part::kDropped));
+  BuildCounts unused;
+  drop_by_value(parts, raw, options, unused);
   std::vector<float> values = options.use_values ? raw.values : std::vector<float>();
   if (is_weighed) data::weigh_histories_by_age(raw, options.half_life_seconds, values);
-  for (std::size_t i = 0; i < raw.size(); ++i) {
-    if (is_older[i] != 0) continue;
-    const float value = raw.values.empty() ? 1.0F : raw.values[i];
-    if (!options.accepts(value)) continue;
-    source.users.push_back(raw.users.values[i]);
-    source.items.push_back(raw.items.values[i]);
-    if (!values.empty()) source.values.push_back(values[i]);
-  }
+  source.users = copy_part(raw.users.values, parts, Part::kTrain);
+  source.items = copy_part(raw.items.values, parts, Part::kTrain);
+  source.values = copy_part(values, parts, Part::kTrain);
   if (source.users.empty()) throw all_values_dropped("all interactions in the held-out file", options);
   const MergeRule rule{options.duplicates, options.use_values || is_weighed, [&](RowIndex user, RowIndex item) {
                          return "user " + users.text(user) + ", item " + items.text(item);
@@ -214,7 +207,7 @@ HeldOut build_held_out(const RawRatings& raw, const IdMap& users, const IdMap& i
   HeldOut result = make_held_out(std::move(source), rule, pool);
   result.user_ids = match_of(user_rows, users);
   result.item_ids = match_of(item_rows, items);
-  result.merged += static_cast<EntryIndex>(std::ranges::count(is_older, 1));
+  result.merged += older;
   result.not_positive = count_not_positive(raw.values, options);
   return result;
 }

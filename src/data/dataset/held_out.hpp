@@ -23,8 +23,8 @@ struct HeldOutSource {
   const RowLookup* item_rows = nullptr;
   RowIndex user_count = 0;  ///< training rows
   RowIndex item_count = 0;
-  std::function<std::string(std::uint32_t user, std::uint32_t item)> pair_text;  ///< names a pair of the file
-  std::function<std::string(Side, std::uint32_t)> names{};  ///< if set, its ids fill HeldOut::named_unknown
+  std::function<std::string(Side, std::uint32_t)> id_text;  ///< Returns the id that a number of the file stands for.
+  bool names_unknown = false;                               ///< Whether to fill HeldOut::named_unknown.
 };
 
 /// Sorts entries into known and unknown ones and merges duplicates in both.
@@ -47,9 +47,5 @@ void drop_unused_labels(RawRatings& entries, ThreadPool& pool);
 /// Takes out the pairs whose user and item have rows, and returns them. The others remain, sorted and distinct.
 [[nodiscard]] CompressedMatrix take_known_pairs(RawRatings& pairs, const IdMap& users, const IdMap& items,
                                                 ThreadPool& pool);
-
-/// "user U, item I" in the file's own ids.
-[[nodiscard]] std::string raw_pair_text(const IdColumn& users, const IdColumn& items, std::uint32_t user,
-                                        std::uint32_t item);
 
 }  // namespace concerto

@@ -61,10 +61,10 @@ std::uint64_t IdRanks::most_bytes_of_bits(std::uint32_t largest) noexcept {
   return std::min(largest, kSmallId) / 64 * (sizeof(std::uint64_t) + sizeof(RowIndex));
 }
 
-IdRanks IdRanks::of(std::span<const std::uint32_t> ids, ThreadPool& pool) {
+IdRanks IdRanks::of(std::span<const std::uint32_t> ids, ThreadPool& pool, std::optional<std::uint32_t> bound) {
   IdRanks ranks;
   if (ids.empty()) return ranks;
-  const std::uint32_t largest = id_range(ids, pool).largest;
+  const std::uint32_t largest = bound ? *bound : id_range(ids, pool).largest;
   if (!are_dense(largest, ids.size())) {
     ranks.form_ = Form::kSorted;
     ranks.sorted_ = sorted_distinct(ids, pool);

@@ -4,6 +4,7 @@
 
 #include <bit>
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <vector>
 
@@ -16,8 +17,9 @@ namespace concerto {
 /// bytes for each possible id), sparse ones as a sorted array.
 class IdRanks {
  public:
-  /// The distinct values of `ids`. Parallel, O(ids).
-  [[nodiscard]] static IdRanks of(std::span<const std::uint32_t> ids, ThreadPool& pool);
+  /// The distinct values of `ids`. Parallel, O(ids). A known upper `bound` of the ids saves a pass.
+  [[nodiscard]] static IdRanks of(std::span<const std::uint32_t> ids, ThreadPool& pool,
+                                  std::optional<std::uint32_t> bound = {});
   /// The same for ids that are distinct and ascend, without a copy of them.
   [[nodiscard]] static IdRanks of_ascending(std::vector<std::uint32_t> ids, ThreadPool& pool);
   /// All of 0..count-1: a place is the id itself.

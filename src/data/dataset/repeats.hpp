@@ -2,11 +2,12 @@
 // else an older entry would count where the newer one is below a minimum or in another part.
 #pragma once
 
-#include <cstdint>
 #include <vector>
 
 #include "concerto/base/thread_pool.hpp"
 #include "concerto/data/dataset.hpp"
+
+#include "data/dataset/split.hpp"
 
 namespace concerto {
 
@@ -16,9 +17,9 @@ namespace concerto {
          !raw.times.empty();
 }
 
-/// 1 for each entry that a newer one replaces; of equal times the one read later is newer. Nine bytes an entry while it
-/// works, one after.
-[[nodiscard]] std::vector<std::uint8_t> older_entries(const RawRatings& raw, ThreadPool& pool);
+/// Marks each entry that a newer one replaces as dropped. Among equal times, the one read later is newer. This takes
+/// nine bytes for each entry while it works.
+[[nodiscard]] std::vector<Part> older_entries(const RawRatings& raw, ThreadPool& pool);
 
 /// Takes them out. Returns how many there were.
 EntryIndex keep_newest(RawRatings& raw, ThreadPool& pool);

@@ -62,7 +62,7 @@ void check_labels_allowed(const ColumnRole& role) {
 [[nodiscard]] AssignedRows assign_labels(IdColumn& column, bool may_take_labels, const ColumnRole& role,
                                          ThreadPool& pool) {
   AssignedRows result;
-  result.lookup.ranks = IdRanks::of(column.values, pool);
+  result.lookup.ranks = IdRanks::of(column.values, pool, static_cast<std::uint32_t>(column.labels.size() - 1));
   const bool are_all_used = result.lookup.ranks.size() == column.labels.size();
   if (are_all_used) result.lookup.ranks = IdRanks::all_below(result.lookup.ranks.size());
   const std::vector<std::uint32_t> places = are_all_used ? std::vector<std::uint32_t>() : result.lookup.ranks.ids();

@@ -3,7 +3,9 @@
 #include "data/dataset/split.hpp"
 
 #include <algorithm>
+#include <bit>
 #include <cmath>
+#include <cstring>
 #include <numeric>
 #include <span>
 
@@ -11,6 +13,7 @@
 
 #include "concerto/base/error.hpp"
 
+#include "data/dataset/grouping.hpp"
 #include "data/dataset/time_cut.hpp"
 
 namespace concerto {
@@ -55,28 +58,6 @@ void split_at_random(std::vector<Part>& parts, Part target, const Draws& draws, 
   pool.parallel_for(parts.size(), kGrain, [&](std::size_t begin, std::size_t end, unsigned) {
     for (std::size_t i = begin; i < end; ++i) {
       if (parts[i] == Part::kTrain && draws.uniform(i, options.by) < options.share) parts[i] = target;
-    }
-  });
-}
-
-/// Calls `split` with the training entries of each user, in the order of the file. From several threads.
-template <class Split>
-void for_each_user(const std::vector<Part>& parts, const RawRatings& raw, ThreadPool& pool, const Split& split) {
-  const IdRanks users = IdRanks::of(raw.users.values, pool);
-  std::vector<EntryIndex> ends(users.size());
-  for (std::size_t i = 0; i < parts.size(); ++i) {
-    if (parts[i] == Part::kTrain) ++ends[users.rank(raw.users.values[i])];
-  }
-  const EntryIndex total = std::accumulate(ends.begin(), ends.end(), EntryIndex{0});
-  std::exclusive_scan(ends.begin(), ends.end(), ends.begin(), EntryIndex{0});
-  std::vector<EntryIndex> positions(total);
-  for (std::size_t i = 0; i < parts.size(); ++i) {
-    if (parts[i] == Part::kTrain) positions[ends[users.rank(raw.users.values[i])]++] = i;
-  }
-  pool.parallel_for(ends.size(), kUsersOfATask, [&](std::size_t begin, std::size_t end, unsigned) {
-    for (std::size_t user = begin; user < end; ++user) {
-      const EntryIndex first = user == 0 ? 0 : ends[user - 1];
-      split(std::span(positions).subspan(first, ends[user] - first));
     }
   });
 }
@@ -150,6 +131,56 @@ void split_by_time(std::vector<Part>& parts, Part target, const RawRatings& raw,
 }
 
 }  // namespace
+
+std::size_t end_of_run(std::span<const Part> parts, std::size_t begin) noexcept {
+  const std::uint64_t same = 0x0101010101010101U * static_cast<std::uint64_t>(parts[begin]);
+  std::size_t end = begin;
+  for (std::uint64_t word = 0; end + sizeof(word) <= parts.size(); end += sizeof(word)) {
+    std::memcpy(&word, &parts[end], sizeof(word));
+    if (word != same) return end + static_cast<std::size_t>(std::countr_zero(word ^ same)) / 8;
+  }
+  while (end < parts.size() && parts[end] == parts[begin]) ++end;
+  return end;
+}
+
+void keep_training_part(RawRatings& raw, std::span<const Part> parts) {
+  const auto for_each_column = [&raw](const auto& visit) {
+    visit(raw.users.values);
+    visit(raw.items.values);
+    if (!raw.values.empty()) visit(raw.values);
+    if (!raw.times.empty()) visit(raw.times);
+  };
+  std::size_t kept = 0;
+  for (std::size_t begin = 0, end = 0; begin < parts.size(); begin = end) {
+    end = end_of_run(parts, begin);
+    if (parts[begin] != Part::kTrain) continue;
+    if (kept < begin)
+      for_each_column([&](auto& all) { std::copy(all.data() + begin, all.data() + end, all.data() + kept); });
+    kept += end - begin;
+  }
+  for_each_column([kept](auto& all) { truncate_array(all, kept); });
+}
+
+void for_each_user(const std::vector<Part>& parts, const RawRatings& raw, ThreadPool& pool,
+                   const std::function<void(std::span<EntryIndex>)>& visit) {
+  const IdRanks users = IdRanks::of(raw.users.values, pool);
+  std::vector<EntryIndex> ends(users.size());
+  for (std::size_t i = 0; i < parts.size(); ++i) {
+    if (parts[i] == Part::kTrain) ++ends[users.rank(raw.users.values[i])];
+  }
+  const EntryIndex total = std::accumulate(ends.begin(), ends.end(), EntryIndex{0});
+  std::exclusive_scan(ends.begin(), ends.end(), ends.begin(), EntryIndex{0});
+  std::vector<EntryIndex> positions(total);
+  for (std::size_t i = 0; i < parts.size(); ++i) {
+    if (parts[i] == Part::kTrain) positions[ends[users.rank(raw.users.values[i])]++] = i;
+  }
+  pool.parallel_for(ends.size(), kUsersOfATask, [&](std::size_t begin, std::size_t end, unsigned) {
+    for (std::size_t user = begin; user < end; ++user) {
+      const EntryIndex first = user == 0 ? 0 : ends[user - 1];
+      visit(std::span(positions).subspan(first, ends[user] - first));
+    }
+  });
+}
 
 EntryIndex ceil_share(double share, EntryIndex count) {
   return static_cast<EntryIndex>(std::ceil(share * static_cast<double>(count) - kShareSlack));
@@ -238,7 +269,8 @@ std::vector<Part> assign_parts(const RawRatings& raw, const DatasetOptions& opti
     counts.of_rare_items = audiences.drop_rare(parts, raw, options.min_item_entries);
   }
   if (!test && !validation) return parts;
-  const IdHashes hashes(raw);
+  const auto draws = [](const std::optional<SplitOptions>& split) { return split && split->by != SplitBy::kTime; };
+  const IdHashes hashes = draws(test) || draws(validation) ? IdHashes(raw) : IdHashes(RawRatings());
   const auto first = parts.begin() + static_cast<std::ptrdiff_t>(std::min(raw.first_never_held_out, raw.size()));
   std::replace(first, parts.end(), Part::kTrain, Part::kNeverHeldOut);
   if (test) split_off(parts, Part::kTest, raw, hashes, *test, pool);

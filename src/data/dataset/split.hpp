@@ -75,17 +75,34 @@ void split_from(std::int64_t first, std::span<const std::int64_t> times, std::sp
 void split_off(std::vector<Part>& parts, Part target, const RawRatings& raw, const IdHashes& hashes,
                const SplitOptions& options, ThreadPool& pool);
 
-/// What a column has of the entries of `part`; nothing of one that is not there.
+/// Returns the end of the run of equal parts that begins at `begin`. A log in time order has only a few long runs.
+[[nodiscard]] std::size_t end_of_run(std::span<const Part> parts, std::size_t begin) noexcept;
+
+/// Returns the elements of a column whose parts `is_wanted` accepts. A column that is not there stays empty.
 template <class T>
-[[nodiscard]] std::vector<T> copy_part(const std::vector<T>& values, const std::vector<Part>& parts, Part part) {
+[[nodiscard]] std::vector<T> copy_parts(const std::vector<T>& values, std::span<const Part> parts,
+                                        const auto& is_wanted) {
   std::vector<T> copy;
-  if (values.empty()) return copy;
-  copy.reserve(static_cast<std::size_t>(std::ranges::count(parts, part)));
-  for (std::size_t i = 0; i < parts.size(); ++i) {
-    if (parts[i] == part) copy.push_back(values[i]);
+  std::size_t count = 0;
+  for (const Part part : parts.first(values.size())) count += is_wanted(part) ? 1 : 0;
+  copy.reserve(count);
+  for (std::size_t begin = 0, end = 0; copy.size() < count; begin = end) {
+    end = end_of_run(parts, begin);
+    if (is_wanted(parts[begin])) copy.insert(copy.end(), values.data() + begin, values.data() + end);
   }
   return copy;
 }
+template <class T>
+[[nodiscard]] std::vector<T> copy_part(const std::vector<T>& values, std::span<const Part> parts, Part part) {
+  return copy_parts(values, parts, [part](Part one) { return one == part; });
+}
+
+/// Removes all entries but those of the training part, in place.
+void keep_training_part(RawRatings& raw, std::span<const Part> parts);
+
+/// Calls `visit` from several threads with the positions of each user's training entries, in the order of the file.
+void for_each_user(const std::vector<Part>& parts, const RawRatings& raw, ThreadPool& pool,
+                   const std::function<void(std::span<EntryIndex>)>& visit);
 
 /// Entries that are kept and count as 1, although their values say that there was nothing.
 [[nodiscard]] EntryIndex count_not_positive(const std::vector<float>& values, const DatasetOptions& options);

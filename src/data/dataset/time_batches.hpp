@@ -23,8 +23,8 @@ struct TimeBatches {
   [[nodiscard]] static TimeBatches of(std::span<const std::int64_t> times) {
     return {times.size(), [times](const Visit& visit) { visit(times); }};
   }
-  /// Returns enough of the times to tell their unit, including the earliest and the latest.
-  [[nodiscard]] std::vector<std::int64_t> sample() const;
+  /// Returns enough of the times to tell their unit. The extremes are the earliest and the latest time.
+  [[nodiscard]] std::vector<std::int64_t> sample(bool with_extremes = true) const;
   /// Returns the latest times in seconds.
   [[nodiscard]] LargestNumbers latest(const TimeScale& scale) const;
 };

@@ -2,6 +2,7 @@
 #include "data/dataset/time_cut.hpp"
 
 #include <algorithm>
+#include <cmath>
 #include <limits>
 
 #include <fmt/format.h>
@@ -54,24 +55,24 @@ std::int64_t first_time_of_period(const data::TimeBatches& times, const SplitOpt
 
   const data::LargestNumbers latest = times.latest(scale);
   const double newest = data::newest_of_log(latest, times.total);
-  const auto is_held_out = [&](double seconds) {
-    return split.from_seconds ? seconds >= *split.from_seconds : seconds > newest - split.last_seconds;
-  };
+  const double start = split.from_seconds.value_or(std::nextafter(newest - split.last_seconds, HUGE_VAL));
   double oldest = std::numeric_limits<double>::infinity();
   std::int64_t first = std::numeric_limits<std::int64_t>::max();
   times.for_each([&](std::span<const std::int64_t> batch) {
     for (const std::int64_t time : batch) {
       const double seconds = data::in_seconds(scale, time);
-      oldest = std::min(oldest, seconds);
-      if (time < first && is_held_out(seconds)) first = time;
+      if (seconds < oldest || seconds >= start) [[unlikely]] {
+        oldest = std::min(oldest, seconds);
+        if (seconds >= start) first = std::min(first, time);
+      }
     }
   });
   oldest = times.team.least(oldest);
-  if (is_held_out(oldest) || !is_held_out(latest.descending().front())) {
+  if (oldest >= start || latest.descending().front() < start) {
     reject(
         fmt::format("this period would hold out {} of the interactions, which range from {} to {}; choose a cut "
                     "between these times",
-                    is_held_out(oldest) ? "all" : "none", scale.text(oldest), scale.text(newest)));
+                    oldest >= start ? "all" : "none", scale.text(oldest), scale.text(newest)));
   }
   return times.team.least(first);
 }

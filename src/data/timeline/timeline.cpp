@@ -14,7 +14,7 @@
 namespace concerto::data {
 
 std::vector<double> seconds_of(std::span<const std::int64_t> times) {
-  const TimeScale scale(TimeBatches::of(times).sample());
+  const TimeScale scale(TimeBatches::of(times).sample(/*with_extremes=*/false));
   std::vector<double> seconds = large_array<double>(times.size());
   std::ranges::transform(times, seconds.begin(), [&scale](std::int64_t time) { return in_seconds(scale, time); });
   return seconds;

@@ -39,10 +39,7 @@ RawRatings trained_part(RawRatings history, const Model& model, ThreadPool& pool
     return history;  // It has no times, or lacks the held-out period.
   }
   RawRatings part = history;
-  part.users.values = copy_part(history.users.values, parts, Part::kTrain);
-  part.items.values = copy_part(history.items.values, parts, Part::kTrain);
-  part.values = copy_part(history.values, parts, Part::kTrain);
-  part.times = copy_part(history.times, parts, Part::kTrain);
+  keep_training_part(part, parts);
   const double trained = json_number(model.trained_json, "/entries").value_or(0.0);
   const auto misfit = [&](const RawRatings& raw) {
     const HeldOut pairs = build_held_out(raw, model.user_ids, model.item_ids, rules, pool);

@@ -186,6 +186,10 @@ ReadOptions layout_options(const DataConfig& data) {
   return options;
 }
 
+bool expects_cold_ids(const DataConfig& data) {
+  return !data.item_features.empty() || !data.user_features.empty();
+}
+
 bool splits_by_time(const DataConfig& data) {
   return !data.validation_period.empty() ||
          (data.split && (data.split->by.starts_with("last") || data.split->by == "time"));
@@ -239,7 +243,7 @@ DatasetOptions dataset_options(const DataConfig& data, const ReadingRules& rules
   options.has_ratings = !rules.is_implicit;
   options.ids = data.ids == "auto" ? IdRule::kAuto : data.ids == "labels" ? IdRule::kLabels : IdRule::kIndices;
   options.keep_left_out = rules.keep_left_out;
-  options.names_unknown = rules.is_for_any_run || !data.item_features.empty() || !data.user_features.empty();
+  options.names_unknown = rules.is_for_any_run || expects_cold_ids(data);
   options.min_item_entries = data.min_count;
   options.declared_users = data.users;
   options.declared_items = data.items;

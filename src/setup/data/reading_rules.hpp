@@ -67,6 +67,9 @@ struct ReadingRules {
 /// Which entries of equal pairs are kept or added, by such a name.
 void set_duplicates(DatasetOptions& options, const std::string& name, bool is_implicit);
 
+/// Whether the model will also know ids without interactions, so that held-out sets must keep their unknown ids.
+[[nodiscard]] bool expects_cold_ids(const DataConfig& data);
+
 /// Whether the split needs timestamps.
 [[nodiscard]] bool splits_by_time(const DataConfig& data);
 

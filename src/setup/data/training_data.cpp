@@ -70,8 +70,7 @@ LoadedSet stored_set(const Loader& loader, const PreparedSource& source, const s
   LoadedSet set(prepared::open_part(source.files, name, unknown_users));
   if (!set.is_there()) return set;
   if (!loader.rules.use_values) set.ignore_values();
-  if (dataset_options(loader.data, loader.rules).names_unknown)
-    set.named_unknown = source.files->named_unknown_of(name);
+  if (expects_cold_ids(loader.data)) set.named_unknown = source.files->named_unknown_of(name);
   set.digest = source.files->digest_of(name);
   return loader.role == LoaderRole::kSingleProcess ? set_in_memory(set.read_all()) : set;
 }
@@ -224,7 +223,7 @@ LoadedData take_stored(const Loader& loader, const PreparedSource& source, const
     if (files.has_file(prepared::kLeftOutLines))
       loaded.unknown_left_out = prepared::read_lines(files, prepared::kLeftOutLines);
   }
-  if (!dataset_options(loader.data, loader.rules).names_unknown) loaded.counts.filtered_items.clear();
+  if (!expects_cold_ids(loader.data)) loaded.counts.filtered_items.clear();
   if (source.record.use_values && !loader.rules.use_values) {
     loaded.train.ignore_values();
     loaded.counts.capped = 0;
@@ -397,6 +396,7 @@ LoadedData Loader::build(std::optional<RawRatings> lines,
   loaded.test = set_in_memory(std::move(built.test));
   loaded.validation = set_in_memory(std::move(built.validation));
   loaded.counts = std::move(built.counts);
+  if (source && !source->record.use_values) loaded.counts.not_positive = source->record.counts.not_positive;
   loaded.reference_time = built.reference_time;
   loaded.merging = {how.building.duplicates, loaded.counts.merged_duplicates, data.events};
   leave_out(std::move(built.left_out), rules.keeps_repeats && !how.building.hides_rejected(), loaded, *pool);

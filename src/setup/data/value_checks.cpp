@@ -109,10 +109,10 @@ void log_odd_users(const TrainingSummary& train, const Log& log) {
   }
 }
 
-void check_held_out(const PreparedTestFacts& set, const char* name, const std::string& file, bool has_features,
+void check_held_out(const PreparedTestFacts& set, const char* name, const std::string& file, bool expects_unknown,
                     const ReadingRules& rules, const Log& log) {
   const bool has_ids = set.user_ids.ids > 0;
-  if (has_ids && has_features && set.known < set.entries) {  // Unknown users and items are then expected.
+  if (has_ids && expects_unknown && set.known < set.entries) {
     log.info(fmt::format("{}: {} of {} interactions have a user or an item that is not in the training data", file,
                          set.entries - set.known, set.entries));
   } else if (has_ids) {
@@ -130,9 +130,9 @@ void check_held_out(const PreparedTestFacts& set, const char* name, const std::s
 }  // namespace
 
 void check_data(const DataRecord& record, const DataConfig& data, const ReadingRules& rules, const Log& log) {
-  const bool has_features = !data.item_features.empty() || !data.user_features.empty();
-  check_held_out(record.test_facts, "test", data.test.empty() ? data.train : data.test, has_features, rules, log);
-  check_held_out(record.validation_facts, "validation", data.validation_file, has_features, rules, log);
+  const bool expects_unknown = expects_cold_ids(data);
+  check_held_out(record.test_facts, "test", data.test.empty() ? data.train : data.test, expects_unknown, rules, log);
+  check_held_out(record.validation_facts, "validation", data.validation_file, expects_unknown, rules, log);
   const TrainingSummary& train = record.summary;
   if (rules.wants_times && !train.latest_time.empty()) log.info(train.latest_time);
   const auto size_of = [](const PreparedTestFacts& set, const char* name) {

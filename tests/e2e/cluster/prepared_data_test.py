@@ -12,7 +12,7 @@ CONFIG = """
 model = {rank = 4}
 solver = {epochs = 2}
 compute = {backend = "cpu", threads = 1, deterministic = true}
-output = {model = "out/model", report = "report.json"}
+output = {model = "out/model", report = "report.json", keep_seen = true}
 """
 IMPLICIT = "--objective implicit"
 EVENTS = "--events 0=0,1=1,2=1,*=5"
@@ -78,7 +78,8 @@ class PreparedDataTest(TrainingJobsTest):
                      (IMPLICIT, "--min-value 1", f"{WEIGHTED} --set model.half_life=9d"),
                      (IMPLICIT, "--test test.csv", f"--validation 0.3 {CATALOG}"),
                      (IMPLICIT, "", "--set data.min_count=5 --min-value 2"), ("", "--split 0.2", IMPLICIT),
-                     ("", "--min-count 3", "--validation test.csv --refit"), ("", "", "--set data.outliers=keep")):
+                     ("", "--min-count 3", "--validation test.csv --refit"),
+                     ("", "", "--set data.outliers=keep --solver als")):
             self.expect_same(*case, is_built_again=True)
         self.expect_same("", "--split 0.2 --split-by last", "--validation 0.1", True, extra="")
 

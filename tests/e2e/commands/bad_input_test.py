@@ -80,9 +80,9 @@ class BadInputTest(ProgramTest):
         for name, content, words in BAD_DATA:
             with self.subTest(name):
                 self.write("ratings.txt", content)
-                self.refuse(["train", "run.toml"], words)
-                if name != "no values":
-                    self.refuse(["prepare", "ratings.txt", "--out", "prepared"], words)
+                objective = ["--objective", "explicit"] if name == "no values" else []
+                self.refuse(["train", "run.toml", *objective], words)
+                self.refuse(["prepare", "ratings.txt", *objective, "--out", "prepared"], words)
 
     def test_settings(self):
         for name, tables, words in BAD_SETTINGS:

@@ -62,9 +62,6 @@ void divide_by_rows(const EntryFile& entries, const FileRows& rows, EntryFile& k
 EntryIndex merge_unknown_entries(const EntryFile& entries, const FileRows& rows, const DatasetOptions& options,
                                  const std::function<void(HeldOut&)>& write, const Workspace& space) {
   const Buckets buckets = gather_users(entries, space);
-  const auto pair_text = [&](std::uint32_t user, std::uint32_t item) {
-    return "user " + rows.file->id_text(Side::kUsers, user) + ", item " + rows.file->id_text(Side::kItems, item);
-  };
   EntryIndex left = 0;
   for (std::size_t round = 0; round < buckets.rounds(); ++round) {
     Triples batch = buckets.read(buckets.own(round));
@@ -75,8 +72,8 @@ EntryIndex merge_unknown_entries(const EntryFile& entries, const FileRows& rows,
                          rows.items,
                          0,
                          0,
-                         pair_text};
-    if (options.names_unknown) source.names = std::bind_front(&SpilledRatings::id_text, rows.file);
+                         std::bind_front(&SpilledRatings::id_text, rows.file),
+                         options.names_unknown};
     UnknownPiece own{make_held_out(std::move(source), {options.duplicates, options.use_values, {}}, space.pool()), {}};
     left += own.part.unknown.size();
     for (const NamedEntry& entry : std::exchange(own.part.named_unknown, {}))
