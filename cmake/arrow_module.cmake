@@ -44,6 +44,7 @@ target_link_libraries(concerto_arrow_errors PRIVATE concerto_flags)
 target_link_libraries(concerto_arrow PRIVATE concerto_flags ${OPENSSL_CRYPTO_LIBRARY} ${arrow_libraries} CURL::libcurl
   OpenSSL::Crypto)
 target_compile_options(concerto_arrow PRIVATE $<$<CONFIG:Release>:$<IF:$<BOOL:${CONCERTO_QUICK_BUILD}>,-O0,-O1>>)
+set_source_files_properties(src/arrow_module/text_batches.cpp PROPERTIES COMPILE_OPTIONS $<$<CONFIG:Release>:-O2>)
 set_target_properties(concerto_arrow PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/lib/concerto
   INSTALL_RPATH "$ORIGIN" INSTALL_RPATH_USE_LINK_PATH ON)
 if(bundled)

@@ -24,6 +24,7 @@
 #include "arrow_module/growing_pool.hpp"
 #include "arrow_module/parquet.hpp"
 #include "arrow_module/plain_columns.hpp"
+#include "arrow_module/text_batches.hpp"
 
 namespace concerto::arrow_module {
 namespace {
@@ -229,6 +230,10 @@ class Reader final : public storage::ParquetReader {
   void read(std::span<const std::size_t> columns, const std::vector<int>& groups, void* streams) override {
     auto* stream = static_cast<ArrowArrayStream*>(streams);
     for (const std::size_t column : columns) {
+      if (auto texts = text_batches(*reader_->parquet_reader(), leaves_[column].indices.back(), groups, batch_rows_)) {
+        check(arrow::ExportRecordBatchReader(std::move(texts), stream++));
+        continue;
+      }
       auto schema = arrow::schema({arrow::field(columns_[column].name, leaves_[column].type)});
       auto batches = reader_->GetRecordBatchReader(groups, leaves_[column].indices);
       check(batches.status());

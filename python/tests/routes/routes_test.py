@@ -132,7 +132,7 @@ def exceptions(case, outcomes, folder):
     def command_with(missing):
         return follow("csv", dataclasses.replace(case, settings=case.settings | {"data.missing": missing}), folder)
 
-    if case.traits["flaw"] == "frequent marker":
+    if case.traits["flaw"] in ("frequent marker", "rare markers"):
         return dict.fromkeys(TYPED_ROUTES, with_warning(command_with("keep"), KEPT_MARKER))
     if "control character" in outcomes["csv"].rejection:
         typed = [outcomes[route] for route in TYPED_ROUTES if route in outcomes]

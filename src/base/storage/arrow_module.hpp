@@ -43,7 +43,8 @@ class ParquetReader {
   virtual std::int64_t set_batch_rows(std::span<const std::size_t> columns, std::int64_t wanted) = 0;
   /// Fills one ArrowArrayStream of `streams` for each column of some row groups, and must outlive them. Different
   /// threads may read them. A column arrives as int64, float, double, microseconds or a string. A list arrives as a
-  /// string such as ["a","b"], a map as a JSON object, and a vector as the bytes of its floats.
+  /// string such as ["a","b"], a map as a JSON object, and a vector as the bytes of its floats. Strings may also arrive
+  /// as cells of fixed size that each hold a std::string_view.
   virtual void read(std::span<const std::size_t> columns, const std::vector<int>& groups, void* streams) = 0;
   /// Throws the Error behind a failure of a stream.
   [[noreturn]] virtual void fail(const std::string& message) const = 0;

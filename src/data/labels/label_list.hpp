@@ -3,6 +3,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <numeric>
 #include <span>
 #include <string_view>
 #include <vector>
@@ -17,8 +18,13 @@ class LabelList {
   std::uint32_t insert(std::string_view text) { return refer(copies_.copy(text)); }
   /// The same without a copy: `text` lives until `clear`.
   std::uint32_t refer(std::string_view text) {
-    texts_.push_back(text);
+    texts_.emplace_back(text.data(), text.size());
     return static_cast<std::uint32_t>(texts_.size() - 1);
+  }
+  /// Does that for many texts, and stores their positions.
+  void refer(std::span<const std::string_view> texts, std::uint32_t* positions) {
+    std::iota(positions, positions + texts.size(), static_cast<std::uint32_t>(texts_.size()));
+    texts_.insert(texts_.end(), texts.begin(), texts.end());
   }
   [[nodiscard]] std::size_t size() const noexcept { return texts_.size(); }
   [[nodiscard]] std::span<const std::string_view> texts() const noexcept { return texts_; }

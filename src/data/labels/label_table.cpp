@@ -105,21 +105,24 @@ std::uint64_t LabelTable::Shard::insert(const Query* queries, std::span<const st
         return slot;
     }
   };
-  bool has_long_texts = false;
-  for (const std::uint16_t k : positions) {
-    __builtin_prefetch(&slots_[home(queries[k].hash)]);
-    __builtin_prefetch(&slots_[home(queries[k].hash) + 1].number);
-    has_long_texts = has_long_texts || !queries[k].key.is_inline();
-  }
-  for (const std::uint16_t k : has_long_texts ? positions : positions.first(0)) {
-    const Key& slot = probe(queries[k], [](const Key&) { return true; });
-    if (slot.is_inline()) continue;
-    __builtin_prefetch(std::bit_cast<const char*>(slot.tail));
-    __builtin_prefetch(std::bit_cast<const char*>(slot.tail) + slot.size - 2);
-  }
+  // The slot of a query is fetched two steps ahead, and the text of a long key one step ahead.
+  constexpr std::ptrdiff_t kStep = 8;
+  const auto query_at = [&](std::ptrdiff_t turn) -> const Query& {
+    return queries[positions[std::min(turn, std::ssize(positions) - 1)]];
+  };
   std::uint64_t added = 0;
   std::array<char, Key::kLongestInline> unused{};
-  for (const std::uint16_t k : positions) {
+  for (std::ptrdiff_t turn = -2 * kStep; turn < std::ssize(positions); ++turn) {
+    const Key* const later = &slots_[home(query_at(turn + 2 * kStep).hash)];
+    __builtin_prefetch(later);
+    __builtin_prefetch(&later[2].head);
+    if (turn < 0) continue;
+    if (const Query& soon = query_at(turn + kStep); !soon.key.is_inline()) {
+      const Key& found = probe(soon, [](const Key&) { return true; });
+      __builtin_prefetch(std::bit_cast<const char*>(found.tail));
+      __builtin_prefetch(std::bit_cast<const char*>(found.tail + found.size));
+    }
+    const std::uint16_t k = positions[turn];
     const Key& key = queries[k].key;
     Key& slot = probe(queries[k], [&](const Key& other) {
       return key.is_inline() ? other.tail == key.tail : other.text(unused) == key.text(unused);
@@ -143,7 +146,7 @@ void LabelTable::Shard::make_room(std::size_t more) {
   constexpr std::size_t kSpareLabels = 1024;
   const std::size_t labels = size_ + more + std::min<std::size_t>(size_, kSpareLabels);
   if (4 * labels <= 3 * homes_) return;
-  std::vector<Key> before = large_array<Key>(2 * labels + 1);  // The last slot is only prefetched.
+  std::vector<Key> before = large_array<Key>(2 * labels + 2);  // The last two are only prefetched.
   before.swap(slots_);
   homes_ = 2 * labels;
   for (const Key& slot : before) {

@@ -17,7 +17,7 @@ namespace {
 constexpr double kFirstInexact = 0x1p53;
 
 /// Reads an integer, or a floating-point number that stands for exactly one.
-inline bool whole_cell(const Cells& cells, std::size_t row, std::int64_t& number) noexcept {
+[[gnu::always_inline]] inline bool whole_cell(const Cells& cells, std::size_t row, std::int64_t& number) noexcept {
   if (cells.is_null(row)) return false;
   if (cells.type() == Cells::Type::kInteger) {
     number = cells.at<std::int64_t>(row);
@@ -28,7 +28,8 @@ inline bool whole_cell(const Cells& cells, std::size_t row, std::int64_t& number
   return static_cast<double>(number) == cells.real(row);
 }
 
-inline bool plain_value(const Cells& cells, std::size_t row, bool may_lack, float& value) noexcept {
+[[gnu::always_inline]] inline bool plain_value(const Cells& cells, std::size_t row, bool may_lack,
+                                               float& value) noexcept {
   value = 1.0F;
   if (cells.is_null(row) || (cells.is_real() && std::isnan(cells.real(row)))) return may_lack;
   if (cells.type() == Cells::Type::kInteger || cells.type() == Cells::Type::kBoolean) {
@@ -40,7 +41,7 @@ inline bool plain_value(const Cells& cells, std::size_t row, bool may_lack, floa
   return true;
 }
 
-inline bool plain_time(const Cells& cells, std::size_t row, std::int64_t& time) {
+[[gnu::always_inline]] inline bool plain_time(const Cells& cells, std::size_t row, std::int64_t& time) {
   if (cells.is_null(row) || cells.type() == Cells::Type::kBoolean) return false;
   if (cells.is_text() || cells.is_real()) {
     const std::optional<std::int64_t> ticks = cells.is_text() ? read_time(cells.text(row)) : read_time(cells.real(row));
@@ -53,7 +54,7 @@ inline bool plain_time(const Cells& cells, std::size_t row, std::int64_t& time) 
 }
 
 /// The id of a cell in a column of numbers, or a negative number if the cell is anything else.
-inline std::int64_t plain_number(const Cells& cells, std::size_t row) noexcept {
+[[gnu::always_inline]] inline std::int64_t plain_number(const Cells& cells, std::size_t row) noexcept {
   std::int64_t number = -1;
   if (!cells.is_text()) return whole_cell(cells, row, number) ? number : -1;
   const std::string_view text = cells.text(row);
@@ -64,16 +65,12 @@ inline std::int64_t plain_number(const Cells& cells, std::size_t row) noexcept {
 
 }  // namespace
 
-inline bool TextParser::take_plain_id(const Cells& cells, std::size_t row, std::size_t side, std::uint32_t& id) {
+[[gnu::always_inline]] inline bool TextParser::take_plain_id(const Cells& cells, std::size_t row, std::size_t side,
+                                                             std::uint32_t& id) {
   if (!rules_.is_label[side]) {
     const std::int64_t number = plain_number(cells, row);
     id = static_cast<std::uint32_t>(number);
     return number >= 0 && number < std::int64_t{rules_.limit[side]};
-  }
-  if (cells.is_text()) {
-    const std::string_view label = cells.text(row);
-    id = labels_[side].refer(label);
-    return rules_.keeps_any_id() ? !label.empty() : is_printable_ascii(label) && is_plain_label(side, label);
   }
   std::int64_t number = 0;
   if (!whole_cell(cells, row, number)) return false;
@@ -97,12 +94,25 @@ std::size_t TextParser::take_plain_rows(const RowBatch& batch, std::size_t first
       return cells.is_text() ? take_plain_event(cells.text(row), value) : take_plain_event(cells.written(row), value);
     });
   }
-  if (rules_.keep_times) take_column(places.time, times_.get() + count_, plain_time);
+  if (rules_.keep_times)
+    take_column(places.time, times_.get() + count_, [](auto&&... cell) { return plain_time(cell...); });
   const std::array<std::size_t, 2> known = {labels_[0].size(), labels_[1].size()};
   for (std::size_t side = 0; side < 2; ++side) {
-    take_column(
-        side == 0 ? places.user : places.item, ids_[side].get() + count_,
-        [&](const Cells& cells, std::size_t row, std::uint32_t& id) { return take_plain_id(cells, row, side, id); });
+    const unsigned column = side == 0 ? places.user : places.item;
+    if (!rules_.is_label[side] || !batch.columns[column].is_text()) {
+      take_column(column, ids_[side].get() + count_, [&](const Cells& cells, std::size_t row, std::uint32_t& id) {
+        return take_plain_id(cells, row, side, id);
+      });
+      continue;
+    }
+    const std::span labels(&batch.columns[column].at<std::string_view>(first), count);
+    const bool is_any_plain = rules_.keeps_any_id();
+    count = 0;
+    for (const std::string_view label : labels) {
+      if (is_any_plain ? label.empty() : !is_printable_ascii(label) || !is_plain_label(side, label)) break;
+      ++count;
+    }
+    labels_[side].refer(labels.first(count), ids_[side].get() + count_);
   }
   for (std::size_t side = 0; side < 2; ++side) labels_[side].shrink(rules_.is_label[side] ? known[side] + count : 0);
   count_ += count;

@@ -227,7 +227,7 @@ void TextParser::parse_columns(const char* at, const char* end) {
   fields[layout.places.item] = Field::kItem;
   if (layout.has_values()) fields[layout.places.value] = layout.places.has_events ? Field::kEvent : Field::kValue;
   if (rules_.keep_times) fields[layout.places.time] = Field::kTime;
-  const auto take_id_at = [&](const char*& text, std::size_t side) {
+  const auto take_id_at = [&](const char*& text, std::size_t side) __attribute__((always_inline)) {
     if (rules_.is_label[side]) {
       const std::string_view label = take_plain_field(text, delimiter, may_quote);
       ids_[side][count_] = labels_[side].refer(label);

@@ -124,9 +124,10 @@ class TextParser {
   bool take_written_row(const RowBatch& batch, std::size_t row);
   /// Whether `take_label` would take this printable ASCII as it is. The first text and the first decimal are left to
   /// it.
-  [[nodiscard]] bool is_plain_label(std::size_t side, std::string_view label) const noexcept {
-    if (label.empty() || label.front() == ' ' || label.back() == ' ' || cell_kind(label) != CellKind::kData)
-      return false;
+  [[nodiscard, gnu::always_inline]] bool is_plain_label(std::size_t side, std::string_view label) const noexcept {
+    if (label.empty() || label.front() == ' ') return false;
+    const bool ends_with_digit = label.back() >= '0' && label.back() <= '9';  // No mark for a missing value does.
+    if (!ends_with_digit && (label.back() == ' ' || cell_kind(label) != CellKind::kData)) return false;
     if (label.front() > '9') return saw_text_[side];
     return (saw_text_[side] || !whole_number(label).empty()) &&
            (saw_decimal_[side] || !label.ends_with('0') || label.find('.') == std::string_view::npos);

@@ -73,6 +73,7 @@ Cells Cells::copy_of(Type type, std::span<const std::byte> numbers, std::span<co
 }
 
 Cells Cells::of_arrow(const arrow::Array& array, std::string_view format, Memory memory) {
+  if (format.starts_with("w:")) return {Type::kText, array.buffers[1], nullptr, std::move(memory)};
   if (format == "u" || format == "z") {
     std::vector<std::string_view> texts;
     append_texts(array, format, texts);

@@ -64,7 +64,7 @@ class Cells {
   [[nodiscard]] bool has_nulls() const noexcept { return validity_ != nullptr; }
   /// T must be the type in which the column is stored.
   template <class T>
-  [[nodiscard]] T at(std::size_t row) const noexcept {
+  [[nodiscard]] const T& at(std::size_t row) const noexcept {
     return static_cast<const T*>(values_)[first_ + row];
   }
   [[nodiscard]] double real(std::size_t row) const noexcept {

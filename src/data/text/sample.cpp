@@ -162,6 +162,8 @@ SampleLines sample_lines(std::string_view sample, bool is_whole, std::size_t beg
       lines.remark = text.substr(1);
       continue;
     }
+    // Later comments must not decide the separator. One with a quote may end a quoted field.
+    if (lines.text.size() > 1 && is_remark(text) && text.find('"') == std::string_view::npos) continue;
     if (is_top && lines.separator.empty()) {
       lines.separator = separator_hint(text);
       if (!lines.separator.empty()) continue;

@@ -251,23 +251,46 @@ inline std::array<int, 3> read_three_pairs(const char* text, char between) noexc
           static_cast<std::uint8_t>(word >> 48U)};
 }
 
-/// A shortcut for "2021-01-31" and "2021-01-31T10:20:30", with any fraction and zone. `read_date` reads them too.
+/// A shortcut for "2021-01-31" and "2021-01-31T10:20:30", with any fraction and zone. It leaves leap days and other
+/// centuries to `read_date`.
 inline std::optional<std::int64_t> read_iso_time(std::string_view text) noexcept {
   constexpr std::size_t kDateLength = 10;
   constexpr std::size_t kTimeLength = 19;
   if (text.size() < kDateLength || text[0] != '2' || text[1] != '0') return std::nullopt;
   const auto [year, month, day] = read_three_pairs(&text[2], '-');
-  const std::optional<std::int64_t> begin = first_tick(2000 + year, month, day);
-  if (!begin || text.size() == kDateLength) return begin;
+  static constexpr std::array kDaysBefore{0, 31, 59, 90, 120, 151, 181, 212, 243, 273, 304, 334, 365};
+  if (month < 1 || month > kMostMonths || day < 1 || day > kDaysBefore[month] - kDaysBefore[month - 1])
+    return std::nullopt;
+  constexpr int kDaysBefore2000 = 10'957;
+  const int leap_days = (year + (month > 2 ? 4 : 3)) / 4;
+  const std::int64_t begin =
+      (kDaysBefore2000 + 365 * year + leap_days + kDaysBefore[month - 1] + day - 1) * kTicksPerDay;
+  if (text.size() == kDateLength) return begin;
   if (text.size() < kTimeLength || (text[kDateLength] != 'T' && text[kDateLength] != ' ')) return std::nullopt;
   const auto [hour, minute, second] = read_three_pairs(&text[kDateLength + 1], ':');
   if (hour > 23 || minute > 59 || second > 59) return std::nullopt;
   text.remove_prefix(kTimeLength);
   const std::int64_t ticks =
-      *begin + (hour * 3600 + minute * 60 + second) * kTicksPerSecond + (take_one(text, '.') ? take_fraction(text) : 0);
-  if (text.empty() || text == "Z" || text == "+00:00") return ticks;
+      begin + (hour * 3600 + minute * 60 + second) * kTicksPerSecond + (take_one(text, '.') ? take_fraction(text) : 0);
+  if (text.empty() || (text.size() == 1 && text[0] == 'Z') || text == "+00:00") return ticks;
   const std::optional<std::int64_t> zone = read_zone(text);
   return zone ? std::optional(ticks - *zone) : std::nullopt;
+}
+
+[[gnu::noinline]] std::optional<std::int64_t> read_any_time(std::string_view text) {
+  const auto number = parse_time(text);
+  if (!number) {
+    if (const auto exact = exact_integer(text)) return ticks_of(static_cast<std::int64_t>(*exact));
+    if (const auto date = read_date(text, true)) return date;
+    const auto date = read_worded_date(text);
+    return date ? date : read_rewritten_date(text);
+  }
+  const std::int64_t ticks = ticks_of(*number);
+  const std::size_t point = text.find('.');
+  if (point == std::string_view::npos || ticks != *number * kTicksPerSecond) return ticks;
+  std::string_view decimals = text.substr(point + 1);
+  const std::int64_t fraction = take_fraction(decimals);
+  return text.front() == '-' ? ticks - fraction : ticks + fraction;
 }
 
 }  // namespace
@@ -286,20 +309,8 @@ std::optional<std::int64_t> parse_date(std::string_view text) noexcept {
 }
 
 std::optional<std::int64_t> read_time(std::string_view text) {
-  if (const auto ticks = read_iso_time(text)) return ticks;
-  const auto number = parse_time(text);
-  if (!number) {
-    if (const auto exact = exact_integer(text)) return ticks_of(static_cast<std::int64_t>(*exact));
-    if (const auto date = read_date(text, true)) return date;
-    const auto date = read_worded_date(text);
-    return date ? date : read_rewritten_date(text);
-  }
-  const std::int64_t ticks = ticks_of(*number);
-  const std::size_t point = text.find('.');
-  if (point == std::string_view::npos || ticks != *number * kTicksPerSecond) return ticks;
-  std::string_view decimals = text.substr(point + 1);
-  const std::int64_t fraction = take_fraction(decimals);
-  return text.front() == '-' ? ticks - fraction : ticks + fraction;
+  const std::optional<std::int64_t> ticks = read_iso_time(text);
+  return ticks ? *ticks : read_any_time(text);
 }
 
 std::optional<std::int64_t> read_time(double number) {
