@@ -51,15 +51,14 @@ Trained train_once(TrainingSetup& setup, LoadedData data, const TrainingHooks& h
   data.left_out.clear();
   data.unknown_left_out = {};
   model.trained_pairs = sample_pairs(train.by_user(), train.users(), train.items(), engine.pool());
-  // If finish_model rewrites rows, it measures this baseline itself. Otherwise both take one thread, and can overlap.
+  // This baseline takes one thread, and so does much of finish_model, so they run at the same time.
   std::future<MetricValues> popularity;
   if (test != nullptr) {
-    const bool has_idle_thread = engine.pool().size() > 1 && !rewrites_rows(config, data.features);
-    popularity =
-        std::async(has_idle_thread ? std::launch::async | std::launch::deferred : std::launch::deferred,
-                   [&, order = train.items().rank_order()] {
-                     return evaluate_popularity(*test, train.by_user(), train.by_item(), order, options.metrics);
-                   });
+    const std::launch policy = engine.pool().size() > 1 ? std::launch::async : std::launch::deferred;
+    const auto measure = [&, order = train.items().rank_order()] {
+      return evaluate_popularity(*test, train.by_user(), train.by_item(), order, options.metrics);
+    };
+    popularity = std::async(policy | std::launch::deferred, measure);
   }
   if (config.solver.refit && !outcome.result.was_stopped) {
     outcome.awaited_sizes_json =
@@ -67,7 +66,7 @@ Trained train_once(TrainingSetup& setup, LoadedData data, const TrainingHooks& h
                     train.entries() + (validation != nullptr ? validation->entries() : 0));
   }
   finish_model(model, setup, data, outcome, engine, log);
-  if (test != nullptr && !outcome.popularity) outcome.popularity = popularity.get();
+  if (test != nullptr) outcome.popularity = outcome.popularity.value_or(popularity.get());
   if (!outcome.test && test != nullptr) outcome.test = std::move(*data.test.whole);
   setup.options.features = {};
   if (needs_seen) {  // So far, the seen items only refer to the data.

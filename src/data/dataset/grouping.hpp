@@ -55,7 +55,7 @@ struct MergeRule {
   bool use_values = true;  ///< false: merged entries stay without values even when summed
   std::function<std::string(RowIndex row, RowIndex column)> pair_text;
   bool keeps_merged = false;  ///< Whether to fill EntryTimes::merged.
-  bool by_time = true;        ///< Whether times order the entries of a pair. Otherwise they keep the order of the file.
+  bool by_time = true;        ///< Whether times order the values of a pair. Otherwise they keep the order of the file.
 };
 
 /// Returns the rule for the training set, whose values may be weights of age.

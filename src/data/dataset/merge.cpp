@@ -62,12 +62,13 @@ void order_repeats_by_time(std::span<std::uint32_t> order, const RowSpans& row) 
 void sort_row(const RowSpans& row, bool by_time, Scratch& scratch) {
   if (row.times.empty() && std::ranges::is_sorted(row.columns)) return;
   const std::span<std::uint32_t> order = scratch.sorter.order(row.columns);
+  if (!row.values.empty() && !by_time) reorder(row.values, order, scratch.values);
   if (!row.times.empty()) {
-    if (by_time) order_repeats_by_time(order, row);
+    order_repeats_by_time(order, row);
     reorder(row.times, order, scratch.times);
   }
   if (!row.places.empty()) std::ranges::copy(order, row.places.begin());
-  if (!row.values.empty()) reorder(row.values, order, scratch.values);
+  if (!row.values.empty() && by_time) reorder(row.values, order, scratch.values);
   reorder(row.columns, order, scratch.columns);
 }
 

@@ -16,7 +16,8 @@ void data_record_fields(auto& fields, auto& record) {
   auto& read_as = record.read_as;
   auto& columns = read_as.columns;
   fields(record.format, record.shape_users, record.shape_items, record.has_read_times, read_as.has_header,
-         read_as.encoding, read_as.is_parquet, columns.user, columns.item, columns.value, columns.time, columns.event);
+         read_as.encoding, read_as.is_parquet, read_as.is_by_contents, columns.user, columns.item, columns.value,
+         columns.time, columns.event);
   fields.each(record.reading_warnings, plain);
 
   auto& counts = record.counts;

@@ -70,6 +70,7 @@ class PreparedDataTest(TrainingJobsTest):
                      (IMPLICIT, "--test test.csv", CATALOG), (IMPLICIT, "", "--set model.recency=1"),
                      (f"{IMPLICIT} --repeats --split 14d", "--min-value 1", ""),
                      (f"{IMPLICIT} --auto", "--split 0.2", ""), (IMPLICIT, "", f"{WEIGHTED} --validation test.csv"),
+                     (IMPLICIT, "--duplicates last_line", "--set model.trend=7d"),
                      ("", "--test test.csv", ""), ("", "--duplicates last_line", ""), ("", "--duplicates sum", "")):
             self.expect_same(*case, is_built_again=False)
 
