@@ -42,7 +42,7 @@ class LocalTrainingTest : public testing::Test {
     Engine engine(config_.compute, log_);
     const TrainingHooks hooks{
         .begin = [](const LoadedData&, const HeldOut*, const TrainOptions&, bool) { return EpochControl(); }};
-    return train_locally(setup, load_ratings(clicks(), "clicks", config_.data, setup.rules, engine.pool(), log_), hooks,
+    return train_locally(setup, Loader{config_.data, setup.rules, {}, &engine.pool(), log_}.load(clicks()), hooks,
                          engine, log_, {});
   }
 
