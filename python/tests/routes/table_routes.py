@@ -127,8 +127,10 @@ def divide_settings(case):
         options["--duplicates"] = "keep"
     if "data.columns.user" in settings:
         options["--columns"] = ",".join(f"{role}={settings.pop(f'data.columns.{role}')}" for role in case.names)
-    # If `train` is to merge the duplicates, it needs the times to find the newest one.
-    keeps_times = case.needs_times or bool(case.traits["time"] and case.traits["prepare keeps duplicates"])
+    # If `train` is to merge the duplicates, it needs the times to find the newest one. With a catalog, they tell
+    # how often users choose new items.
+    uses_times = case.traits["prepare keeps duplicates"] or case.catalog is not None
+    keeps_times = case.needs_times or bool(case.traits["time"] and uses_times)
     return [f"{option}={value}" for option, value in options.items()] + ["--keep-times"] * keeps_times, settings
 
 

@@ -36,7 +36,8 @@ void data_record_fields(auto& fields, auto& record) {
     fields(set->entries, set->known, set->dislikes, set->trained, set->not_positive, set->user_ids.ids,
            set->user_ids.unknown, set->item_ids.ids, set->item_ids.unknown);
   }
-  fields(record.unknown_validation_users, record.reference_time, record.lacks_unknown_left_out);
+  fields(record.unknown_validation_users, record.reference_time, record.lacks_unknown_left_out,
+         record.has_undated_lines, record.may_lack_values);
 }
 
 }  // namespace

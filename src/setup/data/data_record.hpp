@@ -23,6 +23,7 @@ struct DataRecord : prepared::BuildResults {
   ReadAs read_as;
   RowIndex shape_users = 0;
   RowIndex shape_items = 0;
+  bool may_lack_values = false;  ///< See ReadOptions.
   bool has_read_times = false;
   std::vector<std::string> reading_warnings;
 

@@ -10,6 +10,7 @@
 
 #include "data/dataset/repeats.hpp"
 #include "data/prepared/stored_lines.hpp"
+#include "data/text/times.hpp"
 
 namespace concerto {
 namespace {
@@ -166,6 +167,10 @@ void PreparedSource::check(const DataConfig& data, const ReadingRules& rules, co
   constexpr const char* kLacksTimes = "without timestamps; prepare it again with --keep-times";
   if (!has_times() && (splits_by_time(data) || rules.key_of_times != nullptr))
     refuse(splits_by_time(data) ? "data.split" : rules.key_of_times, kLacksTimes);
+  if (record.has_undated_lines && (splits_by_time(data) || rules.key_of_times != nullptr) && data.missing != "skip")
+    refuse("data.missing", "in which some timestamps are missing; prepare it again with --missing skip");
+  if (rules.use_values && record.use_values && record.may_lack_values && !record.read_as.columns.value.empty())
+    log.warn(data.train + " counts any missing values as 1; to skip such lines, prepare it again with --values weight");
   if (!has_times() && !record.read_as.columns.time.empty()) {
     const bool has_surely_repeats = met_repeats(record.counts) || record.summary.has_repeats;
     if (has_surely_repeats && keeps_newest_value(data.duplicates, rules.is_implicit, rules.use_values) &&
@@ -203,6 +208,7 @@ const char* PreparedSource::why_built_again(const DataConfig& data, const Readin
   if (!data.event_store.empty()) return "data.event_store";
   if (merges_differently(*this, data, rules) && has_repeats()) return "data.duplicates";
   if (!has_record) return nullptr;
+  if (record.has_undated_lines && rules.key_of_times != nullptr) return "data.missing";
   if (caps_differently(record, data, rules)) return "data.outliers";
   if (rules.keeps_repeats != record.keeps_repeats &&
       (record.counts.held_out > 0 || (record.dropped() > 0 && data.events.empty())))
@@ -216,10 +222,17 @@ const char* PreparedSource::why_built_again(const DataConfig& data, const Readin
   return filter;
 }
 
-RawRatings PreparedSource::lines(bool with_times) const {
+RawRatings PreparedSource::lines(const ReadOptions& options) const {
   RawRatings raw =
       record.is_lossless() ? prepared::training_lines(*files) : prepared::read_lines(*files, prepared::kSourceLines);
-  if (!with_times) raw.times = std::vector<std::int64_t>();
+  if (record.has_undated_lines && options.keep_times && !options.may_lack_times) {
+    std::vector<Part> parts(raw.size());
+    std::ranges::transform(raw.times, parts.begin(), [](std::int64_t time) {
+      return data::is_missing_time(time) ? Part::kDropped : Part::kTrain;
+    });
+    keep_training_part(raw, parts);
+  }
+  if (!options.keep_times) raw.times = std::vector<std::int64_t>();
   if (!record.use_values && !record.settings.min_value && !record.settings.max_value &&
       files->header().merging.events.empty())
     raw.values = std::vector<float>();

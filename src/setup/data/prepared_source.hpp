@@ -25,7 +25,7 @@ struct PreparedSource {
   /// Returns the key for which the run must build its own matrices, or null.
   [[nodiscard]] const char* why_built_again(const DataConfig& data, const ReadingRules& rules) const;
   /// Returns the lines that were read. Without a record, only the training set is left of them.
-  [[nodiscard]] RawRatings lines(bool with_times) const;
+  [[nodiscard]] RawRatings lines(const ReadOptions& options) const;
 
   [[nodiscard]] bool has_times() const;
   /// Whether a pair occurs more than once in the lines.

@@ -12,6 +12,7 @@
 #include "data/prepared/stored_lines.hpp"
 #include "data/spill/id_shortage.hpp"
 #include "data/spill/job_preparation.hpp"
+#include "data/text/times.hpp"
 
 namespace concerto {
 namespace {
@@ -54,11 +55,15 @@ void complete_directory(const DataRecord& record, prepared::Writer& writer) {
 DataRecord prepare_in_memory(Preparation task) {
   task.role = LoaderRole::kSingleProcess;
   std::unique_ptr<prepared::Writer> writer;
+  bool has_undated_lines = false;
   LoadedData loaded = task.build({}, [&](const RawRatings& lines) {
     writer.reset();
     writer = std::make_unique<prepared::Writer>(task.directory, task.key);
-    if (task.rules.is_for_any_run) prepared::write_lines(lines, writer->file(prepared::kSourceLines));
+    if (!task.rules.is_for_any_run) return;
+    prepared::write_lines(lines, writer->file(prepared::kSourceLines));
+    has_undated_lines = std::ranges::any_of(lines.times, [](std::int64_t time) { return data::is_missing_time(time); });
   });
+  loaded.has_undated_lines = has_undated_lines;
   if (task.stop.stop_requested())
     throw Error(ErrorCode::kCancelled, "stopped while preparing the data; nothing was saved");
   if (task.on_last_step) task.on_last_step();

@@ -219,7 +219,10 @@ ReadOptions read_options(const DataConfig& data, const ReadingRules& rules) {
   options.need_values = rules.need_values || data.min_value || data.max_value;
   if (rules.is_implicit && !data.events.empty()) options.need_values = false;  // A test file may list only pairs.
   options.forces_indices = data.ids == "indices";
-  options.may_lack_values = !rules.use_values && !options.need_values;
+  // Stored data keeps the lines that only some runs would skip.
+  const bool spares_lines = rules.is_for_any_run && !rules.need_values && options.missing == MissingEntries::kSkip;
+  options.may_lack_values = (!rules.use_values || spares_lines) && !options.need_values;
+  options.may_lack_times = rules.is_for_any_run && !splits_by_time(data);
   options.declared_users = data.users;
   options.declared_items = data.items;
   return options;

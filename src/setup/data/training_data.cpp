@@ -339,6 +339,7 @@ FileRules Loader::training_rules(DataRecord& record, bool has_times, EntryIndex 
   record.use_values = rules.use_values;
   record.keeps_repeats = rules.keeps_repeats;
   FileRules how{read_options(data, rules), dataset_options(data, rules)};
+  record.may_lack_values = how.reading.may_lack_values;
   how.log = Log([this, &record](LogLevel level, const std::string& line) {
     level == LogLevel::kWarning ? log.warn(record.reading_warnings.emplace_back(line)) : log.info(line);
   });
@@ -382,7 +383,7 @@ LoadedData Loader::build(std::optional<RawRatings> lines,
   Log once = source ? Log() : how.log;
   const auto read = [&](const ReadOptions& options) {
     RawRatings raw = lines    ? *std::move(lines)
-                     : source ? source->lines(options.keep_times)
+                     : source ? source->lines(options)
                               : read_ratings(data.train, options, *pool);
     log_reading(raw.read_as, std::exchange(once, {}));
     note_reading(raw, !raw.times.empty(), loaded);

@@ -90,6 +90,15 @@ class PreparedDataTest(TrainingJobsTest):
                 self.expect_same("", "", f"--set data.duplicates={rule}", True, extra)
             self.assertIn("more than once", self.run_on("p", "--set data.duplicates=error", status=2))
 
+    def test_only_runs_that_need_a_field_skip_the_lines_without_it(self):
+        (self.scratch / "log.csv").write_text(log(3000, 1) + "undated,i1,3,\nunrated,i1,,1000000000\n")
+        trend = "--set model.trend=7d"
+        self.expect_same(IMPLICIT, "--missing skip", CATALOG, False)
+        self.expect_same(IMPLICIT, "--missing skip", trend, True)
+        self.assertIn("missing values as 1", self.run_on("p", f"{IMPLICIT} {WEIGHTED}"))
+        self.prepare(f"{IMPLICIT} --keep-times")
+        self.assertIn("--missing skip", self.run_on("p", f"{IMPLICIT} {trend}", status=2))
+
     def test_jobs(self):
         (self.scratch / "log.csv").write_text(log(60_000, 1))  # Workers share only data of a megabyte or more.
         for case in variants((EVENTS, "--columns event=rating --split 14d", "", False),

@@ -1,4 +1,5 @@
 // The steps of a spilled preparation in their order: reading, selection, assembly.
+#include <algorithm>
 #include <utility>
 
 #include "concerto/base/check.hpp"
@@ -9,6 +10,7 @@
 #include "data/dataset/split.hpp"
 #include "data/prepared/stored_lines.hpp"
 #include "data/spill/assembly/assembly.hpp"
+#include "data/text/times.hpp"
 
 namespace concerto {
 namespace {
@@ -112,8 +114,12 @@ std::optional<PreparedFacts> SpilledPreparation::write(const DatasetOptions& opt
   spill::JobPreparation& job = state_->job != nullptr ? *state_->job : alone;
   job.results = {};
   const auto writer = job.writes ? std::make_unique<prepared::Writer>(state_->directory, state_->space.key()) : nullptr;
-  if (job.stores_source)
+  if (job.stores_source) {
     write_spilled_lines(*training, prepared::LinesWriter(writer->file(prepared::kSourceLines)), state_->space);
+    spill::times_of(training->entries, state_->space).for_each([&job](std::span<const std::int64_t> times) {
+      job.results.has_undated_lines |= std::ranges::any_of(times, data::is_missing_time);
+    });
+  }
   DatasetOptions building = options;
   if (state_->job == nullptr) building.keep_left_out = false;
   std::vector<spill::HeldOutSplit> splits;
