@@ -16,8 +16,7 @@ void data_record_fields(auto& fields, auto& record) {
   auto& read_as = record.read_as;
   auto& columns = read_as.columns;
   fields(record.format, record.shape_users, record.shape_items, record.has_read_times, read_as.has_header,
-         read_as.encoding, read_as.is_parquet, read_as.is_by_contents, columns.user, columns.item, columns.value,
-         columns.time, columns.event);
+         read_as.is_by_contents, columns.user, columns.item, columns.value, columns.time, columns.event);
   fields.each(record.reading_warnings, plain);
 
   auto& counts = record.counts;
@@ -42,7 +41,9 @@ void data_record_fields(auto& fields, auto& record) {
 
 }  // namespace
 
-std::string encode_record(const DataRecord& record) {
+std::string encode_record(DataRecord record) {
+  // Only adjacency lines affect how other files are read. Otherwise a table gives the same bytes from any format.
+  if (record.format != FileFormat::kAdjacency) record.format = FileFormat::kAuto;
   RecordEncoder encoder;
   data_record_fields(encoder, record);
   return encoder.bytes();

@@ -62,7 +62,7 @@ void for_each_stored_setting(const auto& visit, auto&... data) {
   visit("data.duplicates", kValues, data.duplicates...);
 }
 
-[[nodiscard]] std::string encode_record(const DataRecord& record);
+[[nodiscard]] std::string encode_record(DataRecord record);
 /// Throws Error{kCorrupt}.
 [[nodiscard]] DataRecord read_record(const PreparedDirectory& files);
 

@@ -91,8 +91,9 @@ config::ValueKind kind_of_values(const Config& config) {
   }
   const std::string& name = read_as.columns.value;
   if (!name.empty()) {
-    const bool is_unnamed =
-        read_as.encoding.empty() ? !read_as.is_parquet : name.find_first_not_of("0123456789") == std::string::npos;
+    const bool is_unnamed = !source && read_as.encoding.empty()
+                                ? !read_as.is_parquet
+                                : name.find_first_not_of("0123456789") == std::string::npos;
     return is_unnamed || is_name_of_ratings(name) ? ValueKind::kRatings : ValueKind::kAmounts;
   }
   if (!read_as.columns.user.empty()) return ValueKind::kNone;
