@@ -182,8 +182,7 @@ void add_export(CLI::App& program, ExportArguments& arguments) {
 
 void add_import(CLI::App& program, ImportArguments& arguments) {
   CLI::App& command = *program.add_subcommand("import", "Make a model from user and item embeddings");
-  command.add_option("FACTORS", arguments.factors, "Directory as export writes it, in the format npy or text")
-      ->required();
+  command.add_option("FACTORS", arguments.factors, "What export writes in the format npy, text or parquet")->required();
   command.add_option("--out", arguments.out, "Model directory to write")->type_name("PATH")->required();
   command.add_option("--tag", arguments.tag, "Write the model as a version with this name")->type_name("NAME");
   command.add_option("--objective", arguments.objective,

@@ -1,4 +1,5 @@
-// `concerto import FACTORS --out MODEL`: a model from factors in the formats npy and text of `concerto export`.
+// `concerto import FACTORS --out MODEL`: a model from factors in the formats npy, text and parquet of `concerto
+// export`.
 #include <algorithm>
 #include <charconv>
 #include <filesystem>
@@ -18,6 +19,9 @@
 #include "data/bytes/text_input.hpp"
 #include "data/npz/npy_matrix.hpp"
 #include "data/parser/line_chunks.hpp"
+#include "data/table/parquet_part.hpp"
+#include "data/table/parquet_table.hpp"
+#include "data/text/lists.hpp"
 #include "data/text/values.hpp"
 #include "setup/paths.hpp"
 
@@ -31,9 +35,23 @@ struct ImportedMatrix {
   std::vector<std::string> ids;
 };
 
-[[noreturn]] void refuse_import(std::string problem, const std::filesystem::path& file, std::size_t line = 0) {
-  throw Error(ErrorCode::kBadInput, std::move(problem),
-              line == 0 ? file.string() : fmt::format("{}:{}", file.string(), line));
+[[noreturn]] void refuse_import(std::string problem, const std::filesystem::path& place) {
+  throw Error(ErrorCode::kBadInput, std::move(problem), place.string());
+}
+
+void add_imported_row(ImportedMatrix& matrix, std::string_view id, std::span<const std::string_view> numbers,
+                      const std::string& place) {
+  if (numbers.empty()) refuse_import("expected an id and its factors, separated by tabs", place);
+  matrix.ids.emplace_back(id);
+  for (const std::string_view number : numbers) {
+    const data::ParsedFloat parsed = data::parse_value(number, data::DecimalMark::kEither);
+    if (parsed.kind != data::NumberKind::kFinite && parsed.kind != data::NumberKind::kNotFinite)
+      refuse_import(data::quote(number) + " is not a number", place);
+    matrix.values.push_back(parsed.value);
+  }
+  if (matrix.columns == 0) matrix.columns = static_cast<std::uint32_t>(numbers.size());
+  if (numbers.size() != matrix.columns)
+    refuse_import(fmt::format("expected {} numbers after the id, found {}", matrix.columns, numbers.size()), place);
 }
 
 /// Reads a text file in any encoding and compression. `add` gets the result, a line, and the line's number from 1.
@@ -57,18 +75,8 @@ ImportedMatrix read_text_matrix(const std::filesystem::path& file) {
     while (!fields.empty() && fields.back().empty()) fields.pop_back();
     if (fields.empty()) return;
     // An exported id keeps its spaces, because a model from Python may have them.
-    matrix.ids.emplace_back(line.starts_with('"') ? fields.front() : line.substr(0, line.find('\t')));
-    for (const std::string_view field : std::span(fields).subspan(1)) {
-      const data::ParsedFloat parsed = data::parse_value(field, data::DecimalMark::kEither);
-      if (parsed.kind != data::NumberKind::kFinite && parsed.kind != data::NumberKind::kNotFinite)
-        refuse_import(data::quote(field) + " is not a number", file, number);
-      matrix.values.push_back(parsed.value);
-    }
-    const auto columns = static_cast<std::uint32_t>(fields.size() - 1);
-    if (columns == 0) refuse_import("expected an id and its factors, separated by tabs", file, number);
-    if (matrix.columns == 0) matrix.columns = columns;
-    if (columns != matrix.columns)
-      refuse_import(fmt::format("expected {} numbers after the id, found {}", matrix.columns, columns), file, number);
+    const std::string_view id = line.starts_with('"') ? fields.front() : line.substr(0, line.find('\t'));
+    add_imported_row(matrix, id, std::span(fields).subspan(1), data::place(file.string(), number, 0));
   };
   return read_imported<ImportedMatrix>(file, data::Delimiter::kQuotedTab, add);
 }
@@ -102,6 +110,7 @@ IdArray imported_id_array(std::vector<std::string> texts) {
 
 /// The files of the users or the items.
 struct ImportedSide {
+  ImportedSide() = default;
   ImportedSide(const std::filesystem::path& folder, const std::string& noun, bool is_text) {
     const char* const extension = is_text ? ".txt" : ".npy";
     const auto read = is_text ? read_text_matrix : read_npy_matrix;
@@ -130,29 +139,79 @@ struct ImportedSide {
   ImportedMatrix biases;
 };
 
-std::optional<double> read_imported_mean(const std::filesystem::path& file) {
-  if (!std::filesystem::exists(file)) return std::nullopt;
-  const std::vector<std::string> lines = read_imported_lines(file);
-  const std::string_view text = lines.empty() ? std::string_view() : lines.front();
+struct ImportedFactors {
+  ImportedSide users;
+  ImportedSide items;
+  std::optional<double> mean;
+};
+
+double imported_mean(std::string_view text, const std::filesystem::path& file) {
   double mean = 0.0;
   if (std::from_chars(text.begin(), text.end(), mean) != std::from_chars_result{text.end(), {}})
     refuse_import("expected one number, the mean rating", file);
   return mean;
 }
 
+ImportedFactors read_imported_folder(const std::filesystem::path& folder) {
+  const bool is_text = !std::filesystem::exists(folder / "users.npy");
+  ImportedFactors all{{folder, "user", is_text}, {folder, "item", is_text}, {}};
+  if (const auto file = folder / "mean.txt"; std::filesystem::exists(file)) {
+    const std::vector<std::string> lines = read_imported_lines(file);
+    all.mean = imported_mean(lines.empty() ? "" : lines.front(), file);
+  }
+  return all;
+}
+
+ImportedFactors read_imported_table(const data::ParquetTable& table) {
+  std::vector<std::size_t> places;
+  for (const std::string_view name : {"kind", "id", "features", "bias"}) {
+    const auto found = std::ranges::find(table.columns, name, &data::TableColumn::name);
+    if (found != table.columns.end()) {
+      places.push_back(found - table.columns.begin());
+    } else if (name != "bias") {
+      refuse_import("there is no column " + data::quote(name) + "; pass a table as `concerto export` writes it",
+                    table.name);
+    }
+  }
+  ImportedFactors all;
+  const std::string mean = data::open_parquet(table.files.front(), {})->metadata("mean");
+  if (!mean.empty()) all.mean = imported_mean(mean, table.name);
+  const auto rows = table.rows({places});
+  data::ListSplitter list;
+  for (std::uint64_t number = 0; const data::BatchLoader load = rows->reserve();) {
+    const data::RowBatch batch = load();
+    for (std::size_t row = 0; row < batch.rows; ++row, ++number) {
+      const auto cell = [&](std::size_t k) {
+        const data::Cells& cells = batch.columns[places[k]];
+        return cells.is_text() ? std::string(cells.text(row)) : cells.written(row);
+      };
+      const std::string place = rows->place_of(number);
+      if (cell(0) != "user" && cell(0) != "item") refuse_import(R"(the kind must be "user" or "item")", place);
+      ImportedSide& side = cell(0) == "user" ? all.users : all.items;
+      const std::string factors = cell(2);
+      if (list.split(factors) != data::ListKind::kFlat || list.elements().empty())
+        refuse_import("the features must be a list of numbers", place);
+      add_imported_row(side.factors, cell(1), list.elements(), place);
+      if (places.size() > 3) add_imported_row(side.biases, "", data::Fields{cell(3)}, place);
+    }
+  }
+  return all;
+}
+
 }  // namespace
 
 void run_import(const ImportArguments& arguments, Console& console) {
   const std::filesystem::path folder = arguments.factors;
-  const bool is_text = !std::filesystem::exists(folder / "users.npy");
-  if (is_text && !std::filesystem::exists(folder / "users.txt")) {
-    refuse_import("expected a directory that contains users.npy and items.npy, or users.txt and items.txt", folder);
-  }
+  const bool is_folder = std::filesystem::exists(folder / "users.npy") || std::filesystem::exists(folder / "users.txt");
+  if (!is_folder && !(std::filesystem::is_regular_file(folder) && data::open_table(folder)))
+    refuse_import(
+        "expected a directory that contains users.npy and items.npy, or users.txt and items.txt, or else a Parquet "
+        "file",
+        folder);
   require_model_target(arguments.out, arguments.tag, "--out");
   require_apart({"--out", arguments.out}, {{"FACTORS", folder}});
-  ImportedSide users(folder, "user", is_text);
-  ImportedSide items(folder, "item", is_text);
-  const std::optional<double> mean = read_imported_mean(folder / "mean.txt");
+  auto [users, items, mean] =
+      is_folder ? read_imported_folder(folder) : read_imported_table(data::ParquetTable(data::files_of(folder)));
   const bool has_biases = !users.biases.values.empty() || !items.biases.values.empty();
   const char* const usual = mean || has_biases ? "explicit" : "implicit";
   const std::string objective = arguments.objective.empty() ? usual : arguments.objective;

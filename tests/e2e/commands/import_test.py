@@ -48,6 +48,14 @@ class ImportTest(ProgramTest):
         self.assertRegex(self.run_well("inspect", "model"), r"values +unknown")
         self.assertIn("first", self.run_well("versions", "model"))
 
+    def test_text_may_have_a_byte_order_mark_or_another_encoding(self):
+        self.write_factors("")
+        for encoding in ("utf-8-sig", "utf-16", "cp1252"):
+            (self.scratch / "factors/users.txt").write_text("zo\u00eb\t1\t0,5\n", encoding=encoding)
+            self.run_well("import", "factors", "--out", "model")
+            self.assertEqual(self.run_well("recommend", "model", "--users", "all", "--include-seen").split()[0],
+                             "zo\u00eb")
+
     def test_invalid_files_are_named(self):
         self.assertIn("expected a directory that contains users.npy", self.error_of("absent"))
         for users, message in (("a\t1\t2\nb\t1\n", "users.txt:2: expected 2 numbers after the id, found 1"),

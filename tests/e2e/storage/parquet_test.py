@@ -54,6 +54,26 @@ class ParquetTest(ProgramTest):
         self.assertEqual(finished.returncode, 2, finished.stderr)
         self.assertIn(words, finished.stderr)
 
+    def test_an_export_can_be_imported(self):
+        for factors in (3, 12):
+            self.run_well("train", self.write_csv("data.csv", interactions()), "--factors", factors, "--out", "model")
+            self.run_well("export", "model", "--out", "factors.parquet")
+            self.run_well("import", "factors.parquet", "--out", "imported")
+            self.assertEqual(*(self.run_well("recommend", one, "--users", "all", "--include-seen")
+                               for one in ("model", "imported")))
+        self.assert_rejected('no column "kind"', "import", self.write_parquet("data.parquet", interactions()))
+
+    def test_strings_with_nulls_in_every_encoding(self):
+        rows = interactions()
+        rows["user"] = [f"user {user}" * (1 + user % 4) if user % 7 else None for user in rows["user"]]
+        expected = self.model_of(self.write_csv("data.csv", rows), "--missing", "skip")
+        encoded = ({"use_dictionary": False, "column_encoding": {"user": name}}
+                   for name in ("PLAIN", "DELTA_LENGTH_BYTE_ARRAY", "DELTA_BYTE_ARRAY"))
+        for options in ({}, {"dictionary_pagesize_limit": 500}, {"data_page_version": "2.0"}, *encoded):
+            self.write_parquet("data.parquet", rows, row_group_size=700, data_page_size=8, write_batch_size=5,
+                               **options)
+            self.assertEqual(self.model_of("data.parquet", "--missing", "skip"), expected, options)
+
     def test_every_type_gives_the_model_of_the_csv_file(self):
         rows = interactions()
         by_time = ("--split", 0.1, "--set", "data.split.by=time")
