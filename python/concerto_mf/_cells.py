@@ -11,7 +11,8 @@ import numpy.typing as npt
 
 from ._engine import Cells, CellType
 
-_SHORTEST_VECTOR = 8
+Write = Callable[[list[Any]], tuple[CellType, list[Any]]]  # It converts objects that are neither strings nor numbers.
+LISTS = (list, set, frozenset, np.ndarray)  # A tuple may be a composite id.
 _NO_NULLS = np.empty(0, dtype=np.uint8)
 
 
@@ -22,26 +23,35 @@ def is_missing(value: Any) -> bool:
     return isinstance(value, (float, np.floating)) and bool(np.isnan(value))
 
 
-def reader_of(column: Any, is_feature: bool = False) -> Callable[[slice], Cells]:
+def _write_texts(values: list[Any]) -> tuple[CellType, list[Any]]:
+    def text(value: Any) -> str:
+        if not isinstance(value, LISTS):
+            return "" if value is None else str(value)
+        return json.dumps(["" if is_missing(one) else one for one in literal(value)], ensure_ascii=False)
+
+    return CellType.LIST if any(isinstance(one, LISTS) for one in values) else CellType.TEXT, list(map(text, values))
+
+
+def reader_of(column: Any, write: Write = _write_texts) -> Callable[[slice], Cells]:
     """Returns a function that converts some rows of a column, so that no whole column is copied."""
     if hasattr(column, "array") and hasattr(column, "to_frame"):  # pandas
         column = np.asarray(column) if isinstance(column.dtype, np.dtype) else column.array
     if hasattr(column, "categories"):
-        categories = reader_of(column.categories, is_feature)(slice(None))
+        categories = reader_of(column.categories, write)(slice(None))
         if categories.is_text():
             return lambda rows: categories.select(column.codes[rows].astype(np.int64))
         return lambda rows: _cells(column[rows].astype(object if column[rows].isna().any()
-                                                       else column.categories.dtype), is_feature)
+                                                       else column.categories.dtype), write)
     if str(getattr(getattr(column, "dtype", None), "storage", "")).startswith("pyarrow"):
         column = column.__arrow_array__()
-    return lambda rows: _cells(column[rows], is_feature)
+    return lambda rows: _cells(column[rows], write)
 
 
-def _cells(part: Any, is_feature: bool) -> Cells:
+def _cells(part: Any, write: Write) -> Cells:
     if isinstance(part, (list, tuple, range)):
-        return _of_objects(list(part), is_feature)
+        return _of_objects(list(part), write)
     if isinstance(part, np.ndarray):
-        return _of_array(part, is_feature)
+        return _of_array(part, write)
     if type(getattr(part, "dtype", None)).__name__ in ("Categorical", "Enum"):  # polars
         part = part.cast(str)
     elif hasattr(getattr(part, "type", None), "index_type"):  # a dictionary of pyarrow
@@ -50,11 +60,11 @@ def _cells(part: Any, is_feature: bool) -> Cells:
         part = part.tz_convert(None)
     kind = str(getattr(part, "dtype", getattr(part, "type", ""))).lower()
     if kind.startswith(("string", "large_string")) and hasattr(part, "__arrow_c_stream__"):
-        return Cells.of_stream(part.__arrow_c_stream__()) or _of_objects(_listed(part), is_feature)
+        return Cells.of_stream(part.__arrow_c_stream__()) or _of_objects(_listed(part), write)
     values = None if "struct" in kind else np.asarray(part)
     if values is None or ("int" in kind and values.dtype.kind not in "iu"):  # NumPy rounds integers beside nulls.
-        return _of_objects(_listed(part), is_feature)
-    return _of_array(values, is_feature)
+        return _of_objects(_listed(part), write)
+    return _of_array(values, write)
 
 
 def _listed(part: Any) -> list[Any]:
@@ -62,13 +72,12 @@ def _listed(part: Any) -> list[Any]:
                 else part)
 
 
-def _of_array(values: npt.NDArray[Any], is_feature: bool) -> Cells:
+def _of_array(values: npt.NDArray[Any], write: Write) -> Cells:
     kind = values.dtype.kind
     if values.ndim > 1:
-        return _of_objects(list(values), is_feature)
+        return _of_objects(list(values), write)
     if kind == "m":
-        return _of_array(values.astype("m8[us]").astype(object) if is_feature else values / np.timedelta64(1, "s"),
-                         is_feature)
+        return _of_array(values / np.timedelta64(1, "s"), write)
     if kind == "f":
         return (_of_numbers(CellType.FLOAT, values, np.float32) if values.itemsize <= 4
                 else _of_numbers(CellType.DOUBLE, values, np.float64))
@@ -77,7 +86,7 @@ def _of_array(values: npt.NDArray[Any], is_feature: bool) -> Cells:
                            np.isnat(values))
     if kind in "bi" or (kind == "u" and values.max(initial=0) < 2**63):
         return _of_numbers(CellType.BOOLEAN if kind == "b" else CellType.INTEGER, values, np.int64)
-    return _of_objects(values.tolist(), is_feature)
+    return _of_objects(values.tolist(), write)
 
 
 def _of_numbers(kind: CellType, numbers: Any, dtype: npt.DTypeLike, is_null: Any = False) -> Cells:
@@ -85,7 +94,7 @@ def _of_numbers(kind: CellType, numbers: Any, dtype: npt.DTypeLike, is_null: Any
     return Cells.of_numbers(kind, np.ascontiguousarray(numbers, dtype=dtype).view(np.uint8), validity)
 
 
-def _of_objects(values: list[Any], is_feature: bool) -> Cells:
+def _of_objects(values: list[Any], write: Write) -> Cells:
     if cells := Cells.of_objects(values, CellType.TEXT, False):
         return cells
     if not set(map(type, values)) <= {int}:
@@ -98,47 +107,26 @@ def _of_objects(values: list[Any], is_feature: bool) -> Cells:
                            [value or 0 for value in values], np.int64, [value is None for value in values])
     if not are_integers and all(issubclass(kind, (int, float, np.integer, np.floating)) for kind in types):
         return _of_numbers(CellType.DOUBLE, values, np.float64)
-    lists = (list, set, frozenset, np.ndarray, *([tuple] if is_feature else []))  # A tuple may be a composite id.
-    kind = CellType.LIST if any(issubclass(kind, lists) for kind in types) else CellType.TEXT
-    write: Callable[[Any], str | bytes] = lambda value: _text(value, lists, is_feature)  # noqa: E731
-    if is_feature and all(map(_is_vector, present)):
-        kind, write = CellType.VECTOR, lambda value: np.asarray(value, dtype=np.float32).tobytes()
-    texts: list[Any] = [None if value is None else write(value) for value in values]
+    kind, texts = write(values)
     if kind == CellType.LIST:
         are_integers = not any('"' in text.replace('""', "") for text in filter(None, texts))
-    cells = Cells.of_objects(texts, kind, are_integers)
-    assert cells is not None
-    return cells
+    if cells := Cells.of_objects(texts, kind, are_integers):
+        return cells
+    raise ValueError("a string is not valid Unicode; decode the data with its right encoding")
 
 
-def _is_vector(value: Any) -> bool:
-    if isinstance(value, np.ndarray):
-        return value.ndim == 1 and value.dtype.kind == "f" and len(value) >= _SHORTEST_VECTOR
-    return isinstance(value, (list, tuple)) and len(value) >= _SHORTEST_VECTOR and set(map(type, value)) == {float}
-
-
-def _text(value: Any, lists: tuple[type, ...], is_feature: bool) -> str:
-    if isinstance(value, lists):
-        elements = _literal(value)
-        if not is_feature and isinstance(elements, list):
-            elements = ["" if is_missing(one) else one for one in elements]
-        value = json.dumps(elements, ensure_ascii=False)
-    text = str(_literal(value) if isinstance(value, Mapping) else value)
-    return text.encode(errors="replace" if is_feature else "strict").decode()
-
-
-def _literal(value: Any) -> Any:
+def literal(value: Any) -> Any:
     """Converts a value to dicts, lists, strings and numbers. pyarrow gives a map as a list of pairs."""
     if isinstance(value, (np.ndarray, np.generic)):
-        return value.tolist() if value.dtype.kind in "biuf" else _literal(value.tolist())
+        return value.tolist() if value.dtype.kind in "biuf" else literal(value.tolist())
     if value is None or isinstance(value, (float, int, str)):
         return value
     if isinstance(value, list) and value and all(isinstance(one, tuple) and len(one) == 2 for one in value):
         value = {str(key): one for key, one in value}
     if isinstance(value, Mapping):
-        return {_literal(key): _literal(one) for key, one in value.items()}
+        return {literal(key): literal(one) for key, one in value.items()}
     if isinstance(value, (set, frozenset)):
         value = sorted(value, key=str)
     if isinstance(value, (list, tuple)):
-        return [one if type(one) is float else _literal(one) for one in value]
+        return [one if type(one) is float else literal(one) for one in value]
     return None if is_missing(value) else str(value)

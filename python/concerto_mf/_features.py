@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import json
 import os
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -11,10 +12,11 @@ from typing import Any
 import numpy as np
 
 from . import _engine, _job
-from ._cells import reader_of
+from ._cells import LISTS, literal, reader_of
 from ._frames import library_of
 from ._tables import ROLES, ParquetPath, opened
 
+_SHORTEST_VECTOR = 8
 _FORMS = "a path, a data frame, a dict, a sparse matrix, a 2-D array, or a tuple of ids and a matrix"
 
 
@@ -56,9 +58,30 @@ def _engine_path(path: str) -> str:
 
 def _frame(columns: Mapping[str, Any]) -> tuple[list[str], int, Any]:
     """Returns the names, the number of rows and the reader of cells. Each column has one type for all of its rows."""
-    cells = [reader_of(column, is_feature=True)(slice(None)) for column in columns.values()]
+    cells = [_cells(column) for column in columns.values()]
     return ([f"column {label}" if label.isdigit() else label for label in columns],  # A number would mean a position.
             min(map(len, columns.values()), default=0), lambda column, first, _: cells[column].starting_at(first))
+
+
+def _cells(column: Any) -> _engine.Cells:
+    if str(getattr(column, "dtype", "")).lower().startswith(("timedelta", "duration")):
+        column = list(column)  # Its text has a unit.
+    return reader_of(column, _write_objects)(slice(None))
+
+
+def _write_objects(values: list[Any]) -> tuple[_engine.CellType, list[Any]]:
+    """Embeddings stay binary. Other lists and dicts become the texts that a file would have."""
+    if all(one is None or _is_vector(one) for one in values):
+        return _engine.CellType.VECTOR, [None if one is None else np.array(one, np.float32).tobytes() for one in values]
+    texts = ("" if one is None else json.dumps(literal(one), ensure_ascii=False) if isinstance(one, (tuple, *LISTS))
+             else str(literal(one) if isinstance(one, Mapping) else one) for one in values)
+    return _engine.CellType.TEXT, [text.encode(errors="replace").decode() for text in texts]
+
+
+def _is_vector(value: Any) -> bool:
+    if isinstance(value, np.ndarray):
+        return value.ndim == 1 and value.dtype.kind == "f" and len(value) >= _SHORTEST_VECTOR
+    return isinstance(value, (list, tuple)) and len(value) >= _SHORTEST_VECTOR and set(map(type, value)) == {float}
 
 
 def _columns_of(features: Any, name: str) -> Mapping[str, Any] | None:

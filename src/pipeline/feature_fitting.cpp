@@ -26,7 +26,8 @@ constexpr std::uint32_t kFinalRidgeSteps = 50;
 
 /// An item that a filter has removed is not new.
 void drop_cold_ids(EncodedRows& cold, const std::vector<std::string>& filtered, const Log& log) {
-  const auto is_filtered = [&filtered](const std::string& id) { return std::ranges::binary_search(filtered, id); };
+  const IdMap ids = IdMap::labels(filtered, kRowOrderSeed, 0);
+  const auto is_filtered = [&ids](const std::string& id) { return ids.find(id).has_value(); };
   std::vector<RowIndex> kept;
   for (RowIndex row = 0; row < cold.ids.size(); ++row) {
     if (!is_filtered(cold.ids[row])) kept.push_back(row);

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <memory>
+#include <set>
 #include <utility>
 
 #include <fmt/format.h>
@@ -160,6 +161,9 @@ void add_feature_file(Model& model, Side side, const std::filesystem::path& path
   const IdMap& ids = side == Side::kUsers ? model.user_ids : model.item_ids;
   const FeatureEncoding& encoding = model.features_of(side).map->encoding;
   const RowIndex used = ids.used();
+  std::set<std::string> filtered_items;
+  std::string scratch;
+  for (const std::string& id : adjustments_of(model).filtered_items) filtered_items.emplace(feature_token(id, scratch));
   EncodedRows cold;
   std::vector<RowIndex> rows;
   std::vector<RowIndex> warm_rows;
@@ -168,8 +172,7 @@ void add_feature_file(Model& model, Side side, const std::filesystem::path& path
     if (const RowIndex place = ids.find(table.spelled_id(row)).value_or(kNoRow); is_warm(model, side, place)) {
       warm_rows.push_back(row);
       warm_places.push_back(place);
-    } else if (side == Side::kUsers ||
-               !std::ranges::binary_search(adjustments_of(model).filtered_items, table.ids[row], std::less<>())) {
+    } else if (side == Side::kUsers || !filtered_items.contains(std::string(table.ids[row]))) {
       rows.push_back(row);
       cold.ids.emplace_back(table.spelled_id(row));
     }

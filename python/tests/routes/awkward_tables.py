@@ -13,7 +13,7 @@ START, DAYS = dt.datetime(2024, 1, 1), 60
 EXACT = {"solver.kind": "als", "solver.inner": "cholesky", "solver.epochs": 2, "model.rank": 3,
          "compute.deterministic": True, "compute.threads": 1, "compute.backend": "cpu"}
 MARKERS = ["NULL", "(not set)", "N/A", "\\N", "undefined"]
-WORDS = ["Zoë", "café", "чай", "抹茶", "شاي", "녹차", "🍵"]
+WORDS = ["Zo\xeb", "caf\xe9", "\u0447\u0430\u0439", "\u62b9\u8336", "\u0634\u0627\u064a", "\ub179\ucc28", "\U0001f375"]
 TEXT = pa.string()
 
 # Each style has a type, and spells the id with the number `n`. Styles that use `draw` give one id several spellings.
@@ -23,7 +23,7 @@ WORD_IDS = {
     "sometimes padded": (TEXT, lambda prefix, n, draw: draw.choice(["{}", "{}", "{} ", " {}"]).format(f"{prefix}{n}")),
     "no-break spaces": (TEXT, lambda prefix, n, draw: prefix + draw.choice(" \u00a0") + str(n)),
     "other scripts": (pa.large_string(), lambda prefix, n, draw: f"{prefix}{WORDS[n % 7]}{n}"),
-    "decomposed": (TEXT, lambda prefix, n, draw: unicodedata.normalize(draw.choice(["NFC", "NFD"]), f"{prefix}é{n}")),
+    "decomposed": (TEXT, lambda prefix, n, draw: unicodedata.normalize(draw.choice(["NFC", "NFD"]), f"{prefix}\xe9{n}")),
     "punctuation": (TEXT, lambda prefix, n, draw: prefix + str(n) + [", large", ' 12" pot', "; a", "'s"][n % 4]),
 }
 IDS = WORD_IDS | {
@@ -240,7 +240,7 @@ class Generator:
     def catalog(self, name):
         numbers = self.draw.sample(range(1, ITEMS + COLD_ITEMS), ITEMS + COLD_ITEMS - 1)
         return pa.table({name: pa.array(*self.ids("item", numbers)),
-                         "category": [["black", "grün", "white"][n % 3] for n in numbers],
+                         "category": [["black", "gr\xfcn", "white"][n % 3] for n in numbers],
                          "price": [None if n == 4 else 2.5 + 1.25 * n for n in numbers]})
 
     def case(self):
@@ -258,7 +258,7 @@ class Generator:
                        if role in ("user", "item", "event") and not pa.types.is_list(arrays[name].type)}
         if self.choose("extra columns", chance=0.4):
             rows = range(len(arrays[names["user"]]))
-            arrays["country"] = pa.array(self.draw.choice(["Norway", "Perú", None]) for _ in rows)
+            arrays["country"] = pa.array(self.draw.choice(["Norway", "Per\xfa", None]) for _ in rows)
             arrays["note"] = pa.array(self.draw.choice(["", "late, again", 'a "gift"']) for _ in rows)
             arrays["line_no"] = pa.array(rows)
         order = list(arrays)

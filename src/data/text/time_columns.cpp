@@ -54,7 +54,9 @@ DateOrder order_of_dates(const TimePieces& pieces, const std::string& file, std:
   for_each_open_date(pieces, [&](const YearLast& date, std::int64_t) {
     years.add(date);
     std::optional<YearLast>& example = date.first > kMonths ? day_first : date.second > kMonths ? month_first : unclear;
-    if (!example && !date.is_dotted && date.first != date.second) example = date;
+    const bool has_one_reading =
+        date.first == date.second && (!date.time(DateOrder::kYearFirst) || date.first == date.year % 100);
+    if (!example && !date.is_dotted && !has_one_reading) example = date;
   });
   for (std::optional<YearLast>* date : {&day_first, &month_first, &unclear}) *date = team.first(*date);
   for (const ShortYears& other : team.gather(years))

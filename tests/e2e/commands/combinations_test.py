@@ -208,6 +208,21 @@ class CombinationsTest(ProgramTest):
                 self.assertEqual(self.call("recommend", "m", "--users", "u1").returncode, 2)
                 server.stop()
 
+    def test_an_untidy_export_is_read_alike_in_every_job(self):
+        rows = [line.split(",") for line in (self.scratch / "ratings.csv").read_text().splitlines()[1:]]
+        lines = [f"{k},{item} ,{user},24/03/{1 + k % 28:02}\n" for k, (user, item, *_) in enumerate(rows)]
+        header = "item_id,ProductKey,CustomerKey,purchased_at\n"
+        self.write("export.csv", header + "".join(lines[28:]) + "-1,i\x19,u1,24/03/01\n-2,i1,u1,0000-00-00\n")
+        self.write("few.csv", header + "".join(lines[:28]))
+        for job in variants([], JOBS["partitioned"], long=JOBS.values()):
+            with self.subTest(job):
+                self.train(CLICKS[1], "data.train=export.csv", "data.test=few.csv", "data.missing=skip",
+                           "model.trend=7d", *job)
+                self.assertEqual(self.report()["data"]["train_entries"], len({tuple(row[:2]) for row in rows[28:]}))
+                self.assertGreater(self.report()["final"]["metrics"]["recall@20"], 0)
+        self.run_well("update", "m", "few.csv")  # These lines are too few to show that item_id is no item.
+        self.assertEqual(self.call("similar", "m", "--items", "3").returncode, 2)
+
     def test_prepared_data_gives_the_model_of_its_file(self):
         self.run_well("prepare", "ratings.csv", "--implicit", "--out", "prepared")
         self.write("more.csv", "user,item,rating\nu1,i9000,3\nu9000,i1,2\nu2,i479,4\n")

@@ -1,9 +1,11 @@
 // Times as files have them, held against the moments that they name; and what cannot be one time is refused.
+#include <random>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include <fmt/chrono.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -39,6 +41,27 @@ class TimesReader : public ReaderTest {
     return options;
   }
 };
+
+TEST_F(TimesReader, ReadsRandomLogsRightOrRejectsTheirShortYears) {
+  std::mt19937 random(1);  // NOLINT: seeded on purpose
+  for (int trial = 0; trial < 200; ++trial) {
+    const std::int64_t first = 1'000'000'000 + static_cast<std::int64_t>(random() % 700'000'000);
+    const std::uint64_t days = std::array{1, 3, 10, 90, 1500}[trial % 5];
+    std::vector<std::int64_t> seconds(100);
+    for (std::int64_t& one : seconds) one = first + static_cast<std::int64_t>(random() % (days * 86'400));
+    for (const std::string date : {"%Y-%m-%d", "%y/%m/%d", "%d/%m/%y", "%m/%d/%y"}) {
+      std::vector<std::string> texts;
+      texts.reserve(seconds.size());
+      for (const std::time_t one : seconds)
+        texts.push_back(fmt::format(fmt::runtime("{:" + date + " %H:%M:%S}"), fmt::gmtime(one)));
+      try {
+        EXPECT_EQ(times_of({texts.begin(), texts.end()}), seconds) << date << ": " << texts.front();
+      } catch (const Error& error) {
+        EXPECT_TRUE(days < 90 && date != "%Y-%m-%d") << error.what();
+      }
+    }
+  }
+}
 
 TEST_F(TimesReader, ReadsDatesInTheirUsualForms) {
   constexpr std::int64_t kNewYear = 1'609'459'200;  // 2021-01-01
