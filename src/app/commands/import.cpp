@@ -28,6 +28,8 @@
 namespace concerto {
 namespace {
 
+constexpr std::array kExportedColumns{"kind", "id", "features", "bias"};
+
 /// A matrix from a file, with the ids of its rows if they are known.
 struct ImportedMatrix {
   std::vector<float> values;
@@ -164,7 +166,7 @@ ImportedFactors read_imported_folder(const std::filesystem::path& folder) {
 
 ImportedFactors read_imported_table(const data::ParquetTable& table) {
   std::vector<std::size_t> places;
-  for (const std::string_view name : {"kind", "id", "features", "bias"}) {
+  for (const std::string_view name : kExportedColumns) {
     const auto found = std::ranges::find(table.columns, name, &data::TableColumn::name);
     if (found != table.columns.end()) {
       places.push_back(found - table.columns.begin());

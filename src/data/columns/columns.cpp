@@ -14,6 +14,7 @@
 #include "data/columns/refusal.hpp"
 #include "data/text/header.hpp"
 #include "data/text/missing.hpp"
+#include "data/text/times.hpp"
 #include "data/text/values.hpp"
 
 namespace concerto::data {
@@ -22,6 +23,7 @@ namespace {
 constexpr std::size_t kMostByPlace = 4;
 /// Fewer repeated cells than this may be chance.
 constexpr std::size_t kEnoughRepeats = 10;
+constexpr std::size_t kLargeLog = 100;
 
 struct Role {
   ColumnRole role;
@@ -242,7 +244,12 @@ int ColumnChooser::id_score(unsigned column, ColumnRole role) const {
   const int score = name_score(name(column), role);
   if (score == 0 || !may_hold_ids(table_, column)) return 0;
   const auto is_flag = [](std::string_view cell) { return cell == "0" || cell == "1" || is_boolean(cell); };
-  return score < kClearName && mostly(table_, column, is_flag) ? 0 : score;
+  if (score >= kClearName) return score;
+  // A few values in many lines are kinds of users or items, unless the name says otherwise.
+  const CellCounts counts = count_cells(table_, column);
+  const bool has_kinds =
+      counts.distinct < kEnoughRepeats && counts.filled >= kLargeLog && !has_word_of(name(column), "name title id");
+  return has_kinds || mostly(table_, column, is_flag) ? 0 : score;
 }
 
 /// Returns the likeliest column, and another one that is as likely and groups the lines differently.
@@ -286,7 +293,6 @@ void ColumnChooser::take_ids() {
 
 /// A table of order lines may have a key "item_id" of its own, which unlike the product never repeats.
 void ColumnChooser::replace_key_of_lines() {
-  constexpr std::size_t kLargeLog = 100;
   const unsigned rival = best_column([&](unsigned column) {
     const int score = id_score(column, ColumnRole::kItem);
     const bool is_group = has_word_of(name(column), "artist album artistid albumid") || score < kClearName * 2 / 3;
@@ -317,8 +323,13 @@ void ColumnChooser::take_time() {
   };
   if (places_.time == kNoColumn) places_.time = best_column(usable_score);
   const unsigned chosen = places_.time;
-  if (chosen == kNoColumn)
-    return note_unused(best_column([&](unsigned one) { return time_score(one); }), kRoles[3], "times");
+  const auto may_hold_times = [&](unsigned column) {
+    const auto is_recent = [](std::string_view cell) { return is_unix_time(cell) && cell.starts_with('1'); };
+    const bool is_open = name_score(name(column), ColumnRole::kTime) == 0 && !name_key(name(column)).ends_with("id") &&
+                         !has_word_of(name(column), "key no number code phone");
+    return time_score(column) + (is_open && mostly(table_, column, is_recent, false) ? 1 : 0);
+  };
+  if (chosen == kNoColumn) return note_unused(best_column(may_hold_times), kRoles[3], "times");
   const unsigned rival = best_column([&](unsigned column) { return is_partition(column) ? 0 : usable_score(column); });
   if (rival == kNoColumn || time_score(rival) < kClearName / 2) return;
   // The creation of an account or a product has the same date in all of its lines.

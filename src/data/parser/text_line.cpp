@@ -312,16 +312,13 @@ bool TextParser::take_label(std::size_t side, unsigned field, std::uint32_t& id)
 
 bool TextParser::take_value(unsigned field, float& value) {
   const std::string_view text = fields_[field];
-  if (rules_.may_lack_values && cell_kind(text) != CellKind::kData) {
-    value = 1.0F;
-    return true;
-  }
   if (const std::optional<bool> flag = rules_.layout.has_booleans ? parse_boolean(text) : std::nullopt) {
     value = *flag ? 1.0F : 0.0F;
     return true;
   }
   const ParsedFloat parsed = parse_value(text, rules_.layout.decimal_mark);
-  value = parsed.value;
+  value = parsed.kind == NumberKind::kFinite ? parsed.value : 1.0F;
+  if (rules_.may_lack_values) return true;  // The model ignores the values, so "not rated" is as good as any.
   switch (parsed.kind) {
     case NumberKind::kFinite:
       return true;

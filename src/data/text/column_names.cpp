@@ -92,6 +92,9 @@ int id_score(std::string_view name, std::string_view nouns, std::string_view oth
     }
     return 0;
   };
+  for (const std::string_view ending : {"userid", "customerid", "itemid", "productid"}) {
+    if (words.size() == 1 && words[0].ends_with(ending)) words = {words[0], std::string(ending)};  // as in "shopitemid"
+  }
   bool is_key = words.size() == 2 && std::ranges::count(kIdWords, words.front()) > 0;  // as in "id_cliente"
   if (is_key) words.erase(words.begin());
   while (take_ending(kIdWords) > 0) is_key = true;
@@ -116,14 +119,17 @@ int value_score(std::string_view name) {
 
 int time_score(std::string_view name) {
   const std::string key = name_key(name);
-  const auto contains = [&key](std::initializer_list<std::string_view> stems) {
-    return std::ranges::any_of(stems, [&key](std::string_view stem) { return key.find(stem) != std::string::npos; });
+  const auto contains = [&](std::initializer_list<std::string_view> stems) {
+    return std::ranges::any_of(stems, [&](std::string_view stem) {
+      return key.find(stem) != std::string::npos || name.find(stem) != std::string::npos;
+    });
   };
   if (contains({"birth", "signup", "regist", "join", "releas", "publi", "launch", "expir", "since", "export"}) ||
       has_word_of(name, "dob born first account customer member user")) {
     return -1;
   }
-  if (!contains({"time", "date", "stamp"}) && !has_word_of(name, "t ts dt at on when day epoch created fecha data"))
+  if (!contains({"time", "date", "stamp", "datum", "zeit", "\u65f6\u95f4", "\u65e5\u671f"}) &&
+      !has_word_of(name, "t ts dt at on when day epoch created fecha data"))
     return 0;
   if (contains({"ship", "deliver", "due", "return", "updat", "modif", "approv"}) || has_word_of(name, "end last"))
     return 1;

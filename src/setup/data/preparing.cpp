@@ -133,7 +133,7 @@ DataRecord prepare_spilled(const Preparation& task, const data::Team& team, bool
     note_reading(about, options.keep_times, record);
   };
   const auto add_test = [&] {
-    FileRules beside = task.held_out_rules(record.format);
+    FileRules beside = task.held_out_rules(record.format, record.read_as);
     beside.log = std::exchange(of_test, {});
     if (is_text_file(test, task)) {
       spill_test_file(work, test, beside);

@@ -129,8 +129,9 @@ LoadedSet read_held_out_file(const Loader& loader, const std::string& file, cons
     set = stored_set(loader, PreparedSource(file, *loader.pool), prepared::kTestPart);
   if (!set.is_there()) {
     require_loading_memory(predict_part_bytes(file, loader.rules.use_values), loader.budget, file);
-    set = set_in_memory(load_into_rows(file, train.users(), train.items(), loader.held_out_rules(loaded.format),
-                                       PreparedPart::kTest, *loader.pool));
+    set = set_in_memory(load_into_rows(file, train.users(), train.items(),
+                                       loader.held_out_rules(loaded.format, loaded.read_as), PreparedPart::kTest,
+                                       *loader.pool));
   }
   facts = facts_of_set(set, loader.role == LoaderRole::kWorker ? nullptr : &train);
   return set;
@@ -144,9 +145,9 @@ void add_test_file(const Loader& loader, LoadedData& loaded) {
 }
 
 /// Reads the lines of the validation file, without those of erased users. They get the columns that `like` has.
-RawRatings validation_lines(const Loader& loader, const RawRatings& like, FileFormat format) {
+RawRatings validation_lines(const Loader& loader, const RawRatings& like, FileFormat format, const ReadAs& training) {
   const std::string& file = loader.data.validation_file;
-  FileRules rules = loader.held_out_rules(format);
+  FileRules rules = loader.held_out_rules(format, training);
   rules.log = {};
   const bool needs_times = loader.rules.key_of_times != nullptr;
   rules.reading.keep_times =
@@ -270,7 +271,7 @@ LoadedData completed_data(const Loader& loader, LoadedData loaded, std::optional
     loaded.validation = read_held_out_file(loader, data.validation_file, loaded, loaded.validation_facts);
     if (loader.rules.hides_held_out()) loaded.left_out.push_back(loaded.validation);
     if (loader.rules.hides_held_out() && !Dataset::is_prepared(data.validation_file))
-      leave_out(validation_lines(loader, {}, loaded.format), false, loaded, *loader.pool);
+      leave_out(validation_lines(loader, {}, loaded.format, loaded.read_as), false, loaded, *loader.pool);
   }
   end_if_stopped(loader.stop);
   check_held_out_ratings(loader, data.test, loaded.test, loaded.train);
@@ -351,8 +352,9 @@ FileRules Loader::training_rules(DataRecord& record, bool has_times, EntryIndex 
   return how;
 }
 
-FileRules Loader::held_out_rules(FileFormat format) const {
-  FileRules beside{read_options(data, rules), dataset_options(data, rules), std::nullopt, FileLayouts(data), log};
+FileRules Loader::held_out_rules(FileFormat format, const ReadAs& training) const {
+  const FileLayouts layouts(training.is_by_contents ? remembered_reading(data, format, training) : data);
+  FileRules beside{read_options(data, rules), dataset_options(data, rules), std::nullopt, layouts, log};
   beside.reading.expects_adjacency = format == FileFormat::kAdjacency;
   beside.reading.declared_users = beside.reading.declared_items = 0;  // Further ids are unknown, and no error.
   beside.building.keep_times = false;
@@ -388,7 +390,7 @@ LoadedData Loader::build(std::optional<RawRatings> lines,
     log_reading(raw.read_as, std::exchange(once, {}));
     note_reading(raw, !raw.times.empty(), loaded);
     if (!data.event_store.empty()) add_interactions(raw, events);
-    if (joins_validation_file()) append(raw, validation_lines(*this, raw, raw.format));
+    if (joins_validation_file()) append(raw, validation_lines(*this, raw, raw.format, raw.read_as));
     end_if_stopped(stop);
     return raw;
   };

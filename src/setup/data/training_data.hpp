@@ -93,8 +93,8 @@ struct Loader {
   /// to which it adds its warnings.
   [[nodiscard]] FileRules training_rules(DataRecord& record, bool has_times, EntryIndex entries,
                                          const data::Team& team = {}) const;
-  /// Resolves the settings for a held-out file. `format` is that of the training file.
-  [[nodiscard]] FileRules held_out_rules(FileFormat format) const;
+  /// Resolves the settings for a held-out file. The arguments describe the training file.
+  [[nodiscard]] FileRules held_out_rules(FileFormat format, const ReadAs& training) const;
   /// Returns whether the run has a use for times, and data.train has them. Throws Error{kBadInput} if it needs them.
   [[nodiscard]] bool finds_times() const;
   /// Whether the validation file is added to the training set.

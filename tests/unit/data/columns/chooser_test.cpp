@@ -51,6 +51,7 @@ TEST_F(Chooser, WeighsNamesAndContents) {
       {"user,created_at,item,order_date", "udpd", {"user", "item", "", "created_at"}},
       {"user,birth_date,item", "uap", {"user", "item", "", ""}},
       {"ship_date,sale_date,user,item", "ddup", {"user", "item", "", "sale_date"}},
+      {"tipo_usuario,shopitemid,email", "rpu", {"email", "shopitemid", "", ""}},
       {"user,mid,rating,movie_title", "upro", {"user", "mid", "rating", ""}},
   };
   for (const auto& [header, kinds, expected] : cases) {
@@ -94,6 +95,12 @@ TEST_F(Chooser, SkipsAndCountsAFewUnreadableLines) {
   EXPECT_EQ(ratings.users.labels, read_text(good).users.labels);
   for (int line = 0; line < 40; ++line) all += "\nc1,p1,1,soon";
   EXPECT_THAT(error_of_text(all, options).message(), HasSubstr("44 of 345 lines cannot be read"));
+}
+
+TEST_F(Chooser, KeepsLinesWhoseIgnoredValueIsAWord) {
+  ReadOptions options;
+  options.may_lack_values = true;
+  EXPECT_EQ(read_text("user,item,rating\n1,2,Not given\n3,4,5\n", options).size(), 2U);
 }
 
 TEST_F(Chooser, ShowsLettersAndEscapesWhatIsInvisible) {
