@@ -28,6 +28,11 @@ def test_padded_ids_keep_their_spelling_and_match_files(tmp_path, workers):
     assert "data.item_features" not in model.settings_
 
 
+def test_ids_that_lost_their_zeros_cause_a_warning():
+    with pytest.warns(UserWarning, match="leading zeros"):
+        fitted([("001", "07"), ("002", "07"), ("002", "08")]).partial_fit([(1, 8)])
+
+
 def test_two_stored_spellings_stay_apart():
     model = Factorization.from_factors([[1.0], [2.0]], [[1.0]], user_ids=["ann", "ann "], item_ids=["tea"],
                                        objective="explicit")

@@ -139,6 +139,7 @@ FileRules file_rules(const Model& model, const DataConfig& layout, const std::ve
   if (layout.missing.empty()) {
     rules.reading.missing = parse_missing(json_text(model.config_json, "/data/missing").value_or("error"));
   }
+  rules.reading.end_of_log = model.reference_time;
   if (const auto& seconds = adjustments_of(model).seconds) rules.reading.end_of_log = data::newest_time(*seconds);
   rules.reading.expects_adjacency = json_text(model.config_json, "/data/format") == "adjacency";
   rules.reading.need_values = !model.objective.is_implicit() || min_value.has_value();

@@ -282,7 +282,14 @@ void ColumnChooser::take_ids() {
           overrules_places || id_score(best, role.role) >= kClearName || best == order_[0] || best == order_[1];
   }
   if (problem.empty() && (!placed || overrules_places)) return;
-  if (!placed) refuse_columns(table_, problem, places_);
+  if (!placed) {
+    const auto value_score = [&](unsigned column) {
+      return name_score(name(column), ColumnRole::kValue) - kClearName + 1;
+    };
+    if (places_.value == kNoColumn && apart_ == kNoColumn) places_.value = best_column(value_score);
+    if (places_.time == kNoColumn) places_.time = best_column([&](unsigned column) { return time_score(column); });
+    refuse_columns(table_, problem, places_);
+  }
   const bool is_by_place = places_.user == kNoColumn && places_.item == kNoColumn && settings_ == ColumnNames{};
   places_ = *placed;
   places_.is_by_place = is_by_place;
@@ -291,16 +298,19 @@ void ColumnChooser::take_ids() {
                              columns_setting(table_, places_));
 }
 
-/// A table of order lines may have a key "item_id" of its own, which unlike the product never repeats.
+/// A table of order lines may have a key "item_id" of its own, which never repeats or counts within each order.
 void ColumnChooser::replace_key_of_lines() {
   const unsigned rival = best_column([&](unsigned column) {
     const int score = id_score(column, ColumnRole::kItem);
     const bool is_group = has_word_of(name(column), "artist album artistid albumid") || score < kClearName * 2 / 3;
     return !is_group && count_cells(table_, column).repeats() >= kEnoughRepeats ? score : 0;
   });
-  if (rival == kNoColumn || table_.lines.size() < kLargeLog || count_cells(table_, places_.item).repeats() > 0) return;
+  if (rival == kNoColumn || table_.lines.size() < kLargeLog) return;
   // The first lines of a sorted log may belong to a few users, who have each item once.
-  if (count_cells(table_, places_.user).distinct < kEnoughRepeats && !counts_lines(table_, places_.item)) return;
+  const bool is_key =
+      count_cells(table_, places_.item).repeats() == 0 &&
+      (count_cells(table_, places_.user).distinct >= kEnoughRepeats || counts_lines(table_, places_.item));
+  if (!is_key && (!counts_within_orders(table_, places_.item) || is_determined_by(table_, rival, places_.item))) return;
   places_.item = rival;
   places_.is_by_contents = true;
 }
@@ -331,7 +341,7 @@ void ColumnChooser::take_time() {
   };
   if (chosen == kNoColumn) return note_unused(best_column(may_hold_times), kRoles[3], "times");
   const unsigned rival = best_column([&](unsigned column) { return is_partition(column) ? 0 : usable_score(column); });
-  if (rival == kNoColumn || time_score(rival) < kClearName / 2) return;
+  if (rival == kNoColumn || time_score(rival) < std::min(kClearName / 2, std::max(time_score(chosen), 1))) return;
   // The creation of an account or a product has the same date in all of its lines.
   const auto describes = [&](unsigned ids) {
     return count_cells(table_, ids).repeats() >= kEnoughRepeats && is_determined_by(table_, chosen, ids) &&
@@ -339,10 +349,13 @@ void ColumnChooser::take_time() {
            (!is_determined_by(table_, rival, ids) || is_in_time_order(table_, rival));
   };
   const bool is_time_of_day = !holds_times(table_, chosen) && !mostly(table_, chosen, is_number, false);
-  if (is_time_of_day || describes(places_.user) || describes(places_.item)) {
+  const bool stands_still = count_cells(table_, chosen).distinct == 1 && time_score(rival) >= kClearName &&
+                            count_cells(table_, rival).distinct >= kEnoughRepeats;
+  if (is_time_of_day || (stands_still && has_word_of(name(chosen), "created")) || describes(places_.user) ||
+      describes(places_.item)) {
     places_.time = rival;
     places_.is_by_contents = !is_time_of_day || places_.is_by_contents;
-  } else if (time_score(rival) >= time_score(chosen)) {
+  } else if (stands_still || time_score(rival) >= time_score(chosen)) {
     note_unused(rival, kRoles[3], "times");
   }
 }

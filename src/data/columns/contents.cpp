@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <unordered_map>
 #include <unordered_set>
+#include <utility>
 
 #include "data/text/ids.hpp"
 #include "data/text/missing.hpp"
@@ -51,6 +52,16 @@ bool counts_lines(const TableSample& table, unsigned column) {
   return next && table.lines.size() >= kEnough && std::ranges::all_of(table.lines, [&](const Fields& line) {
            return digits_value(cell_at(line, column)) == (*next)++;
          });
+}
+
+bool counts_within_orders(const TableSample& table, unsigned column) {
+  const std::uint64_t step = digits_value(cell_at(table.lines.front(), column)).value_or(0);
+  std::uint64_t last = 0;
+  const auto follows = [&](const Fields& line) {
+    const std::uint64_t before = std::exchange(last, digits_value(cell_at(line, column)).value_or(0));
+    return last == step || last == before + step;
+  };
+  return step > 0 && std::ranges::all_of(table.lines, follows) && count_cells(table, column).distinct > 1;
 }
 
 CellCounts count_cells(const TableSample& table, unsigned column) {

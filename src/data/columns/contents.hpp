@@ -22,6 +22,9 @@ namespace concerto::data {
 /// Whether a column has integers that ascend in steps of one.
 [[nodiscard]] bool counts_lines(const TableSample& table, unsigned column);
 
+/// Whether it counts like 1, 2, 3, 1, 1, 2 or like 10, 20, 10.
+[[nodiscard]] bool counts_within_orders(const TableSample& table, unsigned column);
+
 struct CellCounts {
   std::size_t filled = 0;
   std::size_t distinct = 0;

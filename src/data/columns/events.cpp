@@ -25,12 +25,6 @@ constexpr auto kCommonEvents = std::to_array<std::string_view>({"view", "pagevie
                                                                 "cart", "carts", "addtocart", "purchase", "buy",
                                                                 "order", "orders", "transaction", "like", "dislike"});
 
-std::string without_blanks(std::string_view text) {
-  while (text.starts_with(' ')) text.remove_prefix(1);
-  while (text.ends_with(' ')) text.remove_suffix(1);
-  return std::string(text);
-}
-
 bool is_common_event(std::string_view type) {
   return std::ranges::count(kCommonEvents, name_key(type)) > 0;
 }
@@ -120,10 +114,10 @@ EventWeights::EventWeights(std::string_view text, const std::string& where) {
       throw Error(ErrorCode::kBadInput, fmt::format("{} {}", data::quote(part), problem), where);
     };
     const std::size_t equals = part.rfind('=');
-    const std::string type = data::without_blanks(part.substr(0, equals));
+    const std::string_view type = data::trimmed(part.substr(0, equals));
     if (equals == std::string_view::npos || type.empty())
       refuse("is not an event type with a weight; write a list such as view=1,cart=3,purchase=10");
-    const std::string weight = data::without_blanks(part.substr(equals + 1));
+    const std::string_view weight = data::trimmed(part.substr(equals + 1));
     const data::ParsedFloat number = data::parse_float(weight);
     if (weight != "skip" && (number.kind != data::NumberKind::kFinite || number.value < 0.0F))
       refuse(R"(has an invalid weight; use a number that is 0 or more, or "skip")");

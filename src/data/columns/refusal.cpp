@@ -38,10 +38,11 @@ unsigned guess_id_column(const TableSample& table, ColumnRole role, const Column
     if (taken.has(column)) continue;
     const std::string name = column_name(table.names, column);
     const CellCounts counts = count_cells(table, column);
-    scores[column] = may_hold_ids(table, column)
-                         ? name_score(name, role) + (counts.repeats() > 0 ? 4 : 1) + (counts.distinct > 10 ? 2 : 0) +
-                               (name_key(name).ends_with("id") ? 1 : 0)
-                         : 0;
+    const ColumnRole other = role == ColumnRole::kUser ? ColumnRole::kItem : ColumnRole::kUser;
+    const int evidence =
+        (counts.repeats() > 0 ? 4 : 1) + (counts.distinct > 10 ? 2 : 0) + (name_key(name).ends_with("id") ? 1 : 0);
+    scores[column] =
+        may_hold_ids(table, column) && name_score(name, other) == 0 ? name_score(name, role) + evidence : 0;
   }
   return static_cast<unsigned>(std::ranges::max_element(scores) - scores.begin());
 }

@@ -15,6 +15,11 @@ namespace {
 
 constexpr std::array<const char*, 2> kSides = {"user", "item"};
 
+const char* skip_remedy(const TextLayout& layout) {
+  return layout.read_as.is_frame ? R"(; drop such rows, or give the estimator settings={"data.missing": "skip"})"
+                                 : kSkipRemedy;
+}
+
 /// Files that were joined have a header in their midst.
 bool is_header_again(const TextLayout& layout, std::string_view line) noexcept {
   if (line.ends_with('\r')) line.remove_suffix(1);
@@ -126,7 +131,7 @@ bool TextParser::skip_missing(unsigned field) {
   const std::string_view user = fields_[places.user];
   const std::string_view text = fields_[field];
   if (places.has_events && field == places.value)
-    return fail(field + 1, std::string("the event type is missing") + kSkipRemedy);
+    return fail(field + 1, std::string("the event type is missing") + skip_remedy(rules_.layout));
   std::string what = field == places.user    ? "the user is missing"
                      : field == places.value ? "the value is missing"
                      : field == places.time  ? "the timestamp is missing"
@@ -138,7 +143,7 @@ bool TextParser::skip_missing(unsigned field) {
   } else if (!text.empty()) {
     what += ": " + quote(text);
   }
-  what += kSkipRemedy;
+  what += skip_remedy(rules_.layout);
   if (field == places.value && !is_total(user) && !rules_.layout.read_as.is_frame)
     what += "; to ignore all values, use --columns value=none";
   return fail(field + 1, std::move(what));
@@ -188,7 +193,10 @@ bool TextParser::take_lists() {
            !problem_;
   }
   for (std::size_t element = 0; element < length; ++element) {
-    for (std::size_t list = 0; list < lists; ++list) fields_[columns[list]] = lists_[list].elements()[element];
+    for (std::size_t list = 0; list < lists; ++list) {
+      const bool is_id = columns[list] == layout.places.user || columns[list] == layout.places.item;
+      fields_[columns[list]] = is_id ? lists_[list].elements()[element] : trimmed(lists_[list].elements()[element]);
+    }
     if (!take_entry()) return false;
   }
   return true;
@@ -299,7 +307,7 @@ bool TextParser::take_label(std::size_t side, unsigned field, std::uint32_t& id)
     if (!no_number_[side]) {
       const std::string what = is_total(text) ? quote(text) + " marks a row of totals, not an interaction"
                                               : std::string("the ") + kSides[side] + " is missing: " + quote(text);
-      no_number_[side] = LineProblem{lines_, field + 1, what + kSkipRemedy};
+      no_number_[side] = LineProblem{lines_, field + 1, what + skip_remedy(rules_.layout)};
     }
   } else {
     saw_text_[side] = saw_text_[side] || (whole_number(text).empty() && !has_exponent(text));
@@ -318,7 +326,8 @@ bool TextParser::take_value(unsigned field, float& value) {
   }
   const ParsedFloat parsed = parse_value(text, rules_.layout.decimal_mark);
   value = parsed.kind == NumberKind::kFinite ? parsed.value : 1.0F;
-  if (rules_.may_lack_values) return true;  // The model ignores the values, so "not rated" is as good as any.
+  // If the model ignores values, "not rated" is as good as any. Without names, a word may be a header that was missed.
+  if (rules_.may_lack_values && (rules_.layout.read_as.has_header || cell_kind(text) != CellKind::kData)) return true;
   switch (parsed.kind) {
     case NumberKind::kFinite:
       return true;
@@ -344,7 +353,7 @@ bool TextParser::take_time(unsigned field, std::int64_t& time) {
 
 bool TextParser::reject_line(unsigned field, std::string message) {
   if (rules_.missing != MissingEntries::kSkip || rules_.layout.is_index)
-    return fail(field, message + (rules_.layout.is_index ? "" : kSkipRemedy));
+    return fail(field, message + (rules_.layout.is_index ? "" : skip_remedy(rules_.layout)));
   if (unreadable_++ == 0) first_unreadable_ = LineProblem{lines_, field, std::move(message)};
   ++skipped_;
   return false;

@@ -19,16 +19,15 @@ void LinesWriter::add_label(std::string_view label) {
   constexpr std::size_t kWrittenTogether = std::size_t{1} << 16U;
   append_numbers(pending_, static_cast<std::uint32_t>(label.size()));
   append_array(pending_, label);
-  if (pending_.size() > kWrittenTogether) file_->append(0, std::exchange(pending_, {}));
+  if (pending_.size() > kWrittenTogether) sink_(std::exchange(pending_, {}));
 }
 
 void LinesWriter::begin_array(std::uint64_t count) {
   append_numbers(pending_, count);
-  file_->append(0, std::exchange(pending_, {}));
+  sink_(std::exchange(pending_, {}));
 }
 
-void write_lines(const RawRatings& lines, PieceWriter& file) {
-  LinesWriter out(file);
+void write_lines(const RawRatings& lines, LinesWriter out) {
   for (const IdColumn* column : {&lines.users, &lines.items}) {
     out.begin_labels(*column, column->labels.size());
     for (const std::string& label : column->labels) out.add_label(label);
@@ -40,8 +39,12 @@ void write_lines(const RawRatings& lines, PieceWriter& file) {
 }
 
 RawRatings read_lines(const PreparedDirectory& files, const std::string& name) {
-  const MappedFile file = files.map_piece(name);
+  return read_lines(files.map_piece(name), 0, files.path(name));
+}
+
+RawRatings read_lines(const MappedFile& file, std::size_t offset, const std::string& where) {
   LittleEndianReader in(file.bytes());
+  in.skip(offset);
   RawRatings lines;
   for (IdColumn* column : {&lines.users, &lines.items}) {
     if (const auto first = in.number<std::uint32_t>(); first != kNoRow) column->first_index = first;
@@ -64,7 +67,7 @@ RawRatings read_lines(const PreparedDirectory& files, const std::string& name) {
   read(lines.times);
   if (!in.ok() || !in.rest().empty() ||
       !std::ranges::all_of(lines.values, [](float value) { return std::isfinite(value); }))
-    throw Error(ErrorCode::kCorrupt, "file is corrupt: it does not contain valid interactions", files.path(name));
+    throw Error(ErrorCode::kCorrupt, "file is corrupt: it does not contain valid interactions", where);
   return lines;
 }
 

@@ -11,21 +11,27 @@ namespace concerto::prepared {
 /// Writes the labels of the users, those of the items, and then the arrays of users, items, values and times.
 class LinesWriter {
  public:
-  explicit LinesWriter(PieceWriter& file) : file_(&file) {}
+  using Sink = std::function<void(std::span<const std::byte>)>;
+
+  explicit LinesWriter(Sink sink) : sink_(std::move(sink)) {}
+  LinesWriter(PieceWriter& file)
+      : sink_([&file](std::span<const std::byte> bytes) { file.append(0, bytes); }) {}  // NOLINT: implicit by design
 
   void begin_labels(const IdColumn& column, std::uint64_t count);
   void add_label(std::string_view label);
   void begin_array(std::uint64_t count);
-  void add_numbers(const auto& numbers) { file_->append(0, std::as_bytes(std::span(numbers))); }
+  void add_numbers(const auto& numbers) { sink_(std::as_bytes(std::span(numbers))); }
 
  private:
-  PieceWriter* file_;
+  Sink sink_;
   std::vector<std::byte> pending_;
 };
 
-void write_lines(const RawRatings& lines, PieceWriter& file);
+void write_lines(const RawRatings& lines, LinesWriter out);
 
 /// Returns only the ids, values and times. Throws Error{kCorrupt}.
 [[nodiscard]] RawRatings read_lines(const PreparedDirectory& files, const std::string& name);
+/// The same for the rest of a file from `offset` on, which errors call `where`.
+[[nodiscard]] RawRatings read_lines(const MappedFile& file, std::size_t offset, const std::string& where);
 
 }  // namespace concerto::prepared

@@ -7,6 +7,8 @@
 
 #include <fmt/format.h>
 
+#include "data/text/text_fields.hpp"
+
 namespace concerto::data {
 namespace {
 
@@ -137,11 +139,8 @@ std::string Cells::written(std::size_t row) const {
     case Type::kDay:
       return date_text(at<std::int64_t>(row)).substr(0, std::size("YYYY-MM-DD") - 1);
     default:
-      break;
+      return std::string(trimmed(text(row)));
   }
-  std::string_view cell = text(row);
-  cell.remove_prefix(std::min(cell.find_first_not_of(" \t"), cell.size()));
-  return std::string(cell.substr(0, cell.find_last_not_of(" \t") + 1));
 }
 
 }  // namespace concerto::data

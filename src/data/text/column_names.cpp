@@ -111,7 +111,7 @@ int value_score(std::string_view name) {
       "purchased sold sales line transaction";
   const bool is_clear = std::ranges::all_of(words_of_name(name),
                                             [&](const std::string& word) { return is_word_of(word, kOfInteraction); });
-  const bool is_rating = has_word_of(name, "rating stars") || name_key(name) == "reviewscore";
+  const bool is_rating = has_word_of(name, "rating stars overall") || name_key(name) == "reviewscore";
   if (is_rating && !has_word_of(name, "count number num total")) return is_clear ? kClearName + 1 : 1;
   if (has_word_of(name, "quantity qty units") || name_key(name) == "quantityordered") return is_clear ? kClearName : 0;
   return name_key(name) == "eventvalue" ? 1 : 0;

@@ -32,7 +32,7 @@ bool has_name_of_id(const std::vector<Fields>& lines) {
 
 // A header has no number in it, unless others name a user or an item: pandas calls a column of counts 0. It names a
 // user and an item, or stands over a column of numbers or dates. A field that is empty over data is a missing value,
-// not a name; only the first may be, over row names.
+// not a name; only the first may be, over row names, or one beside names of ids.
 bool is_header(const std::vector<Fields>& lines) {
   const Fields& top = lines.front();
   if (top.size() < 2) return false;
@@ -49,7 +49,9 @@ bool is_header(const std::vector<Fields>& lines) {
       filled += lines[line][column].empty() ? 0 : 1;
     }
     const bool is_missing = cell_kind(top[column]) != CellKind::kData && !is_total(top[column]);
-    if (column > 0 && is_missing && filled > 0) return false;
+    if (column > 0 && is_missing && filled > 0 && !names_ids(top) &&
+        !(names_id && is_over_numbers && std::ranges::none_of(top, is_number)))
+      return false;
     is_over_numbers = is_over_numbers || 2 * numbers > lines.size() - 1;
   }
   return is_over_numbers || names_id || names_ids(top) || std::all_of(top.begin(), top.end(), has_type_suffix);

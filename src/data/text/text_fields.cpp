@@ -11,12 +11,6 @@
 namespace concerto::data {
 namespace {
 
-std::string_view trimmed(std::string_view text) {
-  const std::size_t first = text.find_first_not_of(" \t");
-  if (first == std::string_view::npos) return text.substr(0, 0);
-  return text.substr(first, text.find_last_not_of(" \t") - first + 1);
-}
-
 constexpr std::size_t kMostQuotedBytes = std::size_t{1} << 20U;
 
 /// Does a line or a field end at `place`?
@@ -96,6 +90,12 @@ void split_by(std::string_view line, std::string_view delimiter, Fields& fields)
 }
 
 }  // namespace
+
+std::string_view trimmed(std::string_view text) {
+  const std::size_t first = text.find_first_not_of(" \t");
+  if (first == std::string_view::npos) return text.substr(0, 0);
+  return text.substr(first, text.find_last_not_of(" \t") - first + 1);
+}
 
 std::string_view delimiter_text(Delimiter delimiter) noexcept {
   constexpr std::array<std::string_view, 8> kTexts = {"\t", ";", ",", "::", "|", " ", "\t", " "};  // as enumerated

@@ -22,6 +22,9 @@ using Fields = std::vector<std::string_view>;
   return column < line.size() ? line[column] : std::string_view();
 }
 
+/// Removes spaces and tabs at both ends.
+[[nodiscard]] std::string_view trimmed(std::string_view text);
+
 /// The characters of a delimiter: ",", "::"; " " for any run of spaces and tabs.
 [[nodiscard]] std::string_view delimiter_text(Delimiter delimiter) noexcept;
 

@@ -8,6 +8,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/data/reader.hpp"
 
+#include "data/text/text_fields.hpp"
 #include "data/text/time_scale.hpp"
 #include "data/text/times.hpp"
 #include "data/text/year_last.hpp"
@@ -27,12 +28,12 @@ void for_each_open_date(const TimePieces& pieces, const Visit& visit) {
 }
 
 /// Whether one reading of ambiguous dates puts them all near the end of a log. The others are at least 27 days off.
-bool continues_log(const TimePieces& pieces, DateOrder order, double end_of_log) {
+bool continues_log(const TimePieces& pieces, DateOrder order, double end_of_log, double days_after = 14.0) {
   bool continues = true;
   for_each_open_date(pieces, [&](const YearLast& date, std::int64_t) {
     const double days =
         (static_cast<double>(date.time(order).value_or(kMissingTime)) / kTicksPerSecond - end_of_log) / 86'400.0;
-    continues = continues && days > -7.0 && days < 14.0;
+    continues = continues && days > -7.0 && days < days_after;
   });
   return continues;
 }
@@ -64,12 +65,17 @@ DateOrder order_of_dates(const TimePieces& pieces, const std::string& file, std:
   const auto refuse = [&](const std::string& problem) {
     throw Error(ErrorCode::kBadInput, problem + "; write dates as YYYY-MM-DD", file);
   };
-  if (years.are_first()) return DateOrder::kYearFirst;
+  // The two places of the year give dates that are a year or more apart.
+  const auto is_near = [&](DateOrder order) {
+    return end_of_log && !team.any(!continues_log(pieces, order, *end_of_log, 180.0));
+  };
+  const bool is_last = years.are_last() || is_near(DateOrder::kDayFirst) || is_near(DateOrder::kMonthFirst);
+  if (years.are_first() || (!is_last && is_near(DateOrder::kYearFirst))) return DateOrder::kYearFirst;
   if (day_first && month_first) {
     refuse(fmt::format("file mixes dates with the day first, such as {}, and with the month first, such as {}",
                        written_date(*day_first), written_date(*month_first)));
   }
-  if (day_first ? !years.are_last() : unclear && !month_first) {
+  if (day_first ? !is_last : unclear && !month_first) {
     refuse(fmt::format("the date {} is ambiguous, and no other date shows whether the day or the {} comes first",
                        written_date(day_first ? *day_first : *unclear), day_first ? "year" : "month"));
   }
@@ -134,8 +140,7 @@ namespace concerto {
 namespace {
 
 std::int64_t ticks_of_cell(std::string_view text, std::size_t position, const std::string& where) {
-  text.remove_prefix(std::min(text.find_first_not_of(" \t"), text.size()));
-  text.remove_suffix(text.size() - (text.find_last_not_of(" \t") + 1));
+  text = data::trimmed(text);
   if (data::is_missing_time_cell(text)) return data::kMissingTime;
   if (const std::optional<std::int64_t> ticks = data::read_time(text)) return *ticks;
   throw Error(ErrorCode::kBadInput, fmt::format(R"("{:.80}" at position {} {})", text, position, data::kNoTimestamp),

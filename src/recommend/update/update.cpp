@@ -209,6 +209,12 @@ Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, 
   require_integers(old.user_id_type, old.user_ids, model.user_ids, "user", data.name);
   require_integers(old.item_id_type, old.item_ids, model.item_ids, "item", data.name);
   const CompressedMatrix added = in_rows(model, data.added, data.name, pool);
+  const bool has_only_new_ids = added.offsets[old.user_ids.size()] == 0 && !added.columns.empty() &&
+                                std::ranges::min(added.columns) >= old.item_ids.size();
+  if (has_only_new_ids)
+    log.warn(data.name +
+             ": the model knows none of these users and items; check that the ids are written as in training, with any "
+             "leading zeros");
   if (old.seen && data.history != nullptr)
     log.warn("the history is ignored, because the model stores its interactions");
   const RawRatings history = old.seen ? RawRatings() : trained_part(*data.history, old, pool);

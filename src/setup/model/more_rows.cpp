@@ -21,8 +21,12 @@ void require_integers(IdType type, const IdMap& before, const IdMap& after, cons
   for (RowIndex row = before.size(); is_integer(type) && row < after.size(); ++row) {
     const std::string id = after.text(row);
     if (data::whole_number(id) == id) continue;
-    throw Error(ErrorCode::kBadInput,
-                fmt::format(R"(the model's {0} ids are integers, but the new {0} "{1:.100}" is not)", noun, id), where);
+    throw Error(
+        ErrorCode::kBadInput,
+        fmt::format(
+            R"(the model's {0} ids are integers, but the new {0} "{1:.100}" is not; remove it, or train with ids of the type string)",
+            noun, id),
+        where);
   }
 }
 

@@ -21,8 +21,8 @@ using ::testing::Not;
 constexpr std::uint64_t kMegabyte = 1'000'000;
 
 struct JobOfShape {
-  JobOfShape(RowIndex users, RowIndex items, std::uint32_t rank)
-      : data{dataset_of(users, items, {{0, 0, 1.0F}}), {}, {}, {}, {}} {
+  JobOfShape(RowIndex users, RowIndex items, std::uint32_t rank) {
+    data.train = dataset_of(users, items, {{0, 0, 1.0F}});
     options.rank = rank;
     config.compute.backend = "cpu";
     config.compute.threads = 1;

@@ -13,8 +13,8 @@ using ::testing::HasSubstr;
 
 class Chooser : public ReaderTest {
  protected:
-  /// Each letter gives a column: user, product, other id, line number, rating, date, and the date of the user's
-  /// account.
+  /// Each letter gives a column: user, product, other id, line number, rating, date, constant date, and the date of the
+  /// user's account.
   static std::string table(std::string text, std::string_view kinds) {
     for (int line = 0; line < 300; ++line) {
       char separator = '\n';
@@ -26,6 +26,7 @@ class Chooser : public ReaderTest {
         if (kind == 'n') text += std::to_string(line + 500);
         if (kind == 'r') text += std::to_string(line % 5 + 1);
         if (kind == 'd') text += fmt::format("2024-03-{:02}", line / 12 + 1);
+        if (kind == 'c') text += "2024-08-01";
         if (kind == 'a') text += fmt::format("2019-01-{:02}", line * 7 % 23 + 1);
       }
     }
@@ -52,6 +53,9 @@ TEST_F(Chooser, WeighsNamesAndContents) {
       {"user,birth_date,item", "uap", {"user", "item", "", ""}},
       {"ship_date,sale_date,user,item", "ddup", {"user", "item", "", "sale_date"}},
       {"tipo_usuario,shopitemid,email", "rpu", {"email", "shopitemid", "", ""}},
+      {"item_id,sku,user", "rpu", {"user", "sku", "", ""}},
+      {"user,created_at,item,order_date", "ucpd", {"user", "item", "", "order_date"}},
+      {"user-id,game-title,value,", "uprr", {"user-id", "game-title", "value", ""}},
       {"user,mid,rating,movie_title", "upro", {"user", "mid", "rating", ""}},
   };
   for (const auto& [header, kinds, expected] : cases) {

@@ -42,6 +42,16 @@ class TimesReader : public ReaderTest {
   }
 };
 
+TEST_F(TimesReader, TheEndOfTheLogDecidesTheDatesOfOneDay) {
+  constexpr std::int64_t kJune25 = 1'719'273'600;  // of 2024
+  ReadOptions options = with_times();
+  for (const double days : {1.0, 60.0}) {
+    options.end_of_log = kJune25 - days * 86'400.0;
+    for (const char* date : {"24.06.25", "25.06.24", "24/06/25", "25/06/24", "06/25/24"})
+      EXPECT_THAT(read_text(table({date}), options).times, ElementsAre(kJune25)) << date;
+  }
+}
+
 TEST_F(TimesReader, ReadsRandomLogsRightOrRejectsTheirShortYears) {
   std::mt19937 random(1);  // NOLINT: seeded on purpose
   for (int trial = 0; trial < 200; ++trial) {
