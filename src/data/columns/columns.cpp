@@ -107,7 +107,7 @@ class ColumnChooser {
   void replace_key_of_lines();
   [[nodiscard]] int time_score(unsigned column) const;
   void take_time();
-  void take_value();
+  void take_value(bool may_guess);
   void note_unused(unsigned column, const Role& role, const char* contents);
 
   const TableSample& table_;
@@ -135,7 +135,9 @@ unsigned ColumnChooser::column_of_setting(const char* role, const std::string& w
 
 /// Clears a setting that says that there is no such column, and returns whether it did.
 bool ColumnChooser::take_none(std::string& setting) const {
-  if (setting != kNoValueColumn || std::ranges::count(table_.names, kNoValueColumn, name_key) > 0) return false;
+  // A data frame gives the positions of its columns rather than their names.
+  const bool is_name = !table_.is_in_memory && std::ranges::count(table_.names, kNoValueColumn, name_key) > 0;
+  if (setting != kNoValueColumn || is_name) return false;
   setting.clear();
   return true;
 }
@@ -305,14 +307,25 @@ void ColumnChooser::replace_key_of_lines() {
     const bool is_group = has_word_of(name(column), "artist album artistid albumid") || score < kClearName * 2 / 3;
     return !is_group && count_cells(table_, column).repeats() >= kEnoughRepeats ? score : 0;
   });
-  if (rival == kNoColumn || table_.lines.size() < kLargeLog) return;
+  if (rival == kNoColumn) return;
+  const unsigned chosen = places_.item;
+  const bool is_generic = name_key(name(chosen)).find("item") != std::string::npos;
+  const bool names_products = has_word_of(name(rival), "product productid sku asin isbn article stock stockcode");
+  const bool are_synonyms = is_generic && names_products;
+  places_.is_by_contents = are_synonyms;  // The contents of a smaller file might decide otherwise.
+  if (table_.lines.size() < kLargeLog) return;
+  const bool is_counter = counts_lines(table_, chosen) ||
+                          (counts_within_orders(table_, chosen) && !is_determined_by(table_, rival, chosen));
   // The first lines of a sorted log may belong to a few users, who have each item once.
-  const bool is_key =
-      count_cells(table_, places_.item).repeats() == 0 &&
-      (count_cells(table_, places_.user).distinct >= kEnoughRepeats || counts_lines(table_, places_.item));
-  if (!is_key && (!counts_within_orders(table_, places_.item) || is_determined_by(table_, rival, places_.item))) return;
-  places_.item = rival;
-  places_.is_by_contents = true;
+  const bool never_repeats =
+      count_cells(table_, chosen).repeats() == 0 && count_cells(table_, places_.user).distinct >= kEnoughRepeats;
+  const bool may_be_key = is_generic || (names_products && id_score(rival, ColumnRole::kItem) >= kClearName);
+  if ((is_counter && may_be_key) || (never_repeats && are_synonyms)) {
+    places_.item = rival;
+    places_.is_by_contents = true;
+  } else if (never_repeats) {  // The items of a large catalog may repeat only after the sample.
+    note_unused(rival, kRoles[1], "items");
+  }
 }
 
 int ColumnChooser::time_score(unsigned column) const {
@@ -327,7 +340,8 @@ int ColumnChooser::time_score(unsigned column) const {
 void ColumnChooser::take_time() {
   const auto usable_score = [&](unsigned column) {
     const int score = time_score(column);
-    if (score == 0 || score >= kKnownName) return score;
+    if (score >= kKnownName) return score;
+    if (score <= 1) return 0;                               // A name such as "ship_date" is that of another event.
     const CellCounts counts = count_cells(table_, column);  // One date for all lines may be that of the export.
     return 10 * counts.filled >= 9 * table_.lines.size() && (counts.distinct > 1 || score >= kClearName) ? score : 0;
   };
@@ -351,16 +365,20 @@ void ColumnChooser::take_time() {
   const bool is_time_of_day = !holds_times(table_, chosen) && !mostly(table_, chosen, is_number, false);
   const bool stands_still = count_cells(table_, chosen).distinct == 1 && time_score(rival) >= kClearName &&
                             count_cells(table_, rival).distinct >= kEnoughRepeats;
-  if (is_time_of_day || (stands_still && has_word_of(name(chosen), "created")) || describes(places_.user) ||
-      describes(places_.item)) {
+  const bool is_doubtful = stands_still || describes(places_.user) || describes(places_.item);
+  // A basket has one time too, so a name such as "timestamp" stands.
+  const bool has_weaker_name =
+      time_score(chosen) < kClearName || (has_word_of(name(chosen), "created") && time_score(rival) >= kClearName);
+  if (is_time_of_day || (is_doubtful && has_weaker_name)) {
     places_.time = rival;
     places_.is_by_contents = !is_time_of_day || places_.is_by_contents;
-  } else if (stands_still || time_score(rival) >= time_score(chosen)) {
+  } else if (is_doubtful || time_score(rival) >= time_score(chosen)) {
     note_unused(rival, kRoles[3], "times");
   }
 }
 
-void ColumnChooser::take_value() {
+/// A value column changes the default objective, so a table with known names for its ids gets none by a guess.
+void ColumnChooser::take_value(bool may_guess) {
   if (settings_ == ColumnNames{} && is_third_feedback() && is_free(order_[2])) places_.value = order_[2];
   const unsigned best = best_column([&](unsigned column) {
     const int score = name_score(name(column), ColumnRole::kValue);
@@ -373,7 +391,7 @@ void ColumnChooser::take_value() {
   const bool describes_items = count_cells(table_, places_.item).repeats() >= kEnoughRepeats &&
                                count_cells(table_, best).distinct > 1 && is_determined_by(table_, best, places_.item);
   if (describes_items) return;
-  if (score >= kClearName && is_complete && settings_ == ColumnNames{}) {
+  if (may_guess && score >= kClearName && is_complete && settings_ == ColumnNames{}) {
     places_.value = best;
   } else {
     note_unused(best, kRoles[2], "ratings or counts");
@@ -426,7 +444,7 @@ ColumnPlaces ColumnChooser::choose() && {
   places_.has_events = apart_ != kNoColumn && (!table_.has_given_values || !table_.events.empty());
   if (has_no_time) places_.time = kNoColumn;
   if (!has_no_time && settings_.time.empty()) take_time();
-  if (!has_no_value && places_.value == kNoColumn) take_value();
+  if (!has_no_value && places_.value == kNoColumn) take_value(!has_known_ids);
   if (table_.has_given_values) places_.value = apart_;
   return std::move(places_);
 }

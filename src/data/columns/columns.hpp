@@ -43,8 +43,9 @@ struct TableSample {
   std::vector<unsigned> lists{};     ///< the columns that hold lists, of which `lines` has the first elements
   /// The columns that come from the names of folders. They yield to the table's own, and have no role by position.
   std::span<const std::string> partitions{};
-  EventWeights events{};          ///< If there are any, a column of event types takes the place of the values.
-  bool has_given_values = false;  ///< The last column was passed separately, as the values or the event types.
+  EventWeights events{};            ///< If there are any, a column of event types takes the place of the values.
+  bool has_given_values = false;    ///< The last column was passed separately, as the values or the event types.
+  std::vector<unsigned> strings{};  ///< The columns of a data frame whose type is text.
 };
 
 /// Error{kBadInput} where a setting names a column that is not there, and where the columns cannot be told apart; that

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <exception>
+#include <set>
 #include <utility>
 
 #include "concerto/base/error.hpp"
@@ -45,6 +46,17 @@ std::vector<Fields> with_single_quotes(std::vector<Fields> lines, std::deque<std
   return lines;
 }
 
+/// A data frame has a type for lists, so its strings such as "[2020]" or "[0, 50]" are ids unless their lengths vary.
+bool has_bracketed_ids(const TableSample& table, unsigned column) {
+  if (std::ranges::count(table.strings, column) == 0) return false;
+  ListSplitter list;
+  std::set<std::size_t> lengths;
+  for (const Fields& fields : table.lines) {
+    if (list.split(fields[column]) != ListKind::kNone) lengths.insert(list.elements().size());
+  }
+  return lengths.size() == 1 && *lengths.begin() <= 2;
+}
+
 }  // namespace
 
 ListedColumns find_listed_columns(const TableSample& table, const ColumnNames& settings, std::vector<Fields>& lines,
@@ -52,6 +64,7 @@ ListedColumns find_listed_columns(const TableSample& table, const ColumnNames& s
   std::vector<Fields> elements = with_single_quotes(lines, texts);
   std::vector<unsigned> lists;
   for (unsigned column = 0; column < table.columns; ++column) {
+    if (has_bracketed_ids(table, column)) continue;
     const std::string_view name = column < table.names.size() ? table.names[column] : std::string_view();
     if (is_list_column(elements, column) || is_joined_column(elements, column, name)) lists.push_back(column);
   }

@@ -84,6 +84,8 @@ class TableChunks final : public ChunkInput {
                         options.events,
                         table_.frame && table_.frame->has_given_values};
       for (const std::size_t position : positions_of(fields)) {
+        if (table_.frame && table_.columns[position].content == Content::kText)
+          cells.strings.push_back(static_cast<unsigned>(cells.names.size()));
         cells.names.push_back(table_.columns[position].name);
         for (std::size_t row = 0; row < lines.size(); ++row) lines[row].emplace_back(sample[row][position]);
       }

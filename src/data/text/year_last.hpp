@@ -70,9 +70,12 @@ struct ShortYears {
     constexpr int kMoreThanYears = 14;
     return may_be_first && std::popcount(lasts) >= std::max(kMoreThanYears, 3 * std::popcount(firsts));
   }
-  /// Monthly data ends in 01 throughout.
   [[nodiscard]] bool are_last() const noexcept {
-    return !may_be_first || (std::popcount(firsts) > std::popcount(lasts) && lasts != 2);
+    constexpr int kMostOfMonth = 25;
+    const auto spread = [](std::uint32_t parts) { return 31 - std::countl_zero(parts) - std::countr_zero(parts); };
+    if (!may_be_first) return true;
+    if (lasts == 2) return std::popcount(firsts) >= kMostOfMonth && firsts >> 28U != 0;  // Monthly data ends in 01 too.
+    return std::popcount(firsts) > std::popcount(lasts) || (spread(firsts) >= kMostOfMonth && spread(lasts) <= 1);
   }
 };
 

@@ -15,6 +15,8 @@
 namespace concerto {
 namespace {
 
+constexpr std::string_view kRankWords = "rank rnk ranking position pos";
+
 /// Lists that were filtered afterwards may lack some ranks.
 bool has_ranks(const CompressedRows& lists) {
   RowIndex counted = 0;
@@ -86,15 +88,25 @@ RawRatings read_other_lists(const std::filesystem::path& path, FileRules rules, 
   options.events = {};
   options.columns.event = "none";
   const ReadAs found = recognize(path, options);
-  const auto take_column = [&](std::string_view words) {
-    const auto named = std::ranges::find_if(found.ignored, [words](const std::string& name) {
-      return data::has_word_of(name, words) && !data::has_word_of(name, "id date time at type name version");
+  const auto take_column = [&](std::string_view words, bool is_whole_name) {
+    const auto named = std::ranges::find_if(found.ignored, [&](const std::string& name) {
+      return is_whole_name
+                 ? data::is_word_of(data::name_key(name), words)
+                 : data::has_word_of(name, words) && !data::has_word_of(name, "is id date time at type name version");
     });
     if (named != found.ignored.end()) options.columns.value = *named;
   };
-  take_column("prediction predicted pred est estimate");
-  if (found.columns.value.empty()) take_column("score probability prob proba relevance similarity affinity confidence");
-  take_column("rank rnk ranking position pos");
+  // Each choice replaces those before it. A prediction outranks the true rating that may stand beside it.
+  const std::string value = data::name_key(found.columns.value);
+  if (value.empty()) {
+    take_column("score prediction predicted pred probability prob proba relevance similarity affinity confidence",
+                false);
+    take_column(kRankWords, false);
+  }
+  if (value != "score" && !data::is_word_of(value, kRankWords))
+    take_column("prediction predicted predictedrating pred est estimate", true);
+  if (value != "rank") take_column("position", true);
+  take_column("rank", true);
   RawRatings lists = read_ratings(path, options, pool);
   if (lists.values.empty() && !found.ignored.empty()) {
     lists.read_as.warning = fmt::format(

@@ -13,8 +13,8 @@ using ::testing::HasSubstr;
 
 class Chooser : public ReaderTest {
  protected:
-  /// Each letter gives a column: user, product, other id, line number, rating, date, constant date, and the date of the
-  /// user's account.
+  /// Each letter gives a column: user, product, other id, line number, rating, date, constant date, the date of the
+  /// user's account, and a key that never repeats.
   static std::string table(std::string text, std::string_view kinds) {
     for (int line = 0; line < 300; ++line) {
       char separator = '\n';
@@ -24,6 +24,7 @@ class Chooser : public ReaderTest {
         if (kind == 'p') text += fmt::format("p{}", line % 37);
         if (kind == 'o') text += fmt::format("x{}", line % 29);
         if (kind == 'n') text += std::to_string(line + 500);
+        if (kind == 'k') text += fmt::format("k{}", line * 7);
         if (kind == 'r') text += std::to_string(line % 5 + 1);
         if (kind == 'd') text += fmt::format("2024-03-{:02}", line / 12 + 1);
         if (kind == 'c') text += "2024-08-01";
@@ -46,6 +47,7 @@ TEST_F(Chooser, WeighsNamesAndContents) {
        "opur",
        {"Customer Name", "Product Name", "Review Rating", ""}},
       {"item_id,order_id,customer_id,product_id,created_at", "noupd", {"customer_id", "product_id", "", "created_at"}},
+      {"item_id,product_id,user", "kpu", {"user", "product_id", "", ""}},
       {"item_id,product_id,user", "pou", {"user", "item_id", "", ""}},
       {"user,artist_id,track_id", "uon", {"user", "track_id", "", ""}},
       {"user,created_at,item,order_date", "uapd", {"user", "item", "", "order_date"}},
@@ -75,6 +77,20 @@ TEST_F(Chooser, WarnsAboutUnusedRatingsAndTimesUntilItIsTold) {
   const ReadAs told = read_text(text, options).read_as;
   EXPECT_EQ(told.columns, (ColumnNames{"USER_ID", "ITEM_ID", "", ""}));
   EXPECT_EQ(told.event_hint, "");
+}
+
+TEST_F(Chooser, KeepsKnownNamesAndWarnsAboutTheirRivals) {
+  const std::vector<std::tuple<std::string, std::string, ColumnNames>> cases = {
+      {"user,video_id,course_id", "ukp", {"user", "video_id", "", ""}},
+      {"user,item,timestamp,etl_date", "upad", {"user", "item", "", "timestamp"}},
+      {"user,item,store,units", "upor", {"user", "item", "", ""}},
+      {"user,item,rating,ship_date", "uprd", {"user", "item", "rating", ""}},
+  };
+  for (const auto& [header, kinds, expected] : cases) {
+    const ReadAs found = read_text(table(header, kinds)).read_as;
+    EXPECT_EQ(found.columns, expected) << header;
+    EXPECT_THAT(found.event_hint, HasSubstr(header.substr(header.rfind(',') + 1) + "\" looks like"));
+  }
 }
 
 TEST_F(Chooser, RefusesACloseChoiceWithACompleteSetting) {
