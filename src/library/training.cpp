@@ -248,7 +248,8 @@ class Training {
     const Config config = with_warm_shape(completed(given, ratings));
     const bool is_prepared = ratings.entries_->is_prepared();
     const DataConfig with_validation =
-        is_prepared ? search_data(config) : search_data(config, !ratings.entries_->read.times.empty());
+        is_prepared ? search_data(config)
+                    : search_data(config, suits_split_by_time(ratings.entries_->read, config.data));
     const bool is_borrowed = !config.data.has_validation();
     Engine engine(config.compute, log);
     LoadedData data = is_prepared ? load_data(with_validation, reading_rules(config), {}, engine.pool(), log)
@@ -273,7 +274,8 @@ class Training {
  private:
   static Config completed(const Config& given, const Ratings& ratings) {
     Config config = checked(given);
-    if (!ratings.entries_->is_prepared()) return with_data_defaults(config, !ratings.entries_->read.times.empty());
+    if (!ratings.entries_->is_prepared())
+      return with_data_defaults(config, suits_split_by_time(ratings.entries_->read, config.data));
     config.data.train = ratings.entries_->origin.file;
     return with_data_defaults(config);
   }

@@ -34,8 +34,9 @@ constexpr int kDeepest = 64;                 // of nesting; printing is recursiv
 constexpr std::array<std::pair<Confidence, std::string_view>, 2> kConfidences{
     {{Confidence::kOnePlus, "one_plus"}, {Confidence::kProduct, "product"}}};
 
+/// Positions are integers to older readers. A member of its own tells them apart.
 constexpr std::array<std::pair<IdType, std::string_view>, 3> kIdTypes{
-    {{IdType::kInteger, "integer"}, {IdType::kString, "string"}, {IdType::kPosition, "position"}}};
+    {{IdType::kInteger, "integer"}, {IdType::kString, "string"}, {IdType::kPosition, "integer"}}};
 
 /// All lists but the first are optional, and older readers ignore them.
 constexpr std::array kFileLists{std::pair("files", &Manifest::files), std::pair("seen_files", &Manifest::seen_files),
@@ -267,6 +268,8 @@ std::string manifest_text(const Manifest& manifest) {
   if (manifest.given_keys) json["given_keys"] = *manifest.given_keys;
   if (manifest.user_id_type != IdType::kUnknown) json["user_id_type"] = name_of(kIdTypes, manifest.user_id_type);
   if (manifest.item_id_type != IdType::kUnknown) json["item_id_type"] = name_of(kIdTypes, manifest.item_id_type);
+  if (manifest.user_id_type == IdType::kPosition) json["user_order"] = "matrix";
+  if (manifest.item_id_type == IdType::kPosition) json["item_order"] = "matrix";
   json["files"] = Json::object();
   for (const auto& [name, list] : kFileLists) {
     for (const FileRecord& file : manifest.*list) json[name][file.name] = file_json(file);
@@ -304,6 +307,8 @@ Manifest parse_manifest(std::string_view text, std::string_view where) {
   if (top.has("given_keys")) manifest.given_keys = top.at("given_keys").texts();
   if (top.has("user_id_type")) manifest.user_id_type = top.at("user_id_type").word(kIdTypes);
   if (top.has("item_id_type")) manifest.item_id_type = top.at("item_id_type").word(kIdTypes);
+  if (top.has("user_order")) manifest.user_id_type = IdType::kPosition;
+  if (top.has("item_order")) manifest.item_id_type = IdType::kPosition;
   return manifest;
 }
 

@@ -38,7 +38,13 @@ void collect_changes(const Json& from, const Json& to, const std::string& name, 
 
 /// null where there is nothing at the pointer.
 Json json_at(const std::string& text, const std::string& pointer) {
-  const Json json = Json::parse(text, nullptr, false);
+  // Callers look up many settings of one model in a row.
+  thread_local std::string parsed_text = "null";
+  thread_local Json json;
+  if (text != parsed_text) {
+    json = Json::parse(text, nullptr, false);
+    parsed_text = text;
+  }
   const Json::json_pointer place(pointer);
   return json.contains(place) ? json.at(place) : Json(nullptr);
 }

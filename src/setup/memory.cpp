@@ -34,16 +34,17 @@ std::uint64_t directory_bytes(const std::filesystem::path& directory, std::strin
   return bytes;
 }
 
-/// Returns the size of a prepared directory without the files that are never mapped.
-std::uint64_t mapped_bytes(const std::filesystem::path& directory) {
-  const std::uint64_t unmapped = directory_bytes(directory, "source.") + directory_bytes(directory, "by_user.merged");
+}  // namespace
+
+std::uint64_t predict_mapped_bytes(const std::filesystem::path& directory, bool needs_times) {
+  std::uint64_t unmapped = directory_bytes(directory, "source.") + directory_bytes(directory, "by_user.merged");
+  if (!needs_times)
+    unmapped += directory_bytes(directory, "by_user.times") + directory_bytes(directory, "by_user.places");
   return std::max(directory_bytes(directory), unmapped) - unmapped;
 }
 
-}  // namespace
-
 std::uint64_t predict_loading_bytes(const std::filesystem::path& file, bool use_values, std::uint64_t declared_rows) {
-  if (Dataset::is_prepared(file)) return mapped_bytes(file);
+  if (Dataset::is_prepared(file)) return predict_mapped_bytes(file, true);
   const std::uint64_t entries = estimate_entries(file);
   // Triples and one orientation live together at the peak; afterwards both orientations: 4 bytes a column, 4 a value.
   const std::uint64_t bytes_per_entry = use_values ? 20 : 12;
@@ -52,7 +53,8 @@ std::uint64_t predict_loading_bytes(const std::filesystem::path& file, bool use_
 }
 
 bool is_streamed(const std::filesystem::path& file, const MemoryBudget& budget) {
-  return !storage::is_remote(file) && Dataset::is_prepared(file) && mapped_bytes(file) > memory_left(budget) / 2 &&
+  return !storage::is_remote(file) && Dataset::is_prepared(file) &&
+         predict_mapped_bytes(file, true) > memory_left(budget) / 2 &&
          !is_encrypted(storage::contents_of(file) / "prepared.bin");
 }
 

@@ -30,6 +30,9 @@ struct MemoryBudget {
 [[nodiscard]] std::uint64_t predict_loading_bytes(const std::filesystem::path& file, bool use_values,
                                                   std::uint64_t declared_rows);
 
+/// The same for a prepared directory, whose times count only if they must be read.
+[[nodiscard]] std::uint64_t predict_mapped_bytes(const std::filesystem::path& directory, bool needs_times);
+
 /// Whether one process streams this training data from the disk instead of keeping it in memory: a prepared directory
 /// that is not encrypted and would take more than half of the memory that is left.
 [[nodiscard]] bool is_streamed(const std::filesystem::path& file, const MemoryBudget& budget);

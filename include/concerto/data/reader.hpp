@@ -98,6 +98,7 @@ struct ReadOptions {
   bool may_lack_events = false;  ///< Whether a file without event types is accepted although `events` is set.
   /// If the file continues a log, the time in seconds at which that ends. It decides what a date like 03/04/2021 means.
   std::optional<double> end_of_log{};
+  float missing_value = 1.0F;  ///< What stands for a missing value if `may_lack_values` is set.
 };
 
 /// One column of ids as read, before rows are assigned: numbers where every id is a 32-bit non-negative integer below

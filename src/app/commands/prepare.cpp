@@ -76,6 +76,7 @@ void run_prepare(const PrepareArguments& arguments, Console& console) {
   const std::string& values = config.model.values;
   ReadingRules rules = reading_rules(config);
   rules.is_for_any_run = rules.keep_left_out = true;
+  rules.names_objective = arguments.names_objective;
   rules.keep_times = arguments.keep_times;
   if (values == "ignore") log_ignored_weights(arguments.data, "remove --values ignore", console.log);
   const MemoryBudget budget{arguments.compute.memory_limit_bytes, "--memory-limit"};

@@ -45,7 +45,9 @@ std::optional<std::filesystem::path> place_for_text(const Config& config, const 
   constexpr std::uint64_t kSmallBytes = std::uint64_t{1} << 20U;
   const std::string& file = config.data.train;
   const bool is_prepared = Dataset::is_prepared(file);
-  if (is_prepared && PreparedSource(file, pool).why_built_again(config.data, rules) == nullptr) return std::nullopt;
+  if (is_prepared &&
+      !is_built_again(PreparedSource(file, pool), config.data, rules, {config.compute.memory_limit_bytes}, {}))
+    return std::nullopt;
   if ((is_prepared ? predict_loading_bytes(file, true, 0) : stamp_of_input(file).bytes) < kSmallBytes)
     return std::nullopt;
   for (const std::string& neighbor : {config.output.model, config.data.train}) {

@@ -28,10 +28,10 @@ constexpr double kFirstInexact = 0x1p53;
   return static_cast<double>(number) == cells.real(row);
 }
 
-[[gnu::always_inline]] inline bool plain_value(const Cells& cells, std::size_t row, bool may_lack,
+[[gnu::always_inline]] inline bool plain_value(const Cells& cells, std::size_t row, std::optional<float> missing,
                                                float& value) noexcept {
-  value = 1.0F;
-  if (cells.is_null(row) || (cells.is_real() && std::isnan(cells.real(row)))) return may_lack;
+  value = missing.value_or(1.0F);
+  if (cells.is_null(row) || (cells.is_real() && std::isnan(cells.real(row)))) return missing.has_value();
   if (cells.type() == Cells::Type::kInteger || cells.type() == Cells::Type::kBoolean) {
     value = static_cast<float>(cells.at<std::int64_t>(row));
     return true;
@@ -90,7 +90,7 @@ std::size_t TextParser::take_plain_rows(const RowBatch& batch, std::size_t first
   };
   if (rules_.layout.has_values()) {
     take_column(places.value, values_.get() + count_, [&](const Cells& cells, std::size_t row, float& value) {
-      if (!places.has_events) return plain_value(cells, row, rules_.may_lack_values, value);
+      if (!places.has_events) return plain_value(cells, row, rules_.missing_value, value);
       return cells.is_text() ? take_plain_event(cells.text(row), value) : take_plain_event(cells.written(row), value);
     });
   }

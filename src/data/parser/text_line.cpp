@@ -112,7 +112,7 @@ std::optional<unsigned> TextParser::missing_field() const {
   const ColumnPlaces& places = layout.places;
   if (is_missing(0)) return places.user;
   if (is_missing(1)) return places.item;
-  if (layout.has_values() && !places.has_events && !rules_.may_lack_values &&
+  if (layout.has_values() && !places.has_events && !rules_.missing_value &&
       cell_kind(fields_[places.value]) != CellKind::kData) {
     return places.value;
   }
@@ -325,9 +325,9 @@ bool TextParser::take_value(unsigned field, float& value) {
     return true;
   }
   const ParsedFloat parsed = parse_value(text, rules_.layout.decimal_mark);
-  value = parsed.kind == NumberKind::kFinite ? parsed.value : 1.0F;
+  value = parsed.kind == NumberKind::kFinite ? parsed.value : rules_.missing_value.value_or(1.0F);
   // If the model ignores values, "not rated" is as good as any. Without names, a word may be a header that was missed.
-  if (rules_.may_lack_values && (rules_.layout.read_as.has_header || cell_kind(text) != CellKind::kData)) return true;
+  if (rules_.missing_value && (rules_.layout.read_as.has_header || cell_kind(text) != CellKind::kData)) return true;
   switch (parsed.kind) {
     case NumberKind::kFinite:
       return true;

@@ -33,7 +33,7 @@ struct ParseRules {
   std::array<bool, 2> are_numbers = {false, false};       ///< no id is a word, so "None" is a missing one
   MissingEntries missing = MissingEntries::kError;
   std::array<std::vector<std::string>, 2> missing_words;  ///< ids such as "None" that turned out to be missing ones
-  bool may_lack_values = false;                           ///< see ReadOptions
+  std::optional<float> missing_value;                     ///< see ReadOptions
   EventWeights events{};
 
   /// The labels of a frame keep their spelling until all of them are known. See data/spellings.hpp.

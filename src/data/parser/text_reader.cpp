@@ -72,7 +72,7 @@ ParseRules rules_of(const TextLayout& layout, const ReadOptions& options) {
   const bool keeps_words = layout.read_as.is_frame && options.missing == MissingEntries::kError;
   rules.missing = keeps_words ? MissingEntries::kKeep : options.missing;
   rules.may_lack_times = options.may_lack_times;
-  rules.may_lack_values = options.may_lack_values;
+  if (options.may_lack_values) rules.missing_value = options.missing_value;
   rules.events = options.events;
   const bool has_shape = layout.format == FileFormat::kMatrixMarket;
   const std::array<std::uint64_t, 2> declared = {options.declared_users, options.declared_items};

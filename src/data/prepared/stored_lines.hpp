@@ -1,12 +1,16 @@
 // Interactions as a reader gives them, with their own ids and in their own order, in a file of a prepared directory.
 #pragma once
 
+#include <limits>
 #include <string>
 
 #include "data/prepared/prepared_directory.hpp"
 #include "data/prepared/prepared_writer.hpp"
 
 namespace concerto::prepared {
+
+/// Marks a line without a value, which only the runs that use values skip.
+inline constexpr float kMissingValue = std::numeric_limits<float>::min();
 
 /// Writes the labels of the users, those of the items, and then the arrays of users, items, values and times.
 class LinesWriter {

@@ -44,6 +44,7 @@ struct BuildResults {
   std::uint64_t unknown_validation_users = 0;
   std::optional<double> reference_time;  ///< See BuiltDataset.
   bool has_undated_lines = false;        ///< It is set only if the lines are stored.
+  bool has_missing_values = false;       ///< Likewise.
   bool lacks_unknown_left_out = false;   ///< The left-out pairs whose user or item has no row did not fit in memory.
 };
 

@@ -36,7 +36,7 @@ void data_record_fields(auto& fields, auto& record) {
            set->user_ids.unknown, set->item_ids.ids, set->item_ids.unknown);
   }
   fields(record.unknown_validation_users, record.reference_time, record.lacks_unknown_left_out,
-         record.has_undated_lines, record.may_lack_values);
+         record.has_undated_lines, record.has_missing_values, record.names_objective);
 }
 
 }  // namespace

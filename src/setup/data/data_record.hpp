@@ -15,15 +15,15 @@ class PreparedDirectory;
 struct DataRecord : prepared::BuildResults {
   /// The settings that the data was built with. Only those of for_each_stored_setting, and the split, are stored.
   DataConfig settings;
-  bool is_implicit = false;  ///< This and the next two are as in ReadingRules.
+  bool is_implicit = false;  ///< This and the next three are as in ReadingRules.
   bool use_values = true;
   bool keeps_repeats = false;
+  bool names_objective = false;
 
   FileFormat format = FileFormat::kAuto;  ///< This and the following describe the training file.
   ReadAs read_as;
   RowIndex shape_users = 0;
   RowIndex shape_items = 0;
-  bool may_lack_values = false;  ///< See ReadOptions.
   bool has_read_times = false;
   std::vector<std::string> reading_warnings;
 

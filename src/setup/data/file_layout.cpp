@@ -110,9 +110,9 @@ DataConfig remembered_reading(DataConfig data, FileFormat format, const ReadAs& 
   return data;
 }
 
-FileLayouts::FileLayouts(const DataConfig& data) {
+FileLayouts::FileLayouts(const DataConfig& data, bool is_remembered) {
   const ReadOptions layout = layout_options(data);
-  if (!says_nothing(layout)) layouts_.push_back({layout});
+  if (!says_nothing(layout)) layouts_.push_back({layout, is_remembered});
 }
 
 FileLayouts::FileLayouts(const DataConfig& given, const Model& model, const std::vector<std::string>& files)

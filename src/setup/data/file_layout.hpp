@@ -22,8 +22,8 @@ namespace concerto {
 class FileLayouts {
  public:
   FileLayouts() = default;
-  /// Those that the file `data` was described by.
-  explicit FileLayouts(const DataConfig& data);
+  /// Those that the file `data` was described by. If they are only remembered, a header outranks column numbers.
+  explicit FileLayouts(const DataConfig& data, bool is_remembered = false);
   /// Those that a command line gives, completed by what `model` remembers. Error{kBadInput} where some are given, and
   /// none of `files` has them; empty names are left out.
   FileLayouts(const DataConfig& given, const Model& model, const std::vector<std::string>& files);

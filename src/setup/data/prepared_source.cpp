@@ -8,6 +8,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/data/partition.hpp"
 
+#include "data/dataset/held_out.hpp"
 #include "data/dataset/repeats.hpp"
 #include "data/prepared/stored_lines.hpp"
 #include "data/text/times.hpp"
@@ -53,7 +54,9 @@ bool merges_differently(const PreparedSource& source, const DataConfig& data, co
   const Duplicates wanted = parse_duplicates(data.duplicates, rules.is_implicit);
   if (stored == Duplicates::kKeep && wanted == stored)  // Times decide the order in which a pair's values are visited.
     return source.has_record && rules.use_values && header.has_times && !rules.keep_times && !rules.wants_times;
-  if (stored == Duplicates::kKeep || !source.has_record) return stored == Duplicates::kKeep;
+  // Older directories keep their duplicates by default, so that their checkpoints resume.
+  if (stored == Duplicates::kKeep) return source.has_record || rules.names_duplicates;
+  if (!source.has_record) return false;
   if (wanted == Duplicates::kKeep || wanted == Duplicates::kError) return true;
   const bool kept_newest = keeps_newest_value(record.settings.duplicates, record.is_implicit, record.use_values);
   if (rules.use_values)
@@ -113,7 +116,8 @@ void PreparedSource::complete_settings(Config& config) const {
   const auto is_open = [&config](const char* key) { return std::ranges::count(config.named, key) == 0; };
   DataConfig& data = config.data;
   DataConfig stored = record.settings;
-  if (stored.duplicates == "keep") stored.duplicates.clear();  // Keeping them has left the choice to the run.
+  if (stored.duplicates == "keep" || stored.duplicates == "error")
+    stored.duplicates.clear();  // Neither has merged any.
   const DataConfig defaults;
   if (is_open("data.duplicates") && !stored.duplicates.empty() &&
       data.duplicates == duplicates_name(parse_duplicates("", config.model.objective == "implicit")))
@@ -124,13 +128,21 @@ void PreparedSource::complete_settings(Config& config) const {
   for_each_stored_setting(complete, data, stored, defaults);
   if (!has_record || !data.test.empty()) return;
   if (has_separate_test() && !data.splits_test()) data.test = data.train;
-  if (!stored.split) return;
+  // Without features, a validation set of new users or items could not be scored.
+  if (!stored.split ||
+      (stored.split->by.starts_with("new") && data.splits_validation() && !data.split && !expects_cold_ids(data)))
+    return;
   if (!data.split) data.split = stored.split;
   if (is_open("data.split.by")) data.split->by = stored.split->by;
 }
 
 bool PreparedSource::has_times() const {
   return files->header().has_times || (record.has_read_times && !record.is_lossless());
+}
+
+bool PreparedSource::has_values() const {
+  const ColumnNames& columns = record.read_as.columns;
+  return files->header().has_values && (columns.user.empty() || !columns.value.empty());
 }
 
 bool PreparedSource::has_repeats() const {
@@ -169,12 +181,11 @@ void PreparedSource::check(const DataConfig& data, const ReadingRules& rules, co
     refuse(splits_by_time(data) ? "data.split" : rules.key_of_times, kLacksTimes);
   if (record.has_undated_lines && (splits_by_time(data) || rules.key_of_times != nullptr) && data.missing != "skip")
     refuse("data.missing", "in which some timestamps are missing; prepare it again with --missing skip");
-  if (rules.use_values && record.use_values && record.may_lack_values && !record.read_as.columns.value.empty())
-    log.warn(data.train + " counts any missing values as 1; to skip such lines, prepare it again with --values weight");
   if (!has_times() && !record.read_as.columns.time.empty()) {
     const bool has_surely_repeats = met_repeats(record.counts) || record.summary.has_repeats;
-    if (has_surely_repeats && keeps_newest_value(data.duplicates, rules.is_implicit, rules.use_values) &&
-        merges_differently(*this, data, rules))
+    const bool joins_file = rules.trains_on_validation && !data.validation_file.empty();
+    if (keeps_newest_value(data.duplicates, rules.is_implicit, rules.use_values) &&
+        (joins_file || (has_surely_repeats && merges_differently(*this, data, rules))))
       log.warn(
           fmt::format("duplicate user-item pairs keep the last line instead of the newest one, because {} is a "
                       "prepared directory {}",
@@ -188,7 +199,7 @@ void PreparedSource::check(const DataConfig& data, const ReadingRules& rules, co
   if (!has_record || has_separate_test())
     refuse_other_merging(header.merging, data.train, parse_duplicates(data.duplicates, rules.is_implicit),
                          rules.use_values);
-  if (rules.need_values && !header.has_values) {
+  if (rules.need_values && !(rules.is_implicit ? header.has_values : has_values())) {
     throw Error(ErrorCode::kBadInput,
                 "the directory was prepared without values, but this run needs them; to train on implicit feedback "
                 "without values, pass --objective implicit",
@@ -206,31 +217,37 @@ const char* PreparedSource::why_built_again(const DataConfig& data, const Readin
   if (rules.trains_on_validation ? !data.validation_file.empty() : data.splits_validation()) return "data.validation";
   if (rules.half_life_seconds > 0.0) return "model.half_life";
   if (!data.event_store.empty()) return "data.event_store";
-  if (merges_differently(*this, data, rules) && has_repeats()) return "data.duplicates";
-  if (!has_record) return nullptr;
+  const char* key = merges_differently(*this, data, rules) && has_repeats() ? "data.duplicates" : nullptr;
+  if (!has_record) return key;
+  if (record.has_missing_values && rules.use_values) return "data.missing";
   if (record.has_undated_lines && rules.key_of_times != nullptr) return "data.missing";
   if (caps_differently(record, data, rules)) return "data.outliers";
   if (rules.keeps_repeats != record.keeps_repeats &&
       (record.counts.held_out > 0 || (record.dropped() > 0 && data.events.empty())))
     return "model.repeats";
   if ((rules.keep_times || rules.wants_times) && has_times() && !files->header().has_times) return "data.columns.time";
-  const char* filter = nullptr;
-  const auto compare = [&filter](const char* key, SettingStage stage, const auto& given, const auto& stored) {
-    if (stage == SettingStage::kSelecting && given != stored) filter = key;
+  const auto compare = [&key](const char* filter, SettingStage stage, const auto& given, const auto& stored) {
+    if (stage == SettingStage::kSelecting && given != stored) key = filter;
   };
   for_each_stored_setting(compare, data, record.settings);
-  return filter;
+  return key;
 }
 
 RawRatings PreparedSource::lines(const ReadOptions& options) const {
   RawRatings raw =
       record.is_lossless() ? prepared::training_lines(*files) : prepared::read_lines(*files, prepared::kSourceLines);
-  if (record.has_undated_lines && options.keep_times && !options.may_lack_times) {
-    std::vector<Part> parts(raw.size());
-    std::ranges::transform(raw.times, parts.begin(), [](std::int64_t time) {
-      return data::is_missing_time(time) ? Part::kDropped : Part::kTrain;
-    });
+  const bool skips_undated = record.has_undated_lines && options.keep_times && !options.may_lack_times;
+  const bool skips_unrated = record.has_missing_values && !options.may_lack_values;
+  if (skips_undated || skips_unrated) {
+    std::vector<Part> parts(raw.size(), Part::kTrain);
+    for (std::size_t line = 0; line < parts.size(); ++line) {
+      if ((skips_undated && data::is_missing_time(raw.times[line])) ||
+          (skips_unrated && raw.values[line] == prepared::kMissingValue))
+        parts[line] = Part::kDropped;
+    }
     keep_training_part(raw, parts);
+    ThreadPool alone(1);
+    drop_unused_labels(raw, alone);
   }
   if (!options.keep_times) raw.times = std::vector<std::int64_t>();
   if (!record.use_values && !record.settings.min_value && !record.settings.max_value &&

@@ -22,12 +22,14 @@ struct PreparedSource {
   /// Throws Error{kBadInput} for a setting that needs information which the directory has not kept. Warns of
   /// information that would merely have been useful.
   void check(const DataConfig& data, const ReadingRules& rules, const Log& log) const;
-  /// Returns the key for which the run must build its own matrices, or null.
+  /// Returns the key for which the run must build its own matrices, or null. data.duplicates yields to the others.
   [[nodiscard]] const char* why_built_again(const DataConfig& data, const ReadingRules& rules) const;
   /// Returns the lines that were read. Without a record, only the training set is left of them.
   [[nodiscard]] RawRatings lines(const ReadOptions& options) const;
 
   [[nodiscard]] bool has_times() const;
+  /// Whether it has other values than the numbers of merged lines.
+  [[nodiscard]] bool has_values() const;
   /// Whether a pair occurs more than once in the lines.
   [[nodiscard]] bool has_repeats() const;
   /// Whether the directory has a test set that is not among the lines.

@@ -56,14 +56,17 @@ DataRecord prepare_in_memory(Preparation task) {
   task.role = LoaderRole::kSingleProcess;
   std::unique_ptr<prepared::Writer> writer;
   bool has_undated_lines = false;
+  bool has_missing_values = false;
   LoadedData loaded = task.build({}, [&](const RawRatings& lines) {
     writer.reset();
     writer = std::make_unique<prepared::Writer>(task.directory, task.key);
     if (!task.rules.is_for_any_run) return;
     prepared::write_lines(lines, writer->file(prepared::kSourceLines));
     has_undated_lines = std::ranges::any_of(lines.times, [](std::int64_t time) { return data::is_missing_time(time); });
+    has_missing_values = std::ranges::count(lines.values, prepared::kMissingValue) > 0;
   });
   loaded.has_undated_lines = has_undated_lines;
+  loaded.has_missing_values = has_missing_values;
   if (task.stop.stop_requested())
     throw Error(ErrorCode::kCancelled, "stopped while preparing the data; nothing was saved");
   if (task.on_last_step) task.on_last_step();

@@ -12,6 +12,9 @@
 #include "concerto/config/condition.hpp"
 
 #include "config/period.hpp"
+#include "data/prepared/stored_lines.hpp"
+#include "data/text/column_names.hpp"
+#include "data/text/times.hpp"
 #include "setup/data/prepared_source.hpp"
 #include "setup/paths.hpp"
 
@@ -33,7 +36,34 @@ SplitBy parse_split_by(const std::string& name) {
               fmt::format("data.split.by = \"{}\"", name));
 }
 
+bool has_guessed_times(const ReadAs& read_as, const DataConfig& data) {
+  return data.columns.time.empty() && !data::is_known_name(read_as.columns.time, data::ColumnRole::kTime);
+}
+
+/// A large file is not read just for this. The split reports what is wrong with its times.
+bool file_suits_split_by_time(const DataConfig& data) {
+  constexpr EntryIndex kMostLines = 1'000'000;
+  ReadOptions options = layout_options(data);
+  const ReadAs read_as = recognize(data.train, options);
+  if (read_as.columns.time.empty()) return false;
+  if (!has_guessed_times(read_as, data) || estimate_entries(data.train) > kMostLines) return true;
+  options.keep_times = options.may_lack_values = true;
+  ThreadPool pool(1);
+  try {
+    return suits_split_by_time(read_ratings(data.train, options, pool), data);
+  } catch (const Error& error) {
+    if (error.code() != ErrorCode::kBadInput) throw;
+    return false;
+  }
+}
+
 }  // namespace
+
+bool suits_split_by_time(const RawRatings& lines, const DataConfig& data) {
+  if (lines.times.empty() || !has_guessed_times(lines.read_as, data)) return !lines.times.empty();
+  return (data.missing == "skip" || std::ranges::none_of(lines.times, data::is_missing_time)) &&
+         std::ranges::adjacent_find(lines.times, std::not_equal_to()) != lines.times.end();
+}
 
 ReadingRules reading_rules(const std::string& objective, const std::string& values, bool has_alpha) {
   const bool is_implicit = objective == "implicit";
@@ -56,6 +86,7 @@ ReadingRules reading_rules(const ModelConfig& model) {
 ReadingRules reading_rules(const Config& config) {
   ReadingRules rules = reading_rules(config.model);
   const DataConfig& data = config.data;
+  rules.names_duplicates = std::ranges::count(config.named, "data.duplicates") > 0;
   const bool may_test_later = (data.split && data.split->by == "time") || !data.test.empty();
   const bool has_catalog = !data.item_features.empty();
   rules.wants_times = config.model.automatic || (rules.is_implicit && (may_test_later || has_catalog));
@@ -80,14 +111,14 @@ config::ValueKind kind_of_values(const Config& config) {
   using config::ValueKind;
   const bool is_prepared = Dataset::is_prepared(config.data.train);
   ThreadPool pool(1);
+  const SharedKey key = is_prepared ? AtRestKey::held_or_read(config.security.at_rest_key) : nullptr;
   const auto source = is_prepared ? std::make_unique<PreparedSource>(config.data.train, pool) : nullptr;
   ReadOptions options = layout_options(config.data);
   const ReadAs read_as = source ? source->record.read_as : recognize(config.data.train, options);
   if (source) {
-    const prepared::Header& header = source->files->header();
-    const bool has_only_counts = !read_as.columns.user.empty() && read_as.columns.value.empty();
-    if (!header.has_values || has_only_counts) return ValueKind::kNone;
-    if (header.merging.duplicates == Duplicates::kSum) return ValueKind::kAmounts;
+    if (!source->has_values()) return ValueKind::kNone;
+    if (source->files->header().merging.duplicates == Duplicates::kSum) return ValueKind::kAmounts;
+    if (source->record.names_objective && !source->record.is_implicit) return ValueKind::kRatings;
   }
   const std::string& name = read_as.columns.value;
   if (!name.empty()) {
@@ -115,11 +146,12 @@ Config with_data_defaults(Config config, std::optional<bool> has_times) {
     const PreparedSource source(data.train, pool);
     source.complete_settings(config);
     if (source.record.settings.splits_test()) return config;
-    has_times = source.has_times();
+    const bool lacks_some = source.record.has_undated_lines && data.missing != "skip";
+    has_times = source.has_times() && !(lacks_some && has_guessed_times(source.record.read_as, data));
   }
   if (!config.model.automatic || !is_open || !(data.splits_test() || data.splits_validation())) return config;
   if (!has_times) require_data(data.train, "data.train");
-  if (has_times ? *has_times : !recognize(data.train, layout_options(data)).columns.time.empty())
+  if (has_times ? *has_times : file_suits_split_by_time(data))
     (data.split ? *data.split : data.split.emplace()).by = "time";
   return config;
 }
@@ -223,6 +255,7 @@ ReadOptions read_options(const DataConfig& data, const ReadingRules& rules) {
   // Stored data keeps the lines that only some runs would skip.
   const bool spares_lines = rules.is_for_any_run && !rules.need_values && options.missing == MissingEntries::kSkip;
   options.may_lack_values = (!rules.use_values || spares_lines) && !options.need_values;
+  if (spares_lines && rules.use_values) options.missing_value = prepared::kMissingValue;
   options.may_lack_times = rules.is_for_any_run && !splits_by_time(data);
   options.declared_users = data.users;
   options.declared_items = data.items;

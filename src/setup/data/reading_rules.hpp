@@ -26,6 +26,8 @@ struct ReadingRules {
   const char* key_of_times = nullptr;  ///< A setting of the model that cannot do without times, for messages.
   bool keeps_repeats = false;          ///< model.repeats
   bool is_for_any_run = false;         ///< The data is stored, so it keeps what features and model.auto would need.
+  bool names_objective = false;        ///< `prepare` was told the objective.
+  bool names_duplicates = false;       ///< data.duplicates is set, perhaps to its default.
 
   /// Whether held-out pairs are stored as seen.
   [[nodiscard]] bool hides_held_out() const noexcept { return keep_left_out && !keeps_repeats; }
@@ -45,8 +47,10 @@ struct ReadingRules {
 
 /// Completes the [data] table from the data. A prepared directory supplies the settings that it was made with. With
 /// model.auto, a fraction that is held out of data with times is its latest part, unless data.split.by is set.
-/// Data in memory says whether it `has_times`. Otherwise this looks at data.train.
+/// Data in memory says whether it `has_times`, as by suits_split_by_time. Otherwise this looks at data.train.
 [[nodiscard]] Config with_data_defaults(Config config, std::optional<bool> has_times = {});
+/// Whether the lines have times. Those of a column that was only guessed must be complete, and not all the same.
+[[nodiscard]] bool suits_split_by_time(const RawRatings& lines, const DataConfig& data);
 
 /// "text" -> FileFormat::kText; Error{kBadInput} listing the names.
 [[nodiscard]] FileFormat parse_format(const std::string& name);

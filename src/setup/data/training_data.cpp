@@ -29,6 +29,9 @@ namespace {
 
 namespace fs = std::filesystem;
 
+constexpr std::uint64_t kBytesOfAge = 12;  // An entry then has a time and a weight.
+constexpr std::uint64_t kBytesOfStoredLine = 24;
+
 void require_loading_memory(std::uint64_t bytes, const MemoryBudget& budget, const std::string& file) {
   const std::uint64_t have = memory_left(budget);
   if (bytes <= have) return;
@@ -156,6 +159,14 @@ RawRatings validation_lines(const Loader& loader, const RawRatings& like, FileFo
   rules.reading.may_lack_times = !needs_times;
   rules.reading.need_values = loader.rules.use_values && !like.values.empty();
   RawRatings lines = read_entries(file, rules, *loader.pool);
+  // The stored filters and the stored split by time are applied again, and must leave these lines in the training set.
+  if (Dataset::is_prepared(loader.data.train)) {
+    if (const auto kept = loader.data.min_value ? loader.data.min_value : loader.data.max_value;
+        kept && lines.values.empty())
+      lines.values.assign(lines.size(), static_cast<float>(*kept));
+    if (lines.times.empty() && !like.times.empty() && splits_by_time(loader.data))
+      lines.times.assign(lines.size(), std::ranges::min(like.times));
+  }
   add_interactions(lines, read_erasures(loader.data.event_store));
   return lines;
 }
@@ -286,8 +297,6 @@ LoadedData completed_data(const Loader& loader, LoadedData loaded, std::optional
 
 /// Checks that data.train can be built in memory, and says that this begins. `source` is null unless it is prepared.
 void begin_building(const Loader& loader, const PreparedSource* source, bool has_times, EntryIndex entries) {
-  constexpr std::uint64_t kBytesOfAge = 12;  // An entry then has a time and a weight.
-  constexpr std::uint64_t kBytesOfStoredLine = 24;
   const DataConfig& data = loader.data;
   const ReadingRules& rules = loader.rules;
   std::uint64_t bytes = source != nullptr
@@ -307,6 +316,21 @@ void begin_building(const Loader& loader, const PreparedSource* source, bool has
 }
 
 }  // namespace
+
+bool is_built_again(const PreparedSource& source, const DataConfig& data, const ReadingRules& rules,
+                    const MemoryBudget& budget, const Log& log) {
+  const char* const key = source.why_built_again(data, rules);
+  if (key == nullptr) return false;
+  const bool may_keep_rule = std::string_view(key) == "data.duplicates" && !rules.names_duplicates &&
+                             (!rules.use_values || source.files->header().merging.duplicates == Duplicates::kKeep);
+  // Half of the memory stays for training. Workers must agree, so a configured limit counts whole.
+  const std::uint64_t room = budget.configured_bytes > 0 ? budget.configured_bytes : memory_left(budget);
+  if (!may_keep_rule || (kBytesOfStoredLine + kBytesOfAge) * source.record.counts.read <= room / 2) return true;
+  log.warn(data.train +
+           " is too large to be built again, so its duplicates stay as they were prepared; prepare it with the "
+           "objective of this run");
+  return false;
+}
 
 HeldOut LoadedSet::read_all() const {
   if (whole) return *whole;
@@ -339,8 +363,8 @@ FileRules Loader::training_rules(DataRecord& record, bool has_times, EntryIndex 
   record.is_implicit = rules.is_implicit;
   record.use_values = rules.use_values;
   record.keeps_repeats = rules.keeps_repeats;
+  record.names_objective = rules.names_objective;
   FileRules how{read_options(data, rules), dataset_options(data, rules)};
-  record.may_lack_values = how.reading.may_lack_values;
   how.log = Log([this, &record](LogLevel level, const std::string& line) {
     level == LogLevel::kWarning ? log.warn(record.reading_warnings.emplace_back(line)) : log.info(line);
   });
@@ -353,10 +377,18 @@ FileRules Loader::training_rules(DataRecord& record, bool has_times, EntryIndex 
 }
 
 FileRules Loader::held_out_rules(FileFormat format, const ReadAs& training) const {
-  const FileLayouts layouts(training.is_by_contents ? remembered_reading(data, format, training) : data);
+  // The settings that a prepared directory supplies were meant for another file.
+  const bool is_prepared = Dataset::is_prepared(data.train);
+  const bool are_columns_stored =
+      is_prepared &&
+      layout_options(PreparedSource(data.train, *pool).record.settings).columns == layout_options(data).columns;
+  const FileLayouts layouts(training.is_by_contents ? remembered_reading(data, format, training) : data,
+                            are_columns_stored);
   FileRules beside{read_options(data, rules), dataset_options(data, rules), std::nullopt, layouts, log};
   beside.reading.expects_adjacency = format == FileFormat::kAdjacency;
   beside.reading.declared_users = beside.reading.declared_items = 0;  // Further ids are unknown, and no error.
+  beside.reading.need_values = beside.reading.need_values && (rules.need_values || !is_prepared);
+  beside.reading.missing_value = 1.0F;
   beside.building.keep_times = false;
   return beside;
 }
@@ -377,6 +409,7 @@ LoadedData Loader::build(std::optional<RawRatings> lines,
   LoadedData loaded;
   FileRules how = training_rules(loaded, has_times, entries);
   how.building.keeps_places = on_lines != nullptr;
+  if (source && !source->record.use_values) how.building.use_values = false;
   how.reading.keep_times = lines || (source && has_times && !source->has_record);  // These are built in one attempt.
   if (source && source->record.settings.splits_test()) how.splits.test = held_out_splits(source->record.settings).test;
 
@@ -417,12 +450,13 @@ LoadedData Loader::load(std::optional<RawRatings> lines) const {
   const storage::ListingCache listings;
   if (lines || !Dataset::is_prepared(data.train)) return completed_data(*this, build(std::move(lines)));
   const PreparedSource source(data.train, *pool);
-  if (source.why_built_again(data, rules) != nullptr) return completed_data(*this, build({}));
+  if (is_built_again(source, data, rules, budget, log)) return completed_data(*this, build({}));
   source.check(data, rules, log);
   const bool is_mapped = role == LoaderRole::kSingleProcess;
   const bool streams = is_mapped && is_streamed(data.train, budget);
   if (is_mapped)
-    require_loading_memory(streams ? predict_part_bytes(data.train, true) : predict_loading_bytes(data.train, true, 0),
+    require_loading_memory(streams ? predict_part_bytes(data.train, true)
+                                   : predict_mapped_bytes(data.train, rules.keep_times || rules.is_automatic),
                            budget, data.train);
   log.info((is_mapped ? "reading " : "opening ") + data.train +
            (streams ? "; it is too large to stay in memory, so it is streamed from disk" : ""));
@@ -466,7 +500,9 @@ void require_joinable_validation(const DataConfig& data, const ReadingRules& rul
                             data.validation_file),
                 key);
   }
-  const ReadOptions reading = read_options(data, rules);
+  ReadOptions reading = read_options(data, rules);
+  const bool is_prepared = Dataset::is_prepared(data.train);  // See validation_lines.
+  if (is_prepared) reading.need_values = rules.need_values;
   const ColumnNames first = recognize(data.train, reading).columns;
   const ColumnNames second =
       recognize(data.validation_file, FileLayouts(data).fit(reading, data.validation_file)).columns;
@@ -478,7 +514,8 @@ void require_joinable_validation(const DataConfig& data, const ReadingRules& rul
                 key);
   };
   require(rules.use_values, first.value, second.value, "values");
-  require(rules.key_of_times != nullptr || (rules.is_automatic && rules.is_implicit) || splits_by_time(data),
+  require(rules.key_of_times != nullptr || (rules.is_automatic && rules.is_implicit) ||
+              (splits_by_time(data) && !is_prepared),
           first.time, second.time, "timestamps");
 }
 

@@ -95,7 +95,8 @@ class PreparedDataTest(TrainingJobsTest):
         trend = "--set model.trend=7d"
         self.expect_same(IMPLICIT, "--missing skip", CATALOG, False)
         self.expect_same(IMPLICIT, "--missing skip", trend, True)
-        self.assertIn("missing values as 1", self.run_on("p", f"{IMPLICIT} {WEIGHTED}"))
+        for options in (WEIGHTED, "--min-value 1"):
+            self.expect_same(IMPLICIT, "--missing skip", options, True)
         self.prepare(f"{IMPLICIT} --keep-times")
         self.assertIn("--missing skip", self.run_on("p", f"{IMPLICIT} {trend}", status=2))
 
@@ -127,6 +128,30 @@ class PreparedDataTest(TrainingJobsTest):
     def test_clicks_need_no_objective(self):
         (self.scratch / "log.csv").write_text(re.sub(r",(rating|\d),", ",", log(3000, 1)))
         self.expect_same("", "--split 0.2", "", False, extra="")
+        self.assertIn("without values", self.run_on("p", "--objective explicit", status=2))
+        (self.scratch / "key").write_text("ab" * 32)
+        (self.scratch / "key").chmod(0o600)
+        self.prepare("--at-rest-key key")
+        self.assertIn("trained as implicit feedback", self.run_on("p", "--at-rest-key key --out encrypted"))
+
+    def test_a_named_objective_stands(self):
+        (self.scratch / "log.csv").write_text(log(3000, 1).replace("rating", "value"))
+        self.prepare("--objective explicit")
+        self.assertNotIn("trained as implicit feedback", self.run_on("p", "--auto"))
+
+    def test_stored_settings_leave_room_for_other_files(self):
+        (self.scratch / "pairs.csv").write_text("user,item\nu1,i1\nnew,i2\n")
+        self.prepare(f"{IMPLICIT} --min-value 3 --split 14d")
+        self.run_on("p", f"{IMPLICIT} --validation pairs.csv --refit")
+        self.assertIn("new", self.call(PROGRAM, "recommend", "out/model", "--user", "new").stdout)
+        (self.scratch / "log.csv").write_text(re.sub(r"(u\d+),(i\d+)", r"\2,\1", log(3000, 1).partition("\n")[2]))
+        self.prepare("--columns user=2,item=1,value=3")
+        self.assertIn("user = user", self.run_on("p", "--test test.csv"))
+
+    def test_a_default_rule_for_duplicates_yields_to_the_memory_limit(self):
+        (self.scratch / "log.csv").write_text(log(3000, 1) + log(3000, 1).partition("\n")[2] * 500)
+        self.prepare("--split 0.1")
+        self.assertIn("duplicates stay", self.run_on("p", f"{IMPLICIT} --set compute.memory_limit_bytes={96 << 20}"))
 
 
 if __name__ == "__main__":

@@ -119,6 +119,11 @@ std::optional<PreparedFacts> SpilledPreparation::write(const DatasetOptions& opt
     spill::times_of(training->entries, state_->space).for_each([&job](std::span<const std::int64_t> times) {
       job.results.has_undated_lines |= std::ranges::any_of(times, data::is_missing_time);
     });
+    const spill::EntryFile& entries = training->entries;
+    state_->space.for_each_batch(entries.values.is_there() ? entries.size : 0, [&](EntryIndex begin, EntryIndex end) {
+      job.results.has_missing_values |=
+          std::ranges::count(entries.values.read(begin, end), prepared::kMissingValue) > 0;
+    });
   }
   DatasetOptions building = options;
   if (state_->job == nullptr) building.keep_left_out = false;
