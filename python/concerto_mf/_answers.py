@@ -9,6 +9,7 @@ import numpy as np
 import numpy.typing as npt
 
 from . import _engine, _trained
+from ._cells import spellings_of
 from ._entries import Reading, pairs_of, read_entries
 from ._features import feature_files
 from ._fitted import FittedModel
@@ -23,8 +24,9 @@ def _column_texts(columns: Mapping[str, Any] | None, name: str) -> list[str]:
     """Returns COLUMN=VALUE for each value. A column without values gets an empty one, which no item has."""
     if columns is not None and not isinstance(columns, Mapping):
         raise ValueError(f"{name} must be a dict whose keys are columns of the catalog")
-    return [f"{column}={value}" for column, values in (columns or {}).items()
-            for value in np.ravel(np.asarray(listed(values), dtype=object)).tolist() or [""]]
+    return [f"{column}={text}" for column, values in (columns or {}).items()
+            for value in np.ravel(np.asarray(listed(values), dtype=object)).tolist() or [""]
+            for text in spellings_of(value)]
 
 
 class Answers(FittedModel):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import datetime
 import json
 from collections.abc import Callable, Mapping
 from typing import Any
@@ -12,7 +13,7 @@ import numpy.typing as npt
 from ._engine import Cells, CellType
 
 Write = Callable[[list[Any]], tuple[CellType, list[Any]]]  # It converts objects that are neither strings nor numbers.
-LISTS = (list, set, frozenset, np.ndarray)  # A tuple may be a composite id.
+LISTS = (list, set, np.ndarray)  # A tuple or a frozenset may be a composite id.
 _NO_NULLS = np.empty(0, dtype=np.uint8)
 
 
@@ -25,9 +26,9 @@ def is_missing(value: Any) -> bool:
 
 def _write_texts(values: list[Any]) -> tuple[CellType, list[Any]]:
     def text(value: Any) -> str:
-        if not isinstance(value, LISTS):
+        if not isinstance(value, LISTS) or getattr(value, "ndim", 1) == 0:
             return "" if value is None else str(value)
-        return json.dumps(["" if is_missing(one) else one for one in literal(value)], ensure_ascii=False)
+        return json.dumps(["" if one is None or one != one else one for one in literal(value)], ensure_ascii=False)
 
     return CellType.LIST if any(isinstance(one, LISTS) for one in values) else CellType.TEXT, list(map(text, values))
 
@@ -37,6 +38,8 @@ def reader_of(column: Any, write: Write = _write_texts) -> Callable[[slice], Cel
     if hasattr(column, "array") and hasattr(column, "to_frame"):  # pandas
         column = np.asarray(column) if isinstance(column.dtype, np.dtype) else column.array
     if hasattr(column, "categories"):
+        if len(column.categories) > len(column):
+            column = column.remove_unused_categories()
         categories = reader_of(column.categories, write)(slice(None))
         if categories.is_text():
             return lambda rows: categories.select(column.codes[rows].astype(np.int64))
@@ -55,13 +58,15 @@ def _cells(part: Any, write: Write) -> Cells:
     if type(getattr(part, "dtype", None)).__name__ in ("Categorical", "Enum"):  # polars
         part = part.cast(str)
     elif hasattr(getattr(part, "type", None), "index_type"):  # a dictionary of pyarrow
+        if str(part.type.value_type).endswith("_view"):  # pyarrow cannot decode these.
+            return _of_objects(_listed(part), write)
         part = part.cast(part.type.value_type)
     elif getattr(part, "tz", None) is not None:  # pandas would make objects of these.
         part = part.tz_convert(None)
     kind = str(getattr(part, "dtype", getattr(part, "type", ""))).lower()
     if kind.startswith(("string", "large_string")) and hasattr(part, "__arrow_c_stream__"):
         return Cells.of_stream(part.__arrow_c_stream__()) or _of_objects(_listed(part), write)
-    values = None if "struct" in kind else np.asarray(part)
+    values = None if "struct" in kind or "int128" in kind else np.asarray(part)
     if values is None or ("int" in kind and values.dtype.kind not in "iu"):  # NumPy rounds integers beside nulls.
         return _of_objects(_listed(part), write)
     return _of_array(values, write)
@@ -97,8 +102,10 @@ def _of_numbers(kind: CellType, numbers: Any, dtype: npt.DTypeLike, is_null: Any
 def _of_objects(values: list[Any], write: Write) -> Cells:
     if cells := Cells.of_objects(values, CellType.TEXT, False):
         return cells
-    if not set(map(type, values)) <= {int}:
-        values = [None if is_missing(value) else value for value in values]
+    types = set(map(type, values))
+    if types == {float} or (types == {int} and max(map(abs, values)) < 2**63):
+        return _of_array(np.array(values), write)
+    values = [None if is_missing(value) else value for value in values]
     present = [value for value in values if value is not None]
     types = set(map(type, present))
     are_integers = all(issubclass(kind, (int, np.integer, np.bool_)) for kind in types)
@@ -113,6 +120,16 @@ def _of_objects(values: list[Any], write: Write) -> Cells:
     if cells := Cells.of_objects(texts, kind, are_integers):
         return cells
     raise ValueError("a string is not valid Unicode; decode the data with its right encoding")
+
+
+def spellings_of(value: Any) -> list[str]:
+    """Returns the texts that a cell with this value may have. A float may come from a column of single precision."""
+    texts = [f"{value}"]
+    if isinstance(value, (float, np.floating)) and abs(value) < 2**24 and float(np.float32(value)) == value:
+        texts.append(str(np.float32(value)))
+    elif isinstance(value, datetime.datetime) and value.tzinfo is not None:
+        texts.append(str(value.astimezone(datetime.timezone.utc).replace(tzinfo=None)))
+    return list(dict.fromkeys(texts))
 
 
 def literal(value: Any) -> Any:

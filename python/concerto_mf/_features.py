@@ -73,7 +73,8 @@ def _write_objects(values: list[Any]) -> tuple[_engine.CellType, list[Any]]:
     """Embeddings stay binary. Other lists and dicts become the texts that a file would have."""
     if all(one is None or _is_vector(one) for one in values):
         return _engine.CellType.VECTOR, [None if one is None else np.array(one, np.float32).tobytes() for one in values]
-    texts = ("" if one is None else json.dumps(literal(one), ensure_ascii=False) if isinstance(one, (tuple, *LISTS))
+    texts = ("" if one is None else json.dumps(literal(one), ensure_ascii=False)
+             if isinstance(one, (tuple, frozenset, *LISTS))
              else str(literal(one) if isinstance(one, Mapping) else one) for one in values)
     return _engine.CellType.TEXT, [text.encode(errors="replace").decode() for text in texts]
 

@@ -112,16 +112,23 @@ class Table:
             if len(column) != len(self.columns[0]):
                 raise ValueError(f"{name}: {label}: the length differs from the length of {self.names[0]}")
         self.is_empty = len(self.columns[0]) == 0
-        # Bytes are text, except in ids, which are looked up by `str(id)`.
-        has_bytes = [isinstance(one, np.ndarray) and one.dtype.kind == "S" for one in self.columns]
-        readers = [reader_of(np.char.decode(one, "latin-1") if is_bytes else one)
-                   for one, is_bytes in zip(self.columns, has_bytes, strict=True)]
-        read = functools.lru_cache(4)(lambda column, first, count: readers[column](slice(first, first + count)))
-        self._lent = _engine.Table(name, self.names, len(self.columns[0]), read, _settings(roles, labels),
-                                   values is not None)
-        for place in self.id_places() if any(has_bytes) else ():
-            readers[place] = reader_of(self.columns[place])
-            read.cache_clear()
+        self._lend(name, _settings(roles, labels), values is not None)
+
+    def _lend(self, name: str, settings: list[str], has_values: bool) -> None:
+        readers = [reader_of(np.char.decode(one, "latin-1") if _has_bytes(one) else one) for one in self.columns]
+
+        def convert(column: int, first: int, count: int) -> _engine.Cells:
+            return readers[column](slice(first, first + count))
+
+        def read(column: int, first: int, count: int) -> _engine.Cells:
+            return (convert if first else convert_once)(column, first, count)
+
+        convert_once = functools.cache(convert)  # The first rows are sampled several times.
+        self._lent = _engine.Table(name, self.names, len(self.columns[0]), read, settings, has_values)
+        for place in self.id_places() if any(map(_prints_differently, self.columns)) else ():
+            if _prints_differently(ids := self.columns[place]):  # Ids are looked up by `str(id)`.
+                readers[place] = reader_of(ids.tolist() if _has_bytes(ids) else list(ids))
+                convert_once.cache_clear()
 
     @property
     def path(self) -> str:
@@ -131,6 +138,17 @@ class Table:
         """Returns the positions of the users and the items in `columns`."""
         found = self.names[:2] if self.is_empty else self._lent.id_columns()
         return [self.names.index(name if name in self.names else "") for name in found]
+
+
+def _has_bytes(column: Any) -> bool:
+    return isinstance(column, np.ndarray) and column.dtype.kind == "S"
+
+
+def _prints_differently(column: Any) -> bool:
+    """Whether the engine would write these cells otherwise than Python: bytes, durations and times with a zone."""
+    dtype = getattr(column, "dtype", None)
+    return _has_bytes(column) or str(dtype).lower().startswith(("timedelta", "duration")) or any(
+        getattr(dtype, zone, None) for zone in ("tz", "time_zone"))
 
 
 def _settings(roles: Mapping[str, Any], labels: list[Any]) -> list[str]:

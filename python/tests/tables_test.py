@@ -4,6 +4,7 @@ import pickle
 import numpy as np
 import pandas as pd
 import polars as pl
+import pyarrow as pa
 import pytest
 import scipy.sparse as sp
 from concerto_mf import Factorization
@@ -93,3 +94,46 @@ def test_lists_are_ordered_by_a_column_of_predictions():
     assert metrics.baselines["other_lists"]["ndcg@20"] == pytest.approx(metrics["ndcg@20"])
     with pytest.warns(UserWarning, match="order of the lines counts"):
         model.evaluate(test, lists=lists.rename(columns={"score": "y_hat"}))
+
+
+@pytest.mark.parametrize("other", ["sales_rank", "est_price", "is_pos"])
+def test_a_score_outranks_other_columns_of_lists(other):
+    data = tastes()[["user", "item"]]
+    model = fitted(data[::2])
+    lists = model.recommend_frame(n=20)[["user", "item", "score"]]
+    plain, wider = (model.evaluate(data[1::2], lists=one).baselines["other_lists"]
+                    for one in (lists, lists.assign(**{other: np.arange(len(lists)) % 7})))
+    assert plain == wider
+
+
+@pytest.mark.parametrize("ids", [["[2020]", "[2021]"], ["[0, 50]", "[50, 99]"], [frozenset("a"), frozenset("b")],
+                                 pd.to_timedelta([1, 2], "D"), pd.date_range("2024-01-01", periods=2, tz="Asia/Tokyo")])
+def test_unusual_ids_are_found_again(ids):
+    model = fitted(pd.DataFrame({"user": ["ann", "ann"], "item": ids}))
+    assert model.similar(str(ids[0]), 1)[0][0] == str(ids[1])
+
+
+def test_unused_columns_may_have_any_type_and_name():
+    data = tastes()[["user", "item"]]
+    model = fitted(data)
+    typed = pl.from_pandas(data).with_columns(pl.col("item").cast(pl.Categorical), big=pl.lit(1, pl.Int128))
+    for table in (typed, pa.table(typed.drop("big")), data.assign(**{"None": [np.array(1)] * len(data)})):
+        np.testing.assert_array_equal(model.predict(table), model.predict(data))
+        np.testing.assert_array_equal(fitted(table).item_factors_, model.item_factors_)
+
+
+@pytest.mark.parametrize("values", [np.float32([0.1, 0.2]), pd.date_range("2024-01-01", periods=2, tz="Asia/Tokyo")])
+def test_a_cell_of_the_catalog_selects_its_item(values):
+    model = fitted(tastes())
+    model.set_catalog(pd.DataFrame({"item": ["i1", "i2"], "z": values}))
+    assert [item for item, _ in model.similar("i3", where={"z": values[1]})] == ["i2"]
+
+
+@pytest.mark.filterwarnings("ignore::UserWarning")
+@pytest.mark.parametrize("dates", [["2024-03-01"], [*(f"2024-03-{day}" for day in range(10, 30)), None]])
+def test_guessed_times_that_cannot_be_split_leave_the_split_random(tmp_path, dates):
+    data = tastes()[["user", "item"]].assign(shop="north", transaction_date=lambda data: np.resize(dates, len(data)))
+    data.to_csv(tmp_path / "log.csv", index=False)
+    for source in (data, tmp_path / "log.csv"):
+        model = Factorization("implicit", rank=4, auto=True).fit(source, validation=0.1)
+        assert model.settings_.get("data.split.by", "random") == "random"
