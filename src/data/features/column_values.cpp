@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <numeric>
 
 #include <fmt/format.h>
 
@@ -100,10 +101,33 @@ class TextEncoder {
   std::string scratch_;
 };
 
+/// Handles a column of measures without knots that has at most one for each row, in their order.
+ColumnValues plain_measures(const FeatureColumn& column, const std::vector<bool>& is_wanted) {
+  ColumnValues values{column.rows, {}};
+  CompressedMatrix& matrix = values.matrix;
+  matrix.values.resize(column.cells.size());
+  RowIndex kept = 0;
+  for (std::size_t k = 0; k < column.cells.size(); ++k) {
+    values.rows[kept] = column.rows[k];
+    matrix.values[kept] = static_cast<float>(column.measures[column.cells[k]]);
+    kept += is_wanted[column.rows[k]] ? 1 : 0;
+  }
+  matrix.rows = kept;
+  values.rows.resize(kept);
+  matrix.values.resize(kept);
+  matrix.columns.resize(kept);
+  matrix.offsets.resize(kept + std::size_t{1});
+  std::iota(matrix.offsets.begin(), matrix.offsets.end(), 0);
+  return values;
+}
+
 }  // namespace
 
 ColumnValues values_of_column(const FeatureTable& table, const FeatureColumn& column, const ColumnEncoding& encoding,
                               const std::vector<bool>& is_wanted) {
+  if (!column.measures.empty() && encoding.knots.empty() && encoding.tokens.size() == 0 &&
+      std::ranges::adjacent_find(column.rows, std::greater_equal()) == column.rows.end())
+    return plain_measures(column, is_wanted);
   TextEncoder encoder(column, encoding);
   std::vector<RowIndex> places(column.texts.size() + column.measures.size(), kNoRow);
   std::vector<std::size_t> cells;

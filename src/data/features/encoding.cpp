@@ -3,7 +3,6 @@
 
 #include <algorithm>
 #include <cmath>
-#include <numeric>
 #include <unordered_map>
 #include <utility>
 
@@ -11,6 +10,7 @@
 #include <fmt/ranges.h>
 
 #include "concerto/base/error.hpp"
+#include "concerto/base/large_array.hpp"
 
 #include "data/features/cells.hpp"
 #include "data/features/column_survey.hpp"
@@ -45,51 +45,73 @@ void gather_values(const CompressedRows& matrix, RowIndex row, const ColumnEncod
   values.resize(kept);
 }
 
-/// The same after weighting and scaling.
-void encode_block(const CompressedRows& matrix, RowIndex row, const ColumnEncoding& encoding, FeatureValues& values) {
-  gather_values(matrix, row, encoding, values);
-  double squares = 0.0;
-  for (auto& [feature, value] : values) {
-    if (encoding.has_counts && value > 1.0) value = 1.0 + std::log(value);
-    if (!encoding.centers.empty()) value -= encoding.centers[feature];
-    value *= encoding.weights[feature];
-    squares += value * value;
-  }
-  std::erase_if(values, [](const auto& one) { return one.second == 0.0; });
-  constexpr double kMostDeviations = 4.0;
-  const bool is_standardized = encoding.role == FeatureRole::kNumber && encoding.knots.empty();
-  for (auto& [feature, value] : values)
-    value = is_standardized ? std::clamp(value, -kMostDeviations, kMostDeviations) : value / std::sqrt(squares);
+/// Calls `visit(feature, value)` for each of those. Most rows of a column have a single one.
+void for_each_value(const CompressedRows& matrix, RowIndex row, const ColumnEncoding& encoding, FeatureValues& scratch,
+                    const auto& visit) {
+  if (matrix.count(row) == 1) return visit(matrix.columns[matrix.offsets[row]], matrix.value(matrix.offsets[row]));
+  gather_values(matrix, row, encoding, scratch);
+  for (const auto& [feature, value] : scratch) visit(feature, value);
 }
 
-/// For each row of a table, the blocks in which it has values.
-class BlocksByRow {
- public:
-  struct Place {
-    RowIndex block;
-    RowIndex row;  // The row in the block's matrix.
+/// The same after weighting and scaling, and without zeros.
+void for_each_encoded(const CompressedRows& matrix, RowIndex row, const ColumnEncoding& encoding,
+                      FeatureValues& scratch, const auto& visit) {
+  const auto weighted = [&encoding](RowIndex feature, double value) {
+    if (encoding.has_counts && value > 1.0) value = 1.0 + std::log(value);
+    if (!encoding.centers.empty()) value -= encoding.centers[feature];
+    return value * encoding.weights[feature];
   };
+  if (encoding.role == FeatureRole::kNumber && encoding.knots.empty()) {
+    return for_each_value(matrix, row, encoding, scratch, [&](RowIndex feature, double value) {
+      constexpr double kMostDeviations = 4.0;
+      if (const double deviations = weighted(feature, value); deviations != 0.0)
+        visit(feature, std::clamp(deviations, -kMostDeviations, kMostDeviations));
+    });
+  }
+  gather_values(matrix, row, encoding, scratch);
+  double squares = 0.0;
+  for (auto& [feature, value] : scratch) {
+    value = weighted(feature, value);
+    squares += value * value;
+  }
+  const double length = std::sqrt(squares);
+  for (const auto& [feature, value] : scratch) {
+    if (value != 0.0) visit(feature, value / length);
+  }
+}
 
-  BlocksByRow(const std::vector<ColumnValues>& blocks, RowIndex rows) : offsets_(rows + std::size_t{1}) {
-    for (const ColumnValues& block : blocks) {
-      for (const RowIndex row : block.rows) ++offsets_[row + 1];
-    }
-    std::partial_sum(offsets_.begin(), offsets_.end(), offsets_.begin());
-    places_.resize(offsets_.back());
-    std::vector<EntryIndex> next = offsets_;
-    for (RowIndex block = 0; block < blocks.size(); ++block) {
-      for (RowIndex k = 0; k < blocks[block].rows.size(); ++k) places_[next[blocks[block].rows[k]]++] = {block, k};
-    }
+/// A matrix whose rows are filled in any order, each up to its capacity.
+class OpenRows {
+ public:
+  OpenRows(std::size_t rows, const auto& capacity_of) : matrix_{static_cast<RowIndex>(rows), 0, {0}, {}, {}} {
+    for (std::size_t row = 0; row < rows; ++row) matrix_.offsets.push_back(matrix_.offsets.back() + capacity_of(row));
+    ends_ = matrix_.offsets;
+    matrix_.columns = large_array<RowIndex>(ends_.back());
+    matrix_.values = large_array<float>(ends_.back());
   }
 
-  [[nodiscard]] std::span<const Place> of(RowIndex row) const {
-    if (row == kNoRow) return {};
-    return std::span(places_).subspan(offsets_[row], offsets_[row + 1] - offsets_[row]);
+  void add(RowIndex row, RowIndex column, float value) {
+    matrix_.columns[ends_[row]] = column;
+    matrix_.values[ends_[row]++] = value;
+  }
+
+  [[nodiscard]] CompressedMatrix close(RowIndex columns) && {
+    EntryIndex kept = 0;
+    for (RowIndex row = 0; row <= matrix_.rows; ++row) {
+      for (EntryIndex e = std::exchange(matrix_.offsets[row], kept); e < ends_[row]; ++e) {
+        matrix_.columns[kept] = matrix_.columns[e];
+        matrix_.values[kept++] = matrix_.values[e];
+      }
+    }
+    matrix_.columns.resize(kept);
+    matrix_.values.resize(kept);
+    matrix_.column_count = columns;
+    return std::move(matrix_);
   }
 
  private:
-  std::vector<EntryIndex> offsets_;
-  std::vector<Place> places_;
+  CompressedMatrix matrix_;
+  std::vector<EntryIndex> ends_;
 };
 
 struct FeatureSums {
@@ -107,12 +129,11 @@ double learn_weights(const CompressedRows& matrix, const std::vector<bool>& is_t
   bool are_counts = true;
   for (RowIndex row = 0; row < matrix.rows; ++row) {
     if (!is_trained[row]) continue;
-    gather_values(matrix, row, encoding, values);
-    for (const auto& [feature, value] : values) {
+    for_each_value(matrix, row, encoding, values, [&](RowIndex feature, double value) {
       FeatureSums& sum = sums[feature];
       sum = {sum.rows + 1.0, sum.sum + value, sum.squares + value * value, std::max(sum.largest, std::fabs(value))};
       are_counts = are_counts && value >= 0.0 && value == std::round(value);
-    }
+    });
   }
   const bool has_tokens = encoding.role != FeatureRole::kNumber && encoding.role != FeatureRole::kEmbedding;
   const bool learns_centers = is_centered(encoding) && encoding.centers.empty();
@@ -132,8 +153,7 @@ double learn_weights(const CompressedRows& matrix, const std::vector<bool>& is_t
   double squares = 0.0;
   for (RowIndex row = 0; row < matrix.rows; ++row) {
     if (!is_trained[row]) continue;
-    encode_block(matrix, row, encoding, values);
-    for (const auto& [feature, value] : values) squares += value * value;
+    for_each_encoded(matrix, row, encoding, values, [&squares](RowIndex, double value) { squares += value * value; });
   }
   return squares;
 }
@@ -305,44 +325,46 @@ void match_columns(FeatureTable& table, const FeatureEncoding& encoding, const L
 
 CompressedMatrix encode_rows(const FeatureTable& table, const FeatureEncoding& encoding,
                              std::span<const RowIndex> rows) {
+  // Several rows of the result may come from one row of the table, so these form linked lists.
+  std::vector<RowIndex> first_target(table.ids.size(), kNoRow);
+  std::vector<RowIndex> next_target(rows.size());
   std::vector<bool> is_wanted(table.ids.size());
-  for (const RowIndex row : rows) {
-    if (row != kNoRow) is_wanted[row] = true;
+  for (RowIndex target = 0; target < rows.size(); ++target) {
+    if (rows[target] == kNoRow) continue;
+    next_target[target] = std::exchange(first_target[rows[target]], target);
+    is_wanted[rows[target]] = true;
   }
   auto present = columns_by_name(table.columns);
   std::vector<ColumnValues> blocks(encoding.columns.size());
-  std::vector<RowIndex> firsts{0};  // The first feature of each block.
-  EntryIndex most = rows.size();
+  std::vector<EntryIndex> most(table.ids.size());  // Encoding may merge or remove some of a row's values.
   for (std::size_t k = 0; k < blocks.size(); ++k) {
     const ColumnEncoding& one = encoding.columns[k];
-    if (present.contains(one.name) && one.role != FeatureRole::kIgnore)
-      blocks[k] = values_of_column(table, *present[one.name], one, is_wanted);
-    firsts.push_back(firsts.back() + static_cast<RowIndex>(one.weights.size()));
-    most += blocks[k].matrix.columns.size();
+    if (!present.contains(one.name) || one.role == FeatureRole::kIgnore) continue;
+    blocks[k] = values_of_column(table, *present[one.name], one, is_wanted);
+    const CompressedRows matrix = blocks[k].matrix.view();
+    for (RowIndex row = 0; row < matrix.rows; ++row) most[blocks[k].rows[row]] += matrix.count(row);
   }
-  for (const RowIndex row : rows) most += table.matrix && row != kNoRow ? table.matrix->view().count(row) : 0;
-  const BlocksByRow filled(blocks, table.ids.size());
-  CompressedMatrix encoded{static_cast<RowIndex>(rows.size()), encoding.features(), {0}, {}, {}};
-  encoded.columns.reserve(most);
-  encoded.values.reserve(most);
-  FeatureValues values;
-  const auto append = [&](std::size_t block, const CompressedMatrix& matrix, RowIndex row) {
-    encode_block(matrix.view(), row, encoding.columns[block], values);
-    for (const auto& [feature, value] : values) {
-      encoded.columns.push_back(firsts[block] + feature);
-      encoded.values.push_back(static_cast<float>(value) * encoding.scale);
+  OpenRows encoded(rows.size(), [&](std::size_t target) {
+    const RowIndex row = rows[target];
+    return 1 + (row == kNoRow ? 0 : table.matrix ? table.matrix->view().count(row) : most[row]);
+  });
+  FeatureValues scratch;
+  RowIndex first_feature = 0;
+  for (std::size_t k = 0; k < blocks.size(); ++k) {
+    const CompressedRows matrix = table.matrix ? table.matrix->view() : blocks[k].matrix.view();
+    for (RowIndex row = 0; row < matrix.rows; ++row) {
+      for (RowIndex target = first_target[table.matrix ? row : blocks[k].rows[row]]; target != kNoRow;
+           target = next_target[target]) {
+        for_each_encoded(matrix, row, encoding.columns[k], scratch, [&](RowIndex feature, double value) {
+          encoded.add(target, first_feature + feature, static_cast<float>(value) * encoding.scale);
+        });
+      }
     }
-  };
-  for (const RowIndex row : rows) {
-    if (table.matrix && row != kNoRow) append(0, *table.matrix, row);
-    for (const auto& [block, place] : filled.of(row)) append(block, blocks[block].matrix, place);
-    if (encoding.has_intercept) {
-      encoded.columns.push_back(firsts.back());
-      encoded.values.push_back(1.0F);
-    }
-    encoded.offsets.push_back(encoded.columns.size());
+    first_feature += static_cast<RowIndex>(encoding.columns[k].weights.size());
   }
-  return encoded;
+  for (RowIndex target = 0; encoding.has_intercept && target < rows.size(); ++target)
+    encoded.add(target, first_feature, 1.0F);
+  return std::move(encoded).close(encoding.features());
 }
 
 void log_warnings(const FeatureTable& table, const Log& log) {

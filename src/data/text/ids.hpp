@@ -17,15 +17,16 @@ namespace concerto::data {
 /// Looks at eight characters at a time.
 [[nodiscard]] inline bool is_printable_ascii(std::string_view text) noexcept {
   constexpr std::uint64_t kOnes = 0x0101010101010101U;
-  std::uint64_t word = 0;
-  if (text.size() < sizeof(word))
-    return std::ranges::all_of(text, [](char letter) { return letter >= ' ' && letter <= '~'; });
   // Adding 1 to DEL, and subtracting a space from a control character, sets the highest bit of its byte.
-  std::uint64_t marks = 0;
-  for (std::size_t at = 0; at < text.size(); at += sizeof(word)) {
-    std::memcpy(&word, text.data() + std::min(at, text.size() - sizeof(word)), sizeof(word));
-    marks |= word | (word + kOnes) | (word - kOnes * ' ');
-  }
+  const auto marks_at = [text](std::size_t at, std::size_t bytes) {
+    std::uint64_t word = kOnes * 'a';
+    std::memcpy(&word, text.data() + at, bytes);
+    return word | (word + kOnes) | (word - kOnes * ' ');
+  };
+  const std::size_t size = text.size();
+  if (size < 4) return std::ranges::all_of(text, [](char letter) { return letter >= ' ' && letter <= '~'; });
+  std::uint64_t marks = size < 8 ? marks_at(0, 4) | marks_at(size - 4, 4) : marks_at(0, 8) | marks_at(size - 8, 8);
+  for (std::size_t at = 8; at + 8 < size; at += 8) marks |= marks_at(at, 8);
   return (marks & (kOnes * 0x80U)) == 0;
 }
 
