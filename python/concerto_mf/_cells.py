@@ -125,10 +125,10 @@ def _of_objects(values: list[Any], write: Write) -> Cells:
 def spellings_of(value: Any) -> list[str]:
     """Returns the texts that a cell with this value may have. A float may come from a column of single precision."""
     texts = [f"{value}"]
-    if isinstance(value, (float, np.floating)) and abs(value) < 2**24 and float(np.float32(value)) == value:
+    if isinstance(value, (float, np.floating)) and abs(float(value)) < 2**24 and float(np.float32(value)) == value:
         texts.append(str(np.float32(value)))
-    elif isinstance(value, datetime.datetime) and value.tzinfo is not None:
-        texts.append(str(value.astimezone(datetime.timezone.utc).replace(tzinfo=None)))
+    elif isinstance(value, datetime.datetime) and value.tzinfo and (offset := value.utcoffset()) is not None:
+        texts.append(str(value.replace(tzinfo=None) - offset))
     return list(dict.fromkeys(texts))
 
 

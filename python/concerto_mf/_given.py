@@ -41,7 +41,7 @@ def _ids(given: Any, name: str) -> _engine.Ids:
     for position, one in enumerate(ids):
         if is_missing(one):
             raise ValueError(f"{name}: the id at position {position} is missing")
-        if isinstance(one, (float, np.floating)) and (abs(one) >= 2**53 or one != int(one)):
+        if isinstance(one, (float, np.floating)) and (abs(float(one)) >= 2**53 or one != int(one)):
             raise ValueError(f"{name}: {one} is fractional or too large to be exact; pass ids as integers or strings")
     are_integers = all(isinstance(one, (int, float, np.number)) and not isinstance(one, bool) for one in ids)
     if are_integers and min(ids) >= 0 and max(ids) < MOST_ROWS:

@@ -6,6 +6,8 @@
 
 #include "concerto/data/reader.hpp"
 
+#include "data/text/text_fields.hpp"
+
 namespace concerto {
 namespace {
 
@@ -16,20 +18,6 @@ std::string separator_name(const std::string& separator) {
     if (separator == text) return name;
   }
   return separator;
-}
-
-/// A name or a field as a log line can hold it.
-std::string on_one_line(std::string text) {
-  constexpr std::size_t kMostShown = 60;
-  for (char& character : text) {
-    if (static_cast<unsigned char>(character) < 0x20 || character == 0x7f) character = '?';
-  }
-  if (text.size() <= kMostShown) return text;
-  std::size_t end = kMostShown;
-  while (end > 0 && (static_cast<unsigned char>(text[end]) & 0xc0U) == 0x80U) --end;  // characters stay whole
-  text.erase(end);
-  text += "...";
-  return text;
 }
 
 }  // namespace
@@ -45,20 +33,20 @@ std::string describe(const ReadAs& read_as) {
   std::string text = read_as.separator.empty() ? named
                                                : fmt::format("{}-separated, {}", separator_name(read_as.separator),
                                                              read_as.has_header ? "header" : "no header");
-  if (read_as.encoding != "UTF-8") text += ", " + on_one_line(read_as.encoding);
+  if (read_as.encoding != "UTF-8") text += ", " + data::on_one_line(read_as.encoding);
   std::string first;
   for (const auto& [name, member] : kColumns) {
     const std::string& column = read_as.columns.*member;
     if (column.empty()) continue;
     const char* const role = member == &ColumnNames::value && !read_as.columns.event.empty() ? "event" : name;
-    text += fmt::format(", {} = {}{}", role, read_as.has_header ? "" : "column ", on_one_line(column));
-    first += fmt::format("{}{} {}", first.empty() ? "" : ", ", role, on_one_line(read_as.first.*member));
+    text += fmt::format(", {} = {}{}", role, read_as.has_header ? "" : "column ", data::on_one_line(column));
+    first += fmt::format("{}{} {}", first.empty() ? "" : ", ", role, data::on_one_line(read_as.first.*member));
   }
   if (!read_as.ignored.empty()) {
     constexpr std::size_t kMostNamed = 10;
     std::string ignored;
     for (std::size_t index = 0; index < read_as.ignored.size() && index < kMostNamed; ++index) {
-      ignored += (index == 0 ? "" : ", ") + on_one_line(read_as.ignored[index]);
+      ignored += (index == 0 ? "" : ", ") + data::on_one_line(read_as.ignored[index]);
     }
     if (read_as.ignored.size() > kMostNamed) ignored += ", ...";
     text += fmt::format(" (ignored: {})", ignored);

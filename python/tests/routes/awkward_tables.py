@@ -23,7 +23,8 @@ WORD_IDS = {
     "sometimes padded": (TEXT, lambda prefix, n, draw: draw.choice(["{}", "{}", "{} ", " {}"]).format(f"{prefix}{n}")),
     "no-break spaces": (TEXT, lambda prefix, n, draw: prefix + draw.choice(" \u00a0") + str(n)),
     "other scripts": (pa.large_string(), lambda prefix, n, draw: f"{prefix}{WORDS[n % 7]}{n}"),
-    "decomposed": (TEXT, lambda prefix, n, draw: unicodedata.normalize(draw.choice(["NFC", "NFD"]), f"{prefix}\xe9{n}")),
+    "decomposed": (TEXT,
+                   lambda prefix, n, draw: unicodedata.normalize(draw.choice(["NFC", "NFD"]), f"{prefix}\xe9{n}")),
     "punctuation": (TEXT, lambda prefix, n, draw: prefix + str(n) + [", large", ' 12" pot', "; a", "'s"][n % 4]),
 }
 IDS = WORD_IDS | {

@@ -385,8 +385,8 @@ void RankedTraining::make_asynchronous_training(const Roster& roster, std::optio
   setup.on_resumed = [this](const Roster& changed, const BlockMoves& moves) {
     changes_->resumed(changed, {.blocks = moves.blocks, .moved = moves.moved});
   };
-  setup.epochs = {inputs().data.test,    inputs().data.validation,           origin_.data_facts, nullptr,
-                  are_epochs_measured(), roster.stage != RunStage::kStarting};
+  setup.epochs = {inputs().data.test.view(), inputs().data.validation.view(),    origin_.data_facts, nullptr,
+                  are_epochs_measured(),     roster.stage != RunStage::kStarting};
   if (from && inputs().options.stop_after > 0) setup.epochs.best = std::make_shared<EpochFactors>(take_best(*from));
   asynchronous_ = std::make_unique<AsynchronousTraining>(std::move(setup), roster, std::move(from));
 }

@@ -172,10 +172,10 @@ void TextInput::is_not_utf8() {
   json_fields_.clear();
   top_ = {};
   if (others.utf8 <= others.bytes && others.bytes > others.letters) {
-    throw Error(
-        ErrorCode::kBadInput,
-        "cannot detect the text encoding; specify it with data.encoding or --encoding, for example windows-1251",
-        files_[0].string());
+    throw Error(ErrorCode::kBadInput,
+                "cannot detect the text encoding; save the file as UTF-8, or specify it with data.encoding or "
+                "--encoding, for example windows-1251",
+                files_[0].string());
   }
   // Characters of UTF-8 hardly ever come about by chance.
   unmarked_ = others.utf8 > others.bytes ? Unmarked::kMixed : Unmarked::kWindows1252;

@@ -259,10 +259,10 @@ std::pair<unsigned, unsigned> ColumnChooser::id_by_words(ColumnRole role) const 
   const unsigned best = best_column([&](unsigned column) { return id_score(column, role); });
   if (best == kNoColumn) return {best, best};
   const int highest = id_score(best, role);
-  const auto is_rival = [&](unsigned column) {
-    return column != best && id_score(column, role) == highest &&
-           (count_cells(table_, best).repeats() == 0 || !is_determined_by(table_, column, best) ||
-            !is_determined_by(table_, best, column));
+  const auto is_rival = [&](unsigned other) {
+    return other != best && id_score(other, role) == highest &&
+           (count_cells(table_, best).repeats() == 0 || !is_determined_by(table_, other, best) ||
+            !is_determined_by(table_, best, other));
   };
   return {best, best_column([&](unsigned column) { return is_rival(column) ? 1 : 0; })};
 }
@@ -295,9 +295,15 @@ void ColumnChooser::take_ids() {
   const bool is_by_place = places_.user == kNoColumn && places_.item == kNoColumn && settings_ == ColumnNames{};
   places_ = *placed;
   places_.is_by_place = is_by_place;
-  if (overrules_places || (is_by_place && !table_.names.empty() && order_.size() > 2))
-    places_.doubts.push_back("columns were assigned by position; confirm or correct them with " +
-                             columns_setting(table_, places_));
+  if (!overrules_places && (!is_by_place || table_.names.empty() || order_.size() <= 2)) return;
+  std::vector<std::string> assigned;
+  for (const Role& role : kRoles) {
+    if (places_.*role.place != kNoColumn)
+      assigned.push_back(
+          fmt::format("{} = {}", role.name, on_one_line(column_name(table_.names, places_.*role.place))));
+  }
+  places_.doubts.push_back(fmt::format("columns were assigned by position ({}); confirm or correct them with {}",
+                                       fmt::join(assigned, ", "), columns_setting(table_, places_)));
 }
 
 /// A table of order lines may have a key "item_id" of its own, which never repeats or counts within each order.

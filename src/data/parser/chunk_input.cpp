@@ -146,6 +146,7 @@ class TableChunks final : public ChunkInput {
 
   [[nodiscard]] std::vector<JsonField> all_fields() const {
     std::vector<JsonField> fields;
+    fields.reserve(table_.columns.size());
     for (const TableColumn& column : table_.columns)
       fields.push_back({column.name, true, column.content == Content::kList});
     return fields;

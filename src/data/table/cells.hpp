@@ -61,7 +61,6 @@ class Cells {
   [[nodiscard]] bool is_null(std::size_t row) const noexcept {
     return validity_ != nullptr && (validity_[(first_ + row) / 8] >> ((first_ + row) % 8) & 1U) == 0;
   }
-  [[nodiscard]] bool has_nulls() const noexcept { return validity_ != nullptr; }
   /// T must be the type in which the column is stored.
   template <class T>
   [[nodiscard]] const T& at(std::size_t row) const noexcept {

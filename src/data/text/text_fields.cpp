@@ -177,4 +177,17 @@ std::string place(const std::string& file, std::uint64_t line, std::uint64_t fie
   return field == 0 ? fmt::format("{}:{}", file, line) : fmt::format("{}:{}: field {}", file, line, field);
 }
 
+std::string on_one_line(std::string text) {
+  constexpr std::size_t kMostShown = 60;
+  for (char& character : text) {
+    if (static_cast<unsigned char>(character) < 0x20 || character == 0x7f) character = '?';
+  }
+  if (text.size() <= kMostShown) return text;
+  std::size_t end = kMostShown;
+  while (end > 0 && (static_cast<unsigned char>(text[end]) & 0xc0U) == 0x80U) --end;  // characters stay whole
+  text.erase(end);
+  text += "...";
+  return text;
+}
+
 }  // namespace concerto::data

@@ -58,4 +58,7 @@ void unescape_quotes(std::string_view line, Fields& fields, std::string& scratch
 /// "FILE:LINE: field N"; `field` 0 leaves the field out.
 [[nodiscard]] std::string place(const std::string& file, std::uint64_t line, std::uint64_t field);
 
+/// A name or a field as a log line can hold it.
+[[nodiscard]] std::string on_one_line(std::string text);
+
 }  // namespace concerto::data

@@ -310,7 +310,7 @@ std::optional<std::int64_t> parse_date(std::string_view text) noexcept {
 
 std::optional<std::int64_t> read_time(std::string_view text) {
   const std::optional<std::int64_t> ticks = read_iso_time(text);
-  return ticks ? *ticks : read_any_time(text);
+  return ticks ? ticks : read_any_time(text);
 }
 
 std::optional<std::int64_t> read_time(double number) {

@@ -30,6 +30,8 @@ struct LoadedSet : SharedHeldOut {
   explicit LoadedSet(std::shared_ptr<HeldOut> entries) : SharedHeldOut(entries.get()), whole(std::move(entries)) {}
 
   [[nodiscard]] HeldOut read_all() const;
+  /// A copy of the result must not outlive this set.
+  [[nodiscard]] const SharedHeldOut& view() const noexcept { return *this; }
 
   std::shared_ptr<HeldOut> whole;         ///< A single process always has the whole set in memory.
   std::vector<NamedEntry> named_unknown;  ///< This and `digest` are set only if `whole` is null.

@@ -143,7 +143,7 @@ class PreparedDataTest(TrainingJobsTest):
         (self.scratch / "pairs.csv").write_text("user,item\nu1,i1\nnew,i2\n")
         self.prepare(f"{IMPLICIT} --min-value 3 --split 14d")
         self.run_on("p", f"{IMPLICIT} --validation pairs.csv --refit")
-        self.assertIn("new", self.call(PROGRAM, "recommend", "out/model", "--user", "new").stdout)
+        self.assertIn("new", self.call(PROGRAM, "recommend", "out/model", "--users", "new").stdout)
         (self.scratch / "log.csv").write_text(re.sub(r"(u\d+),(i\d+)", r"\2,\1", log(3000, 1).partition("\n")[2]))
         self.prepare("--columns user=2,item=1,value=3")
         self.assertIn("user = user", self.run_on("p", "--test test.csv"))

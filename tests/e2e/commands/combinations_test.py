@@ -220,8 +220,9 @@ class CombinationsTest(ProgramTest):
                            "model.trend=7d", *job)
                 self.assertEqual(self.report()["data"]["train_entries"], len({tuple(row[:2]) for row in rows[28:]}))
                 self.assertGreater(self.report()["final"]["metrics"]["recall@20"], 0)
-        self.run_well("update", "m", "few.csv")  # These lines are too few to show that item_id is no item.
-        self.assertEqual(self.call("similar", "m", "--items", "3").returncode, 2)
+        self.run_well("update", "m", "few.csv", "--out", "m")  # So few lines do not show that item_id is no item.
+        for item, status in ((rows[0][1], 0), ("3", 2)):
+            self.assertEqual(self.call("similar", "m", "--items", item).returncode, status)
 
     def test_prepared_data_gives_the_model_of_its_file(self):
         self.run_well("prepare", "ratings.csv", "--implicit", "--out", "prepared")

@@ -51,10 +51,12 @@ class ImportTest(ProgramTest):
     def test_text_may_have_a_byte_order_mark_or_another_encoding(self):
         self.write_factors("")
         for encoding in ("utf-8-sig", "utf-16", "cp1252"):
-            (self.scratch / "factors/users.txt").write_text("zo\u00eb\t1\t0,5\n", encoding=encoding)
+            (self.scratch / "factors/users.txt").write_text("m\u00fcller\t1\t0,5\nzed\t1\t2\n", encoding=encoding)
             self.run_well("import", "factors", "--out", "model")
             self.assertEqual(self.run_well("recommend", "model", "--users", "all", "--include-seen").split()[0],
-                             "zo\u00eb")
+                             "m\u00fcller")
+        (self.scratch / "factors/users.txt").write_text("zo\u00eb\t1\t0,5\n", encoding="cp1252")  # It may be Cyrillic.
+        self.assertIn("save the file as UTF-8", self.error_of("factors"))
 
     def test_invalid_files_are_named(self):
         self.assertIn("expected a directory that contains users.npy", self.error_of("absent"))
