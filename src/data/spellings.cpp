@@ -70,17 +70,26 @@ void merge_spellings(IdColumn& column, const IdMap& known) {
   rename_labels(column, std::move(names));
 }
 
-IdMap with_spellings(const IdMap& ids, const std::vector<std::string>& spellings) {
-  if (spellings.empty()) return ids;
+IdMap with_spellings(const IdMap& ids, const std::vector<std::string>& spellings,
+                     const std::vector<std::string>& written) {
+  std::vector<std::pair<std::string_view, RowIndex>> renamed;
+  for (const std::string& label : written) {
+    const std::optional<RowIndex> row = ids.find(label);
+    if (row && ids.text(*row) != label && !std::ranges::binary_search(written, ids.text(*row)))
+      renamed.emplace_back(label, *row);
+  }
+  for (const std::string& spelling : spellings) {
+    if (const std::optional<RowIndex> row = ids.find(spelling); row && ids.text(*row) != spelling)
+      renamed.emplace_back(spelling, *row);
+  }
+  if (renamed.empty()) return ids;
   std::vector<std::pair<std::string, RowIndex>> labels;
   std::vector<std::uint64_t> unused(ids.used() < ids.size() ? (std::size_t{ids.size()} + 63) / 64 : 0);
   for (RowIndex row = 0; row < ids.size(); ++row) {
     labels.emplace_back(ids.text(row), row);
     if (!ids.is_used(row)) unused[row / 64] |= std::uint64_t{1} << (row % 64);
   }
-  for (const std::string& spelling : spellings) {
-    if (const std::optional<RowIndex> row = ids.find(spelling)) labels[*row].first = spelling;
-  }
+  for (const auto& [spelling, row] : renamed) labels[row].first = spelling;
   std::ranges::sort(labels);
   return id_image::map_of(IdKind::kLabel, labels, 0, unused);
 }

@@ -35,6 +35,7 @@ struct RatingsOrigin {
   IdType item_id_type = IdType::kUnknown;
   std::vector<std::string> user_spellings;  ///< See data::normalize_ids.
   std::vector<std::string> item_spellings;
+  std::vector<std::string> item_labels;  ///< All spellings in a data frame, which outrank those of a catalog.
 };
 
 struct Ratings::Entries {

@@ -140,8 +140,11 @@ Ratings Ratings::read_for(const std::filesystem::path& file, const Config& confi
     RatingsOrigin& origin = ratings.entries_->origin;
     origin.user_id_type = type_of(read.users, read.read_as.has_integer_users);
     origin.item_id_type = type_of(read.items, read.read_as.has_integer_items);
+    if (!is_integer(origin.item_id_type)) origin.item_labels = read.items.labels;
     origin.user_spellings = data::normalize_ids(read.users);
     origin.item_spellings = data::normalize_ids(read.items);
+    if (is_integer(origin.user_id_type)) origin.user_spellings.clear();  // A list of floats has "15.0".
+    if (is_integer(origin.item_id_type)) origin.item_spellings.clear();
   }
   return ratings;
 }

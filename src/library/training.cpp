@@ -216,7 +216,7 @@ class Training {
     model.user_id_type = origin.user_id_type;
     model.item_id_type = origin.item_id_type;
     model.user_ids = data::with_spellings(model.user_ids, origin.user_spellings);
-    model.item_ids = data::with_spellings(model.item_ids, origin.item_spellings);
+    model.item_ids = data::with_spellings(model.item_ids, origin.item_spellings, origin.item_labels);
   }
 
   static void attach(Recommender& model, const Config& config) {

@@ -12,6 +12,7 @@
 
 #include "compute/row_copies.hpp"
 #include "data/dataset/extended_ids.hpp"
+#include "data/spellings.hpp"
 #include "model/adjustments.hpp"
 #include "model/lineage.hpp"
 #include "setup/data/training_features.hpp"
@@ -100,7 +101,9 @@ void add_cold_rows(Model& model, Side side, const EncodedRows& rows, const std::
   IdMap& ids = of_users ? model.user_ids : model.item_ids;
   const IdMap before = ids;
   const std::vector<RowIndex> places = add_ids(ids, rows.ids);
-  require_integers(of_users ? model.user_id_type : model.item_id_type, before, ids, noun_of(side), source);
+  const IdType type = of_users ? model.user_id_type : model.item_id_type;
+  require_integers(type, before, ids, noun_of(side), source);
+  if (type == IdType::kString && ids.kind() != IdKind::kLabel) ids = data::with_spellings(ids, rows.ids);
 
   SideFeatures& features = model.features[static_cast<std::size_t>(side)];
   store_features(features, ids.size(), places, rows.features.view());

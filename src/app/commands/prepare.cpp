@@ -42,7 +42,8 @@ DataRecord prepare_with_counts(const Preparation& task) {
   } catch (const Error& error) {
     if (error.code() != ErrorCode::kBadInput && error.code() != ErrorCode::kOutOfMemory) throw;
     DataRecord record = prepare(task);
-    task.log.warn(
+    // A run that would have used them gets a warning.
+    task.log.info(
         fmt::format("the values are not kept: {}; pass --values ignore if you do not need them", error.what()));
     return record;
   }

@@ -19,7 +19,7 @@ Cells with_stored_type(const Cells& cells, const TableColumn& column) {
     return cells.as(Cells::Type::kDay, false);
   if (cells.type() != Cells::Type::kText) return cells;
   return cells.as(column.content == TableColumn::Content::kList ? Cells::Type::kList : cells.type(),
-                  stored.starts_with("int") || stored.starts_with("uint"));
+                  stored.starts_with("int") || stored.starts_with("uint") || stored == "double" || stored == "float");
 }
 
 }  // namespace
