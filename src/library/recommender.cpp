@@ -137,11 +137,19 @@ Ratings Recommender::read(const std::filesystem::path& file, const DataConfig& l
   rules.reading.need_values = false;
   rules.reading.may_lack_times = data::LentTable::name_at(file).has_value();
   const std::scoped_lock lock(state_->lock);
-  if (!only_pairs)
-    require_same_merging(file, rules.building.duplicates, rules.building.use_values, state_->engine.pool());
+  ThreadPool& pool = state_->engine.pool();
   Ratings ratings;
-  ratings.entries_->read_file(file, rules.layouts.fit(rules.reading, file), !only_pairs, state_->engine.pool());
   RawRatings& read = ratings.entries_->read;
+  if (Dataset::is_prepared(file)) {
+    const PreparedSource source(file, pool);
+    const std::string& name = ratings.entries_->origin.name = ratings.entries_->origin.file = file.string();
+    if (!only_pairs)
+      require_same_merging(source, PreparedPart::kTraining, name, rules.building.duplicates, rules.building.use_values);
+    rules.reading.keep_times = !only_pairs;
+    read = source.lines_for_model(name, rules, pool);
+  } else {
+    ratings.entries_->read_file(file, rules.layouts.fit(rules.reading, file), !only_pairs, pool);
+  }
   if (!warning.empty()) read.read_as.warning = warning;
   if (read.read_as.is_frame) {
     data::merge_spellings(read.users, model().user_ids);

@@ -7,6 +7,7 @@
 
 #include "recommend/histories.hpp"
 #include "setup/data/large_entries.hpp"
+#include "setup/data/prepared_source.hpp"
 #include "setup/data/user_items.hpp"
 
 namespace concerto {
@@ -90,7 +91,8 @@ void Catalog::read_excluded(const ListRules& rules, IdFiles& files, const Log& l
   const IdMap& users = model_.user_ids;
   const IdMap& items = model_.item_ids;
   UserItems excluded;
-  if (Dataset::is_prepared(rules.exclude) && has_same_ids(Dataset::open(rules.exclude, pool).dataset, users, items)) {
+  if (Dataset::is_prepared(rules.exclude) && PreparedSource(rules.exclude, pool).record.dropped() == 0 &&
+      has_same_ids(Dataset::open(rules.exclude, pool).dataset, users, items)) {
     HeldOut pairs = load_into_rows(rules.exclude, users, items, reading, PreparedPart::kTraining, pool);
     check(pairs);
     excluded = {std::move(pairs.known), {}};

@@ -101,6 +101,7 @@ FileRules of_pairs(FileRules rules) {
   rules.reading.may_lack_values = true;
   rules.building.accept_all_values();
   rules.building.by_time = false;
+  rules.only_pairs = true;
   return rules;
 }
 

@@ -54,6 +54,7 @@ struct PreparedTestFacts {
   IdMatch user_ids;         ///< this and the next two as in HeldOut
   IdMatch item_ids;
   EntryIndex not_positive = 0;
+  EntryIndex merged = 0;  ///< The duplicates that were merged in a test set from a file of its own.
 };
 
 /// The same of the whole.

@@ -19,6 +19,7 @@
 #include "recommend/histories.hpp"
 #include "setup/data/entry_files.hpp"
 #include "setup/data/overlaps.hpp"
+#include "setup/data/prepared_source.hpp"
 #include "setup/engine.hpp"
 #include "setup/machine.hpp"
 #include "setup/model/model_files.hpp"
@@ -33,10 +34,11 @@ void check_arguments(const EvaluateArguments& arguments) {
     throw Error(ErrorCode::kBadInput, "must be none or range", "--clip " + arguments.clip);
   }
   require_data(arguments.data, "--data");
-  if (!arguments.history.empty() && Dataset::is_prepared(arguments.data)) {
+  if (ThreadPool pool(1); !arguments.history.empty() && Dataset::is_prepared(arguments.data) &&
+                          !PreparedSource(arguments.data, pool).has_record) {
     throw Error(ErrorCode::kBadInput,
                 fmt::format("cannot evaluate folded-in users, because the prepared directory {} does not store the ids "
-                            "of unknown users; pass a file as --data",
+                            "of unknown users; prepare it again, or pass a file as --data",
                             arguments.data),
                 "--history");
   }

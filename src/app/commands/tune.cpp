@@ -152,12 +152,13 @@ void run_tune(const TuneArguments& arguments, Console& console) {
   StopSignals signals(console.err);
   const Clock::time_point begin = Clock::now();
   const SearchBudget budget = parse_budget(arguments.budget);
-  config::RunConfig given = config::load_run_config(arguments.settings, ConfigUse::kAny, kind_of_values);
+  SharedKey key;  // held for what is read
+  config::RunConfig given = config::load_run_config(arguments.settings, ConfigUse::kAny, kind_of_values_keeping(key));
   if (!given.note.empty()) console.log.info(given.note);
   std::string& model = given.config.output.model;  // for the configuration that is written
   const bool is_model_named = !model.empty();
   if (!is_model_named) model = stem_of_data(arguments.out.empty() ? given.config.data.train : arguments.out) + ".model";
-  const SharedKey key = AtRestKey::read(given.config.security.at_rest_key);  // held for what is read
+  if (!key) key = AtRestKey::read(given.config.security.at_rest_key);
   const Config config = with_warm_shape(with_data_defaults(given.config));
   const TrainOptions options = train_options(config);
   const Metric metric = arguments.metric.empty() ? options.metrics.front() : parse_metric(arguments.metric);
@@ -188,7 +189,9 @@ void run_tune(const TuneArguments& arguments, Console& console) {
 
   const tune::Trial& best = outcome.trials[outcome.best];
   const tune::Space& whole = search.whole_space();
-  write_file(targets.config, tuned_toml(whole.at(best.point), metric, best.score));
+  Config tuned = whole.at(best.point);
+  if (Dataset::is_prepared(config.data.train)) tuned.data = given.config.data;  // The directory supplies the rest.
+  write_file(targets.config, tuned_toml(tuned, metric, best.score));
   tune::PageFacts facts;
   facts.title = given.file.empty() ? config.data.train : given.file;
   facts.data = fmt::format("{}: {} training and {} validation interactions", config.data.train, data.train.entries(),

@@ -32,7 +32,7 @@ void data_record_fields(auto& fields, auto& record) {
   fields.each(summary.extremes, plain);
   fields.each(summary.levels, [&](auto& level) { fields(level.first, level.second); });
   for (auto* set : {&record.test_facts, &record.validation_facts}) {
-    fields(set->entries, set->known, set->dislikes, set->trained, set->not_positive, set->user_ids.ids,
+    fields(set->entries, set->known, set->dislikes, set->trained, set->not_positive, set->merged, set->user_ids.ids,
            set->user_ids.unknown, set->item_ids.ids, set->item_ids.unknown);
   }
   fields(record.unknown_validation_users, record.reference_time, record.lacks_unknown_left_out,

@@ -10,9 +10,10 @@
 
 #include "compute/row_copies.hpp"
 #include "data/dataset/held_out.hpp"
-#include "data/prepared/prepared_directory.hpp"
+#include "data/text/ids.hpp"
 #include "setup/data/built_file.hpp"
 #include "setup/data/large_entries.hpp"
+#include "setup/data/prepared_source.hpp"
 
 namespace concerto {
 namespace {
@@ -33,14 +34,13 @@ RawRatings with_ids(const HeldOut& test, const PreparedDirectory& files, ThreadP
   if (test.unknown.empty()) return lines;
   RawRatings more;
   for (const auto& [column, id] : {std::pair(&more.users, &NamedEntry::user), {&more.items, &NamedEntry::item}}) {
-    std::vector<std::string>& labels = column->labels;
+    std::vector<std::string> names;
+    for (const NamedEntry& entry : test.named_unknown) {
+      column->values.push_back(static_cast<std::uint32_t>(names.size()));
+      names.push_back(entry.*id);
+    }
     column->is_label = true;
-    for (const NamedEntry& entry : test.named_unknown) labels.push_back(entry.*id);
-    std::ranges::sort(labels);
-    labels.erase(std::ranges::unique(labels).begin(), labels.end());
-    for (const NamedEntry& entry : test.named_unknown)
-      column->values.push_back(
-          static_cast<std::uint32_t>(std::ranges::lower_bound(labels, entry.*id) - labels.begin()));
+    data::rename_labels(*column, std::move(names));
   }
   for (const UnknownEntry& entry : test.unknown) more.values.push_back(entry.value);
   if (lines.size() > 0) append(more, std::move(lines));
@@ -99,7 +99,8 @@ void log_read_as(const std::filesystem::path& path, const ReadAs& read_as, const
 }
 
 RawRatings read_entries(const std::filesystem::path& path, const FileRules& rules, ThreadPool& pool) {
-  RawRatings raw = read_ratings(path, rules.layouts.fit(rules.reading, path), pool);
+  RawRatings raw = Dataset::is_prepared(path) ? PreparedSource(path, pool).lines_for_model(path.string(), rules, pool)
+                                              : read_ratings(path, rules.layouts.fit(rules.reading, path), pool);
   log_read_as(path, raw.read_as, rules.log);
   if (raw.users.first_index && rules.first_user) raw.users.first_index = rules.first_user;
   return raw;
@@ -123,8 +124,16 @@ HeldOut load_into_rows(const std::filesystem::path& path, const IdMap& users, co
     prepared.held_out.ignore_values();
   }
   HeldOut entries = part_of(prepared, part);
-  const PreparedDirectory files(path, pool);
+  const PreparedSource source(path, pool);
+  const PreparedDirectory& files = *source.files;
   const bool is_test = part == PreparedPart::kTest;
+  if (is_test && rules.reading.need_values)
+    require_same_merging(source, part, path.string(), rules.building.duplicates, rules.building.use_values);
+  const bool has_limits = rules.building.min_value || rules.building.max_value;
+  if (source.has_record && has_limits && !source.has_filters_of(rules.building))
+    rules.log.warn(path.string() +
+                   " keeps the limits on values that it was prepared with; to apply data.min_value or data.max_value, "
+                   "pass them to `concerto prepare`");
   const bool has_same_rows = has_same_ids(prepared.dataset, users, items);
   const bool merges =
       prepared.merging.duplicates == Duplicates::kKeep && rules.building.duplicates != Duplicates::kKeep;

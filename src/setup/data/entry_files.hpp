@@ -25,12 +25,13 @@ struct FileRules {
   Log log = {};              ///< is told how the file was read, and of times that cannot be read
   bool wants_times = false;  ///< As in ReadingRules, for a training file that has a time column.
   Splits splits = {};
+  bool only_pairs = false;  ///< Whether every pair counts, whatever its value.
 };
 
 /// One line on how such a file was read, if it is text.
 void log_read_as(const std::filesystem::path& path, const ReadAs& read_as, const Log& log);
 
-/// Reads a file that is no prepared directory.
+/// Reads a file, or the training set of a prepared directory.
 [[nodiscard]] RawRatings read_entries(const std::filesystem::path& path, const FileRules& rules, ThreadPool& pool);
 
 /// Which part of a prepared directory stands for it.

@@ -111,7 +111,8 @@ DataConfig remembered_reading(DataConfig data, FileFormat format, const ReadAs& 
 }
 
 FileLayouts::FileLayouts(const DataConfig& data, bool is_remembered) {
-  const ReadOptions layout = layout_options(data);
+  ReadOptions layout = layout_options(data);
+  layout.prefers_utf8 = is_remembered;
   if (!says_nothing(layout)) layouts_.push_back({layout, is_remembered});
 }
 

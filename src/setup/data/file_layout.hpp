@@ -22,7 +22,8 @@ namespace concerto {
 class FileLayouts {
  public:
   FileLayouts() = default;
-  /// Those that the file `data` was described by. If they are only remembered, a header outranks column numbers.
+  /// Those that the file `data` was described by. If they are only remembered, a header outranks column numbers,
+  /// and UTF-8 outranks the encoding.
   explicit FileLayouts(const DataConfig& data, bool is_remembered = false);
   /// Those that a command line gives, completed by what `model` remembers. Error{kBadInput} where some are given, and
   /// none of `files` has them; empty names are left out.

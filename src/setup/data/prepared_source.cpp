@@ -72,18 +72,6 @@ bool caps_differently(const DataRecord& record, const DataConfig& data, const Re
   return data.outliers != "keep" && (record.settings.outliers == "keep" || (record.is_implicit && !rules.is_implicit));
 }
 
-/// Entries merged by another rule than this run's are other data. The rule matters only where it took entries away and
-/// their values, or their number, are looked at.
-void refuse_other_merging(const MergeFacts& merging, const std::string& path, Duplicates wanted, bool uses_values) {
-  const bool counts_alone = !uses_values && wanted != Duplicates::kKeep && wanted != Duplicates::kError;
-  if (merging.merged == 0 || merging.duplicates == wanted || counts_alone) return;
-  throw Error(ErrorCode::kBadInput,
-              fmt::format("{} was prepared with duplicates = \"{}\", which merged {} interactions; prepare it again "
-                          "with --duplicates {}",
-                          path, duplicates_name(merging.duplicates), merging.merged, duplicates_name(wanted)),
-              "data.duplicates");
-}
-
 /// Checks a directory without a record, which has lost the lines that were dropped or merged.
 void check_lost_lines(const prepared::Header& header, const DataConfig& data, const ReadingRules& rules,
                       const Log& log) {
@@ -196,9 +184,19 @@ void PreparedSource::check(const DataConfig& data, const ReadingRules& rules, co
   }
   for (const std::string& line : record.reading_warnings) log.warn(line);
   if (!has_record) check_lost_lines(header, data, rules, log);
-  if (!has_record || has_separate_test())
-    refuse_other_merging(header.merging, data.train, parse_duplicates(data.duplicates, rules.is_implicit),
-                         rules.use_values);
+  const Duplicates wanted = parse_duplicates(data.duplicates, rules.is_implicit);
+  if (!has_record || has_separate_test()) {
+    for (const PreparedPart part : {PreparedPart::kTraining, PreparedPart::kTest})
+      require_same_merging(*this, part, data.train, wanted, rules.use_values);
+  }
+  if (record.is_implicit && !rules.is_implicit && header.has_values)
+    log.warn(data.train +
+             " was prepared as implicit feedback, but this run takes its values for ratings; if they are not, pass "
+             "--objective implicit");
+  if (rules.is_automatic && has_times() && record.settings.splits_test() && data.split && data.split->by == "random")
+    log.warn(data.train +
+             " has a random test set, so model.auto validates at random and ignores the timestamps; to split by time, "
+             "prepare it again with --auto");
   if (rules.need_values && !(rules.is_implicit ? header.has_values : has_values())) {
     throw Error(ErrorCode::kBadInput,
                 "the directory was prepared without values, but this run needs them; to train on implicit feedback "
@@ -212,30 +210,35 @@ void PreparedSource::check(const DataConfig& data, const ReadingRules& rules, co
   }
 }
 
-const char* PreparedSource::why_built_again(const DataConfig& data, const ReadingRules& rules) const {
-  if (data.splits_test() && !files->header().has_test) return "data.split";
+const char* PreparedSource::why_built_again(const DataConfig& data, const ReadingRules& rules, bool only_needs) const {
+  const prepared::Header& header = files->header();
+  if (data.splits_test() && !header.has_test) return "data.split";
   if (rules.trains_on_validation ? !data.validation_file.empty() : data.splits_validation()) return "data.validation";
   if (rules.half_life_seconds > 0.0) return "model.half_life";
   if (!data.event_store.empty()) return "data.event_store";
-  const char* key = merges_differently(*this, data, rules) && has_repeats() ? "data.duplicates" : nullptr;
-  if (!has_record) return key;
+  const bool needs_rule =
+      rules.names_duplicates || (rules.use_values && header.merging.duplicates != Duplicates::kKeep);
+  if ((needs_rule || !only_needs) && merges_differently(*this, data, rules) && has_repeats()) return "data.duplicates";
+  if (!has_record) return nullptr;
   if (record.has_missing_values && rules.use_values) return "data.missing";
   if (record.has_undated_lines && rules.key_of_times != nullptr) return "data.missing";
-  if (caps_differently(record, data, rules)) return "data.outliers";
-  if (rules.keeps_repeats != record.keeps_repeats &&
-      (record.counts.held_out > 0 || (record.dropped() > 0 && data.events.empty())))
-    return "model.repeats";
-  if ((rules.keep_times || rules.wants_times) && has_times() && !files->header().has_times) return "data.columns.time";
+  if ((rules.keep_times || (rules.wants_times && !only_needs)) && has_times() && !header.has_times)
+    return "data.columns.time";
+  const char* key = nullptr;
   const auto compare = [&key](const char* filter, SettingStage stage, const auto& given, const auto& stored) {
     if (stage == SettingStage::kSelecting && given != stored) key = filter;
   };
   for_each_stored_setting(compare, data, record.settings);
-  return key;
+  if (key != nullptr || only_needs) return key;
+  if (caps_differently(record, data, rules)) return "data.outliers";
+  const bool hides_some = record.counts.held_out > 0 || (record.dropped() > 0 && data.events.empty());
+  return rules.keeps_repeats != record.keeps_repeats && hides_some ? "model.repeats" : nullptr;
 }
 
-RawRatings PreparedSource::lines(const ReadOptions& options) const {
+RawRatings PreparedSource::lines(const ReadOptions& options, bool only_training) const {
+  const bool is_of_matrix = only_training || record.is_lossless();
   RawRatings raw =
-      record.is_lossless() ? prepared::training_lines(*files) : prepared::read_lines(*files, prepared::kSourceLines);
+      is_of_matrix ? prepared::training_lines(*files) : prepared::read_lines(*files, prepared::kSourceLines);
   const bool skips_undated = record.has_undated_lines && options.keep_times && !options.may_lack_times;
   const bool skips_unrated = record.has_missing_values && !options.may_lack_values;
   if (skips_undated || skips_unrated) {
@@ -255,13 +258,47 @@ RawRatings PreparedSource::lines(const ReadOptions& options) const {
     raw.values = std::vector<float>();
   raw.format = record.format;
   raw.read_as = record.read_as;
-  if (has_record) std::tie(raw.shape_users, raw.shape_items) = std::pair(record.shape_users, record.shape_items);
+  // A matrix that was prepared with labels has them as its file wrote them, so they may exceed its shape.
+  if (has_record && !only_training && !(is_of_matrix && record.settings.ids == "labels"))
+    std::tie(raw.shape_users, raw.shape_items) = std::pair(record.shape_users, record.shape_items);
   return raw;
 }
 
-void require_same_merging(const std::filesystem::path& path, Duplicates wanted, bool uses_values, ThreadPool& pool) {
-  if (Dataset::is_prepared(path))
-    refuse_other_merging(PreparedDirectory(path, pool).header().merging, path.string(), wanted, uses_values);
+RawRatings PreparedSource::lines_for_model(const std::string& name, const FileRules& rules, ThreadPool& pool) const {
+  if (rules.reading.need_values && !files->header().has_values)
+    throw Error(ErrorCode::kBadInput, "values are required, but the directory was prepared without them", name);
+  const bool drops_same = has_filters_of(rules.building) && record.counts.of_rare_items == 0;
+  const bool has_all = record.dropped() > 0 && !record.settings.splits_test() && (rules.only_pairs || drops_same);
+  if (!has_all && record.counts.only_seen > 0)
+    rules.log.warn(name + ": the events of weight 0 do not count as seen here; pass the original file instead");
+  ReadOptions options = rules.reading;
+  options.keep_times = options.may_lack_times = true;
+  RawRatings raw = lines(options, !has_all);
+  if (has_all && is_newest_kept(raw, rules.building)) keep_newest(raw, pool);
+  if (!rules.reading.keep_times) raw.times = std::vector<std::int64_t>();
+  raw.read_as = {};
+  return raw;
+}
+
+bool PreparedSource::has_filters_of(const DatasetOptions& options) const {
+  return record.settings.min_value == options.min_value && record.settings.max_value == options.max_value &&
+         files->header().merging.events.empty() == options.events.empty();
+}
+
+/// The rule matters only if it removed interactions, and their values or their number are used.
+void require_same_merging(const PreparedSource& source, PreparedPart part, const std::string& name, Duplicates wanted,
+                          bool uses_values) {
+  const MergeFacts& stored = source.files->header().merging;
+  const EntryIndex merged = part == PreparedPart::kTest
+                                ? source.record.test_facts.merged + source.record.counts.held_out_merged
+                                : stored.merged;
+  const bool only_pairs_count = !uses_values && wanted != Duplicates::kKeep && wanted != Duplicates::kError;
+  if (merged == 0 || stored.duplicates == wanted || only_pairs_count) return;
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("{} was prepared with duplicates = \"{}\", which merged {} interactions; prepare it again "
+                          "with --duplicates {}",
+                          name, duplicates_name(stored.duplicates), merged, duplicates_name(wanted)),
+              "data.duplicates");
 }
 
 }  // namespace concerto

@@ -9,7 +9,7 @@
 
 #include "data/prepared/prepared_directory.hpp"
 #include "setup/data/data_record.hpp"
-#include "setup/data/reading_rules.hpp"
+#include "setup/data/entry_files.hpp"
 
 namespace concerto {
 
@@ -22,16 +22,23 @@ struct PreparedSource {
   /// Throws Error{kBadInput} for a setting that needs information which the directory has not kept. Warns of
   /// information that would merely have been useful.
   void check(const DataConfig& data, const ReadingRules& rules, const Log& log) const;
-  /// Returns the key for which the run must build its own matrices, or null. data.duplicates yields to the others.
-  [[nodiscard]] const char* why_built_again(const DataConfig& data, const ReadingRules& rules) const;
+  /// Returns the key for which the run would build its own matrices, or null. With `only_needs`, the keys that the run
+  /// can do without are left out.
+  [[nodiscard]] const char* why_built_again(const DataConfig& data, const ReadingRules& rules,
+                                            bool only_needs = false) const;
   /// Returns the lines that were read. Without a record, only the training set is left of them.
-  [[nodiscard]] RawRatings lines(const ReadOptions& options) const;
+  [[nodiscard]] RawRatings lines(const ReadOptions& options, bool only_training = false) const;
+  /// Returns the training set for use with a model, as in an update. If the model drops the same lines as `prepare`
+  /// did, these are included, so that they count as seen. `name` is the path of the directory.
+  [[nodiscard]] RawRatings lines_for_model(const std::string& name, const FileRules& rules, ThreadPool& pool) const;
 
   [[nodiscard]] bool has_times() const;
   /// Whether it has other values than the numbers of merged lines.
   [[nodiscard]] bool has_values() const;
   /// Whether a pair occurs more than once in the lines.
   [[nodiscard]] bool has_repeats() const;
+  /// Whether it was prepared with the same limits on values.
+  [[nodiscard]] bool has_filters_of(const DatasetOptions& options) const;
   /// Whether the directory has a test set that is not among the lines.
   [[nodiscard]] bool has_separate_test() const { return files->header().has_test && !record.settings.splits_test(); }
 
@@ -40,7 +47,8 @@ struct PreparedSource {
   DataRecord record;  ///< Without a stored one, it has only what the header tells.
 };
 
-/// Throws Error{kBadInput} if `path` is a prepared directory whose duplicates were merged by another rule.
-void require_same_merging(const std::filesystem::path& path, Duplicates wanted, bool uses_values, ThreadPool& pool);
+/// Throws Error{kBadInput} if the duplicates of a part were merged by another rule. `name` is the directory's path.
+void require_same_merging(const PreparedSource& source, PreparedPart part, const std::string& name, Duplicates wanted,
+                          bool uses_values);
 
 }  // namespace concerto

@@ -117,8 +117,8 @@ config::ValueKind kind_of_values(const Config& config) {
   const ReadAs read_as = source ? source->record.read_as : recognize(config.data.train, options);
   if (source) {
     if (!source->has_values()) return ValueKind::kNone;
-    if (source->files->header().merging.duplicates == Duplicates::kSum) return ValueKind::kAmounts;
     if (source->record.names_objective && !source->record.is_implicit) return ValueKind::kRatings;
+    if (source->files->header().merging.duplicates == Duplicates::kSum) return ValueKind::kAmounts;
   }
   const std::string& name = read_as.columns.value;
   if (!name.empty()) {

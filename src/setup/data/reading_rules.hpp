@@ -44,6 +44,14 @@ struct ReadingRules {
 
 /// Looks at the beginning of data.train. Values without a name count as ratings. Throws the errors of `recognize`.
 [[nodiscard]] config::ValueKind kind_of_values(const Config& config);
+/// Returns that function for a caller who needs the encryption key later. A pipe or a prompt gives a key only once, so
+/// it stays in `key`.
+[[nodiscard]] inline auto kind_of_values_keeping(SharedKey& key) {
+  return [&key](const Config& config) {
+    key = AtRestKey::held_or_read(config.security.at_rest_key);
+    return kind_of_values(config);
+  };
+}
 
 /// Completes the [data] table from the data. A prepared directory supplies the settings that it was made with. With
 /// model.auto, a fraction that is held out of data with times is its latest part, unless data.split.by is set.

@@ -137,6 +137,7 @@ LoadedSet read_held_out_file(const Loader& loader, const std::string& file, cons
                                        *loader.pool));
   }
   facts = facts_of_set(set, loader.role == LoaderRole::kWorker ? nullptr : &train);
+  if (set.whole) facts.merged = set.whole->merged;
   return set;
 }
 
@@ -321,14 +322,15 @@ bool is_built_again(const PreparedSource& source, const DataConfig& data, const 
                     const MemoryBudget& budget, const Log& log) {
   const char* const key = source.why_built_again(data, rules);
   if (key == nullptr) return false;
-  const bool may_keep_rule = std::string_view(key) == "data.duplicates" && !rules.names_duplicates &&
-                             (!rules.use_values || source.files->header().merging.duplicates == Duplicates::kKeep);
   // Half of the memory stays for training. Workers must agree, so a configured limit counts whole.
   const std::uint64_t room = budget.configured_bytes > 0 ? budget.configured_bytes : memory_left(budget);
-  if (!may_keep_rule || (kBytesOfStoredLine + kBytesOfAge) * source.record.counts.read <= room / 2) return true;
-  log.warn(data.train +
-           " is too large to be built again, so its duplicates stay as they were prepared; prepare it with the "
-           "objective of this run");
+  const bool fits = (kBytesOfStoredLine + kBytesOfAge) * source.record.counts.read <= room / 2;
+  if (fits || source.why_built_again(data, rules, /*only_needs=*/true) != nullptr) return true;
+  log.warn(
+      fmt::format("{} is too large to be built again for {}, so it is used as it was prepared; prepare it with the "
+                  "settings of this "
+                  "run, and with --keep-times if the run uses timestamps",
+                  data.train, key));
   return false;
 }
 
@@ -379,12 +381,13 @@ FileRules Loader::training_rules(DataRecord& record, bool has_times, EntryIndex 
 FileRules Loader::held_out_rules(FileFormat format, const ReadAs& training) const {
   // The settings that a prepared directory supplies were meant for another file.
   const bool is_prepared = Dataset::is_prepared(data.train);
-  const bool are_columns_stored =
-      is_prepared &&
-      layout_options(PreparedSource(data.train, *pool).record.settings).columns == layout_options(data).columns;
+  const ReadOptions stored =
+      is_prepared ? layout_options(PreparedSource(data.train, *pool).record.settings) : ReadOptions();
   const FileLayouts layouts(training.is_by_contents ? remembered_reading(data, format, training) : data,
-                            are_columns_stored);
+                            is_prepared && stored.columns == layout_options(data).columns);
   FileRules beside{read_options(data, rules), dataset_options(data, rules), std::nullopt, layouts, log};
+  const bool is_detectable = stored.format != FileFormat::kAdjacency && stored.format != FileFormat::kLibmf;
+  if (beside.reading.format == stored.format && is_detectable) beside.reading.format = FileFormat::kAuto;
   beside.reading.expects_adjacency = format == FileFormat::kAdjacency;
   beside.reading.declared_users = beside.reading.declared_items = 0;  // Further ids are unknown, and no error.
   beside.reading.need_values = beside.reading.need_values && (rules.need_values || !is_prepared);

@@ -124,8 +124,8 @@ void log_reading(const ReadAs& read_as, const Log& log);
 void require_joinable_validation(const DataConfig& data, const ReadingRules& rules, const std::string& key);
 
 struct PreparedSource;
-/// Whether a run builds its own matrices from the stored lines. A default rule for duplicates yields to a lack of
-/// memory.
+/// Whether a run builds its own matrices from the stored lines. If memory is short, it does so only for
+/// settings that it cannot do without.
 [[nodiscard]] bool is_built_again(const PreparedSource& source, const DataConfig& data, const ReadingRules& rules,
                                   const MemoryBudget& budget, const Log& log);
 

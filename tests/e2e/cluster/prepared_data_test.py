@@ -136,7 +136,7 @@ class PreparedDataTest(TrainingJobsTest):
 
     def test_a_named_objective_stands(self):
         (self.scratch / "log.csv").write_text(log(3000, 1).replace("rating", "value"))
-        self.prepare("--objective explicit")
+        self.prepare("--objective explicit --duplicates sum")
         self.assertNotIn("trained as implicit feedback", self.run_on("p", "--auto"))
 
     def test_stored_settings_leave_room_for_other_files(self):
@@ -148,10 +148,84 @@ class PreparedDataTest(TrainingJobsTest):
         self.prepare("--columns user=2,item=1,value=3")
         self.assertIn("user = user", self.run_on("p", "--test test.csv"))
 
-    def test_a_default_rule_for_duplicates_yields_to_the_memory_limit(self):
+    def test_optional_settings_yield_to_the_memory_limit(self):
         (self.scratch / "log.csv").write_text(log(3000, 1) + log(3000, 1).partition("\n")[2] * 500)
+        limited = f"{IMPLICIT} --set compute.memory_limit_bytes={96 << 20}"
         self.prepare("--split 0.1")
-        self.assertIn("duplicates stay", self.run_on("p", f"{IMPLICIT} --set compute.memory_limit_bytes={96 << 20}"))
+        self.assertIn("for data.duplicates, so it is used as it was prepared", self.run_on("p", limited))
+        self.prepare(f"{IMPLICIT} --split 0.1 --split-by last")
+        self.assertIn("for data.columns.time, so it is used as it was prepared", self.run_on("p", f"{limited} --auto"))
+        self.assertIn("for model.repeats, so it is used as it was prepared", self.run_on("p", f"{limited} --repeats"))
+
+    def test_dropped_lines_count_as_seen_beside_a_model(self):
+        (self.scratch / "new.csv").write_text("user,item,rating\nnew,i1,5\nnew,i2,5\nnew,i3,0\nnew,i4,0\nu1,i5,0\n")
+        for options in (f"{EVENTS} --columns event=rating", f"{IMPLICIT} --min-value 1"):
+            self.run_on("log.csv", options)
+            self.call(PROGRAM, "prepare", "new.csv", "--out", "p", *options.split())
+
+            def lists(data):
+                self.call(PROGRAM, "update", "out/model", data, "--out", "updated")
+                return [self.call(PROGRAM, "recommend", *words, "--top", 1000).stdout for words in (
+                    ("updated", "--users", "new"), ("out/model", "--history", data),
+                    ("out/model", "--users", "u1", "--include-seen", "--exclude", data))]
+
+            with self.subTest(options):
+                self.assertEqual(lists("p"), lists("new.csv"))
+                self.assertNotRegex(lists("p")[0], r"\bi3\b")
+
+    def test_a_stored_test_set_is_not_used_under_other_rules(self):
+        (self.scratch / "log.csv").write_text("user,item,rating\n" + "".join(
+            f"u{k // 5},i{k % 7},{k % 3 + 1}\n" for k in range(500)))
+        self.prepare(f"{IMPLICIT} --test test.csv")
+        self.assertIn("--duplicates last", self.run_on("p", "--objective explicit", status=2))
+        self.run_on("log.csv", "")
+        evaluate = (PROGRAM, "evaluate", "out/model", "--data", "p")
+        self.assertIn("--duplicates last", self.call(*evaluate, status=2).stderr)
+        self.prepare("--test test.csv")
+        self.assertIn("keeps the limits", self.call(*evaluate, "--min-value", 4).stderr)
+
+    def test_a_stored_test_set_has_the_users_to_fold_in(self):
+        self.run_on("log.csv", IMPLICIT)
+        for name, items in (("history.csv", (1, 2, 3)), ("test.csv", (0, 4))):
+            (self.scratch / name).write_text("user,item\n" + "".join(f"new,i{item}\n" for item in items))
+        self.prepare(f"{IMPLICIT} --test test.csv")
+        stored, read = (self.call(PROGRAM, "evaluate", "out/model", "--data", data, "--history", "history.csv").stdout
+                        for data in ("p", "test.csv"))
+        self.assertEqual(stored, read)
+
+    def test_stored_choices_that_contradict_the_run_cause_warnings(self):
+        self.prepare(f"{IMPLICIT} --keep-times --split 0.2")
+        self.assertIn("takes its values for ratings", self.run_on("p", ""))
+        self.assertIn("prepare it again with --auto", self.run_on("p", f"{IMPLICIT} --auto"))
+
+    def test_the_key_is_read_once(self):
+        (self.scratch / "key.sh").write_text(f"echo read >>calls; echo {'ab' * 32}")
+        self.prepare("")
+        for command in (["train", "--out", "encrypted"], ["tune", "--budget", "1 epochs"]):
+            (self.scratch / "calls").write_text("")
+            self.call(PROGRAM, *command, "p", "--set", "security.at_rest_key=command:sh key.sh")
+            self.assertEqual((self.scratch / "calls").read_text(), "read\n")
+
+    def test_tune_leaves_the_stored_settings_to_the_directory(self):
+        self.prepare("--split 0.1 --min-value 1")
+        self.call(PROGRAM, "tune", "p", "--budget", "1 epochs", "--out", "tuned.toml")
+        self.prepare("--split 0.2")
+        self.assertNotIn("built again", self.call(PROGRAM, "train", "tuned.toml").stderr)
+
+    def test_other_files_need_not_have_the_stored_format_or_encoding(self):
+        (self.scratch / "test.csv").write_text("user,item,rating\nZo\xeb,i1,3\n", encoding="utf-8")
+        for options, text in (("--encoding latin1", "user,item,rating\nZo\xeb,i2,4\nu1,i1,2\n"),
+                              ("--input-format json_lines", '{"user": "Zo\\u00eb", "item": "i2", "rating": 4}\n'
+                                                            '{"user": "u1", "item": "i1", "rating": 2}\n')):
+            (self.scratch / "log.csv").write_text(text, encoding="latin-1")
+            self.prepare(options)
+            self.assertIn("1 of 1 interactions have", self.run_on("p", "--test test.csv"))
+
+    def test_a_matrix_with_labels_is_built_again(self):
+        cells = "".join(f"{user} {item} {user * item % 5 + 1}\n" for user in range(1, 21) for item in range(1, 11))
+        (self.scratch / "log.csv").write_text("%%MatrixMarket matrix coordinate real general\n20 10 200\n" + cells)
+        self.prepare("--ids labels")
+        self.assertIn("20 users, 10 items", self.run_on("p", "--validation 0.2"))
 
 
 if __name__ == "__main__":

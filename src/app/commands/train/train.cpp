@@ -95,8 +95,10 @@ int run_train(const TrainArguments& arguments, Console& console) {
   std::vector<std::string>& overrides = settings.overrides;
   if (!arguments.report.empty()) overrides.push_back(text_override("output.report", arguments.report));
   if (arguments.refit) overrides.emplace_back("solver.refit=true");
-  auto [config, config_file, note] = config::load_run_config(settings, ConfigUse::kTraining, kind_of_values);
-  const SharedKey key = AtRestKey::read(config.security.at_rest_key);  // held for all that the run reads and writes
+  SharedKey key;  // held for all that the run reads and writes
+  auto [config, config_file, note] =
+      config::load_run_config(settings, ConfigUse::kTraining, kind_of_values_keeping(key));
+  if (!key) key = AtRestKey::read(config.security.at_rest_key);
   if (!config.data.event_store.empty() && std::ranges::count(config.named, "output.keep_seen") == 0)
     config.output.keep_seen = true;
   const std::optional<JobEnvironment> job = job_of_this_process();

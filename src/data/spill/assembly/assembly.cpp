@@ -84,8 +84,10 @@ void Assembly::add_test(SpilledRatings file) {
   Selection selected = select_entries(file, options, {}, *space_);
   if (!space_->team().any(selected.kept.size > 0))
     throw all_values_dropped("all interactions in the held-out file", options);
-  take_held_out(prepared::kTestPart, nullptr, std::move(selected.kept), {&file, &users, &items}).facts = {
-      0, 0, 0, 0, users_.match_of(users), items_.match_of(items), selected.counts.not_positive};
+  const EntryIndex lines = space_->team().sum(selected.kept.size) + selected.counts.merged_duplicates;
+  OtherPart& test = take_held_out(prepared::kTestPart, nullptr, std::move(selected.kept), {&file, &users, &items});
+  test.facts = {0, 0, 0, 0, users_.match_of(users), items_.match_of(items), selected.counts.not_positive};
+  test.lines = lines;
 }
 
 void Assembly::add_test(const SpilledPreparation::MakeTest& make) {
@@ -95,6 +97,7 @@ void Assembly::add_test(const SpilledPreparation::MakeTest& make) {
       OtherPart{prepared::kTestPart, nullptr, Duplicates::kKeep, false, false, EntryFile(space_->place())});
   test.facts = {0, 0, 0, 0, part.user_ids, part.item_ids, part.not_positive};
   test.unknown = part.unknown.size();
+  test.lines = part.entries() + part.merged;
   made_test_ = std::move(part.known);
 }
 
@@ -285,6 +288,7 @@ void Assembly::add_up() {
   for (OtherPart& part : std::exchange(others_, {})) {
     for (const auto count : kTestCounts) part.facts.*count = team.sum(part.facts.*count);
     part.facts.entries = part.facts.known + part.unknown;
+    if (part.lines > 0) part.facts.merged = part.lines - part.facts.entries;
     if (part.key != nullptr)
       check_dropped_pairs(team.sum(part.dropped), part.facts.entries, options_.duplicates, part.key);
     if (part.name == prepared::kTestPart) results_->test_facts = part.facts;

@@ -44,6 +44,7 @@ class Assembly {
     bool gains_values = false;
     PreparedTestFacts facts{};
     EntryIndex unknown = 0;  ///< of the team
+    EntryIndex lines = 0;    ///< The team's interactions before merging, if the part is a file of its own.
     EntryIndex dropped = 0;
     [[nodiscard]] MergeRule rule() const { return {duplicates, use_values, {}}; }
   };
