@@ -62,7 +62,8 @@ RawRatings read_ratings(const std::filesystem::path& path, const ReadOptions& op
     data::ArraySink entries(pool);
     RawRatings raw = data::read_text(path, options, entries, pool);
     entries.move_into(raw);
-    data::settle_times(raw.times, name, options.end_of_log);
+    const std::string doubt = data::settle_times(raw.times, name, options.end_of_log);
+    if (raw.read_as.warning.empty()) raw.read_as.warning = doubt;
     return raw;
   } catch (const std::bad_alloc&) {
     throw Error(ErrorCode::kOutOfMemory, "not enough memory to load the interactions", name);

@@ -103,9 +103,12 @@ class ColumnChooser {
   [[nodiscard]] std::optional<ColumnPlaces> by_place() const;
   [[nodiscard]] int id_score(unsigned column, ColumnRole role) const;
   [[nodiscard]] std::pair<unsigned, unsigned> id_by_words(ColumnRole role) const;
+  [[nodiscard]] unsigned column_of_baskets() const;
   void take_ids();
+  void note_rival_users();
   void replace_key_of_lines();
   [[nodiscard]] int time_score(unsigned column) const;
+  [[nodiscard]] bool describes(unsigned time, unsigned ids) const;
   void take_time();
   void take_value(bool may_guess);
   void note_unused(unsigned column, const Role& role, const char* contents);
@@ -187,9 +190,10 @@ bool ColumnChooser::is_third_feedback() const {
 void ColumnChooser::take_third(ColumnPlaces& places) const {
   if (order_.size() < 3 || places.value != kNoColumn || places.has(order_[2])) return;
   const unsigned third = order_[2];
+  const bool is_key = name_key(name(third)).ends_with("id") || has_word_of(name(third), "key");
   if (is_time_by_place(third)) {
     if (places.time == kNoColumn) places.time = third;
-  } else if ((!name_key(name(third)).ends_with("id") && mostly(table_, third, is_number)) ||
+  } else if ((!is_key && mostly(table_, third, is_number)) ||
              (table_.names.empty() && mostly(table_, third, is_boolean)) || is_third_feedback()) {
     places.value = third;
   }
@@ -267,13 +271,32 @@ std::pair<unsigned, unsigned> ColumnChooser::id_by_words(ColumnRole role) const 
   return {best, best_column([&](unsigned column) { return is_rival(column) ? 1 : 0; })};
 }
 
+/// Returns a column of orders that can stand for the users, because no other column may name their customers.
+unsigned ColumnChooser::column_of_baskets() const {
+  const unsigned basket = best_column([&](unsigned column) {
+    const bool may_be = may_hold_ids(table_, column) && count_cells(table_, column).repeats() >= kEnoughRepeats;
+    return may_be ? basket_name_score(name(column)) : 0;
+  });
+  if (basket == kNoColumn) return basket;
+  const auto may_name_customers = [&](unsigned column) {
+    const bool is_other = column != basket && may_hold_ids(table_, column) && !holds_times(table_, column) &&
+                          name_score(name(column), ColumnRole::kTime) <= 0;
+    return is_other && count_cells(table_, column).distinct >= kEnoughRepeats &&
+           is_determined_by(table_, column, basket);
+  };
+  return best_column([&](unsigned column) { return may_name_customers(column) ? 1 : 0; }) == kNoColumn ? basket
+                                                                                                       : kNoColumn;
+}
+
 void ColumnChooser::take_ids() {
   const std::optional<ColumnPlaces> placed = by_place();
   std::string problem;
   bool overrules_places = false;
+  unsigned basket = kNoColumn;
   for (const Role& role : std::span(kRoles).first(2)) {
     if (places_.*role.place != kNoColumn) continue;
-    const auto [best, rival] = id_by_words(role.role);
+    auto [best, rival] = id_by_words(role.role);
+    if (best == kNoColumn && role.role == ColumnRole::kUser && !placed) basket = best = column_of_baskets();
     places_.*role.place = best;
     if (problem.empty() && (best == kNoColumn || rival != kNoColumn)) {
       problem = fmt::format("cannot identify the {} column", role.name);
@@ -282,6 +305,11 @@ void ColumnChooser::take_ids() {
     if (placed && best != kNoColumn && rival == kNoColumn && best != (*placed).*role.place)
       overrules_places =
           overrules_places || id_score(best, role.role) >= kClearName || best == order_[0] || best == order_[1];
+  }
+  if (problem.empty() && basket != kNoColumn) {
+    places_.doubts.push_back(
+        fmt::format("no column names the users, so each {} counts as one; confirm or correct this with {}",
+                    quote(name(basket)), columns_setting(table_, places_)));
   }
   if (problem.empty() && (!placed || overrules_places)) return;
   if (!placed) {
@@ -304,6 +332,21 @@ void ColumnChooser::take_ids() {
   }
   places_.doubts.push_back(fmt::format("columns were assigned by position ({}); confirm or correct them with {}",
                                        fmt::join(assigned, ", "), columns_setting(table_, places_)));
+}
+
+/// A column "user_id" may name the few clerks of a shop, or only the few visitors who have logged in.
+void ColumnChooser::note_rival_users() {
+  const unsigned chosen = places_.user;
+  const CellCounts own = count_cells(table_, chosen);
+  const auto score = [&](unsigned column) {
+    if (id_score(column, ColumnRole::kUser) == 0) return 0;
+    const CellCounts other = count_cells(table_, column);
+    const bool has_more =
+        own.distinct < kEnoughRepeats && other.distinct >= kEnoughRepeats && !is_determined_by(table_, chosen, column);
+    const bool is_likelier = has_more || 2 * own.filled < other.filled || has_word_of(name(column), "unique");
+    return is_likelier ? id_score(column, ColumnRole::kUser) : 0;
+  };
+  if (table_.lines.size() >= kLargeLog) note_unused(best_column(score), kRoles[0], "users");
 }
 
 /// A table of order lines may have a key "item_id" of its own, which never repeats or counts within each order.
@@ -343,6 +386,12 @@ int ColumnChooser::time_score(unsigned column) const {
   return score == 0 ? kClearName / 4 : score;
 }
 
+/// The creation of an account or a product has the same date in all of its lines.
+bool ColumnChooser::describes(unsigned time, unsigned ids) const {
+  return count_cells(table_, ids).repeats() >= kEnoughRepeats && is_determined_by(table_, time, ids) &&
+         !is_in_time_order(table_, time);
+}
+
 void ColumnChooser::take_time() {
   const auto usable_score = [&](unsigned column) {
     const int score = time_score(column);
@@ -357,21 +406,32 @@ void ColumnChooser::take_time() {
     const auto is_recent = [](std::string_view cell) { return is_unix_time(cell) && cell.starts_with('1'); };
     const bool is_open = name_score(name(column), ColumnRole::kTime) == 0 && !name_key(name(column)).ends_with("id") &&
                          !has_word_of(name(column), "key no number code phone");
-    return time_score(column) + (is_open && mostly(table_, column, is_recent, false) ? 1 : 0);
+    const auto has_date = [column](const Fields& line) {
+      return static_cast<bool>(read_date_both_ways(cell_at(line, column)));
+    };
+    const bool has_some =
+        name_score(name(column), ColumnRole::kTime) > 1 && std::ranges::any_of(table_.lines, has_date);
+    return time_score(column) + (has_some || (is_open && mostly(table_, column, is_recent, false)) ? 1 : 0);
   };
   if (chosen == kNoColumn) return note_unused(best_column(may_hold_times), kRoles[3], "times");
   const unsigned rival = best_column([&](unsigned column) { return is_partition(column) ? 0 : usable_score(column); });
-  if (rival == kNoColumn || time_score(rival) < std::min(kClearName / 2, std::max(time_score(chosen), 1))) return;
-  // The creation of an account or a product has the same date in all of its lines.
-  const auto describes = [&](unsigned ids) {
-    return count_cells(table_, ids).repeats() >= kEnoughRepeats && is_determined_by(table_, chosen, ids) &&
-           !is_in_time_order(table_, chosen) &&
-           (!is_determined_by(table_, rival, ids) || is_in_time_order(table_, rival));
+  if (rival == kNoColumn || time_score(rival) < std::min(kClearName / 2, std::max(time_score(chosen), 1))) {
+    // A session has one date too, so for users only a name that says nothing of time is doubted.
+    const int score = table_.names.empty() ? kClearName : time_score(chosen);
+    if ((score < kClearName && describes(chosen, places_.item)) ||
+        (score < kClearName / 2 && score > 1 && describes(chosen, places_.user))) {
+      places_.time = kNoColumn;
+      note_unused(chosen, kRoles[3], "times");
+    }
+    return;
+  }
+  const auto loses_for = [&](unsigned ids) {
+    return describes(chosen, ids) && (!is_determined_by(table_, rival, ids) || is_in_time_order(table_, rival));
   };
   const bool is_time_of_day = !holds_times(table_, chosen) && !mostly(table_, chosen, is_number, false);
   const bool stands_still = count_cells(table_, chosen).distinct == 1 && time_score(rival) >= kClearName &&
                             count_cells(table_, rival).distinct >= kEnoughRepeats;
-  const bool is_doubtful = stands_still || describes(places_.user) || describes(places_.item);
+  const bool is_doubtful = stands_still || loses_for(places_.user) || loses_for(places_.item);
   // A basket has one time too, so a name such as "timestamp" stands.
   const bool has_weaker_name =
       time_score(chosen) < kClearName || (has_word_of(name(chosen), "created") && time_score(rival) >= kClearName);
@@ -444,6 +504,7 @@ ColumnPlaces ColumnChooser::choose() && {
   const bool is_swapped = !has_known_ids && places_.user == order_[1] && places_.item == order_[0];
   const bool has_ids_first = is_swapped || (places_.user == order_[0] && places_.item == order_[1]);
   if (has_ids_first && order_.size() <= kMostByPlace && settings_ == ColumnNames{}) take_third(places_);
+  if (settings_.user.empty()) note_rival_users();
   if (settings_.item.empty()) replace_key_of_lines();
 
   if (has_no_value) places_.value = table_.has_given_values ? kNoColumn : apart_;

@@ -48,6 +48,20 @@ std::string wrong_field_count(const TextLayout& layout, std::size_t found, std::
          ": " + quote(line);
 }
 
+/// Whether quotes enclose many lines that are complete records, as two stray quotes do.
+bool encloses_records(std::string_view text, const TextLayout& layout) {
+  constexpr std::size_t kManyLines = 20;
+  Fields fields;
+  std::size_t records = 0;
+  for (std::size_t end = text.find('\n'); end != std::string_view::npos && records < kManyLines; ++records) {
+    text.remove_prefix(end + 1);
+    end = text.find('\n');
+    split_fields(text.substr(0, end), layout.delimiter, fields);
+    if (fields.size() != layout.columns) return false;
+  }
+  return records == kManyLines;
+}
+
 std::string why_no_flat_list(std::string_view field, ListKind kind) {
   if (kind == ListKind::kAbbreviated) {
     return quote(field) +
@@ -72,6 +86,8 @@ bool TextParser::take_line(const char*& at, const char* end) {
     saw_line_break_ = true;
     return false;
   }
+  if (layout.has_line_breaks && encloses_records(line, layout))
+    return fail(0, "a quote that opens here encloses many lines of interactions; remove it, or close it on this line");
   if (quotes.has_escapes) unescape_quotes(line, fields_, unescaped_);
   const auto is_empty = [](std::string_view field) { return field.empty(); };
   const bool is_entry = !std::all_of(fields_.begin(), fields_.end(), is_empty) && !is_header_again(layout, line) &&

@@ -33,13 +33,12 @@ constexpr auto kTimeNames = std::to_array<std::string_view>(
 
 constexpr std::string_view kUserNouns =
     "user usr customer cust client member visitor buyer shopper consumer purchaser reviewer rater player reader "
-    "listener "
-    "viewer subscriber patron borrower student learner guest household person account kunde kunden nutzer benutzer "
-    "cliente usuario utilisateur utente klant \u7528\u6237 \u5ba2\u6237";
+    "listener viewer subscriber patron borrower student learner guest household person account kunde kunden kd kun "
+    "nutzer benutzer cliente usuario utilisateur utente klant \u7528\u6237 \u5ba2\u6237";
 constexpr std::string_view kItemNouns =
     "item product prod sku asin isbn upc ean gtin article stock goods movie film book track song game video recipe "
-    "course anime business restaurant hotel venue listing beer wine artikel produkt producto produit produto prodotto "
-    "articulo \u5546\u54c1 \u4ea7\u54c1";
+    "course anime business restaurant hotel venue listing beer wine artikel art mat produkt producto produit produto "
+    "prodotto articulo \u5546\u54c1 \u4ea7\u54c1";
 // These count only if no column has one of the nouns above.
 constexpr std::string_view kOtherUserNouns = "session cookie anonymous profile email";
 constexpr std::string_view kOtherItemNouns =
@@ -48,7 +47,7 @@ constexpr auto kIdWords = std::to_array<std::string_view>(
     {"uuid", "guid", "id",  "key",        "number", "nummer", "num", "nbr", "no", "nr",     "codigo", "code",
      "cod",  "cd",   "idx", "identifier", "hash",   "ref",    "sk",  "fk",  "pk", "unique", "pseudo", "\u7f16\u53f7"});
 constexpr auto kLabelWords = std::to_array<std::string_view>(
-    {"name", "title", "email", "uri", "url", "slug", "purchased", "description", "desc"});
+    {"email", "name", "title", "uri", "url", "slug", "purchased", "description", "desc"});
 
 using Words = std::vector<std::string>;
 
@@ -78,7 +77,9 @@ Words words_of_name(std::string_view name) {
 int id_score(std::string_view name, std::string_view nouns, std::string_view other_nouns) {
   if (has_word_of(name, "is has per of new total sales seller host job parent previous prev next referrer image"))
     return 0;
+  if (is_word_of(name_key(name), "tracknumber trackno tracknum")) return 0;  // It is the position on an album.
   Words words = words_of_name(name);
+  std::erase(words, "s");  // as in "person's name"
   const auto is_noun = [&](std::string_view word) { return is_word_of(word, nouns) || is_word_of(word, other_nouns); };
   // Removes an ending, also from one word such as "customerkey". Returns its position in the list, from 1.
   const auto take_ending = [&](std::span<const std::string_view> endings) {
@@ -99,7 +100,8 @@ int id_score(std::string_view name, std::string_view nouns, std::string_view oth
   if (is_key) words.erase(words.begin());
   while (take_ending(kIdWords) > 0) is_key = true;
   const int label = is_key ? 0 : take_ending(kLabelWords);
-  if (words.empty() || !is_noun(words.back()) || (words.back() == "stock" && !is_key)) return 0;
+  if (words.empty() || !is_noun(words.back()) || (!is_key && is_word_of(words.back(), "stock kd kun art mat")))
+    return 0;
   const int score = is_key ? kClearName + 40 : kClearName - 20 - 2 * label;
   return (score - (words.size() > 1 ? 30 : 0)) / (is_word_of(words.back(), nouns) ? 1 : 2);
 }
@@ -124,14 +126,16 @@ int time_score(std::string_view name) {
       return key.find(stem) != std::string::npos || name.find(stem) != std::string::npos;
     });
   };
-  if (contains({"birth", "signup", "regist", "join", "releas", "publi", "launch", "expir", "since", "export"}) ||
+  if (contains(
+          {"birth", "geburt", "signup", "regist", "join", "releas", "publi", "launch", "expir", "since", "export"}) ||
       has_word_of(name, "dob born first account customer member user")) {
     return -1;
   }
   if (!contains({"time", "date", "stamp", "datum", "zeit", "\u65f6\u95f4", "\u65e5\u671f"}) &&
       !has_word_of(name, "t ts dt at on when day epoch created fecha data"))
     return 0;
-  if (contains({"ship", "deliver", "due", "return", "updat", "modif", "approv"}) || has_word_of(name, "end last"))
+  if (contains({"ship", "deliver", "liefer", "due", "return", "updat", "modif", "approv"}) ||
+      has_word_of(name, "end last"))
     return 1;
   const bool is_of_event =
       contains({"order", "tran", "txn",    "trx",  "purchas", "invoice", "sale",     "sold", "event",  "visit",
@@ -178,6 +182,10 @@ bool is_word_of(std::string_view word, std::string_view words) {
 
 bool has_word_of(std::string_view name, std::string_view words) {
   return std::ranges::any_of(words_of_name(name), [words](const std::string& word) { return is_word_of(word, words); });
+}
+
+int basket_name_score(std::string_view name) {
+  return id_score(name, "order transaction invoice basket cart receipt bill ticket", "");
 }
 
 int name_score(std::string_view name, ColumnRole role) {

@@ -33,5 +33,7 @@ inline constexpr int kClearName = 200;
 /// Returns how strongly a name speaks for a role. The score is 0 if it says nothing, and negative if it rules the role
 /// out, as "birth_date" does for the time.
 [[nodiscard]] int name_score(std::string_view name, ColumnRole role);
+/// The same for the orders or baskets of a shop.
+[[nodiscard]] int basket_name_score(std::string_view name);
 
 }  // namespace concerto::data

@@ -28,12 +28,13 @@ void for_each_open_date(const TimePieces& pieces, const Visit& visit) {
 }
 
 /// Whether one reading of ambiguous dates puts them all near the end of a log. The others are at least 27 days off.
-bool continues_log(const TimePieces& pieces, DateOrder order, double end_of_log, double days_after = 14.0) {
+bool continues_log(const TimePieces& pieces, DateOrder order, double end_of_log, double days_after = 14.0,
+                   double days_before = 7.0) {
   bool continues = true;
   for_each_open_date(pieces, [&](const YearLast& date, std::int64_t) {
     const double days =
         (static_cast<double>(date.time(order).value_or(kMissingTime)) / kTicksPerSecond - end_of_log) / 86'400.0;
-    continues = continues && days > -7.0 && days < days_after;
+    continues = continues && days > -days_before && days < days_after;
   });
   return continues;
 }
@@ -61,7 +62,8 @@ DateOrder order_of_dates(const TimePieces& pieces, const std::string& file, std:
   });
   for (std::optional<YearLast>* date : {&day_first, &month_first, &unclear}) *date = team.first(*date);
   for (const ShortYears& other : team.gather(years))
-    years = {years.firsts | other.firsts, years.lasts | other.lasts, years.may_be_first && other.may_be_first};
+    years = {years.firsts | other.firsts, years.months | other.months, years.lasts | other.lasts,
+             years.may_be_first && other.may_be_first};
   const auto refuse = [&](const std::string& problem) {
     throw Error(ErrorCode::kBadInput, problem + "; write dates as YYYY-MM-DD", file);
   };
@@ -79,6 +81,8 @@ DateOrder order_of_dates(const TimePieces& pieces, const std::string& file, std:
     refuse(fmt::format("the date {} is ambiguous, and no other date shows whether the day or the {} comes first",
                        written_date(day_first ? *day_first : *unclear), day_first ? "year" : "month"));
   }
+  if (!is_last && !month_first && years.speak_against_last())
+    refuse("the dates are ambiguous, because they may be YY.MM.DD or DD.MM.YY");
   return month_first ? DateOrder::kMonthFirst : DateOrder::kDayFirst;
 }
 
@@ -97,6 +101,21 @@ struct TimeCensus {
   }
 };
 
+/// The end of the log may have chosen wrongly if the dates, read in the other order, lie shortly before it.
+std::string doubt_about(DateOrder order, const TimePieces& pieces, const std::string& file, double end_of_log) {
+  const DateOrder other = order == DateOrder::kDayFirst ? DateOrder::kMonthFirst : DateOrder::kDayFirst;
+  std::string doubt;
+  if (order == DateOrder::kYearFirst || !continues_log(pieces, other, end_of_log, 0.0, 100.0)) return doubt;
+  for_each_open_date(pieces, [&](const YearLast& date, std::int64_t) {
+    if (!doubt.empty() || date.time(order) == date.time(other)) return;
+    doubt = fmt::format(
+        "{}: {} is read with the {} first, because it then continues the model's data; if it is older, "
+        "write dates as YYYY-MM-DD",
+        file, written_date(date), order == DateOrder::kDayFirst ? "day" : "month");
+  });
+  return doubt;
+}
+
 bool are_day_numbers(const TimePieces& pieces, const Team& team) {
   std::uint64_t positive = 0;
   std::uint64_t days = 0;
@@ -110,16 +129,18 @@ bool are_day_numbers(const TimePieces& pieces, const Team& team) {
 
 }  // namespace
 
-void settle_times(std::vector<std::int64_t>& times, const std::string& file, std::optional<double> end_of_log) {
-  settle_times([&times](const auto& visit) { visit(times); }, file, end_of_log);
+std::string settle_times(std::vector<std::int64_t>& times, const std::string& file, std::optional<double> end_of_log) {
+  return settle_times([&times](const auto& visit) { visit(times); }, file, end_of_log);
 }
 
-void settle_times(const TimePieces& pieces, const std::string& file, std::optional<double> end_of_log,
-                  const Team& team) {
+std::string settle_times(const TimePieces& pieces, const std::string& file, std::optional<double> end_of_log,
+                         const Team& team) {
+  std::string doubt;
   TimeCensus census;
   pieces([&](std::span<std::int64_t> times) { census.add(times); });
   if (team.any(census.latest >= YearLast::kBegin)) {
     const DateOrder order = order_of_dates(pieces, file, end_of_log, team);
+    if (end_of_log) doubt = doubt_about(order, pieces, file, *end_of_log);
     for_each_open_date(pieces, [&](const YearLast& date, std::int64_t& time) {
       time = date.time(order).value();
       census.add({&time, 1});
@@ -127,11 +148,12 @@ void settle_times(const TimePieces& pieces, const std::string& file, std::option
   }
   const std::int64_t unit = team.least(census.unit);
   // In thousandths, a spreadsheet's 45292.5 could not be told from a number of seconds later on (see TimeScale).
-  if (unit == 1 || (unit == 1000 && are_day_numbers(pieces, team))) return;
+  if (unit == 1 || (unit == 1000 && are_day_numbers(pieces, team))) return doubt;
   pieces([unit](std::span<std::int64_t> times) {
     for (std::int64_t& time : times)
       time = unit == 1000 ? time / 1000 : time / kTicksPerSecond;  // Constants divide faster.
   });
+  return doubt;
 }
 
 }  // namespace concerto::data

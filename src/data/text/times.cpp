@@ -147,7 +147,7 @@ std::optional<std::int64_t> read_date(std::string_view text, bool may_be_short) 
     return begin && time ? std::optional(*begin + *time) : std::nullopt;
   }
   const std::size_t before_year = text.size();
-  const auto year = take_year(text, may_be_short && between != '-');  // 21-01-31 has the year first
+  const auto year = take_year(text, may_be_short);
   const bool has_short_year = before_year - text.size() == 2;
   const auto time = read_time_of_day(text);
   if (!year || !time) return std::nullopt;

@@ -63,14 +63,15 @@ struct DateReadings {
 
 /// Turns what was read of a whole column into seconds, or into the milli- or microseconds that it needs.
 /// Error{kBadInput} naming `file` where dates such as 03/04/2021 may mean two days and no date of the column says
-/// which, unless one reading puts all of them just after `end_of_log`.
-void settle_times(std::vector<std::int64_t>& times, const std::string& file, std::optional<double> end_of_log = {});
+/// which, unless one reading puts all of them just after `end_of_log`. Returns a warning if that choice is doubtful.
+std::string settle_times(std::vector<std::int64_t>& times, const std::string& file,
+                         std::optional<double> end_of_log = {});
 
 /// Shows all of a column, piece by piece and in order, to a function that may change it.
 using TimePieces = std::function<void(const std::function<void(std::span<std::int64_t>)>&)>;
 /// The same for a column that is not in memory, and of which each member of `team` has a share.
-void settle_times(const TimePieces& pieces, const std::string& file, std::optional<double> end_of_log = {},
-                  const Team& team = {});
+std::string settle_times(const TimePieces& pieces, const std::string& file, std::optional<double> end_of_log = {},
+                         const Team& team = {});
 
 /// A number that stands for a moment between 1985 and 2128, in seconds, with decimals or not, or in a finer unit.
 [[nodiscard]] bool is_unix_time(std::string_view text) noexcept;

@@ -58,12 +58,14 @@ struct YearLast {
 /// Tells YY/MM/DD from DD/MM/YY. A log has more different days of the month than years.
 struct ShortYears {
   std::uint32_t firsts = 0;  ///< A bit for each first part that occurs.
+  std::uint32_t months = 0;
   std::uint32_t lasts = 0;
   bool may_be_first = true;
 
   void add(const YearLast& date) noexcept {
     may_be_first = may_be_first && date.time(YearLast::Order::kYearFirst);
     firsts |= 1U << date.first;
+    months |= 1U << date.second;
     if (may_be_first) lasts |= 1U << (date.year % 100);
   }
   [[nodiscard]] bool are_first() const noexcept {
@@ -75,7 +77,17 @@ struct ShortYears {
     const auto spread = [](std::uint32_t parts) { return 31 - std::countl_zero(parts) - std::countr_zero(parts); };
     if (!may_be_first) return true;
     if (lasts == 2) return std::popcount(firsts) >= kMostOfMonth && firsts >> 28U != 0;  // Monthly data ends in 01 too.
-    return std::popcount(firsts) > std::popcount(lasts) || (spread(firsts) >= kMostOfMonth && spread(lasts) <= 1);
+    if (spread(firsts) >= kMostOfMonth && spread(lasts) <= 1) return true;
+    // A few years with a few days of each month also have more first parts than last ones. Unlike days, such years lie
+    // close together.
+    constexpr int kMostYears = 12;
+    const bool may_be_days = std::popcount(firsts) >= kMostOfMonth || std::popcount(months) <= 2 ||
+                             (spread(firsts) > kMostYears && spread(lasts) < 2 * std::popcount(lasts));
+    return may_be_days && std::popcount(firsts) > std::popcount(lasts);
+  }
+  /// Whether the usual order of dotted dates would give several years, but fewer days of the month.
+  [[nodiscard]] bool speak_against_last() const noexcept {
+    return may_be_first && std::popcount(lasts) > std::max(std::popcount(firsts), 2);
   }
 };
 

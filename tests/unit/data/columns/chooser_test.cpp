@@ -58,6 +58,11 @@ TEST_F(Chooser, WeighsNamesAndContents) {
       {"item_id,sku,user", "rpu", {"user", "sku", "", ""}},
       {"user,created_at,item,order_date", "ucpd", {"user", "item", "", "order_date"}},
       {"user-id,game-title,value,", "uprr", {"user-id", "game-title", "value", ""}},
+      {"shelf,book name,room,floor,person's name", "oprru", {"person's name", "book name", "", ""}},
+      {"ProductKey,CustomerKey,StoreKey", "pur", {"CustomerKey", "ProductKey", "", ""}},
+      {"user_id,track_number,artist_name", "urp", {"user_id", "artist_name", "", ""}},
+      {"buyer-name,buyer-email,sku", "oup", {"buyer-email", "sku", "", ""}},
+      {"Belegnr.,Kd-Nr.,Art.-Nr.,Lieferdatum,Bestelldatum", "nupdd", {"Kd-Nr.", "Art.-Nr.", "", "Bestelldatum"}},
       {"user,mid,rating,movie_title", "upro", {"user", "mid", "rating", ""}},
   };
   for (const auto& [header, kinds, expected] : cases) {
@@ -84,6 +89,10 @@ TEST_F(Chooser, KeepsKnownNamesAndWarnsAboutTheirRivals) {
       {"user,video_id,course_id", "ukp", {"user", "video_id", "", ""}},
       {"user,item,timestamp,etl_date", "upad", {"user", "item", "", "timestamp"}},
       {"user,item,store,units", "upor", {"user", "item", "", ""}},
+      {"item,user,rating,anniversary", "pura", {"user", "item", "rating", ""}},
+      {"user,item,rating,premiere", "pura", {"user", "item", "rating", ""}},
+      {"user_id,item,customer_id", "rpu", {"user_id", "item", "", ""}},
+      {"customer_id,item,customer_unique_id", "kpu", {"customer_id", "item", "", ""}},
       {"user,item,rating,ship_date", "uprd", {"user", "item", "rating", ""}},
   };
   for (const auto& [header, kinds, expected] : cases) {
@@ -91,6 +100,20 @@ TEST_F(Chooser, KeepsKnownNamesAndWarnsAboutTheirRivals) {
     EXPECT_EQ(found.columns, expected) << header;
     EXPECT_THAT(found.event_hint, HasSubstr(header.substr(header.rfind(',') + 1) + "\" looks like"));
   }
+}
+
+TEST_F(Chooser, TakesOrdersForUsersOnlyIfNoColumnMayNameTheCustomers) {
+  const ReadAs found = read_text(table("shop,size,Order No,item_name,date", "orupd")).read_as;
+  EXPECT_EQ(found.columns, (ColumnNames{"Order No", "item_name", "", "date"}));
+  EXPECT_THAT(found.event_hint, HasSubstr(R"(each "Order No" counts as one)"));
+  EXPECT_THAT(error_of_text(table("payer,size,Order No,item_name,date", "urupd")).message(),
+              HasSubstr("cannot identify the user"));
+}
+
+TEST_F(Chooser, WarnsAboutTimesThatTheFirstLinesMostlyLack) {
+  std::string text = "creationDate,user,item\n";
+  for (int line = 0; line < 30; ++line) text += fmt::format("{},u{},i1\n", line < 25 ? "NULL" : "2024-03-01", line);
+  EXPECT_THAT(read_text(text).read_as.event_hint, HasSubstr(R"("creationDate" looks like times)"));
 }
 
 TEST_F(Chooser, RefusesACloseChoiceWithACompleteSetting) {
@@ -115,6 +138,20 @@ TEST_F(Chooser, SkipsAndCountsAFewUnreadableLines) {
   EXPECT_EQ(ratings.users.labels, read_text(good).users.labels);
   for (int line = 0; line < 40; ++line) all += "\nc1,p1,1,soon";
   EXPECT_THAT(error_of_text(all, options).message(), HasSubstr("44 of 345 lines cannot be read"));
+}
+
+TEST_F(Chooser, RejectsStrayQuotesAroundManyLines) {
+  std::string records;
+  std::string prose;
+  for (int line = 0; line < 30; ++line) {
+    records += fmt::format("u{},i1,cup\n", line);
+    prose += "a line, of a review\n";
+  }
+  const std::string first = "user,item,title\n" + records + "u1,i2,\"Best tea\n";
+  const Error error = error_of_text(first + records + "u2,i2,Plate 12\"\n" + records);
+  EXPECT_THAT(error.message(), HasSubstr("a quote that opens here"));
+  EXPECT_THAT(error.where(), EndsWith(":32"));
+  EXPECT_EQ(read_text(first + prose + "\"\n" + records).size(), 61U);
 }
 
 TEST_F(Chooser, KeepsLinesWhoseIgnoredValueIsAWord) {

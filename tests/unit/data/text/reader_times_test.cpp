@@ -52,6 +52,23 @@ TEST_F(TimesReader, TheEndOfTheLogDecidesTheDatesOfOneDay) {
   }
 }
 
+TEST_F(TimesReader, WarnsIfDatesMayAlsoLieShortlyBeforeTheEndOfTheLog) {
+  ReadOptions options = with_times();
+  options.end_of_log = 1'730'332'800;  // 2024-10-31
+  EXPECT_THAT(read_text(table({"11/10/24"}), options).read_as.warning, HasSubstr("with the month first"));
+  for (const char* date : {"01/11/24", "11/11/24"}) EXPECT_EQ(read_text(table({date}), options).read_as.warning, "");
+}
+
+TEST_F(TimesReader, RejectsFewDaysThatMayFollowTheirYears) {
+  for (const auto& days : std::vector<std::vector<int>>{{15}, {1, 15}, {25, 26, 27, 28}}) {
+    std::vector<std::string> texts;
+    for (int month = 0; month < 72; ++month)
+      texts.push_back(fmt::format("{}/{:02}/{:02}", 19 + month / 12, month % 12 + 1, days[month % days.size()]));
+    EXPECT_THAT(error_of_times({texts.begin(), texts.end()}).message(), HasSubstr("ambiguous")) << texts.back();
+  }
+  EXPECT_THAT(error_of_times({"24.03.01", "24.03.02", "24.03.05"}).message(), HasSubstr("YY.MM.DD"));
+}
+
 TEST_F(TimesReader, ReadsRandomLogsRightOrRejectsTheirShortYears) {
   std::mt19937 random(1);  // NOLINT: seeded on purpose
   for (int trial = 0; trial < 200; ++trial) {
@@ -59,7 +76,7 @@ TEST_F(TimesReader, ReadsRandomLogsRightOrRejectsTheirShortYears) {
     const std::uint64_t days = std::array{1, 3, 10, 90, 1500}[trial % 5];
     std::vector<std::int64_t> seconds(100);
     for (std::int64_t& one : seconds) one = first + static_cast<std::int64_t>(random() % (days * 86'400));
-    for (const std::string date : {"%Y-%m-%d", "%y/%m/%d", "%d/%m/%y", "%m/%d/%y"}) {
+    for (const std::string date : {"%Y-%m-%d", "%y/%m/%d", "%d/%m/%y", "%m/%d/%y", "%y-%m-%d", "%d-%m-%y"}) {
       std::vector<std::string> texts;
       texts.reserve(seconds.size());
       for (const std::time_t one : seconds)
