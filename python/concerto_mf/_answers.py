@@ -15,7 +15,7 @@ from ._features import feature_files
 from ._fitted import FittedModel
 from ._frames import library_of, recommendation_frame
 from ._metrics import Metrics, metrics_of
-from ._settings import KEYS, column_settings, columns_among, engine_settings, layout_of
+from ._settings import KEYS, chosen_settings, column_settings, columns_among, engine_settings, layout_of
 from ._tables import labels_of
 from ._trained import as_id, id_type, list_length, listed
 
@@ -328,7 +328,11 @@ class Answers(FittedModel):
         >>> liked > disliked, unknown
         (True, 3.0)
         """
-        users, items = pairs_of(X, self._columns(X), "X")
+        columns = self._columns(X)
+        if not columns.keys() & {"user", "item"} and (labels := labels_of(X)):
+            trained = columns_among(chosen_settings(self._fitted().config()))
+            columns = {role: name for role, name in trained.items() if name in labels and not name.isdecimal()}
+        users, items = pairs_of(X, columns, "X")
         return _trained.scores_of(self._fitted(), users, items)
 
     def evaluate(self, X: Any, y: Any = None, *, exclude: Any = True,  # noqa: N803

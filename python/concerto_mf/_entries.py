@@ -12,7 +12,7 @@ import numpy as np
 from . import _engine
 from ._messages import warn
 from ._paths import may_exist
-from ._tables import UNUSED, ParquetPath, Table, labels_of, opened, read_errors
+from ._tables import ROLES, UNUSED, ParquetPath, Table, is_text_file, labels_of, opened, read_errors
 
 MOST_ROWS = 2**32 - 1
 
@@ -82,6 +82,20 @@ def has_ratings(data: Any, values: Any, columns: Mapping[str, Any]) -> bool:
     if not labels_of(data):
         return "values" in table.names
     return not table.is_empty and _engine.has_ratings(table.path, [])
+
+
+def columns_by_contents(data: Any, columns: Mapping[str, Any], layout: Mapping[str, Any]) -> dict[str, str]:
+    """Returns the columns of a table if their contents overruled their names, which a smaller table may not show."""
+    with contextlib.suppress(ValueError, OSError):  # Reading the data reports what is wrong with it.
+        if is_text_file(data):
+            found = _engine.columns_by_contents(os.fsdecode(data), list(layout.items()))
+        elif labels_of(data):
+            table = Table(data, "X", columns)
+            found = _engine.columns_by_contents(table.path, [])
+        else:
+            found = []
+        return {role: name for role, name in zip(ROLES, found, strict=False) if name}
+    return {}
 
 
 def pairs_of(data: Any, columns: Mapping[str, Any], name: str) -> list[Any]:

@@ -38,7 +38,7 @@ def feature_files(item_features: Any, user_features: Any, for_workers: bool = Fa
             elif for_workers:
                 temporary[name] = _engine.store_frame(space().path(name), *_frame(columns))
             else:
-                lent.append(_engine.Table(name, *_frame(columns), [""] * len(ROLES), False))
+                lent.append(_engine.Table(name, *_frame(columns), [""] * len(ROLES), False, []))
                 temporary[name] = lent[-1].path
         try:
             yield {f"data.{name}": path for name, path in (files | temporary).items()}

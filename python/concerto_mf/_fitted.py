@@ -282,8 +282,8 @@ class FittedModel:
         return self._known_ids[of_users]
 
     def _ordered(self, of_users: bool, by_row: npt.NDArray[Any]) -> npt.NDArray[Any]:
-        """Puts rows into the order of the sparse matrix that the model was fitted on, if there was one."""
-        rows = self._fitted().matrix_order(of_users)
+        """Selects the rows of the learned attributes. After a fit on a sparse matrix, they have its order."""
+        rows = self._fitted().shown_rows(of_users)
         return by_row[rows] if len(rows) and len(by_row) else by_row
 
     def _learned(self, name: str, of_users: bool, by_row: npt.NDArray[Any]) -> npt.NDArray[Any]:

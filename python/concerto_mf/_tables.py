@@ -69,7 +69,14 @@ def labels_of(data: Any) -> list[Any]:
     data = opened(data)
     if isinstance(data, np.ndarray):
         return list(data.dtype.names or ())
-    return list(data.column_names if hasattr(data, "column_names") else getattr(data, "columns", ()))
+    return [*(data.column_names if hasattr(data, "column_names") else getattr(data, "columns", ())), *_index_of(data)]
+
+
+def _index_of(data: Any) -> list[Any]:
+    """Returns the names of the levels of a pandas index. As in the frame's Parquet file, they count as columns."""
+    if not hasattr(data, "set_index"):
+        return []
+    return list(dict.fromkeys(name for name in data.index.names if name is not None and name not in data.columns))
 
 
 class Table:
@@ -98,8 +105,9 @@ class Table:
             roles = {role: one if one in labels else fields.get(str(one), one) for role, one in roles.items()}
             self._lent = _engine.Table(os.fspath(data), _settings(roles, labels))
             return
+        index = _index_of(data)
         if labels:
-            self.columns = [data[label] for label in labels]
+            self.columns = [data.index.get_level_values(label) if label in index else data[label] for label in labels]
         else:
             named = _by_position(data, name, has_events)
             labels, self.columns = [role + "s" for role in named], list(named.values())
@@ -112,9 +120,9 @@ class Table:
             if len(column) != len(self.columns[0]):
                 raise ValueError(f"{name}: {label}: the length differs from the length of {self.names[0]}")
         self.is_empty = len(self.columns[0]) == 0
-        self._lend(name, _settings(roles, labels), values is not None)
+        self._lend(name, _settings(roles, labels), values is not None, [str(label) for label in index])
 
-    def _lend(self, name: str, settings: list[str], has_values: bool) -> None:
+    def _lend(self, name: str, settings: list[str], has_values: bool, index: list[str]) -> None:
         readers = [reader_of(np.char.decode(one, "latin-1") if _has_bytes(one) else one) for one in self.columns]
 
         def convert(column: int, first: int, count: int) -> _engine.Cells:
@@ -124,7 +132,7 @@ class Table:
             return (convert if first else convert_once)(column, first, count)
 
         convert_once = functools.cache(convert)  # The first rows are sampled several times.
-        self._lent = _engine.Table(name, self.names, len(self.columns[0]), read, settings, has_values)
+        self._lent = _engine.Table(name, self.names, len(self.columns[0]), read, settings, has_values, index)
         for place in self.id_places() if any(map(_prints_differently, self.columns)) else ():
             if _prints_differently(ids := self.columns[place]):  # Ids are looked up by `str(id)`.
                 readers[place] = reader_of(ids.tolist() if _has_bytes(ids) else list(ids))

@@ -14,7 +14,7 @@ import numpy as np
 from . import _engine, _given, _trained, _training
 from ._answers import Answers
 from ._display import model_html
-from ._entries import has_ratings
+from ._entries import columns_by_contents, has_ratings
 from ._features import feature_files
 from ._fitted import FittedModel, NotFittedError
 from ._frames import library_of
@@ -540,24 +540,38 @@ class Factorization(Answers, FittedModel):
             part = period_text(validation)
             is_period = isinstance(part, str) and _engine.is_period(part)
             if not (part is None or is_period or isinstance(part, (int, float, np.number)) or is_text_file(part)):
-                ratings, settings = run._training_data(part, None, "validation")
+                ratings, settings = run._training_data(part, None, "validation", run._columns_by_contents(data))
                 part = stack.enter_context(_training.validation_file(ratings, settings["model.objective"]))
             if part is not None:
                 run.settings = {**(self.settings or {}), "data.validation": part}
             yield run
 
-    def _training_data(self, data: Any, values: Any,
-                       name: str = "X") -> tuple[_engine.Ratings, dict[str, _engine.SettingValue]]:
-        """Returns the interactions, and the settings with the columns that the model is to remember."""
+    def _columns_by_contents(self, data: Any) -> dict[str, _engine.SettingValue]:
+        """Returns the settings with which other tables get the columns of the training data."""
+        layout = layout_of(dict(self._settings()) | column_settings(self.columns))
+        found = columns_by_contents(data, self._columns(data), layout)
+        if dict(self._settings()).get("data.events") or not _engine.uses_values(list(self._reading_settings().items())):
+            found.pop("value", None)
+        return column_settings(found)
+
+    def _training_data(self, data: Any, values: Any, name: str = "X",
+                       like: Mapping[str, _engine.SettingValue] | None = None,
+                       ) -> tuple[_engine.Ratings, dict[str, _engine.SettingValue]]:
+        """Returns the interactions, and the settings with the columns that the model is to remember.
+
+        `like` has the settings of columns that are used if the table has them.
+        """
         columns = self.columns if is_text_file(data) else self._columns(data)
         has_names = all(isinstance(column, str) for column in (columns or {}).values())
         settings = dict(self._settings()) | column_settings(columns if has_names or is_text_file(data) else None)
-        reading = list((self._reading_settings() | settings).items())
+        reading = list((dict(like or {}) | self._reading_settings() | settings).items())
         ratings = self._read(data, values, name, lambda path, _: _engine.Ratings.read(path, reading), is_training=True)
         if len(ratings) == 0:
             raise ValueError(f"{name} has no interactions")
         if settings.get("data.columns.value", "none") == "none":  # Otherwise the engine warns.
             self._warn_of_ignored_values(data, values)
+        if name == "X" and _training.needs_command(settings, self.workers):  # Workers do not see the columns.
+            settings = self._columns_by_contents(data) | settings
         return ratings, settings
 
     def _warn_of_ignored_values(self, data: Any, values: Any) -> None:

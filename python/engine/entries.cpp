@@ -11,6 +11,7 @@
 #include "arrays.hpp"
 #include "config/period.hpp"
 #include "interpreter.hpp"
+#include "setup/data/file_layout.hpp"
 #include "setup/data/reading_rules.hpp"
 
 namespace concerto::python {
@@ -70,6 +71,13 @@ void bind_entries(nb::module_& module) {
     Config config = make_config(layout);
     config.data.train = path;
     return unlocked([&] { return kind_of_values(config); }) == config::ValueKind::kRatings;
+  });
+  module.def("columns_by_contents", [](const std::string& path, const concerto::Settings& layout) {
+    const DataConfig data = make_config(layout).data;
+    const ReadAs found = unlocked([&] { return recognize(path, layout_options(data)); });
+    const auto columns =
+        (found.is_by_contents ? remembered_reading(data, FileFormat::kAuto, found) : DataConfig()).columns;
+    return std::vector{columns.user, columns.item, columns.value, columns.time};
   });
   module.def("is_period", [](const std::string& text) { return config::parse_period(text).has_value(); });
   module.def("full_config", [](const concerto::Settings& settings) { return config_to_json(make_config(settings)); });

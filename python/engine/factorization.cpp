@@ -1,6 +1,7 @@
 // Arguments are of the right types here; what is wrong with their values throws Error, which becomes a ValueError.
 #include "factorization.hpp"
 
+#include <algorithm>
 #include <array>
 #include <cmath>
 #include <optional>
@@ -15,6 +16,7 @@
 #include "concerto/model/versions.hpp"
 
 #include "arrays.hpp"
+#include "data/text/ids.hpp"
 #include "library/entries.hpp"
 #include "messages.hpp"
 #include "model/lineage.hpp"
@@ -39,6 +41,23 @@ nb::object ids_by_row(const IdMap& ids) {
 
 const IdMap& ids_of(const Recommender& model, bool of_users) {
   return of_users ? model.model().user_ids : model.model().item_ids;
+}
+
+IdType id_type_of(const Recommender& model, bool of_users) {
+  return of_users ? model.model().user_id_type : model.model().item_id_type;
+}
+
+/// Returns the rows of the learned attributes in their order, or none if these are simply all rows. A matrix keeps its
+/// order. Strings of digits are trained as numbers, and the rows of the numbers between them are not shown.
+std::vector<RowIndex> shown_rows(const IdMap& ids, IdType type) {
+  if (type != IdType::kPosition)
+    return type == IdType::kString && ids.used() < ids.size() ? ids.used_rows() : std::vector<RowIndex>();
+  std::vector<RowIndex> rows(ids.row_order().begin(), ids.row_order().end());
+  if (ids.kind() != IdKind::kLabel) return rows;
+  std::vector<std::uint64_t> numbers(ids.size());
+  for (const RowIndex row : rows) numbers[row] = data::number_of_id(ids.text(row)).value_or(UINT64_MAX);
+  std::ranges::stable_sort(rows, {}, [&numbers](RowIndex row) { return numbers[row]; });
+  return rows;
 }
 
 /// Rows of ids; kNoRow for those that the model does not know.
@@ -297,7 +316,11 @@ void bind_contents(nb::class_<Recommender>& type) {
           "rows_of_texts",
           [](const Recommender& self, bool of_users, const std::vector<std::string>& texts) {
             const IdMap& known = ids_of(self, of_users);
-            return rows_of_ids(texts.size(), [&](std::size_t k) { return known.find(texts[k]); });
+            const bool has_strings = id_type_of(self, of_users) == IdType::kString;
+            return rows_of_ids(texts.size(), [&](std::size_t k) {
+              const std::optional<RowIndex> row = known.find(texts[k]);
+              return row && has_strings && !known.is_used(*row) ? std::nullopt : row;
+            });
           },
           "of_users"_a, "texts"_a)
       .def(
@@ -329,20 +352,17 @@ void bind_contents(nb::class_<Recommender>& type) {
             return rows.release();
           },
           "of_users"_a)
-      .def("matrix_order",
+      .def("shown_rows",
            [](const Recommender& self, bool of_users) {
-             const bool has_matrix =
-                 (of_users ? self.model().user_id_type : self.model().item_id_type) == IdType::kPosition;
-             const std::span<const RowIndex> rows = ids_of(self, of_users).row_order();
-             return rows_of_ids(has_matrix ? rows.size() : 0,
-                                [rows](std::size_t rank) { return std::optional(rows[rank]); });
+             const std::vector<RowIndex> rows = shown_rows(ids_of(self, of_users), id_type_of(self, of_users));
+             return rows_of_ids(rows.size(), [&rows](std::size_t place) { return std::optional(rows[place]); });
            })
       .def("has_seen", [](const Recommender& self) { return self.model().seen != nullptr; })
       .def("given_keys", [](const Recommender& self) { return self.model().given_keys; })
       .def(
           "has_integer_ids",
           [](const Recommender& self, bool of_users) {
-            const IdType type = of_users ? self.model().user_id_type : self.model().item_id_type;
+            const IdType type = id_type_of(self, of_users);
             return type == IdType::kUnknown ? std::nullopt : std::optional(is_integer(type));
           },
           "of_users"_a)

@@ -113,8 +113,9 @@ void bind_tables(nb::module_& module) {
       .def(
           "__init__",
           [](data::LentTable* self, const std::string& name, const Names& names, std::size_t rows, nb::handle read,
-             const Names& roles, bool has_given_values) {
-            const data::Frame frame = frame_of(name, names, rows, read, {columns_of(roles), has_given_values});
+             const Names& roles, bool has_given_values, const Names& index) {
+            data::Frame frame = frame_of(name, names, rows, read, {columns_of(roles), has_given_values});
+            frame.index.columns = index;
             new (self) data::LentTable(name, [frame] { return std::make_unique<data::Frame>(frame); });
           },
           nb::keep_alive<1, 5>())

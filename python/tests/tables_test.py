@@ -32,6 +32,54 @@ def test_padded_ids_keep_their_spelling_and_match_files(tmp_path, workers):
 def test_ids_that_lost_their_zeros_cause_a_warning():
     with pytest.warns(UserWarning, match="leading zeros"):
         fitted([("001", "07"), ("002", "07"), ("002", "08")]).partial_fit([(1, 8)])
+    with pytest.warns(UserWarning, match='"1" may be "001"'):
+        fitted([("001", "tea"), ("002", "tea"), ("002", "jam")]).partial_fit([(1, "jam")])
+
+
+def test_ids_of_bytes_cause_a_warning():
+    with pytest.warns(UserWarning, match="user ids are bytes"):
+        fitted([(b"ann", "tea"), (b"bob", "tea")])
+
+
+def test_strings_of_digits_stay_strings():
+    model = fitted([(user, item) for user in "01237" for item in "123"])
+    assert sorted(model.user_ids_) == list("01237") and len(model.user_factors_) == len(model.user_vectors()) == 5
+    with pytest.raises(ValueError, match="does not know"):
+        model.recommend("4")
+    assert sorted(model.partial_fit([("007", "1"), ("4", "2")]).user_ids_) == ["0", "007", *"12347"]
+
+
+def test_a_known_id_in_brackets_is_not_a_list():
+    model = fitted([("ann", "[a, b, c]"), ("ann", "Heat"), ("bob", "Heat"), ("bob", "Up")])
+    assert sorted(model.partial_fit([("bob", "[a, b, c]")]).item_ids_) == ["Heat", "Up", "[a, b, c]"]
+
+
+def test_added_items_take_the_type_of_large_integer_ids():
+    items = [2**40 + item for item in range(6)]
+    model = fitted([(user, item) for user in range(4) for item in items],
+                   item_features=pd.DataFrame({"item": items, "kind": list("abcabc")}))
+    assert 99 in model.add(item_features=pd.DataFrame({"item": ["99.0"], "kind": ["a"]})).item_ids_
+
+
+@pytest.mark.parametrize("workers", [1, 2])
+def test_small_tables_get_the_columns_that_the_contents_chose(workers):
+    random = np.random.default_rng(1)
+    data = pd.DataFrame({"user_id": random.integers(1, 20, 400), "item_id": range(1, 401),
+                         "product_id": random.integers(1, 20, 400), "rating": random.integers(1, 6, 400)})
+    model = Factorization(rank=2, epochs=2, workers=workers).fit(data[:350], validation=data[350:])
+    named = Factorization(rank=2, epochs=2, workers=workers, columns={"item": "product_id"})
+    assert model.history_[-1]["validation_rmse"] == pytest.approx(
+        named.fit(data[:350], validation=data[350:]).history_[-1]["validation_rmse"])
+    np.testing.assert_array_equal(model.predict(data[:5]), model.predict(data)[:5])
+    assert len(model.partial_fit(data[-5:]).item_ids_) == 19
+
+
+@pytest.mark.parametrize("index", ["timestamp", ["user", "item"]])
+def test_a_named_index_counts_as_columns(index):
+    random = np.random.default_rng(1)
+    data = pd.DataFrame(random.integers(1, [9, 9, 6, 10**9], (300, 4)), columns=["user", "item", "rating", "timestamp"])
+    plain, indexed = (Factorization(rank=2, epochs=2).fit(one) for one in (data, data.set_index(index)))
+    np.testing.assert_array_equal(indexed.predict(data.set_index(index)), plain.predict(data))
 
 
 def test_two_stored_spellings_stay_apart():
@@ -52,6 +100,7 @@ def test_factors_are_in_the_order_of_a_matrix(tmp_path, workers):
         np.testing.assert_allclose(model.item_vectors() @ model.user_vectors()[7], scores, atol=1e-5)
         items, best = model.recommend(7, 5)
         np.testing.assert_allclose(best, scores[items], atol=1e-5)
+    assert trained.partial_fit([(-1, 3, 0.5)]).user_ids_.tolist() == [*range(50), -1]
 
 
 def test_a_frame_of_many_batches_gives_the_model_of_its_file(tmp_path):
@@ -92,6 +141,11 @@ def test_lists_are_ordered_by_a_column_of_predictions():
     lists = lists[["system", "user", "item", "score"]]
     metrics = model.evaluate(test, lists=lists.rename(columns={"score": "prediction"}))
     assert metrics.baselines["other_lists"]["ndcg@20"] == pytest.approx(metrics["ndcg@20"])
+    nearest = lists.assign(distance=9 - lists["score"].astype(float)).drop(columns="score")
+    assert model.evaluate(test, lists=nearest).baselines["other_lists"] == pytest.approx(
+        metrics.baselines["other_lists"], abs=0.01)
+    with pytest.warns(UserWarning, match="no other list has a test item"):
+        model.evaluate(test, lists=fitted(data).recommend_frame(n=20))
     with pytest.warns(UserWarning, match="order of the lines counts"):
         model.evaluate(test, lists=lists.rename(columns={"score": "y_hat"}))
 
@@ -106,7 +160,7 @@ def test_a_score_outranks_other_columns_of_lists(other):
     assert plain == wider
 
 
-@pytest.mark.parametrize("ids", [["[2020]", "[2021]"], ["[0, 50]", "[50, 99]"], [frozenset("a"), frozenset("b")],
+@pytest.mark.parametrize("ids", [["[2020]", "[2021]"], ["[0, 50, 1]", "[50, 99, 1]"], [frozenset("a"), frozenset("b")],
                                  pd.to_timedelta([1, 2], "D"), pd.date_range("2024-01-01", periods=2, tz="Asia/Tokyo")])
 def test_unusual_ids_are_found_again(ids):
     model = fitted(pd.DataFrame({"user": ["ann", "ann"], "item": ids}))

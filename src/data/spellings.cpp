@@ -82,7 +82,7 @@ IdMap with_spellings(const IdMap& ids, const std::vector<std::string>& spellings
     if (const std::optional<RowIndex> row = ids.find(spelling); row && ids.text(*row) != spelling)
       renamed.emplace_back(spelling, *row);
   }
-  if (renamed.empty()) return ids;
+  if (renamed.empty() && ids.kind() == IdKind::kLabel) return ids;
   std::vector<std::pair<std::string, RowIndex>> labels;
   std::vector<std::uint64_t> unused(ids.used() < ids.size() ? (std::size_t{ids.size()} + 63) / 64 : 0);
   for (RowIndex row = 0; row < ids.size(); ++row) {

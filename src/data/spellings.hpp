@@ -16,8 +16,8 @@ namespace concerto::data {
 /// different ids in `known`, as in models of earlier releases, stay apart.
 void merge_spellings(IdColumn& column, const IdMap& known);
 
-/// Returns the same rows, with `spellings` in place of the ids that they stand for. Any other id that the sorted list
-/// `written` has only in other spellings gets one of those.
+/// Returns the same rows as labels, with `spellings` in place of the ids that they stand for. Any other id that the
+/// sorted list `written` has only in other spellings gets one of those.
 [[nodiscard]] IdMap with_spellings(const IdMap& ids, const std::vector<std::string>& spellings,
                                    const std::vector<std::string>& written = {});
 

@@ -15,7 +15,6 @@
 #include "data/text/ids.hpp"
 #include "data/text/times.hpp"
 #include "library/entries.hpp"
-#include "setup/data/prepared_source.hpp"
 #include "setup/data/reading_rules.hpp"
 #include "setup/data/training_data.hpp"
 #include "setup/paths.hpp"
@@ -124,8 +123,6 @@ Ratings Ratings::read(const std::filesystem::path& file, const DataConfig& layou
 Ratings Ratings::read_for(const std::filesystem::path& file, const Config& config) {
   require_data(file, "Ratings::read");
   ThreadPool pool(config.compute.threads);
-  require_same_merging(file, parse_duplicates(config.data.duplicates, config.model.objective == "implicit"),
-                       reading_rules(config.model).use_values, pool);
   ReadOptions options = read_options(config.data, reading_rules(config.model));
   options.need_values = false;  // train() says so, in the terms of the library.
   const bool needs_times = splits_by_time(config.data) || reading_rules(config).key_of_times != nullptr;
@@ -143,8 +140,6 @@ Ratings Ratings::read_for(const std::filesystem::path& file, const Config& confi
     if (!is_integer(origin.item_id_type)) origin.item_labels = read.items.labels;
     origin.user_spellings = data::normalize_ids(read.users);
     origin.item_spellings = data::normalize_ids(read.items);
-    if (is_integer(origin.user_id_type)) origin.user_spellings.clear();  // A list of floats has "15.0".
-    if (is_integer(origin.item_id_type)) origin.item_spellings.clear();
   }
   return ratings;
 }

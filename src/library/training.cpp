@@ -72,6 +72,10 @@ void warn_of_odd_ids(const IdColumn& ids, const char* noun, bool keeps_words, co
     for (const std::uint32_t id : ids.values) ++counts[id];
     return counts;
   };
+  if (!ids.labels.empty() && ids.labels.back().starts_with("b'") && ids.labels.back().ends_with('\'')) {
+    log.warn(fmt::format("{}: the {} ids are bytes, which become strings such as {} and match no file; decode them",
+                         name, noun, data::quote(ids.labels.back())));
+  }
   const std::string_view busiest = data::busiest_missing_word(ids, count_entries);
   const auto found = std::ranges::find_if(ids.labels, [&](const std::string& id) {
     const bool is_mark = data::cell_kind(id) == data::CellKind::kMissing || id == busiest;
@@ -215,8 +219,10 @@ class Training {
     const RatingsOrigin& origin = ratings.entries_->origin;
     model.user_id_type = origin.user_id_type;
     model.item_id_type = origin.item_id_type;
-    model.user_ids = data::with_spellings(model.user_ids, origin.user_spellings);
-    model.item_ids = data::with_spellings(model.item_ids, origin.item_spellings, origin.item_labels);
+    if (origin.user_id_type == IdType::kString)
+      model.user_ids = data::with_spellings(model.user_ids, origin.user_spellings);
+    if (origin.item_id_type == IdType::kString)
+      model.item_ids = data::with_spellings(model.item_ids, origin.item_spellings, origin.item_labels);
   }
 
   static void attach(Recommender& model, const Config& config) {

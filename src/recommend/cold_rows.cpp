@@ -30,8 +30,12 @@ const char* noun_of(Side side) {
   return side == Side::kUsers ? "user" : "item";
 }
 
-/// Extends `ids`, and returns the row of each of `added`.
-std::vector<RowIndex> add_ids(IdMap& ids, const std::vector<std::string>& added) {
+/// Extends `ids`, and returns the row of each of `added`. Integers keep no spelling such as "15.0".
+std::vector<RowIndex> add_ids(IdMap& ids, std::vector<std::string> added, bool are_integers) {
+  std::string scratch;
+  for (std::string& id : added) {
+    if (are_integers) id = std::string(feature_token(id, scratch));
+  }
   IdColumn column{{}, true, added, std::nullopt};
   for (std::uint32_t k = 0; k < added.size(); ++k) column.values.push_back(k);
   const IdMap before = std::exchange(ids, extended_ids(ids, column, 0));
@@ -100,8 +104,8 @@ void add_cold_rows(Model& model, Side side, const EncodedRows& rows, const std::
   const IdMap users_before = model.user_ids;
   IdMap& ids = of_users ? model.user_ids : model.item_ids;
   const IdMap before = ids;
-  const std::vector<RowIndex> places = add_ids(ids, rows.ids);
   const IdType type = of_users ? model.user_id_type : model.item_id_type;
+  const std::vector<RowIndex> places = add_ids(ids, rows.ids, is_integer(type));
   require_integers(type, before, ids, noun_of(side), source);
   if (type == IdType::kString && ids.kind() != IdKind::kLabel) ids = data::with_spellings(ids, rows.ids);
 

@@ -54,7 +54,7 @@ bool has_bracketed_ids(const TableSample& table, unsigned column) {
   for (const Fields& fields : table.lines) {
     if (list.split(fields[column]) != ListKind::kNone) lengths.insert(list.elements().size());
   }
-  return lengths.size() == 1 && *lengths.begin() <= 2;
+  return lengths.size() == 1;
 }
 
 }  // namespace

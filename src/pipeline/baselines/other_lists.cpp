@@ -16,6 +16,7 @@ namespace concerto {
 namespace {
 
 constexpr std::string_view kRankWords = "rank rnk ranking position pos";
+constexpr std::string_view kDistanceWords = "distance dist";
 
 /// Lists that were filtered afterwards may lack some ranks.
 bool has_ranks(const CompressedRows& lists) {
@@ -99,6 +100,7 @@ RawRatings read_other_lists(const std::filesystem::path& path, FileRules rules, 
   // Each choice replaces those before it. A prediction outranks the true rating that may stand beside it.
   const std::string value = data::name_key(found.columns.value);
   if (value.empty()) {
+    take_column(kDistanceWords, false);
     take_column("score prediction predicted pred probability prob proba relevance similarity affinity confidence",
                 false);
     take_column(kRankWords, false);
@@ -108,6 +110,9 @@ RawRatings read_other_lists(const std::filesystem::path& path, FileRules rules, 
   if (value != "rank") take_column("position", true);
   take_column("rank", true);
   RawRatings lists = read_ratings(path, options, pool);
+  if (data::has_word_of(lists.read_as.columns.value, kDistanceWords)) {
+    for (float& distance : lists.values) distance = -distance;
+  }
   if (lists.values.empty() && !found.ignored.empty()) {
     lists.read_as.warning = fmt::format(
         R"({}: no column of ranks or scores was found, so the order of the lines counts; if a column such as {} has them, name it "rank" or "score")",
@@ -130,6 +135,11 @@ MetricValues evaluate_other_lists(const RawRatings& lists, const Model& model, c
   if (count_shorter(1) == std::ssize(values.users) || std::ranges::min(ordered.columns) >= model.item_ids.size())
     throw Error(ErrorCode::kBadInput,
                 "no evaluated user has a list with a known item; write the ids as in the training data", "lists");
+  if (values.values.front().second == 0.0) {
+    log.warn(
+        "no other list has a test item among its first places; if the lists come from a model whose own split held "
+        "out this test set, they leave it out as seen");
+  }
   if (count_shorter(longest) > 0) {
     log.warn(
         fmt::format("of the {} evaluated users, {} have no other list and {} have one of fewer than {} items; the "

@@ -15,6 +15,8 @@
 #include "data/dataset/extended_ids.hpp"
 #include "data/event_store/address.hpp"
 #include "data/outliers/extremes.hpp"
+#include "data/text/parse_number.hpp"
+#include "data/text/text_fields.hpp"
 #include "model/lineage.hpp"
 #include "recommend/adjust/adjust.hpp"
 #include "recommend/histories.hpp"
@@ -49,6 +51,20 @@ void require_updatable(const Model& model, const UpdateData& data, ThreadPool& p
                 "the model does not contain its training data, because it was saved without keep_seen; pass all "
                 "earlier interactions (--history, or history= in Python)",
                 "history");
+  }
+}
+
+/// Spreadsheets and pandas read "00034" as 34, which is another id.
+void warn_of_lost_zeros(const IdMap& before, const IdMap& after, const char* noun, const std::string& name,
+                        const Log& log) {
+  const std::string first = before.size() > 0 ? before.text_at(0) : "";
+  if (!first.starts_with('0') || !data::is_digits(first)) return;
+  for (RowIndex row = before.size(); row < after.size(); ++row) {
+    const std::string id = after.text(row);
+    const std::string padded = fmt::format("{:0>{}}", id, first.size());
+    if (!before.find(padded)) continue;
+    return log.warn(fmt::format("{}: the new {} {} may be {} without its leading zeros; if so, read the ids as text",
+                                name, noun, data::quote(id), data::quote(padded)));
   }
 }
 
@@ -208,6 +224,8 @@ Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, 
   Model model = settings_of(old, data.added);
   require_integers(old.user_id_type, old.user_ids, model.user_ids, "user", data.name);
   require_integers(old.item_id_type, old.item_ids, model.item_ids, "item", data.name);
+  warn_of_lost_zeros(old.user_ids, model.user_ids, "user", data.name, log);
+  warn_of_lost_zeros(old.item_ids, model.item_ids, "item", data.name, log);
   const CompressedMatrix added = in_rows(model, data.added, data.name, pool);
   const bool has_only_new_ids = added.offsets[old.user_ids.size()] == 0 && !added.columns.empty() &&
                                 std::ranges::min(added.columns) >= old.item_ids.size();
