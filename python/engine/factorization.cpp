@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <array>
+#include <charconv>
 #include <cmath>
 #include <optional>
 #include <string>
@@ -16,7 +17,6 @@
 #include "concerto/model/versions.hpp"
 
 #include "arrays.hpp"
-#include "data/text/ids.hpp"
 #include "library/entries.hpp"
 #include "messages.hpp"
 #include "model/lineage.hpp"
@@ -54,8 +54,11 @@ std::vector<RowIndex> shown_rows(const IdMap& ids, IdType type) {
     return type == IdType::kString && ids.used() < ids.size() ? ids.used_rows() : std::vector<RowIndex>();
   std::vector<RowIndex> rows(ids.row_order().begin(), ids.row_order().end());
   if (ids.kind() != IdKind::kLabel) return rows;
-  std::vector<std::uint64_t> numbers(ids.size());
-  for (const RowIndex row : rows) numbers[row] = data::number_of_id(ids.text(row)).value_or(UINT64_MAX);
+  std::vector<std::uint64_t> numbers(ids.size(), UINT64_MAX);  // Ids that are not positions come last.
+  for (const RowIndex row : rows) {
+    const std::string id = ids.text(row);
+    std::from_chars(id.data(), id.data() + id.size(), numbers[row]);
+  }
   std::ranges::stable_sort(rows, {}, [&numbers](RowIndex row) { return numbers[row]; });
   return rows;
 }

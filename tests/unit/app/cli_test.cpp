@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 
 #include "concerto/base/file.hpp"
+#include "concerto/data/dataset.hpp"
 
 #include "setup/json_text.hpp"
 #include "unit/app/program.hpp"
@@ -265,9 +266,12 @@ TEST_F(CliTest, OfPreparedDataBesideTheTrainingDataOnlyTheTestPartIsRead) {
   EXPECT_EQ(run(arguments).status, 0) << run(arguments).err;
 }
 
-TEST_F(CliTest, UsersFoldedInAreNotMeasuredOnPreparedData) {
+TEST_F(CliTest, UsersFoldedInAreNotMeasuredOnPreparedDataWithoutTheirIds) {
   train_model();
-  ASSERT_EQ(run({"prepare", path("ratings.txt"), "--out", path("prepared"), "--split", "0.2"}).status, 0);
+  ThreadPool pool(1);
+  const BuiltDataset built =
+      build_dataset(read_ratings(path("ratings.txt"), {}, pool), {}, SplitOptions{.share = 0.2}, {}, pool);
+  built.train.write(path("prepared"), &built.test.value(), {});
   write("history.txt", "77 1 3\n77 2 4\n");
   expect_refused({"evaluate", path("model"), "--data", path("prepared"), "--history", path("history.txt")},
                  "--history: cannot evaluate folded-in users");
