@@ -62,6 +62,19 @@ bool is_long_number(std::string_view cell) {
   return cell.size() > 2 && is_digits(cell);
 }
 
+bool is_flag(std::string_view cell) {
+  return cell == "0" || cell == "1" || is_boolean(cell);
+}
+
+/// Whether the name of a column of booleans says that they are feedback, unlike "is_mobile".
+bool names_feedback(std::string_view name) {
+  std::string key = name_key(name);
+  if (key.starts_with("is")) key.erase(0, 2);
+  return is_word_of(key,
+                    "liked like likes clicked click purchased bought watched favorite favourite recommend recommended "
+                    "thumbsup votedup positive label");
+}
+
 bool selects(const std::string& setting) {
   return !setting.empty() && setting != kNoValueColumn;
 }
@@ -174,23 +187,17 @@ bool ColumnChooser::is_time_by_place(unsigned column) const {
          holds_times(table_, column);
 }
 
-/// Whether the third column holds booleans, and its name says that they are feedback, unlike "is_mobile".
 bool ColumnChooser::is_third_feedback() const {
-  if (order_.size() < 3) return false;
-  std::string key = name_key(name(order_[2]));
-  if (key.starts_with("is")) key.erase(0, 2);
-  return is_word_of(key,
-                    "liked like likes clicked click purchased bought watched favorite favourite recommend recommended "
-                    "thumbsup votedup positive label") &&
-         mostly(table_, order_[2], is_boolean, false);
+  return order_.size() >= 3 && names_feedback(name(order_[2])) && mostly(table_, order_[2], is_boolean, false);
 }
 
 /// A third column is the time if its name or its cells say so, and otherwise the value if it has numbers. Numbers under
-/// a name such as "category_id" are neither.
+/// a name such as "category_id" or "add_to_cart_order" are neither.
 void ColumnChooser::take_third(ColumnPlaces& places) const {
   if (order_.size() < 3 || places.value != kNoColumn || places.has(order_[2])) return;
   const unsigned third = order_[2];
-  const bool is_key = name_key(name(third)).ends_with("id") || has_word_of(name(third), "key");
+  const std::string key = name_key(name(third));
+  const bool is_key = key.ends_with("id") || key.ends_with("order") || has_word_of(name(third), "key seq sequence");
   if (is_time_by_place(third)) {
     if (places.time == kNoColumn) places.time = third;
   } else if ((!is_key && mostly(table_, third, is_number)) ||
@@ -249,12 +256,11 @@ std::optional<ColumnPlaces> ColumnChooser::by_place() const {
 int ColumnChooser::id_score(unsigned column, ColumnRole role) const {
   const int score = name_score(name(column), role);
   if (score == 0 || !may_hold_ids(table_, column)) return 0;
-  const auto is_flag = [](std::string_view cell) { return cell == "0" || cell == "1" || is_boolean(cell); };
   if (score >= kClearName) return score;
-  // A few values in many lines are kinds of users or items, unless the name says otherwise.
+  // A few values in many lines are kinds of users or items, unless the name says otherwise or they sort the lines.
   const CellCounts counts = count_cells(table_, column);
-  const bool has_kinds =
-      counts.distinct < kEnoughRepeats && counts.filled >= kLargeLog && !has_word_of(name(column), "name title id");
+  const bool has_kinds = counts.distinct < kEnoughRepeats && counts.filled >= kLargeLog &&
+                         !has_word_of(name(column), "name title id") && !has_one_run_each(table_, column);
   return has_kinds || mostly(table_, column, is_flag) ? 0 : score;
 }
 
@@ -417,9 +423,9 @@ void ColumnChooser::take_time() {
   const unsigned rival = best_column([&](unsigned column) { return is_partition(column) ? 0 : usable_score(column); });
   if (rival == kNoColumn || time_score(rival) < std::min(kClearName / 2, std::max(time_score(chosen), 1))) {
     // A session has one date too, so for users only a name that says nothing of time is doubted.
-    const int score = table_.names.empty() ? kClearName : time_score(chosen);
-    if ((score < kClearName && describes(chosen, places_.item)) ||
-        (score < kClearName / 2 && score > 1 && describes(chosen, places_.user))) {
+    const int score = table_.names.empty() ? 0 : time_score(chosen);
+    const bool is_of_users = score < kClearName / 2 && describes(chosen, places_.user);
+    if (score > 1 && score < kClearName && (is_of_users || describes(chosen, places_.item))) {
       places_.time = kNoColumn;
       note_unused(chosen, kRoles[3], "times");
     }
@@ -450,7 +456,14 @@ void ColumnChooser::take_value(bool may_guess) {
     const int score = name_score(name(column), ColumnRole::kValue);
     return score > 0 && !is_partition(column) && mostly(table_, column, is_number, false) ? score : 0;
   });
-  if (best == kNoColumn || places_.value != kNoColumn) return;
+  if (places_.value != kNoColumn) return;
+  if (best == kNoColumn) {  // In a log of impressions, only the lines that are marked are interactions.
+    const auto marks_some = [&](unsigned column) {
+      const bool is_feedback = names_feedback(name(column)) && mostly(table_, column, is_flag, false);
+      return is_feedback && count_cells(table_, column).distinct > 1 ? 1 : 0;
+    };
+    return note_unused(best_column(marks_some), kRoles[2], "feedback");
+  }
   const int score = name_score(name(best), ColumnRole::kValue);
   const bool is_complete =
       std::ranges::all_of(table_.lines, [best](const Fields& line) { return is_number(cell_at(line, best)); });

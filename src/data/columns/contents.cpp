@@ -75,6 +75,14 @@ CellCounts count_cells(const TableSample& table, unsigned column) {
   return {filled, distinct.size()};
 }
 
+bool has_one_run_each(const TableSample& table, unsigned column) {
+  std::size_t runs = 0;
+  std::string_view last;
+  for (const Fields& line : table.lines)
+    runs += std::exchange(last, cell_at(line, column)) != cell_at(line, column) ? 1 : 0;
+  return runs > 2 && runs == count_cells(table, column).distinct;
+}
+
 bool is_determined_by(const TableSample& table, unsigned column, unsigned key) {
   std::unordered_map<std::string_view, std::string_view> first;
   return std::ranges::all_of(table.lines, [&](const Fields& line) {

@@ -35,5 +35,7 @@ struct CellCounts {
 
 /// Whether lines that agree in the column `key` also agree in `column`, as a customer's lines do in the date of birth.
 [[nodiscard]] bool is_determined_by(const TableSample& table, unsigned column, unsigned key);
+/// Whether the column has several values, and the lines of each value follow one another.
+[[nodiscard]] bool has_one_run_each(const TableSample& table, unsigned column);
 
 }  // namespace concerto::data

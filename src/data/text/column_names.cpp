@@ -37,7 +37,8 @@ constexpr std::string_view kUserNouns =
     "nutzer benutzer cliente usuario utilisateur utente klant \u7528\u6237 \u5ba2\u6237";
 constexpr std::string_view kItemNouns =
     "item product prod sku asin isbn upc ean gtin article stock goods movie film book track song game video recipe "
-    "course anime business restaurant hotel venue listing beer wine artikel art mat produkt producto produit produto "
+    "course anime business restaurant cafe hotel venue poi listing beer wine artikel art mat produkt producto produit "
+    "produto "
     "prodotto articulo \u5546\u54c1 \u4ea7\u54c1";
 // These count only if no column has one of the nouns above.
 constexpr std::string_view kOtherUserNouns = "session cookie anonymous profile email";
@@ -113,9 +114,10 @@ int value_score(std::string_view name) {
       "purchased sold sales line transaction";
   const bool is_clear = std::ranges::all_of(words_of_name(name),
                                             [&](const std::string& word) { return is_word_of(word, kOfInteraction); });
-  const bool is_rating = has_word_of(name, "rating stars overall") || name_key(name) == "reviewscore";
+  const bool is_rating = has_word_of(name, "rating ratings stars overall") || name_key(name) == "reviewscore";
   if (is_rating && !has_word_of(name, "count number num total")) return is_clear ? kClearName + 1 : 1;
-  if (has_word_of(name, "quantity qty units") || name_key(name) == "quantityordered") return is_clear ? kClearName : 0;
+  if (name_key(name) == "quantityordered") return kClearName;
+  if (has_word_of(name, "quantity qty units")) return is_clear ? kClearName : 0;
   return name_key(name) == "eventvalue" ? 1 : 0;
 }
 

@@ -13,8 +13,8 @@ using ::testing::HasSubstr;
 
 class Chooser : public ReaderTest {
  protected:
-  /// Each letter gives a column: user, product, other id, line number, rating, date, constant date, the date of the
-  /// user's account, and a key that never repeats.
+  /// Each letter gives a column: user, product, other id, line number, rating, flag, date, constant date, the date of
+  /// the user's account, a key that never repeats, and an id that sorts the lines.
   static std::string table(std::string text, std::string_view kinds) {
     for (int line = 0; line < 300; ++line) {
       char separator = '\n';
@@ -22,10 +22,12 @@ class Chooser : public ReaderTest {
         text += std::exchange(separator, ',');
         if (kind == 'u') text += fmt::format("c{}", line * 7 % 23);
         if (kind == 'p') text += fmt::format("p{}", line % 37);
+        if (kind == 's') text += fmt::format("s{}", line / 50);
         if (kind == 'o') text += fmt::format("x{}", line % 29);
         if (kind == 'n') text += std::to_string(line + 500);
         if (kind == 'k') text += fmt::format("k{}", line * 7);
         if (kind == 'r') text += std::to_string(line % 5 + 1);
+        if (kind == 'f') text += line % 4 == 0 ? '1' : '0';
         if (kind == 'd') text += fmt::format("2024-03-{:02}", line / 12 + 1);
         if (kind == 'c') text += "2024-08-01";
         if (kind == 'a') text += fmt::format("2019-01-{:02}", line * 7 % 23 + 1);
@@ -52,6 +54,7 @@ TEST_F(Chooser, WeighsNamesAndContents) {
       {"user,artist_id,track_id", "uon", {"user", "track_id", "", ""}},
       {"user,created_at,item,order_date", "uapd", {"user", "item", "", "order_date"}},
       {"user,created_at,item,order_date", "udpd", {"user", "item", "", "created_at"}},
+      {"user,item,store,is_mobile", "upof", {"user", "item", "", ""}},
       {"user,birth_date,item", "uap", {"user", "item", "", ""}},
       {"ship_date,sale_date,user,item", "ddup", {"user", "item", "", "sale_date"}},
       {"tipo_usuario,shopitemid,email", "rpu", {"email", "shopitemid", "", ""}},
@@ -59,6 +62,8 @@ TEST_F(Chooser, WeighsNamesAndContents) {
       {"user,created_at,item,order_date", "ucpd", {"user", "item", "", "order_date"}},
       {"user-id,game-title,value,", "uprr", {"user-id", "game-title", "value", ""}},
       {"shelf,book name,room,floor,person's name", "oprru", {"person's name", "book name", "", ""}},
+      {"user_id,product_id,add_to_cart_order", "upr", {"user_id", "product_id", "", ""}},
+      {"Reviewer,Restaurant,Rating,Review,Photo", "usroo", {"Reviewer", "Restaurant", "Rating", ""}},
       {"ProductKey,CustomerKey,StoreKey", "pur", {"CustomerKey", "ProductKey", "", ""}},
       {"user_id,track_number,artist_name", "urp", {"user_id", "artist_name", "", ""}},
       {"buyer-name,buyer-email,sku", "oup", {"buyer-email", "sku", "", ""}},
@@ -88,7 +93,10 @@ TEST_F(Chooser, KeepsKnownNamesAndWarnsAboutTheirRivals) {
   const std::vector<std::tuple<std::string, std::string, ColumnNames>> cases = {
       {"user,video_id,course_id", "ukp", {"user", "video_id", "", ""}},
       {"user,item,timestamp,etl_date", "upad", {"user", "item", "", "timestamp"}},
+      {"user,item,store,QUANTITYORDERED", "upor", {"user", "item", "", ""}},
+      {"user,item,store,Assumed_Ratings", "upor", {"user", "item", "", ""}},
       {"user,item,store,units", "upor", {"user", "item", "", ""}},
+      {"user,item,store,click", "upof", {"user", "item", "", ""}},
       {"item,user,rating,anniversary", "pura", {"user", "item", "rating", ""}},
       {"user,item,rating,premiere", "pura", {"user", "item", "rating", ""}},
       {"user_id,item,customer_id", "rpu", {"user_id", "item", "", ""}},
