@@ -344,13 +344,13 @@ void ColumnChooser::take_ids() {
 void ColumnChooser::note_rival_users() {
   const unsigned chosen = places_.user;
   const CellCounts own = count_cells(table_, chosen);
-  const auto score = [&](unsigned column) {
-    if (id_score(column, ColumnRole::kUser) == 0) return 0;
-    const CellCounts other = count_cells(table_, column);
+  const auto score = [&](unsigned rival) {
+    if (id_score(rival, ColumnRole::kUser) == 0) return 0;
+    const CellCounts other = count_cells(table_, rival);
     const bool has_more =
-        own.distinct < kEnoughRepeats && other.distinct >= kEnoughRepeats && !is_determined_by(table_, chosen, column);
-    const bool is_likelier = has_more || 2 * own.filled < other.filled || has_word_of(name(column), "unique");
-    return is_likelier ? id_score(column, ColumnRole::kUser) : 0;
+        own.distinct < kEnoughRepeats && other.distinct >= kEnoughRepeats && !is_determined_by(table_, chosen, rival);
+    const bool is_likelier = has_more || 2 * own.filled < other.filled || has_word_of(name(rival), "unique");
+    return is_likelier ? id_score(rival, ColumnRole::kUser) : 0;
   };
   if (table_.lines.size() >= kLargeLog) note_unused(best_column(score), kRoles[0], "users");
 }

@@ -61,9 +61,9 @@ TEST_F(TimesReader, WarnsIfDatesMayAlsoLieShortlyBeforeTheEndOfTheLog) {
 
 TEST_F(TimesReader, RejectsFewDaysThatMayFollowTheirYears) {
   for (const auto& days : std::vector<std::vector<int>>{{15}, {1, 15}, {25, 26, 27, 28}}) {
-    std::vector<std::string> texts;
-    for (int month = 0; month < 72; ++month)
-      texts.push_back(fmt::format("{}/{:02}/{:02}", 19 + month / 12, month % 12 + 1, days[month % days.size()]));
+    std::vector<std::string> texts(72);
+    for (std::size_t month = 0; month < texts.size(); ++month)
+      texts[month] = fmt::format("{}/{:02}/{:02}", 19 + month / 12, month % 12 + 1, days[month % days.size()]);
     EXPECT_THAT(error_of_times({texts.begin(), texts.end()}).message(), HasSubstr("ambiguous")) << texts.back();
   }
   EXPECT_THAT(error_of_times({"24.03.01", "24.03.02", "24.03.05"}).message(), HasSubstr("YY.MM.DD"));
