@@ -98,6 +98,13 @@ void add_to_trained_rows(Adjustments& adjustments, Side side, RowRange appended,
 
 }  // namespace
 
+void spell_cold_ids(Model& model, Side side, const std::vector<std::string>& spellings) {
+  IdMap& ids = side == Side::kUsers ? model.user_ids : model.item_ids;
+  const IdType type = side == Side::kUsers ? model.user_id_type : model.item_id_type;
+  if (type == IdType::kString && ids.kind() != IdKind::kLabel && !spellings.empty())
+    ids = data::with_spellings(ids, spellings);
+}
+
 void add_cold_rows(Model& model, Side side, const EncodedRows& rows, const std::string& source) {
   if (rows.ids.empty()) return;
   const bool of_users = side == Side::kUsers;
@@ -107,7 +114,6 @@ void add_cold_rows(Model& model, Side side, const EncodedRows& rows, const std::
   const IdType type = of_users ? model.user_id_type : model.item_id_type;
   const std::vector<RowIndex> places = add_ids(ids, rows.ids, is_integer(type));
   require_integers(type, before, ids, noun_of(side), source);
-  if (type == IdType::kString && ids.kind() != IdKind::kLabel) ids = data::with_spellings(ids, rows.ids);
 
   SideFeatures& features = model.features[static_cast<std::size_t>(side)];
   store_features(features, ids.size(), places, rows.features.view());
@@ -188,6 +194,7 @@ void add_feature_file(Model& model, Side side, const std::filesystem::path& path
                  encode_rows(table, encoding, warm_rows).view());
   cold.features = encode_rows(table, encoding, rows);
   add_cold_rows(model, side, cold, table.source);
+  spell_cold_ids(model, side, cold.ids);
   const std::size_t added = ids.used() - used;
   log.info(fmt::format("added {0} {1}s and recomputed {2}; {3} {1}s have interactions and keep their factors", added,
                        noun_of(side), rows.size() - added, warm_rows.size()));

@@ -21,6 +21,10 @@ namespace concerto {
 /// extended too. Throws Error{kBadInput} naming `source` if the model's ids are integers and a new one is not.
 void add_cold_rows(Model& model, Side side, const EncodedRows& rows, const std::string& source);
 
+/// Gives string ids that were added as numbers their spellings. This changes the order of the ids, which breaks ties in
+/// rankings, so training does it after it has measured the model.
+void spell_cold_ids(Model& model, Side side, const std::vector<std::string>& spellings);
+
 /// Reads a file with the columns that the model was trained with. Throws Error{kBadInput} if the model has no features
 /// of that side, or if the file does not match them.
 [[nodiscard]] FeatureTable read_model_features(const Model& model, Side side, const std::filesystem::path& path,

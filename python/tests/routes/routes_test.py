@@ -20,7 +20,7 @@ import pytest
 from awkward_tables import SPLITS_AT_ONE_TIME, generate
 from table_routes import ROUTES, follow, write_files
 
-SEEDS = [*range(30), 596, 659, 701, 721, 813]  # The last ones have rare combinations.
+SEEDS = [*range(30), 581, 596, 659, 701, 721, 813, 950]  # The last ones have rare combinations.
 FRAMES = ("pandas", "polars")
 TYPED_ROUTES = ("python-parquet", *FRAMES)
 PYTHON_ROUTES = ("python-csv", *TYPED_ROUTES)
