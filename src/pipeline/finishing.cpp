@@ -11,6 +11,7 @@
 #include "pipeline/evaluation.hpp"
 #include "pipeline/feature_fitting.hpp"
 #include "pipeline/measuring.hpp"
+#include "recommend/cold_rows.hpp"
 #include "setup/model/more_rows.hpp"
 #include "setup/train_options.hpp"
 
@@ -49,8 +50,10 @@ SharedRows complete_rows(Model& model, const Config& config, const Dataset& trai
   return dated.by_user;
 }
 
-void finish_model(Model& model, const TrainingSetup& setup, const LoadedData& data, TrainingOutcome& outcome,
-                  Engine& engine, const Log& log) {
+namespace {
+
+void complete_and_measure(Model& model, const TrainingSetup& setup, const LoadedData& data, TrainingOutcome& outcome,
+                          Engine& engine, const Log& log) {
   const bool is_changed = rewrites_rows(setup.config, data.features);
   auto seconds = training_times(setup.config, data.train);
   if (!is_changed && !seconds) return;
@@ -94,6 +97,16 @@ void finish_model(Model& model, const TrainingSetup& setup, const LoadedData& da
   };
   outcome.popularity = evaluate_baselines(model, task, {}, engine.pool(), Log()).popularity;
   outcome.parts = evaluate_parts(model, task, engine.ranker(), engine.pool());
+}
+
+}  // namespace
+
+void finish_model(Model& model, const TrainingSetup& setup, const LoadedData& data, TrainingOutcome& outcome,
+                  Engine& engine, const Log& log) {
+  complete_and_measure(model, setup, data, outcome, engine, log);
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    if (const auto& features = data.features.of(side)) spell_cold_ids(model, side, features->cold.ids);
+  }
 }
 
 }  // namespace concerto

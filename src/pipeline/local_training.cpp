@@ -13,7 +13,6 @@
 #include "pipeline/finishing.hpp"
 #include "pipeline/trained_model.hpp"
 #include "pipeline/unpublished.hpp"
-#include "recommend/cold_rows.hpp"
 #include "setup/model/model_files.hpp"
 #include "setup/model/more_rows.hpp"
 #include "setup/train_options.hpp"
@@ -67,9 +66,6 @@ Trained train_once(TrainingSetup& setup, LoadedData data, const TrainingHooks& h
                     train.entries() + (validation != nullptr ? validation->entries() : 0));
   }
   finish_model(model, setup, data, outcome, engine, log);
-  for (const Side side : {Side::kUsers, Side::kItems}) {
-    if (const auto& features = data.features.of(side)) spell_cold_ids(model, side, features->cold.ids);
-  }
   if (test != nullptr) outcome.popularity = outcome.popularity.value_or(popularity.get());
   if (!outcome.test && test != nullptr) outcome.test = std::move(*data.test.whole);
   setup.options.features = {};
