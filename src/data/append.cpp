@@ -7,6 +7,7 @@
 
 #include "concerto/data/reader.hpp"
 
+#include "data/dataset/id_ranks.hpp"
 #include "data/text/ids.hpp"
 
 namespace concerto {
@@ -31,8 +32,7 @@ void append_if_both(std::vector<T>& values, const std::vector<T>& more) {
 void make_labels(IdColumn& column) {
   if (column.is_label) return;
   std::vector<std::uint32_t> numbers = column.values;
-  std::ranges::sort(numbers);
-  numbers.erase(std::unique(numbers.begin(), numbers.end()), numbers.end());
+  sort_distinct(numbers);
   std::vector<std::string> texts;
   texts.reserve(numbers.size());
   for (const std::uint32_t number : numbers) texts.push_back(column.text(number));

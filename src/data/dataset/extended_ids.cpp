@@ -7,16 +7,11 @@
 #include <vector>
 
 #include "data/dataset/id_image.hpp"
+#include "data/dataset/id_ranks.hpp"
 #include "data/text/ids.hpp"
 
 namespace concerto {
 namespace {
-
-template <class T>
-void sort_distinct(std::vector<T>& values) {
-  std::ranges::sort(values);
-  values.erase(std::ranges::unique(values).begin(), values.end());
-}
 
 std::vector<std::string> ids_missing_in(const IdMap& known, const IdColumn& column) {
   std::vector<std::uint32_t> values = column.values;

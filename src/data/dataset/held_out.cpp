@@ -90,8 +90,7 @@ IdMatch match_of(const RowLookup& lookup, const IdMap& map) {
 void sort_distinct_pairs(RawRatings& pairs) {
   std::vector<std::pair<std::uint32_t, std::uint32_t>> both(pairs.size());
   for (std::size_t i = 0; i < both.size(); ++i) both[i] = {pairs.users.values[i], pairs.items.values[i]};
-  std::ranges::sort(both);
-  both.erase(std::ranges::unique(both).begin(), both.end());
+  sort_distinct(both);
   pairs.users.values = std::vector<std::uint32_t>(both.size());
   pairs.items.values = std::vector<std::uint32_t>(both.size());
   for (std::size_t i = 0; i < both.size(); ++i) std::tie(pairs.users.values[i], pairs.items.values[i]) = both[i];

@@ -22,13 +22,11 @@ constexpr std::uint32_t kSmallId = std::uint32_t{1} << 26;
   std::mutex mutex;
   pool.parallel_for(ids.size(), 4 * kPiece, [&](std::size_t begin, std::size_t end, unsigned) {
     std::vector<std::uint32_t> piece(ids.begin() + begin, ids.begin() + end);
-    std::ranges::sort(piece);
-    piece.erase(std::unique(piece.begin(), piece.end()), piece.end());
+    sort_distinct(piece);
     const std::lock_guard lock(mutex);
     all.insert(all.end(), piece.begin(), piece.end());
   });
-  std::ranges::sort(all);
-  all.erase(std::unique(all.begin(), all.end()), all.end());
+  sort_distinct(all);
   all.shrink_to_fit();
   return all;
 }

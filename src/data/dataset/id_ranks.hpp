@@ -2,6 +2,7 @@
 // here is only the fast way from the numbers of a file to dense numbers.
 #pragma once
 
+#include <algorithm>
 #include <bit>
 #include <cstdint>
 #include <optional>
@@ -12,6 +13,13 @@
 #include "concerto/base/thread_pool.hpp"
 
 namespace concerto {
+
+/// Sorts the values, and keeps one of each.
+template <class T>
+void sort_distinct(std::vector<T>& values) {
+  std::ranges::sort(values);
+  values.erase(std::unique(values.begin(), values.end()), values.end());
+}
 
 /// A set of 32-bit ids that answers "which place has this id?". Dense ids are kept as bits with running counts (0.19
 /// bytes for each possible id), sparse ones as a sorted array.

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <limits>
 
+#include "data/dataset/id_ranks.hpp"
 #include "data/dataset/pair_hash.hpp"
 #include "data/streaming/read_ahead.hpp"
 
@@ -12,11 +13,6 @@ namespace {
 
 constexpr std::uint64_t kNoLimit = std::numeric_limits<std::uint64_t>::max();
 constexpr std::size_t kRowsOfATask = 1024;
-
-void sort_distinct(std::vector<std::uint64_t>& hashes) {
-  std::ranges::sort(hashes);
-  hashes.erase(std::unique(hashes.begin(), hashes.end()), hashes.end());
-}
 
 /// The hashes of pairs up to `limit`, ascending and distinct.
 std::vector<std::uint64_t> hashes_up_to(std::uint64_t limit, const CompressedRows& entries, const LocalRows& numbers,

@@ -239,8 +239,7 @@ std::vector<std::uint64_t> ItemAudiences::pairs_of(const std::vector<Part>& part
       pairs.push_back(std::uint64_t{items_.rank(raw.items.values[i])} << 32U | raw.users.values[i]);
     }
   }
-  std::ranges::sort(pairs);
-  pairs.erase(std::unique(pairs.begin(), pairs.end()), pairs.end());
+  sort_distinct(pairs);
   return pairs;
 }
 

@@ -11,11 +11,6 @@
 namespace concerto::spill {
 namespace {
 
-void sort_unique(std::vector<std::uint32_t>& ids) {
-  std::ranges::sort(ids);
-  ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
-}
-
 using AscendingIds = std::vector<std::uint32_t>;
 
 AscendingIds union_of_ids(const AscendingIds& known, const AscendingIds& more) {
@@ -30,7 +25,7 @@ class HighIds {
  public:
   /// Sorts the ids, and leaves out most of those that were added. Several threads may call this at once.
   void keep_new(std::vector<std::uint32_t>& ids) const {
-    sort_unique(ids);
+    sort_distinct(ids);
     const std::shared_lock lock(mutex_);
     std::erase_if(ids, [this](std::uint32_t id) { return std::ranges::binary_search(known_, id); });
   }

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "compute/row_copies.hpp"
+#include "data/dataset/id_ranks.hpp"
 
 namespace concerto {
 
@@ -20,8 +21,7 @@ IdMap ids_of(const IdColumn& column, const std::function<bool(const std::string&
   std::vector<std::string> ids = column.labels;
   if (!column.is_label) {
     std::vector<std::uint32_t> numbers = column.values;
-    std::ranges::sort(numbers);
-    numbers.erase(std::unique(numbers.begin(), numbers.end()), numbers.end());
+    sort_distinct(numbers);
     ids.reserve(numbers.size());
     for (const std::uint32_t number : numbers) ids.push_back(column.text(number));
   }
