@@ -19,15 +19,6 @@
 namespace concerto {
 namespace {
 
-[[nodiscard]] HeldOutSource take_part(const RawRatings& raw, const std::vector<Part>& parts, Part part,
-                                      bool use_values) {
-  HeldOutSource source;
-  source.users = copy_part(raw.users.values, parts, part);
-  source.items = copy_part(raw.items.values, parts, part);
-  if (use_values) source.values = copy_part(raw.values, parts, part);
-  return source;
-}
-
 /// One column of the entries that are not trained on.
 [[nodiscard]] IdColumn untrained_ids(const IdColumn& column, const std::vector<Part>& parts, bool only_dropped) {
   const auto is_untrained = [only_dropped](Part part) {
@@ -56,8 +47,8 @@ namespace {
 
 /// The entries of each part, still in the ids of the file; what is left of `raw` is the training part.
 struct SplitRatings {
-  std::optional<HeldOutSource> test;
-  std::optional<HeldOutSource> validation;
+  std::optional<Triples> test;
+  std::optional<Triples> validation;
   BuildCounts counts;
   RawRatings left_out;
   std::optional<double> reference_time;
@@ -77,8 +68,8 @@ struct SplitRatings {
   if (options.filters_values() || options.min_item_entries > 1 || test || validation) {
     const std::vector<Part> parts = assign_parts(raw, options, result.counts, test, validation, pool);
     if (!keeps_times) std::vector<std::int64_t>().swap(raw.times);
-    if (test) result.test = take_part(raw, parts, Part::kTest, options.use_values);
-    if (validation) result.validation = take_part(raw, parts, Part::kValidation, options.use_values);
+    if (test) result.test = copy_entries(raw, parts, Part::kTest, options.use_values);
+    if (validation) result.validation = copy_entries(raw, parts, Part::kValidation, options.use_values);
     if (!options.use_values) std::vector<float>().swap(raw.values);
     if (options.names_unknown) result.counts.filtered_items = filtered_ids(raw.items, parts, pool);
     if (options.keep_left_out) {
@@ -156,15 +147,11 @@ BuiltDataset build_dataset(RawRatings raw, const DatasetOptions& options, const 
   // Held-out parts are built in their room; where entries were taken out, they are larger than they seem.
   if (is_split || split.counts.merged_duplicates > 0) grouped.spare = {};
 
-  const auto finish_held_out = [&](std::optional<HeldOutSource>& source, const char* key) -> std::optional<HeldOut> {
+  const auto finish_held_out = [&](std::optional<Triples>& source, const char* key) -> std::optional<HeldOut> {
     if (!source) return std::nullopt;
-    source->user_rows = &users.lookup;
-    source->item_rows = &items.lookup;
-    source->user_count = users.map.size();
-    source->item_count = items.map.size();
-    source->id_text = data::id_text_of(raw);
-    source->names_unknown = options.names_unknown;
-    HeldOut part = make_held_out(std::move(*source), rule, pool);
+    HeldOut part = make_held_out({std::move(*source), &users.lookup, &items.lookup, users.map.size(), items.map.size(),
+                                  data::id_text_of(raw), options.names_unknown},
+                                 rule, pool);
     split.counts.held_out_merged += part.merged;
     if (options.duplicates != Duplicates::kKeep && !options.keeps_repeats) {
       const EntryIndex dropped = drop_known_pairs(part, by_user.view());

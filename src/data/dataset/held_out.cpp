@@ -181,13 +181,6 @@ HeldOut build_held_out(const RawRatings& raw, const IdMap& users, const IdMap& i
                        ThreadPool& pool) {
   const RowLookup user_rows = look_up(raw.users, users, pool);
   const RowLookup item_rows = look_up(raw.items, items, pool);
-  HeldOutSource source;
-  source.user_rows = &user_rows;
-  source.item_rows = &item_rows;
-  source.user_count = users.size();
-  source.item_count = items.size();
-  source.id_text = data::id_text_of(raw);
-  source.names_unknown = options.names_unknown;
   const bool is_weighed = options.half_life_seconds > 0.0 && !raw.times.empty();
   const bool may_be_older = is_newest_kept(raw, options) || (is_weighed && !options.use_values);
   std::vector<Part> parts = may_be_older ? older_entries(raw, pool) : std::vector(raw.size(), Part::kTrain);
@@ -196,8 +189,13 @@ HeldOut build_held_out(const RawRatings& raw, const IdMap& users, const IdMap& i
   drop_by_value(parts, raw, options, unused);
   std::vector<float> values = options.use_values ? raw.values : std::vector<float>();
   if (is_weighed) data::weigh_histories_by_age(raw, options.half_life_seconds, values);
-  source.users = copy_part(raw.users.values, parts, Part::kTrain);
-  source.items = copy_part(raw.items.values, parts, Part::kTrain);
+  HeldOutSource source{copy_entries(raw, parts, Part::kTrain, false),
+                       &user_rows,
+                       &item_rows,
+                       users.size(),
+                       items.size(),
+                       data::id_text_of(raw),
+                       options.names_unknown};
   source.values = copy_part(values, parts, Part::kTrain);
   if (source.users.empty()) throw all_values_dropped("all interactions in the held-out file", options);
   const MergeRule rule{options.duplicates, options.use_values || is_weighed, [&](RowIndex user, RowIndex item) {

@@ -15,10 +15,7 @@
 namespace concerto {
 
 /// Held-out entries as numbers of the file they come from, and the way from those numbers to training rows.
-struct HeldOutSource {
-  std::vector<std::uint32_t> users;
-  std::vector<std::uint32_t> items;
-  std::vector<float> values;  ///< empty: all 1
+struct HeldOutSource : Triples {
   const RowLookup* user_rows = nullptr;
   const RowLookup* item_rows = nullptr;
   RowIndex user_count = 0;  ///< training rows

@@ -97,6 +97,14 @@ template <class T>
   return copy_parts(values, parts, [part](Part one) { return one == part; });
 }
 
+/// Returns the entries of a part, without their times.
+[[nodiscard]] inline Triples copy_entries(const RawRatings& raw, std::span<const Part> parts, Part part,
+                                          bool with_values) {
+  Triples entries{copy_part(raw.users.values, parts, part), copy_part(raw.items.values, parts, part), {}, {}};
+  if (with_values) entries.values = copy_part(raw.values, parts, part);
+  return entries;
+}
+
 /// Removes all entries but those of the training part, in place.
 void keep_training_part(RawRatings& raw, std::span<const Part> parts);
 

@@ -28,10 +28,7 @@ std::vector<Part> filter(RawRatings& batch, const DatasetOptions& options, Build
 }
 
 Triples entries_of(const RawRatings& batch, const std::vector<Part>& parts, Part part, const DatasetOptions& options) {
-  Triples entries;
-  entries.users = copy_part(batch.users.values, parts, part);
-  entries.items = copy_part(batch.items.values, parts, part);
-  if (options.use_values && part != Part::kDropped) entries.values = copy_part(batch.values, parts, part);
+  Triples entries = copy_entries(batch, parts, part, options.use_values && part != Part::kDropped);
   if (options.keep_times && part == Part::kTrain) entries.times = copy_part(batch.times, parts, part);
   return entries;
 }

@@ -62,18 +62,11 @@ void divide_by_rows(const EntryFile& entries, const FileRows& rows, EntryFile& k
 EntryIndex merge_unknown_entries(const EntryFile& entries, const FileRows& rows, const DatasetOptions& options,
                                  const std::function<void(HeldOut&)>& write, const Workspace& space) {
   const Buckets buckets = gather_users(entries, space);
+  const auto id_text = std::bind_front(&SpilledRatings::id_text, rows.file);
   EntryIndex left = 0;
   for (std::size_t round = 0; round < buckets.rounds(); ++round) {
-    Triples batch = buckets.read(buckets.own(round));
-    HeldOutSource source{std::move(batch.users),
-                         std::move(batch.items),
-                         std::move(batch.values),
-                         rows.users,
-                         rows.items,
-                         0,
-                         0,
-                         std::bind_front(&SpilledRatings::id_text, rows.file),
-                         options.names_unknown};
+    HeldOutSource source{
+        buckets.read(buckets.own(round)), rows.users, rows.items, 0, 0, id_text, options.names_unknown};
     UnknownPiece own{make_held_out(std::move(source), {options.duplicates, options.use_values, {}}, space.pool()), {}};
     left += own.part.unknown.size();
     for (const NamedEntry& entry : std::exchange(own.part.named_unknown, {}))
