@@ -13,11 +13,6 @@
 namespace concerto {
 namespace {
 
-template <class T>
-void free_vector(std::vector<T>& values) {
-  std::vector<T>().swap(values);
-}
-
 using Cursors = std::vector<std::vector<EntryIndex>>;
 
 /// Returns `value_of(i)` for all entries, ordered stably by rows[i] >> shift. `cursors[part][key]` is the place of the
@@ -27,7 +22,7 @@ auto scatter(std::span<const RowIndex> rows, unsigned shift, Cursors& cursors, s
              ThreadPool& pool, ValueOf value_of) {
   auto target = large_array<decltype(value_of(0))>(rows.size(), pool);
   pool.parallel_for(cursors.size(), 1, [&](std::size_t part, std::size_t, unsigned) {
-    deal_out(rows, piece_of(rows.size(), cursors.size(), part), cursors[part], target.data(), value_of, shift);
+    deal_out(rows, {part, cursors.size()}, cursors[part], target.data(), value_of, shift);
   });
   // The cursors are set back for the next array. Each part now ends where the next one began.
   std::rotate(cursors.begin(), cursors.end() - 1, cursors.end());
@@ -83,11 +78,11 @@ void group_in_order(RowEntries& entries, GroupedEntries& grouped, ThreadPool& po
   Cursors cursors = count_keys(rows, keys, counting_parts(rows.size(), keys, pool), pool, shift);
   matrix.offsets = offsets_of(cursors, keys);
   counts_to_cursors(cursors, matrix.offsets);
-  const auto move_array = [&](auto& source, auto& target, bool is_spare) {
+  const auto move_array = [&]<class T>(std::vector<T>& source, std::vector<T>& target, bool is_spare) {
     if (source.empty()) return;
     target =
         scatter(rows, shift, cursors, matrix.offsets, pool, [from = source.data()](std::size_t i) { return from[i]; });
-    if (!is_spare) free_vector(source);
+    if (!is_spare) source = std::vector<T>();
   };
   move_array(entries.columns, matrix.columns, false);
   move_array(entries.values, matrix.values, entries.times.empty() && shift == 0);
@@ -214,11 +209,12 @@ std::vector<std::vector<EntryIndex>> count_keys(std::span<const RowIndex> keys, 
   std::vector<std::vector<EntryIndex>> counts(parts);
   pool.parallel_for(parts, 1, [&, keys, shift](std::size_t part, std::size_t, unsigned) {
     std::vector<EntryIndex> count = large_array<EntryIndex>(key_count);
-    const KeyPiece piece = piece_of(keys.size(), parts, part);
-    for (std::size_t i = piece.begin; i < piece.end;) {
-      if (i + kAhead < piece.end) __builtin_prefetch(&count[keys[i + kAhead] >> shift], 1);
+    const data::Share piece{part, parts};
+    const std::size_t end = piece.end(keys.size());
+    for (std::size_t i = piece.begin(keys.size()); i < end;) {
+      if (i + kAhead < end) __builtin_prefetch(&count[keys[i + kAhead] >> shift], 1);
       const std::size_t first = i++;
-      while (i < piece.end && keys[i] == keys[first]) ++i;
+      while (i < end && keys[i] == keys[first]) ++i;
       count[keys[first] >> shift] += i - first;
     }
     counts[part] = std::move(count);

@@ -14,6 +14,8 @@
 #include "concerto/data/dataset.hpp"
 #include "concerto/data/ratings.hpp"
 
+#include "data/team/team.hpp"
+
 namespace concerto {
 
 /// Entries as parallel arrays in file order; `values` is empty when every entry counts as 1, `times` when that order is
@@ -94,25 +96,16 @@ EntryIndex sort_and_merge(GroupedEntries& entries, const MergeRule& rule, Thread
 /// Turns counts into the first places: those of part p follow those of part p - 1 within each row.
 void counts_to_cursors(std::vector<std::vector<EntryIndex>>& counts, std::span<const EntryIndex> offsets);
 
-/// The part-th of those pieces.
-struct KeyPiece {
-  std::size_t begin;
-  std::size_t end;
-};
-[[nodiscard]] inline KeyPiece piece_of(std::size_t count, std::size_t parts, std::size_t part) {
-  return {count / parts * part + std::min(part, count % parts),
-          count / parts * (part + 1) + std::min(part + 1, count % parts)};
-}
-
 /// Puts `value_of(i)` at the cursor of keys[i] >> shift and moves that on, for each i of the piece in order.
 template <class T, class ValueOf>
-void deal_out(std::span<const RowIndex> keys, KeyPiece piece, std::span<EntryIndex> cursors, T* target,
+void deal_out(std::span<const RowIndex> keys, data::Share piece, std::span<EntryIndex> cursors, T* target,
               ValueOf value_of, unsigned shift = 0) {
-  for (std::size_t i = piece.begin; i < piece.end;) {
+  const std::size_t end = piece.end(keys.size());
+  for (std::size_t i = piece.begin(keys.size()); i < end;) {
     const RowIndex key = keys[i];
     EntryIndex place = cursors[key >> shift];  // It stays in a register while the key repeats, as users often do.
     target[place++] = value_of(i++);
-    for (; i < piece.end && keys[i] == key; ++i) target[place++] = value_of(i);
+    for (; i < end && keys[i] == key; ++i) target[place++] = value_of(i);
     cursors[key >> shift] = place;
   }
 }

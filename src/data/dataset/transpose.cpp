@@ -53,7 +53,7 @@ void transpose_by_pieces(const CompressedRows& matrix, std::vector<std::vector<E
                          CompressedMatrix& result, ThreadPool& pool) {
   counts_to_cursors(counts, result.offsets);
   pool.parallel_for(counts.size(), 1, [&](std::size_t part, std::size_t, unsigned) {
-    const KeyPiece piece = piece_of(matrix.entries(), counts.size(), part);
+    const data::Share piece{part, counts.size()};
     if (!matrix.values.empty()) {
       std::vector<EntryIndex> cursors = counts[part];
       deal_out(matrix.columns, piece, cursors, result.values.data(),
