@@ -25,9 +25,6 @@ class OpenedData {
   [[nodiscard]] const PreparedDirectory::Matrix& matrix(Side side) const noexcept {
     return side == Side::kUsers ? by_user_ : by_item_;
   }
-  [[nodiscard]] CompressedMatrix rows(Side side, std::span<const RowRange> rows, bool with_values) const {
-    return files_->rows(matrix(side), rows, with_values);
-  }
   [[nodiscard]] const PreparedDirectory& files() const noexcept { return *files_; }
   [[nodiscard]] const IdMap& ids(Side side) const {
     const std::scoped_lock lock(reading_ids_);
@@ -143,8 +140,7 @@ Dataset::Prepared Dataset::map(const fs::path& directory, ThreadPool& pool, bool
   dataset.has_values_ = !dataset.by_user_view_.values.empty();
   std::optional<HeldOut> held_out;
   if (header.has_test) {
-    const std::vector<RowRange> all =
-        header.users > 0 ? std::vector{RowRange{0, header.users}} : std::vector<RowRange>{};
+    const std::array all{RowRange{0, header.users}};
     held_out = HeldOut{files.rows(files.part(prepared::kTestPart), all, true), files.unknown_of(prepared::kTestPart),
                        header.test_unknown_users};
   }
@@ -183,7 +179,7 @@ const IdMap& Dataset::ids(Side side) const {
 }
 
 CompressedMatrix Dataset::rows(Side side, std::span<const RowRange> rows) const {
-  if (source_ != nullptr) return source_->rows(side, rows, has_values_);
+  if (source_ != nullptr) return source_->files().rows(source_->matrix(side), rows, has_values_);
   return keep_rows(side == Side::kUsers ? by_user_view_ : by_item_view_, rows);
 }
 

@@ -54,7 +54,7 @@ RawRatings read_prepared(const std::filesystem::path& directory, ThreadPool& poo
 RawRatings prepared::training_lines(const PreparedDirectory& files) {
   const PreparedDirectory::Matrix matrix = files.by_user();
   const EntryTimes times = files.header().has_times ? files.times(matrix) : EntryTimes();
-  const std::vector<RowRange> all(matrix.lengths.rows > 0 ? 1 : 0, RowRange{0, matrix.lengths.rows});
+  const std::array all{RowRange{0, matrix.lengths.rows}};
   return prepared::lines_of(files, files.rows(matrix, all, true).view(), times);
 }
 

@@ -19,8 +19,7 @@ namespace concerto {
 namespace {
 
 HeldOut part_of(const Dataset::Opened& prepared, PreparedPart part) {
-  const RowIndex users = prepared.dataset.lengths(Side::kUsers).rows;
-  const std::vector<RowRange> all = users > 0 ? std::vector{RowRange{0, users}} : std::vector<RowRange>{};
+  const std::array all{RowRange{0, prepared.dataset.lengths(Side::kUsers).rows}};
   if (part == PreparedPart::kTraining) return {prepared.dataset.rows(Side::kUsers, all), {}, 0};
   HeldOut test = prepared.held_out.of_users(all, true);
   test.unknown_users = prepared.held_out.facts().unknown_users;
