@@ -60,15 +60,6 @@ void log_match(const std::filesystem::path& path, EntryIndex known, EntryIndex e
   }
 }
 
-void warn_of_known_answers(const std::string& part, EntryIndex common, EntryIndex entries, const Log& log) {
-  if (common == 0) return;
-  log.warn(
-      fmt::format("{} of {} interactions in {} are also in the training data, so error metrics are too optimistic and "
-                  "ranking metrics exclude these interactions; remove them from one of the files, or set model.repeats "
-                  "= true to recommend and score repeats",
-                  common, entries, part));
-}
-
 void warn_of_trained_entries(const std::string& part, const CompressedRows& held_out, const IdMap& users,
                              const IdMap& items, const PairSample& trained, const std::string& who, ThreadPool& pool,
                              const FitLog& log) {

@@ -36,9 +36,6 @@ void log_match(const std::filesystem::path& path, const HeldOut& entries, const 
 void log_match(const std::filesystem::path& path, EntryIndex known, EntryIndex entries, const std::string& whose,
                const FitLog& log);
 
-/// Warns where some held-out `entries` are `common` with the training entries.
-void warn_of_known_answers(const std::string& part, EntryIndex common, EntryIndex entries, const Log& log);
-
 /// Warns where the model has seen some of these held-out entries, as far as its sample of pairs shows. `who`: "the
 /// model", "the model of model.warm_start".
 void warn_of_trained_entries(const std::string& part, const CompressedRows& held_out, const IdMap& users,

@@ -57,6 +57,13 @@ bool file_suits_split_by_time(const DataConfig& data) {
   }
 }
 
+bool is_name_of_ratings(std::string column) {
+  std::ranges::transform(column, column.begin(), [](unsigned char letter) { return std::tolower(letter); });
+  return column == "overall" || column == "rate" ||
+         std::ranges::any_of(std::array{"rating", "stars", "score", "grade", "vote"},
+                             [&](const char* word) { return column.find(word) != std::string::npos; });
+}
+
 }  // namespace
 
 bool suits_split_by_time(const RawRatings& lines, const DataConfig& data) {
@@ -65,14 +72,11 @@ bool suits_split_by_time(const RawRatings& lines, const DataConfig& data) {
          std::ranges::adjacent_find(lines.times, std::not_equal_to()) != lines.times.end();
 }
 
-ReadingRules reading_rules(const std::string& objective, const std::string& values, bool has_alpha) {
-  const bool is_implicit = objective == "implicit";
-  const bool use_values = !is_implicit || values == "weight";
-  return {is_implicit, use_values, use_values && !has_alpha, false};
-}
-
 ReadingRules reading_rules(const ModelConfig& model) {
-  ReadingRules rules = reading_rules(model.objective, model.values, model.alpha.has_value());
+  ReadingRules rules;
+  rules.is_implicit = model.objective == "implicit";
+  rules.use_values = !rules.is_implicit || model.values == "weight";
+  rules.need_values = rules.use_values && !model.alpha;
   if (!model.half_life.empty()) rules.half_life_seconds = parse_duration(model.half_life, "model.half_life");
   rules.keep_times = model.uses_times();
   if (model.recency > 0.0) rules.key_of_times = "model.recency";
@@ -98,13 +102,6 @@ ReadingRules reading_rules(const Config& config) {
     rules.key_of_times = "output.publish_if";
   }
   return rules;
-}
-
-bool is_name_of_ratings(std::string column) {
-  std::ranges::transform(column, column.begin(), [](unsigned char letter) { return std::tolower(letter); });
-  return column == "overall" || column == "rate" ||
-         std::ranges::any_of(std::array{"rating", "stars", "score", "grade", "vote"},
-                             [&](const char* word) { return column.find(word) != std::string::npos; });
 }
 
 config::ValueKind kind_of_values(const Config& config) {

@@ -32,15 +32,11 @@ struct ReadingRules {
   /// Whether held-out pairs are stored as seen.
   [[nodiscard]] bool hides_held_out() const noexcept { return keep_left_out && !keeps_repeats; }
 };
-/// With alpha, values are used where the file has them: clicks without counts are what alpha was made for.
-[[nodiscard]] ReadingRules reading_rules(const std::string& objective, const std::string& values, bool has_alpha);
 
-/// The same with the rest that a configuration says of it.
+/// With alpha, values are used where the file has them: clicks without counts are what alpha was made for.
 [[nodiscard]] ReadingRules reading_rules(const ModelConfig& model);
 /// The same for training, which also uses times for its choices and baselines.
 [[nodiscard]] ReadingRules reading_rules(const Config& config);
-
-[[nodiscard]] bool is_name_of_ratings(std::string column);
 
 /// Looks at the beginning of data.train. Values without a name count as ratings. Throws the errors of `recognize`.
 [[nodiscard]] config::ValueKind kind_of_values(const Config& config);

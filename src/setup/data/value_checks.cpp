@@ -119,7 +119,12 @@ void check_held_out(const PreparedTestFacts& set, const char* name, const std::s
     log_unknown_ids(file, set.user_ids, set.item_ids, log);
     log_match(file, set.known, set.entries, "the training data", FitLog(log));
   }
-  if (!rules.keeps_repeats) warn_of_known_answers(file, set.trained, set.known, log);
+  if (!rules.keeps_repeats && set.trained > 0)
+    log.warn(fmt::format(
+        "{} of {} interactions in {} are also in the training data, so error metrics are too optimistic and "
+        "ranking metrics exclude these interactions; remove them from one of the files, or set model.repeats "
+        "= true to recommend and score repeats",
+        set.trained, set.known, file));
   if (!rules.use_values) log_not_positive(set.not_positive, file, log);
   if (rules.is_implicit && rules.use_values && set.dislikes > 0)
     log.warn(
