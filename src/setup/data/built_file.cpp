@@ -104,7 +104,7 @@ BuiltDataset build_file(const std::function<RawRatings(const ReadOptions&)>& rea
 
 HeldOut build_in_rows(const std::filesystem::path& path, RawRatings raw, const IdMap& users, const IdMap& items,
                       const FileRules& rules, ThreadPool& pool) {
-  FileRules quiet = rules;
+  FileRules quiet = without_kept_times(rules);
   quiet.log = {};  // It has said how the file is read.
   if (raw.values.empty()) quiet.building.accept_all_values();
   bool is_first = true;

@@ -74,5 +74,17 @@ TEST_F(LargeEntriesTest, JoinsTwoSpellingsOfOneUser) {
   EXPECT_EQ(expect_same(text, IdMap::indices(9, kRowOrderSeed, 0)), 1U);
 }
 
+TEST_F(LargeEntriesTest, ARepeatedPairDoesNotGiveTestValuesTheWeightsOfAge) {
+  const std::filesystem::path path =
+      write("test.csv", "user,item,count,date\na,x,2,2024-03-01\na,x,9,2024-01-01\na,y,2,2023-01-01\n");
+  FileRules rules;
+  rules.building.duplicates = Duplicates::kLast;
+  rules.building.by_time = true;
+  rules.building.half_life_seconds = 86'400.0;
+  const HeldOut test = load_into_rows(path, IdMap::labels({"a"}, 1, 0), IdMap::labels({"x", "y"}, 1, 1), rules,
+                                      PreparedPart::kTest, pool_);
+  EXPECT_THAT(test.known.values, ::testing::ElementsAre(2.0F, 2.0F));
+}
+
 }  // namespace
 }  // namespace concerto::test
