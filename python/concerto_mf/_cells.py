@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import datetime
+import itertools
 import json
 from collections.abc import Callable, Mapping
 from typing import Any
@@ -12,7 +13,7 @@ import numpy.typing as npt
 
 from ._engine import Cells, CellType
 
-Write = Callable[[list[Any]], tuple[CellType, list[Any]]]  # It converts objects that are neither strings nor numbers.
+Write = Callable[[list[Any]], Cells]  # It converts objects that are neither strings nor numbers.
 LISTS = (list, set, np.ndarray)  # A tuple or a frozenset may be a composite id.
 _NO_NULLS = np.empty(0, dtype=np.uint8)
 
@@ -24,16 +25,45 @@ def is_missing(value: Any) -> bool:
     return isinstance(value, (float, np.floating)) and bool(np.isnan(value))
 
 
-def _write_texts(values: list[Any]) -> tuple[CellType, list[Any]]:
+def of_texts(texts: list[str], kind: CellType = CellType.TEXT, holds_numbers: bool = False) -> Cells:
+    if cells := Cells.of_objects(texts, kind, holds_numbers):
+        return cells
+    raise ValueError("a string is not valid Unicode; decode the data with its right encoding")
+
+
+def of_lists(values: list[Any], kinds: tuple[type, ...], write: Write) -> Cells | None:
+    """Converts values that are each None or a flat list of one of `kinds`. Returns None for any others."""
+    if not all(one is None or (isinstance(one, kinds) and getattr(one, "ndim", 1) == 1) for one in values):
+        return None
+    lists = [sorted(one, key=str) if isinstance(one, (set, frozenset)) else one for one in values
+             if one is not None and len(one)]
+    dtypes = {getattr(one, "dtype", np.dtype(object)) for one in lists}
+    if len(dtypes) == 1 and dtypes != {np.dtype(object)}:
+        elements = _of_array(np.concatenate(lists), write)
+    else:
+        flat = list(itertools.chain.from_iterable(lists))
+        if any(issubclass(kind, (tuple, frozenset, Mapping, *LISTS)) for kind in set(map(type, flat))):
+            return None
+        elements = _of_objects(flat, write)
+    offsets = np.cumsum([0, *(0 if one is None else len(one) for one in values)], dtype=np.int64)
+    return Cells.of_lists(elements, offsets, _validity([one is None for one in values]))
+
+
+def _write_objects(values: list[Any]) -> Cells:
     def text(value: Any) -> str:
         if not isinstance(value, LISTS) or getattr(value, "ndim", 1) == 0:
             return "" if value is None else str(value)
         return json.dumps(["" if one is None or one != one else one for one in literal(value)], ensure_ascii=False)
 
-    return CellType.LIST if any(isinstance(one, LISTS) for one in values) else CellType.TEXT, list(map(text, values))
+    if not any(isinstance(one, LISTS) for one in values):
+        return of_texts(list(map(text, values)))
+    if cells := of_lists(values, LISTS, _write_objects):
+        return cells
+    texts = list(map(text, values))
+    return of_texts(texts, CellType.NESTED, not any('"' in one.replace('""', "") for one in texts))
 
 
-def reader_of(column: Any, write: Write = _write_texts) -> Callable[[slice], Cells]:
+def reader_of(column: Any, write: Write = _write_objects) -> Callable[[slice], Cells]:
     """Returns a function that converts some rows of a column, so that no whole column is copied."""
     if hasattr(column, "array") and hasattr(column, "to_frame"):  # pandas
         column = np.asarray(column) if isinstance(column.dtype, np.dtype) else column.array
@@ -42,7 +72,7 @@ def reader_of(column: Any, write: Write = _write_texts) -> Callable[[slice], Cel
             column = column.remove_unused_categories()
         categories = reader_of(column.categories, write)(slice(None))
         if categories.is_text():
-            return lambda rows: categories.select(column.codes[rows].astype(np.int64))
+            return lambda rows: categories.select(column.codes[rows].astype(np.int32), len(column.categories))
         return lambda rows: _cells(column[rows].astype(object if column[rows].isna().any()
                                                        else column.categories.dtype), write)
     if str(getattr(getattr(column, "dtype", None), "storage", "")).startswith("pyarrow"):
@@ -94,9 +124,12 @@ def _of_array(values: npt.NDArray[Any], write: Write) -> Cells:
     return _of_objects(values.tolist(), write)
 
 
+def _validity(is_null: Any) -> npt.NDArray[np.uint8]:
+    return np.packbits(np.logical_not(is_null), bitorder="little") if np.any(is_null) else _NO_NULLS
+
+
 def _of_numbers(kind: CellType, numbers: Any, dtype: npt.DTypeLike, is_null: Any = False) -> Cells:
-    validity = np.packbits(np.logical_not(is_null), bitorder="little") if np.any(is_null) else _NO_NULLS
-    return Cells.of_numbers(kind, np.ascontiguousarray(numbers, dtype=dtype).view(np.uint8), validity)
+    return Cells.of_numbers(kind, np.ascontiguousarray(numbers, dtype=dtype).view(np.uint8), _validity(is_null))
 
 
 def _of_objects(values: list[Any], write: Write) -> Cells:
@@ -114,12 +147,9 @@ def _of_objects(values: list[Any], write: Write) -> Cells:
                            [value or 0 for value in values], np.int64, [value is None for value in values])
     if not are_integers and all(issubclass(kind, (int, float, np.integer, np.floating)) for kind in types):
         return _of_numbers(CellType.DOUBLE, values, np.float64)
-    kind, texts = write(values)
-    if kind == CellType.LIST:
-        are_integers = not any('"' in text.replace('""', "") for text in filter(None, texts))
-    if cells := Cells.of_objects(texts, kind, are_integers):
-        return cells
-    raise ValueError("a string is not valid Unicode; decode the data with its right encoding")
+    if are_integers:
+        return of_texts(["" if value is None else str(value) for value in values], holds_numbers=True)
+    return write(values)
 
 
 def spellings_of(value: Any) -> list[str]:

@@ -12,11 +12,10 @@ from typing import Any
 import numpy as np
 
 from . import _engine, _job
-from ._cells import LISTS, literal, reader_of
+from ._cells import LISTS, literal, of_lists, of_texts, reader_of
 from ._frames import library_of
 from ._tables import ROLES, ParquetPath, opened
 
-_SHORTEST_VECTOR = 8
 _FORMS = "a path, a data frame, a dict, a sparse matrix, a 2-D array, or a tuple of ids and a matrix"
 
 
@@ -69,20 +68,14 @@ def _cells(column: Any) -> _engine.Cells:
     return reader_of(column, _write_objects)(slice(None))
 
 
-def _write_objects(values: list[Any]) -> tuple[_engine.CellType, list[Any]]:
-    """Embeddings stay binary. Other lists and dicts become the texts that a file would have."""
-    if all(one is None or _is_vector(one) for one in values):
-        return _engine.CellType.VECTOR, [None if one is None else np.array(one, np.float32).tobytes() for one in values]
-    texts = ("" if one is None else json.dumps(literal(one), ensure_ascii=False)
-             if isinstance(one, (tuple, frozenset, *LISTS))
+def _write_objects(values: list[Any]) -> _engine.Cells:
+    """Objects other than flat lists become the texts that a file would have."""
+    lists = (tuple, frozenset, *LISTS)
+    if cells := of_lists(values, lists, _write_objects):
+        return cells
+    texts = ("" if one is None else json.dumps(literal(one), ensure_ascii=False) if isinstance(one, lists)
              else str(literal(one) if isinstance(one, Mapping) else one) for one in values)
-    return _engine.CellType.TEXT, [text.encode(errors="replace").decode() for text in texts]
-
-
-def _is_vector(value: Any) -> bool:
-    if isinstance(value, np.ndarray):
-        return value.ndim == 1 and value.dtype.kind == "f" and len(value) >= _SHORTEST_VECTOR
-    return isinstance(value, (list, tuple)) and len(value) >= _SHORTEST_VECTOR and set(map(type, value)) == {float}
+    return of_texts([text.encode(errors="replace").decode() for text in texts])
 
 
 def _columns_of(features: Any, name: str) -> Mapping[str, Any] | None:

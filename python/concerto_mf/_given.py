@@ -8,8 +8,7 @@ import numpy as np
 import numpy.typing as npt
 
 from . import _engine
-from ._cells import is_missing
-from ._entries import MOST_ROWS
+from ._cells import reader_of
 from ._trained import listed
 
 
@@ -38,16 +37,7 @@ def side(noun: str, factors: Any, ids: Any, biases: Any) -> Side:
 
 def _ids(given: Any, name: str) -> _engine.Ids:
     ids = given if isinstance(given, list) else np.asarray(given, dtype=object).tolist()
-    for position, one in enumerate(ids):
-        if is_missing(one):
-            raise ValueError(f"{name}: the id at position {position} is missing")
-        if isinstance(one, (float, np.floating)) and (abs(float(one)) >= 2**53 or one != int(one)):
-            raise ValueError(f"{name}: {one} is fractional or too large to be exact; pass ids as integers or strings")
-    are_integers = all(isinstance(one, (int, float, np.number)) and not isinstance(one, bool) for one in ids)
-    if are_integers and min(ids) >= 0 and max(ids) < MOST_ROWS:
-        return _engine.Ids(np.array(ids, dtype=np.uint32), [], True)
-    texts = [str(int(one) if are_integers else one) for one in ids]
-    return _engine.Ids(np.arange(len(ids), dtype=np.uint32), texts, are_integers)
+    return _engine.Ids(reader_of(ids)(slice(None)), len(ids), name)
 
 
 def _floats(values: Any, name: str) -> npt.NDArray[np.float32]:

@@ -11,6 +11,7 @@
 #include "arrays.hpp"
 #include "config/period.hpp"
 #include "interpreter.hpp"
+#include "library/given_ids.hpp"
 #include "setup/data/file_layout.hpp"
 #include "setup/data/reading_rules.hpp"
 
@@ -36,11 +37,11 @@ Output<bool, 1>::Array held_out_of(const Ratings& ratings, double share, const s
 
 void bind_entries(nb::module_& module) {
   nb::class_<IdArray>(module, "Ids")
-      .def("__init__",
-           [](IdArray* self, const Input<std::uint32_t, 1>& values, std::vector<std::string> names, bool are_integers) {
-             new (self) IdArray{copied<std::uint32_t>(values), std::move(names), 0,
-                                are_integers ? IdType::kInteger : IdType::kString};
-           });
+      .def("__init__", [](IdArray* self, const data::Cells& cells, std::size_t rows, const std::string& name) {
+        GivenIds ids(true);
+        for (std::size_t row = 0; row < rows; ++row) ids.add(cells, row, name);
+        new (self) IdArray(ids.array());
+      });
   nb::class_<Ratings>(module, "Ratings")
       .def(nb::init<>())
       .def_static(

@@ -17,7 +17,7 @@ using data::Cells;
 using Bytes = Input<std::uint8_t, 1>;
 using Names = std::vector<std::string>;
 
-/// Returns nothing unless each object is None or a string, or for vectors, bytes.
+/// Returns nothing unless each object is None or a string.
 std::optional<Cells> cells_of_objects(const nb::list& objects, Cells::Type type, bool holds_numbers) {
   const auto arena = std::make_shared<data::TextArena>();
   std::vector<std::string_view> texts;
@@ -25,12 +25,7 @@ std::optional<Cells> cells_of_objects(const nb::list& objects, Cells::Type type,
   for (const nb::handle object : objects) {
     Py_ssize_t length = 0;
     const char* begin = object.is_none() ? "" : nullptr;
-    if (Py_TYPE(object.ptr()) == &PyUnicode_Type) {
-      begin = PyUnicode_AsUTF8AndSize(object.ptr(), &length);
-    } else if (type == Cells::Type::kVector && nb::isinstance<nb::bytes>(object)) {
-      begin = PyBytes_AsString(object.ptr());
-      length = PyBytes_Size(object.ptr());
-    }
+    if (Py_TYPE(object.ptr()) == &PyUnicode_Type) begin = PyUnicode_AsUTF8AndSize(object.ptr(), &length);
     if (begin == nullptr) {
       PyErr_Clear();
       return std::nullopt;
@@ -90,23 +85,24 @@ void bind_tables(nb::module_& module) {
   using enum Cells::Type;
   nb::enum_<Cells::Type> types(module, "CellType");
   types.value("INTEGER", kInteger).value("BOOLEAN", kBoolean).value("MICROSECONDS", kMicroseconds).value("DAY", kDay);
-  types.value("FLOAT", kFloat)
-      .value("DOUBLE", kDouble)
-      .value("TEXT", kText)
-      .value("LIST", kList)
-      .value("VECTOR", kVector);
+  types.value("FLOAT", kFloat).value("DOUBLE", kDouble).value("TEXT", kText).value("NESTED", kNested);
   nb::class_<Cells>(module, "Cells")
       .def_static("of_numbers",
                   [](Cells::Type type, const Bytes& numbers, const Bytes& validity) {
                     return Cells::copy_of(type, std::as_bytes(std::span(numbers.data(), numbers.size())),
                                           std::as_bytes(std::span(validity.data(), validity.size())));
                   })
+      .def_static("of_lists",
+                  [](const Cells& elements, const Numbers& offsets, const Bytes& validity) {
+                    return Cells::of_lists(elements, {offsets.data(), offsets.size()},
+                                           std::as_bytes(std::span(validity.data(), validity.size())));
+                  })
       .def_static("of_objects", &cells_of_objects)
       .def_static("of_stream", &cells_of_stream)
       .def("starting_at", &Cells::from)
       .def("select",
-           [](const Cells& self, const Numbers& rows) {
-             return self.select({rows.data(), rows.size()});
+           [](const Cells& self, const Input<std::int32_t, 1>& rows, std::size_t count) {
+             return self.select({rows.data(), rows.data() + rows.size()}, count);
            })
       .def("is_text", &Cells::is_text);
   nb::class_<data::LentTable>(module, "Table")

@@ -21,7 +21,7 @@ class Module final : public storage::ArrowModule {
 }  // namespace
 }  // namespace concerto::arrow_module
 
-extern "C" [[gnu::visibility("default")]] concerto::storage::ArrowModule* concerto_arrow_module_4() {
+extern "C" [[gnu::visibility("default")]] concerto::storage::ArrowModule* concerto_arrow_module_5() {
   static concerto::arrow_module::Module module;
   return &module;
 }

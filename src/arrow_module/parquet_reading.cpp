@@ -137,8 +137,8 @@ class PlainBatches final : public arrow::RecordBatchReader {
       if (!next) break;
       ARROW_RETURN_NOT_OK(next->Validate());
       const arrow::Type::type wanted = schema_->field(0)->type()->id();
-      ARROW_ASSIGN_OR_RAISE(auto plain, wanted == arrow::Type::BINARY
-                                            ? vector_column(next->column(0))
+      ARROW_ASSIGN_OR_RAISE(auto plain, wanted == arrow::Type::LARGE_LIST
+                                            ? list_column(next->column(0))
                                             : plain_column(next->column(0), wanted == arrow::Type::DOUBLE));
       if (waiting_) {
         ARROW_ASSIGN_OR_RAISE(plain, arrow::Concatenate({waiting_, plain}, arrow::system_memory_pool()));
@@ -216,8 +216,7 @@ class Reader final : public storage::ParquetReader {
       const auto metadata = reader_->parquet_reader()->metadata()->RowGroup(group);
       for (const std::size_t column : columns) {
         const int leaf = leaves_[column].indices.back();
-        const Content content = columns_[column].content;
-        if ((content != Content::kList && content != Content::kVector) || leaf >= metadata->num_columns()) continue;
+        if (columns_[column].content != Content::kList || leaf >= metadata->num_columns()) continue;
         const std::int64_t values = metadata->ColumnChunk(leaf)->num_values();
         longest = std::max(longest, values / std::max<std::int64_t>(metadata->num_rows(), 1));
       }
@@ -261,17 +260,16 @@ class Reader final : public storage::ParquetReader {
     if (!status.ok()) fail(status.message());
   }
 
-  /// The number of values in a leaf of lists if they are long lists of floats, and otherwise 0.
+  /// The number of values in a leaf of lists if they are floats, and otherwise 0.
   [[nodiscard]] std::uint64_t vector_values(const parquet::arrow::SchemaField& leaf) const {
-    constexpr std::uint64_t kShortestVector = 8;
-    if (types_ != storage::ParquetTypes::kAll || !arrow::is_floating(leaf.field->type()->id())) return 0;
+    if (!arrow::is_floating(leaf.field->type()->id())) return 0;
     std::uint64_t values = 0;
     for (int group = 0; group < reader_->num_row_groups(); ++group) {
       const auto chunks = reader_->parquet_reader()->metadata()->RowGroup(group);
       if (leaf.column_index < chunks->num_columns())
         values += static_cast<std::uint64_t>(chunks->ColumnChunk(leaf.column_index)->num_values());
     }
-    return values >= kShortestVector * rows() ? values : 0;
+    return values;
   }
 
   /// `depth` counts the lists and maps around the field, and `indices` are the leaves with the keys of those maps.
@@ -281,13 +279,16 @@ class Reader final : public storage::ParquetReader {
     const bool reads_nested = types_ != storage::ParquetTypes::kFlat;
     if (field.is_leaf()) {
       if (type.id() == arrow::Type::DURATION && !reads_nested) return;
-      const std::uint64_t floats = depth == 1 && indices.empty() ? vector_values(field) : 0;
+      const bool is_flat_list = depth == 1 && indices.empty();
       indices.push_back(field.column_index);
-      columns_.push_back({name, floats > 0 ? Content::kVector : depth > 0 ? Content::kList : content_of(type), floats});
+      columns_.push_back(
+          {name, depth > 0 ? Content::kList : content_of(type), is_flat_list ? vector_values(field) : 0});
       columns_.back().stored_type = type.ToString();
       const bool has_seconds = type.id() == arrow::Type::DURATION && types_ == storage::ParquetTypes::kNested;
       const auto single = has_seconds ? arrow::float64() : plain_type(type);
-      leaves_.push_back({indices, floats > 0 ? arrow::binary() : depth > 0 ? arrow::utf8() : single});
+      leaves_.push_back({indices, is_flat_list ? arrow::large_list(plain_type(type))
+                                  : depth > 0  ? arrow::utf8()
+                                               : single});
     } else if (type.id() == arrow::Type::STRUCT) {
       for (const auto& child : field.children) add_columns(child, name + "." + child.field->name(), depth, indices);
     } else if (type.id() == arrow::Type::MAP && reads_nested && field.children.front().children.front().is_leaf()) {

@@ -2,7 +2,6 @@
 #include "arrow_module/plain_columns.hpp"
 
 #include <algorithm>
-#include <limits>
 #include <string>
 #include <string_view>
 
@@ -201,27 +200,21 @@ arrow::Result<ArrayPointer> plain_column(const ArrayPointer& array, bool in_seco
   }
 }
 
-arrow::Result<ArrayPointer> vector_column(const ArrayPointer& array) {
+arrow::Result<ArrayPointer> list_column(const ArrayPointer& array) {
   if (array->type_id() == arrow::Type::EXTENSION)
-    return vector_column(checked_cast<const arrow::ExtensionArray&>(*array).storage());
+    return list_column(checked_cast<const arrow::ExtensionArray&>(*array).storage());
   if (array->type_id() == arrow::Type::STRUCT) {
     ARROW_ASSIGN_OR_RAISE(const ArrayPointer field,
                           checked_cast<const arrow::StructArray&>(*array).GetFlattenedField(0));
-    return vector_column(field);
+    return list_column(field);
   }
-  ARROW_ASSIGN_OR_RAISE(const ArrayPointer plain, converted(array, arrow::list(array->type()->field(0))));
-  const auto& lists = checked_cast<const arrow::ListArray&>(*plain);
-  ARROW_ASSIGN_OR_RAISE(ArrayPointer values, plain_column(lists.values()));
-  ARROW_ASSIGN_OR_RAISE(values, converted(values, arrow::float32()));
-  const auto& floats = checked_cast<const arrow::FloatArray&>(*values);
-  const auto write = [&](std::int64_t row, std::string& bytes) {
-    for (std::int64_t k = lists.value_offset(row); k < lists.value_offset(row + 1); ++k) {
-      const float value = floats.IsValid(k) ? floats.Value(k) : std::numeric_limits<float>::quiet_NaN();
-      bytes.append(reinterpret_cast<const char*>(&value), sizeof value);
-    }
-  };
-  ARROW_ASSIGN_OR_RAISE(const ArrayPointer vectors, strings_like(lists, write));
-  return vectors->View(arrow::binary());
+  ARROW_ASSIGN_OR_RAISE(const ArrayPointer lists, converted(array, arrow::large_list(array->type()->field(0))));
+  ARROW_ASSIGN_OR_RAISE(const ArrayPointer elements,
+                        plain_column(checked_cast<const arrow::LargeListArray&>(*lists).values()));
+  const std::shared_ptr<arrow::ArrayData> plain = lists->data()->Copy();
+  plain->type = arrow::large_list(elements->type());
+  plain->child_data = {elements->data()};
+  return arrow::MakeArray(plain);
 }
 
 }  // namespace concerto::arrow_module

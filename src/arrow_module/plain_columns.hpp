@@ -16,7 +16,7 @@ namespace concerto::arrow_module {
 [[nodiscard]] arrow::Result<std::shared_ptr<arrow::Array>> plain_column(const std::shared_ptr<arrow::Array>& array,
                                                                         bool in_seconds = false);
 
-/// For lists of floating-point numbers: each list becomes the bytes of its 32-bit floats, with NaN for a null.
-[[nodiscard]] arrow::Result<std::shared_ptr<arrow::Array>> vector_column(const std::shared_ptr<arrow::Array>& array);
+/// For flat lists, which may lie within structs. The result has large lists of a plain type.
+[[nodiscard]] arrow::Result<std::shared_ptr<arrow::Array>> list_column(const std::shared_ptr<arrow::Array>& array);
 
 }  // namespace concerto::arrow_module

@@ -21,8 +21,8 @@
 #include "data/parser/line_chunks.hpp"
 #include "data/table/parquet_part.hpp"
 #include "data/table/parquet_table.hpp"
-#include "data/text/lists.hpp"
 #include "data/text/values.hpp"
+#include "library/given_ids.hpp"
 #include "setup/paths.hpp"
 
 namespace concerto {
@@ -34,26 +34,37 @@ constexpr std::array kExportedColumns{"kind", "id", "features", "bias"};
 struct ImportedMatrix {
   std::vector<float> values;
   std::uint32_t columns = 0;
-  std::vector<std::string> ids;
+  GivenIds ids{};
 };
 
 [[noreturn]] void refuse_import(std::string problem, const std::filesystem::path& place) {
   throw Error(ErrorCode::kBadInput, std::move(problem), place.string());
 }
 
+/// Checks the length of the row whose values were added last.
+void end_imported_row(ImportedMatrix& matrix, std::size_t length, const std::string& place) {
+  if (matrix.columns == 0) matrix.columns = static_cast<std::uint32_t>(length);
+  if (length != matrix.columns)
+    refuse_import(fmt::format("expected {} numbers after the id, found {}", matrix.columns, length), place);
+}
+
 void add_imported_row(ImportedMatrix& matrix, std::string_view id, std::span<const std::string_view> numbers,
                       const std::string& place) {
   if (numbers.empty()) refuse_import("expected an id and its factors, separated by tabs", place);
-  matrix.ids.emplace_back(id);
+  matrix.ids.add(id);
   for (const std::string_view number : numbers) {
     const data::ParsedFloat parsed = data::parse_value(number, data::DecimalMark::kEither);
     if (parsed.kind != data::NumberKind::kFinite && parsed.kind != data::NumberKind::kNotFinite)
       refuse_import(data::quote(number) + " is not a number", place);
     matrix.values.push_back(parsed.value);
   }
-  if (matrix.columns == 0) matrix.columns = static_cast<std::uint32_t>(numbers.size());
-  if (numbers.size() != matrix.columns)
-    refuse_import(fmt::format("expected {} numbers after the id, found {}", matrix.columns, numbers.size()), place);
+  end_imported_row(matrix, numbers.size(), place);
+}
+
+float imported_number(const data::Cells& cells, std::size_t row, const std::string& place) {
+  if (cells.is_null(row) || !(cells.is_real() || cells.type() == data::Cells::Type::kInteger))
+    refuse_import("a factor or a bias is missing or not stored as a number", place);
+  return cells.is_real() ? static_cast<float>(cells.real(row)) : static_cast<float>(cells.at<std::int64_t>(row));
 }
 
 /// Reads a text file in any encoding and compression. `add` gets the result, a line, and the line's number from 1.
@@ -92,22 +103,7 @@ std::vector<std::string> read_imported_lines(const std::filesystem::path& file) 
 
 ImportedMatrix read_npy_matrix(const std::filesystem::path& file) {
   data::NpyMatrix matrix = data::read_npy_matrix(file, false);
-  return {std::move(matrix.values), matrix.columns, {}};
-}
-
-/// Numbers if all ids are small numbers, as in training data, and otherwise names.
-IdArray imported_id_array(std::vector<std::string> texts) {
-  IdArray ids;
-  for (const std::string& text : texts) {
-    const std::optional<std::uint64_t> number = data::digits_value(text);
-    if (!number || *number >= kNoRow || std::to_string(*number) != text) break;
-    ids.values.push_back(static_cast<std::uint32_t>(*number));
-  }
-  if (ids.values.size() == texts.size()) return ids;
-  ids.values.resize(texts.size());
-  std::ranges::generate(ids.values, [next = std::uint32_t{0}]() mutable { return next++; });
-  ids.names = std::move(texts);
-  return ids;
+  return {std::move(matrix.values), matrix.columns};
 }
 
 /// The files of the users or the items.
@@ -120,8 +116,9 @@ struct ImportedSide {
     if (!std::filesystem::exists(factors_file)) refuse_import("the file does not exist", factors_file);
     factors = read(factors_file);
     if (const auto file = folder / (noun + "_ids.txt"); !is_text && std::filesystem::exists(file)) {
-      factors.ids = read_imported_lines(file);
-      if (factors.ids.empty()) refuse_import("the file has no ids; remove it to number the rows from 0", file);
+      for (const std::string& id : read_imported_lines(file)) factors.ids.add(id);
+      if (factors.ids.array().values.empty())
+        refuse_import("the file has no ids; remove it to number the rows from 0", file);
     }
     const std::filesystem::path file = folder / (noun + "_biases" + extension);
     if (!std::filesystem::exists(file)) return;
@@ -132,9 +129,8 @@ struct ImportedSide {
     }
   }
 
-  /// Takes the ids away.
-  [[nodiscard]] GivenFactors given() {
-    return {factors.values, factors.columns, imported_id_array(std::move(factors.ids)), biases.values};
+  [[nodiscard]] GivenFactors given() const {
+    return {factors.values, factors.columns, factors.ids.array(), biases.values};
   }
 
   ImportedMatrix factors;
@@ -179,22 +175,21 @@ ImportedFactors read_imported_table(const data::ParquetTable& table) {
   const std::string mean = data::open_parquet(table.files.front(), {})->metadata("mean");
   if (!mean.empty()) all.mean = imported_mean(mean, table.name);
   const auto rows = table.rows({places});
-  data::ListSplitter list;
   for (std::uint64_t number = 0; const data::BatchLoader load = rows->reserve();) {
     const data::RowBatch batch = load();
     for (std::size_t row = 0; row < batch.rows; ++row, ++number) {
-      const auto cell = [&](std::size_t k) {
-        const data::Cells& cells = batch.columns[places[k]];
-        return cells.is_text() ? std::string(cells.text(row)) : cells.written(row);
-      };
       const std::string place = rows->place_of(number);
-      if (cell(0) != "user" && cell(0) != "item") refuse_import(R"(the kind must be "user" or "item")", place);
-      ImportedSide& side = cell(0) == "user" ? all.users : all.items;
-      const std::string factors = cell(2);
-      if (list.split(factors) != data::ListKind::kFlat || list.elements().empty())
+      const std::string kind = batch.columns[places[0]].written(row);
+      if (kind != "user" && kind != "item") refuse_import(R"(the kind must be "user" or "item")", place);
+      ImportedSide& side = kind == "user" ? all.users : all.items;
+      side.factors.ids.add(batch.columns[places[1]], row, place);
+      const data::Cells& lists = batch.columns[places[2]];
+      if (!lists.is_list() || lists.is_null(row) || lists.length(row) == 0)
         refuse_import("the features must be a list of numbers", place);
-      add_imported_row(side.factors, cell(1), list.elements(), place);
-      if (places.size() > 3) add_imported_row(side.biases, "", data::Fields{cell(3)}, place);
+      for (std::size_t k = lists.offset(row); k < lists.offset(row + 1); ++k)
+        side.factors.values.push_back(imported_number(lists.elements(), k, place));
+      end_imported_row(side.factors, lists.length(row), place);
+      if (places.size() > 3) side.biases.values.push_back(imported_number(batch.columns[places[3]], row, place));
     }
   }
   return all;

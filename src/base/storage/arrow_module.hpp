@@ -18,15 +18,15 @@ namespace concerto::storage {
 enum class ParquetTypes : std::uint8_t {
   kFlat,
   kNested,  ///< A file also gives its maps and lists of lists, and its durations as seconds.
-  kAll,     ///< Like kNested, but durations keep their unit, and long lists of floats stay binary.
+  kAll,     ///< Like kNested, but durations keep their unit.
 };
 
 /// A column that holds one value or one list per row. A field of a struct is named like "user.id".
 struct ParquetColumn {
-  enum class Content : std::uint8_t { kNumber, kTime, kText, kList, kVector };
+  enum class Content : std::uint8_t { kNumber, kTime, kText, kList };
   std::string name;
   Content content = Content::kText;
-  std::uint64_t vector_values = 0;  ///< The number of floats in all vectors of the column.
+  std::uint64_t vector_values = 0;  ///< The number of floats in a column of flat lists.
   std::string field{};              ///< The name of the top-level field that contains the column.
   std::string stored_type{};        ///< The type of its values as Arrow prints it, such as "uint64".
 };
@@ -42,9 +42,9 @@ class ParquetReader {
   /// Must precede read(). Returns the rows of a stream's batches, which are fewer than `wanted` if there are lists.
   virtual std::int64_t set_batch_rows(std::span<const std::size_t> columns, std::int64_t wanted) = 0;
   /// Fills one ArrowArrayStream of `streams` for each column of some row groups, and must outlive them. Different
-  /// threads may read them. A column arrives as int64, float, double, microseconds or a string. A list arrives as a
-  /// string such as ["a","b"], a map as a JSON object, and a vector as the bytes of its floats. Strings may also arrive
-  /// as cells of fixed size that each hold a std::string_view.
+  /// threads may read them. A column arrives as int64, float, double, microseconds or a string. A flat list arrives as
+  /// a large list of those, and a map or a list of lists as JSON text. Strings may also arrive as cells of fixed size
+  /// that each hold a std::string_view, or as a dictionary of such cells in which the code -1 is a null.
   virtual void read(std::span<const std::size_t> columns, const std::vector<int>& groups, void* streams) = 0;
   /// Throws the Error behind a failure of a stream.
   [[noreturn]] virtual void fail(const std::string& message) const = 0;
@@ -89,7 +89,7 @@ class ArrowModule {
 };
 
 /// The module's only exported function, which returns an ArrowModule*. Raise its number when the interface changes.
-inline constexpr const char* kArrowModuleEntry = "concerto_arrow_module_4";
+inline constexpr const char* kArrowModuleEntry = "concerto_arrow_module_5";
 
 /// Loads the module once. Throws Error{kUnsupported} at `where`, with what to install, if that fails.
 [[nodiscard]] ArrowModule& arrow_module(const std::string& where);

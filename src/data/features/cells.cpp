@@ -2,6 +2,7 @@
 #include "data/features/cells.hpp"
 
 #include <algorithm>
+#include <cmath>
 #include <cstring>
 #include <utility>
 
@@ -55,6 +56,17 @@ std::optional<float> number_in_cell(std::string_view cell) {
   if (const std::optional<float> number = finite_number(without_grouping(without_unit(cell)))) return number;
   const std::optional<bool> flag = cell.size() > 1 ? data::parse_boolean(cell) : std::nullopt;  // "F" may be a sex.
   return flag ? std::optional(*flag ? 1.0F : 0.0F) : std::nullopt;
+}
+
+std::string packed_vector(const data::Cells& lists, std::size_t row) {
+  if (lists.is_null(row) || lists.length(row) == 0) return {};
+  const data::Cells elements = lists.elements().from(lists.offset(row));
+  std::string cell(1 + lists.length(row) * sizeof(float), '\xff');
+  for (std::size_t k = 0; k < lists.length(row); ++k) {
+    const float value = elements.is_null(k) ? std::nanf("") : static_cast<float>(elements.real(k));
+    std::memcpy(&cell[1 + k * sizeof(float)], &value, sizeof(float));
+  }
+  return cell;
 }
 
 std::vector<float> unpacked_vector(std::string_view cell) {

@@ -5,6 +5,7 @@
 #include <string>
 #include <string_view>
 
+#include "data/table/cells.hpp"
 #include "data/text/column_names.hpp"
 #include "data/text/lists.hpp"
 
@@ -15,10 +16,9 @@ namespace concerto {
 /// the numbers of first-version encodings, so it must not change. See column_numbers.hpp for other columns.
 [[nodiscard]] std::optional<float> number_in_cell(std::string_view cell);
 
-/// A cell for a list that is given as the bytes of its floats. It begins with a byte that UTF-8 does not use.
-[[nodiscard]] inline std::string packed_vector(std::string_view bytes) {
-  return bytes.empty() ? "" : '\xff' + std::string(bytes);
-}
+/// A cell for a list of floating-point numbers, which has the bytes of their floats. It begins with a byte that UTF-8
+/// does not use. It is empty if the list is.
+[[nodiscard]] std::string packed_vector(const data::Cells& lists, std::size_t row);
 [[nodiscard]] inline bool is_packed_vector(std::string_view cell) noexcept {
   return cell.starts_with('\xff') && cell.size() > sizeof(float);
 }

@@ -16,6 +16,26 @@
 #include "data/text/text_fields.hpp"
 
 namespace concerto {
+namespace {
+
+/// Short lists of floating-point numbers may be tags, such as sizes, so they keep all their digits.
+bool holds_vectors(const data::Cells& cells, std::size_t rows) {
+  constexpr std::size_t kShortestVector = 8;
+  if (!cells.is_list() || !cells.elements().is_real()) return false;
+  std::size_t filled = 0;
+  for (std::size_t row = 0; row < rows; ++row) filled += cells.is_null(row) || cells.length(row) == 0 ? 0 : 1;
+  return cells.offset(rows) - cells.offset(0) >= kShortestVector * filled;
+}
+
+/// Returns NaN for a null, and infinity for an integer that a double cannot hold.
+double measure_in(const data::Cells& cells, std::size_t row) {
+  if (cells.is_null(row)) return std::nan("");
+  if (cells.is_real()) return cells.real(row);
+  const auto number = static_cast<double>(cells.at<std::int64_t>(row));
+  return std::fabs(number) < data::Cells::kFirstInexact ? number : HUGE_VAL;
+}
+
+}  // namespace
 
 void FeatureTableBuilder::refuse(const std::string& problem) const {
   throw Error(ErrorCode::kBadInput, problem, table_.source);
@@ -55,18 +75,19 @@ void FeatureTableBuilder::store(std::size_t column, std::string_view text, bool 
 bool FeatureTableBuilder::store_measures(std::size_t column, const data::Cells& cells, std::size_t rows) {
   FeatureColumn& target = table_.columns[column];
   const bool has_floats = cells.type() == data::Cells::Type::kFloat;
-  if (!cells.is_real() || target.texts.size() > 0 || (!target.cells.empty() && target.has_floats != has_floats))
-    return false;
+  if (!cells.is_real() && cells.type() != data::Cells::Type::kInteger) return false;
+  if (target.texts.size() > 0 || (!target.cells.empty() && target.has_floats != has_floats)) return false;
   for (std::size_t row = 0; row < rows; ++row) {
-    if (!cells.is_null(row) && std::fabs(cells.real(row)) > std::numeric_limits<float>::max()) return false;
+    if (std::fabs(measure_in(cells, row)) > std::numeric_limits<float>::max()) return false;
   }
   target.is_typed = true;
   target.has_floats = has_floats;
   for (std::size_t row = 0; row < rows; ++row) {
-    if (cells.is_null(row) || std::isnan(cells.real(row))) continue;
+    const double measure = measure_in(cells, row);
+    if (std::isnan(measure)) continue;
     target.cells.push_back(static_cast<std::uint32_t>(target.measures.size()));
     target.rows.push_back(static_cast<RowIndex>(table_.lines_without_id + row));
-    target.measures.push_back(cells.real(row));
+    target.measures.push_back(measure);
   }
   count_cells(rows, 0);
   return true;
@@ -86,14 +107,16 @@ void FeatureTableBuilder::add_rows(const data::Table& table) {
     const data::RowBatch batch = load();
     std::vector<std::size_t> others = table.all_columns();
     std::erase_if(others, [&](std::size_t k) { return store_measures(places[k], batch.columns[k], batch.rows); });
+    std::vector<bool> are_vectors(places.size());
+    for (const std::size_t k : others) are_vectors[k] = holds_vectors(batch.columns[k], batch.rows);
     for (std::size_t row = 0; row < batch.rows; ++row) {
       begin_line(table_.lines_without_id);  // No line has its id yet, so this is the number of lines.
       if (range) add_cell(range_column, std::to_string(range->start + steps++ * range->step));
       for (const std::size_t k : others) {
         const data::Cells& cells = batch.columns[k];
         const bool is_typed = table.columns[k].content == data::TableColumn::Content::kNumber;
-        if (cells.type() == data::Cells::Type::kVector) {
-          add_cell(places[k], packed_vector(cells.text(row)));
+        if (are_vectors[k]) {
+          add_cell(places[k], packed_vector(cells, row));
         } else {
           add_cell(places[k], keeps_spellings_ && cells.is_text() ? cells.text(row) : cells.written(row), is_typed);
         }

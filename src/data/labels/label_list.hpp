@@ -1,9 +1,9 @@
 // The ids of a column that are text, of one chunk of lines and in its order. Equal ones are told in a LabelTable.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
-#include <numeric>
 #include <span>
 #include <string_view>
 #include <vector>
@@ -17,26 +17,23 @@ class LabelList {
   /// Puts a copy of `text` at the end and returns its position.
   std::uint32_t insert(std::string_view text) { return refer(copies_.copy(text)); }
   /// The same without a copy: `text` lives until `clear`.
-  std::uint32_t refer(std::string_view text) {
-    texts_.emplace_back(text.data(), text.size());
-    return static_cast<std::uint32_t>(texts_.size() - 1);
+  [[gnu::always_inline]] std::uint32_t refer(std::string_view text) {
+    if (size_ == texts_.size()) texts_.resize(2 * size_ + 1);
+    texts_[size_] = text;
+    return static_cast<std::uint32_t>(size_++);
   }
-  /// Does that for many texts, and stores their positions.
-  void refer(std::span<const std::string_view> texts, std::uint32_t* positions) {
-    std::iota(positions, positions + texts.size(), static_cast<std::uint32_t>(texts_.size()));
-    texts_.insert(texts_.end(), texts.begin(), texts.end());
-  }
-  [[nodiscard]] std::size_t size() const noexcept { return texts_.size(); }
-  [[nodiscard]] std::span<const std::string_view> texts() const noexcept { return texts_; }
+  [[nodiscard]] std::size_t size() const noexcept { return size_; }
+  [[nodiscard]] std::span<const std::string_view> texts() const noexcept { return {texts_.data(), size_}; }
   /// Drops what was put behind the first `size` texts.
-  void shrink(std::size_t size) noexcept { texts_.resize(size); }
+  void shrink(std::size_t size) noexcept { size_ = std::min(size, size_); }
   void clear() noexcept {
-    texts_.clear();
+    size_ = 0;
     copies_.clear();
   }
 
  private:
-  std::vector<std::string_view> texts_;
+  std::vector<std::string_view> texts_;  // Only the first `size_` count.
+  std::size_t size_ = 0;
   TextArena copies_;
 };
 

@@ -183,6 +183,7 @@ std::vector<std::string> LabelTable::take_sorted(std::vector<std::uint32_t>& ran
   std::vector<std::string> sorted = sort_labels(std::move(labels), ranks, pool);
   for (Shard& shard : shards_) shard.clear();
   peak_bytes_ = 0;
+  ++generation_;
   return sorted;
 }
 

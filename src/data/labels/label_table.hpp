@@ -32,6 +32,9 @@ class LabelTable {
   /// The texts in ascending byte order; `ranks[number]` is the place of each. Empties the table.
   [[nodiscard]] std::vector<std::string> take_sorted(std::vector<std::uint32_t>& ranks, ThreadPool& pool);
 
+  /// Counts the calls of `take_sorted`, each of which ends the validity of all numbers.
+  [[nodiscard]] std::uint64_t generation() const noexcept { return generation_; }
+
   /// An upper estimate of the memory that the table takes, up to the end of `take_sorted`.
   [[nodiscard]] std::uint64_t peak_bytes() const noexcept { return peak_bytes_.load(std::memory_order_relaxed); }
 
@@ -86,6 +89,7 @@ class LabelTable {
 
   std::array<Shard, kShards> shards_;
   std::atomic<std::uint64_t> peak_bytes_ = 0;
+  std::uint64_t generation_ = 0;
 };
 
 }  // namespace concerto::data

@@ -13,21 +13,6 @@
 namespace concerto::data {
 namespace {
 
-/// From here on, not every integer is a double.
-constexpr double kFirstInexact = 0x1p53;
-
-/// Reads an integer, or a floating-point number that stands for exactly one.
-[[gnu::always_inline]] inline bool whole_cell(const Cells& cells, std::size_t row, std::int64_t& number) noexcept {
-  if (cells.is_null(row)) return false;
-  if (cells.type() == Cells::Type::kInteger) {
-    number = cells.at<std::int64_t>(row);
-    return true;
-  }
-  if (!cells.is_real() || !(std::fabs(cells.real(row)) < kFirstInexact)) return false;
-  number = static_cast<std::int64_t>(cells.real(row));
-  return static_cast<double>(number) == cells.real(row);
-}
-
 [[gnu::always_inline]] inline bool plain_value(const Cells& cells, std::size_t row, std::optional<float> missing,
                                                float& value) noexcept {
   value = missing.value_or(1.0F);
@@ -42,7 +27,7 @@ constexpr double kFirstInexact = 0x1p53;
 }
 
 [[gnu::always_inline]] inline bool plain_time(const Cells& cells, std::size_t row, std::int64_t& time) {
-  if (cells.is_null(row) || cells.type() == Cells::Type::kBoolean) return false;
+  if (cells.is_null(row) || cells.type() == Cells::Type::kBoolean || cells.is_list()) return false;
   if (cells.is_text() || cells.is_real()) {
     const std::optional<std::int64_t> ticks = cells.is_text() ? read_time(cells.text(row)) : read_time(cells.real(row));
     time = ticks.value_or(0);
@@ -56,11 +41,32 @@ constexpr double kFirstInexact = 0x1p53;
 /// The id of a cell in a column of numbers, or a negative number if the cell is anything else.
 [[gnu::always_inline]] inline std::int64_t plain_number(const Cells& cells, std::size_t row) noexcept {
   std::int64_t number = -1;
-  if (!cells.is_text()) return whole_cell(cells, row, number) ? number : -1;
+  if (!cells.is_text()) return cells.read_integer(row, number) ? number : -1;
   const std::string_view text = cells.text(row);
   const bool is_whole =
       std::from_chars(text.data(), text.data() + text.size(), number).ptr == text.data() + text.size();
   return is_whole && (text.size() == 1 || (!text.starts_with('0') && !text.starts_with('-'))) ? number : -1;
+}
+
+/// The number of interactions in a row whose lists are all typed and have one length, or else nothing.
+std::optional<std::size_t> common_length(const RowBatch& batch, std::span<const unsigned> lists, std::size_t row) {
+  for (const unsigned column : lists) {
+    const Cells& cells = batch.columns[column];
+    if (!cells.is_list() || cells.is_null(row) || cells.length(row) != batch.columns[lists.front()].length(row))
+      return std::nullopt;
+  }
+  return batch.columns[lists.front()].length(row);
+}
+
+/// Gives each element of consecutive lists a row, in which the other cells are repeated. `lines` has the row of each.
+RowBatch exploded(const RowBatch& batch, std::span<const unsigned> lists, const std::vector<std::int32_t>& lines) {
+  RowBatch flat{lines.size(), batch.columns};
+  for (unsigned column = 0; column < flat.columns.size(); ++column) {
+    Cells& cells = flat.columns[column];
+    cells = std::ranges::count(lists, column) > 0 ? cells.elements().from(cells.offset(lines.front()))
+                                                  : cells.select(lines, batch.rows);
+  }
+  return flat;
 }
 
 }  // namespace
@@ -73,10 +79,31 @@ constexpr double kFirstInexact = 0x1p53;
     return number >= 0 && number < std::int64_t{rules_.limit[side]};
   }
   std::int64_t number = 0;
-  if (!whole_cell(cells, row, number)) return false;
+  if (!cells.read_integer(row, number)) return false;
   const fmt::format_int digits(number);
   id = labels_[side].insert({digits.data(), digits.size()});
   return true;
+}
+
+std::size_t TextParser::take_plain_labels(const Cells& cells, std::size_t first, std::size_t count, std::size_t side) {
+  const auto is_plain =
+      [&, is_any_plain = rules_.keeps_any_id() ](std::string_view label) __attribute__((always_inline)) {
+    return is_any_plain ? !label.empty() : is_printable_ascii(label) && is_plain_label(side, label);
+  };
+  std::uint32_t* const ids = ids_[side].get() + count_;
+  // The memory for a dictionary is limited to a multiple of that for the batch.
+  constexpr std::size_t kMostCodesPerRow = 16;
+  if (!cells.dictionary().empty() && cells.dictionary().size() <= kMostCodesPerRow * batch_.rows) {
+    coded_[side].use(cells);
+    return coded_[side].take(cells, first, {ids, count}, is_plain);
+  }
+  std::size_t taken = 0;
+  for (; taken < count; ++taken) {
+    const std::string_view label = cells.text(first + taken);
+    if (!is_plain(label)) break;
+    ids[taken] = labels_[side].refer(label);
+  }
+  return taken;
 }
 
 std::size_t TextParser::take_plain_rows(const RowBatch& batch, std::size_t first, std::size_t count) {
@@ -105,67 +132,83 @@ std::size_t TextParser::take_plain_rows(const RowBatch& batch, std::size_t first
       });
       continue;
     }
-    const std::span labels(&batch.columns[column].at<std::string_view>(first), count);
-    const bool is_any_plain = rules_.keeps_any_id();
-    count = 0;
-    for (const std::string_view label : labels) {
-      if (is_any_plain ? label.empty() : !is_printable_ascii(label) || !is_plain_label(side, label)) break;
-      ++count;
-    }
-    labels_[side].refer(labels.first(count), ids_[side].get() + count_);
+    count = take_plain_labels(batch.columns[column], first, count, side);
   }
   for (std::size_t side = 0; side < 2; ++side) labels_[side].shrink(rules_.is_label[side] ? known[side] + count : 0);
   count_ += count;
-  lines_ += count;
   return count;
 }
 
-bool TextParser::take_written_row(const RowBatch& batch, std::size_t row) {
+bool TextParser::write_row(const RowBatch& batch, std::size_t row) {
   const ColumnPlaces& places = rules_.layout.places;
   fields_.resize(batch.columns.size());
-  std::array<std::string, 4> written;
-  auto* text = written.begin();
+  auto* text = written_.begin();
   for (const unsigned column : {places.user, places.item, places.value, places.time}) {
     if (column == kNoColumn) continue;
     const Cells& cells = batch.columns[column];
     const bool is_id = column == places.user || column == places.item;
     std::int64_t number = 0;
-    *text = whole_cell(cells, row, number) ? std::to_string(number) : cells.written(row);
+    *text = cells.read_integer(row, number) ? std::to_string(number) : cells.written(row);
     fields_[column] = is_id && cells.is_text() ? cells.text(row) : *text;
-    if (is_id && cells.is_real() && !text->empty() && std::fabs(cells.real(row)) >= kFirstInexact)
+    if (is_id && cells.is_real() && !text->empty() && std::fabs(cells.real(row)) >= Cells::kFirstInexact)
       return fail(column + 1,
                   "the floating-point id " + *text + " is too large to be exact; store ids as integers or strings");
     ++text;
   }
-  return rules_.layout.lists.empty() ? take_entry() : take_lists();
+  return true;
+}
+
+bool TextParser::take_flat_rows(const RowBatch& batch, std::span<const std::int32_t> lines) {
+  is_repeated_ = {false, false};
+  repeated_label_ = {};
+  // Runs grow while all is plain, so that the work that an odd row wastes is at most twice the useful work before it.
+  for (std::size_t row = 0, run = 1; row < batch.rows;) {
+    const std::size_t wanted = std::min(run, batch.rows - row);
+    const std::size_t taken = take_plain_rows(batch, row, wanted);
+    row += taken;
+    run = 2 * taken + 1;
+    if (taken == wanted) continue;
+    lines_ = lines.empty() ? row : lines[row];
+    if (!write_row(batch, row++) || !take_entry()) return false;
+  }
+  return true;
 }
 
 void TextParser::parse_batch(const RowBatch& batch) {
   const TextLayout& layout = rules_.layout;
-  // A list has at most one element for every two characters.
+  std::vector<unsigned> lists = layout.lists;
+  if (!rules_.keep_times) std::erase(lists, layout.places.time);
   std::size_t most = batch.rows;
-  for (const unsigned column : layout.lists) {
-    for (std::size_t row = 0; row < batch.rows && batch.columns[column].is_text(); ++row)
-      most += batch.columns[column].text(row).size() / 2;
+  for (const unsigned column : lists) {
+    const Cells& cells = batch.columns[column];
+    if (cells.is_list()) most += cells.offset(batch.rows) - cells.offset(0);
+    // A list in a text has at most one element for every two characters.
+    for (std::size_t row = 0; row < batch.rows && cells.is_text(); ++row) most += cells.text(row).size() / 2;
   }
   reset(most);
   for (std::size_t side = 0; side < 2; ++side) {
     const unsigned column = side == 0 ? layout.places.user : layout.places.item;
     saw_strings_[side] = !batch.columns[column].holds_numbers();
-    if (batch.columns[column].type() == Cells::Type::kList && std::ranges::count(layout.lists, column) == 0)
+    if (batch.columns[column].type() >= Cells::Type::kNested && std::ranges::count(lists, column) == 0)
       return (void)fail(
           column + 1,
           "some cells from here on contain lists of ids; give each id its own row, for example with explode()");
   }
-  // Runs grow while all is plain, so that the work that an odd row wastes is at most twice the useful work before it.
-  for (std::size_t run = 1; lines_ < batch.rows;) {
-    const std::size_t wanted = std::min(run, batch.rows - lines_);
-    const std::size_t taken = layout.lists.empty() ? take_plain_rows(batch, lines_, wanted) : 0;
-    run = 2 * taken + 1;
-    if (taken == wanted) continue;
-    if (!take_written_row(batch, lines_)) return;
-    ++lines_;
+  if (lists.empty() && !take_flat_rows(batch, {})) return;
+  // A value or a time that is unexpectedly a list gets its error from `take_lists`.
+  const bool can_explode = std::ranges::count_if(batch.columns, &Cells::is_list) == std::ssize(lists);
+  for (std::size_t row = 0; !lists.empty() && row < batch.rows; ++row) {
+    std::vector<std::int32_t> lines;
+    for (; can_explode && row < batch.rows; ++row) {
+      const std::optional<std::size_t> length = common_length(batch, lists, row);
+      if (!length) break;
+      lines.insert(lines.end(), *length, static_cast<std::int32_t>(row));
+    }
+    if (!lines.empty() && !take_flat_rows(exploded(batch, lists, lines), lines)) return;
+    lines_ = row;
+    if (row < batch.rows && !(write_row(batch, row) && take_lists())) return;
   }
+  lines_ = batch.rows;
 }
 
 }  // namespace concerto::data

@@ -321,10 +321,7 @@ bool TextParser::take_plain_event(std::string_view type, float& value) const {
 }
 
 void TextParser::number_labels(std::size_t side, LabelTable& table) {
-  numbers_.resize(labels_[side].size());
-  table.insert(labels_[side].texts(), numbers_.data());
-  std::uint32_t* const ids = ids_[side].get();
-  for (std::size_t k = 0; k < count_; ++k) ids[k] = numbers_[ids[k]];
+  coded_[side].number({ids_[side].get(), count_}, labels_[side], table);
 }
 
 }  // namespace concerto::data

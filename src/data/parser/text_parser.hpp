@@ -14,6 +14,7 @@
 
 #include "data/labels/label_list.hpp"
 #include "data/labels/label_table.hpp"
+#include "data/parser/coded_labels.hpp"
 #include "data/parser/line_chunks.hpp"
 #include "data/parser/text_layout.hpp"
 #include "data/text/ids.hpp"
@@ -61,10 +62,6 @@ class TextParser {
   [[nodiscard]] std::uint64_t lines() const noexcept { return lines_; }
   /// Numbers; in a column of labels they mean something after `number_labels`.
   [[nodiscard]] const std::uint32_t* ids(std::size_t side) const noexcept { return ids_[side].get(); }
-  /// The ids of a column of labels.
-  [[nodiscard]] std::span<const std::string_view> labels(std::size_t side) const noexcept {
-    return labels_[side].texts();
-  }
   [[nodiscard]] const float* values() const noexcept { return values_.get(); }
   [[nodiscard]] const std::int64_t* times() const noexcept { return times_.get(); }
 
@@ -121,7 +118,11 @@ class TextParser {
   /// Takes up to `count` rows as long as they are plain, and returns their number.
   std::size_t take_plain_rows(const RowBatch& batch, std::size_t first, std::size_t count);
   bool take_plain_id(const Cells& cells, std::size_t row, std::size_t side, std::uint32_t& id);
-  bool take_written_row(const RowBatch& batch, std::size_t row);
+  std::size_t take_plain_labels(const Cells& cells, std::size_t first, std::size_t count, std::size_t side);
+  /// Takes rows without lists. `lines` has the line of each, or is empty if the rows are the lines.
+  bool take_flat_rows(const RowBatch& batch, std::span<const std::int32_t> lines);
+  /// Sets `fields_`, which may refer to `written_`.
+  bool write_row(const RowBatch& batch, std::size_t row);
   /// Whether `take_label` would take this printable ASCII as it is. The first text and the first decimal are left to
   /// it.
   [[nodiscard, gnu::always_inline]] bool is_plain_label(std::size_t side, std::string_view label) const noexcept {
@@ -151,7 +152,7 @@ class TextParser {
   std::unique_ptr<float[]> values_;
   std::unique_ptr<std::int64_t[]> times_;
   std::array<LabelList, 2> labels_;
-  std::vector<std::uint32_t> numbers_;  // of one of `labels_` in the table
+  std::array<CodedLabels, 2> coded_;
   std::vector<std::string_view> fields_;
   std::optional<LineProblem> problem_;
   std::array<bool, 2> needs_labels_ = {false, false};
@@ -165,6 +166,7 @@ class TextParser {
     bool is_damaged = false;
   };
   std::array<Key, 2> keys_;
+  std::array<std::string, 4> written_;  // The user, item, value and time of a row of a batch.
   std::string scratch_;
   std::string unescaped_;
   std::array<ListSplitter, 4> lists_;  // one for each of `layout.lists`

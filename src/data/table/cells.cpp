@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <chrono>
 #include <cmath>
+#include <cstring>
 
 #include <fmt/format.h>
 
@@ -74,19 +75,39 @@ Cells Cells::copy_of(Type type, std::span<const std::byte> numbers, std::span<co
   return {type, bytes->data(), validity.empty() ? nullptr : bytes->data() + numbers.size(), bytes};
 }
 
-Cells Cells::of_arrow(const arrow::Array& array, std::string_view format, Memory memory) {
-  if (format.starts_with("w:")) return {Type::kText, array.buffers[1], nullptr, std::move(memory)};
-  if (format == "u" || format == "z") {
+Cells Cells::of_lists(Cells elements, std::span<const std::int64_t> offsets, std::span<const std::byte> validity) {
+  return copy_of(Type::kList, std::as_bytes(offsets), validity).with_elements(std::move(elements));
+}
+
+Cells Cells::with_elements(Cells elements) const {
+  Cells lists = *this;
+  lists.holds_numbers_ = elements.holds_numbers_;
+  lists.elements_ = std::make_shared<const Cells>(std::move(elements));
+  return lists;
+}
+
+Cells Cells::of_arrow(const arrow::Array& array, const arrow::Schema& schema, const Memory& memory) {
+  const std::string_view format = schema.format;
+  if (schema.dictionary != nullptr) {
+    Cells coded(Type::kText, array.dictionary->buffers[1], nullptr, memory);
+    coded.codes_ = static_cast<const std::int32_t*>(array.buffers[1]);
+    coded.dictionary_size_ = array.dictionary->length;
+    return coded;
+  }
+  if (format.starts_with("w:")) return {Type::kText, array.buffers[1], nullptr, memory};
+  if (format == "u") {
     std::vector<std::string_view> texts;
     append_texts(array, format, texts);
-    return Cells(std::move(texts), std::move(memory)).as(format == "z" ? Type::kVector : Type::kText, false);
+    return {std::move(texts), memory};
   }
-  const Type type = format == "l"   ? Type::kInteger
-                    : format == "f" ? Type::kFloat
-                    : format == "g" ? Type::kDouble
-                                    : Type::kMicroseconds;
-  return Cells(type, array.buffers[1], array.null_count == 0 ? nullptr : array.buffers[0], std::move(memory))
-      .from(array.offset);
+  const Type type = format == "l"    ? Type::kInteger
+                    : format == "f"  ? Type::kFloat
+                    : format == "g"  ? Type::kDouble
+                    : format == "+L" ? Type::kList
+                                     : Type::kMicroseconds;
+  const Cells cells =
+      Cells(type, array.buffers[1], array.null_count == 0 ? nullptr : array.buffers[0], memory).from(array.offset);
+  return cells.is_list() ? cells.with_elements(of_arrow(*array.children[0], *schema.children[0], memory)) : cells;
 }
 
 std::optional<Cells> Cells::of_strings(arrow::Stream& stream) {
@@ -104,6 +125,7 @@ std::optional<Cells> Cells::of_strings(arrow::Stream& stream) {
 }
 
 Cells Cells::as(Type type, bool holds_numbers) const {
+  if (is_list()) return with_elements(elements_->as(type, holds_numbers));
   Cells other = *this;
   other.type_ = type;
   other.holds_numbers_ = holds_numbers;
@@ -116,11 +138,43 @@ Cells Cells::from(std::size_t first) const {
   return rest;
 }
 
-Cells Cells::select(std::span<const std::int64_t> rows) const {
-  std::vector<std::string_view> texts(rows.size());
-  std::ranges::transform(rows, texts.begin(),
-                         [this](std::int64_t row) { return row < 0 ? std::string_view() : text(row); });
-  return Cells(std::move(texts), memory_).as(type_, holds_numbers_);
+Cells Cells::select(std::vector<std::int32_t> rows, std::size_t count) const {
+  if (values_ == nullptr) return {};
+  if (!is_text()) {
+    const std::size_t width = type_ == Type::kFloat ? sizeof(float) : sizeof(double);
+    std::vector<std::byte> numbers(rows.size() * width);
+    std::vector<std::byte> validity((rows.size() + 7) / 8);
+    for (std::size_t k = 0; k < rows.size(); ++k) {
+      if (rows[k] < 0 || is_null(rows[k])) continue;
+      std::memcpy(&numbers[k * width], static_cast<const std::byte*>(values_) + (first_ + rows[k]) * width, width);
+      validity[k / 8] |= std::byte{1} << (k % 8);
+    }
+    return copy_of(type_, numbers, validity);
+  }
+  Cells coded = *this;
+  if (codes_ == nullptr) {
+    coded.values_ = &at<std::string_view>(0);
+    coded.dictionary_size_ = count;
+  } else {
+    for (std::int32_t& row : rows) row = row < 0 ? row : code(row);
+  }
+  coded.first_ = 0;
+  coded.codes_ = rows.data();
+  coded.memory_ = std::make_shared<std::pair<decltype(rows), Memory>>(std::move(rows), memory_);
+  return coded;
+}
+
+std::string Cells::written_list(std::size_t row) const {
+  std::string list = "[";
+  for (std::size_t k = offset(row); k < offset(row + 1); ++k) {
+    list += list.size() > 1 ? ",\"" : "\"";
+    for (const char letter : elements_->is_text() ? std::string(elements_->text(k)) : elements_->written(k)) {
+      if (letter == '"' || letter == '\\') list += '\\';
+      list += letter;
+    }
+    list += '"';
+  }
+  return list + ']';
 }
 
 std::string Cells::written(std::size_t row) const {
@@ -138,6 +192,8 @@ std::string Cells::written(std::size_t row) const {
       return date_text(at<std::int64_t>(row));
     case Type::kDay:
       return date_text(at<std::int64_t>(row)).substr(0, std::size("YYYY-MM-DD") - 1);
+    case Type::kList:
+      return written_list(row);
     default:
       return std::string(trimmed(text(row)));
   }

@@ -1,5 +1,6 @@
 // A stored frame has the number of rows, and then each column with its name and type. Texts follow with their lengths.
-// Numbers follow as a bitmap of the cells that are not null, and an array.
+// Numbers follow as a bitmap of the cells that are not null, and an array. Lists have the bitmap, their lengths, and
+// then their elements like another column.
 #include "data/table/frame.hpp"
 
 #include <algorithm>
@@ -11,6 +12,60 @@
 #include "concerto/base/little_endian.hpp"
 
 namespace concerto::data {
+namespace {
+
+void append_text(std::vector<std::byte>& bytes, std::string_view text) {
+  append_numbers(bytes, std::uint64_t{text.size()});
+  append_array(bytes, text);
+}
+
+void append_cells(std::vector<std::byte>& bytes, const Cells& cells, std::size_t rows) {
+  append_numbers(bytes, cells.type(), std::uint8_t{cells.holds_numbers()});
+  if (cells.is_text()) {
+    for (std::size_t row = 0; row < rows; ++row) append_text(bytes, cells.text(row));
+    return;
+  }
+  const std::size_t bitmap = bytes.size();
+  bytes.resize(bitmap + (rows + 7) / 8);
+  for (std::size_t row = 0; row < rows; ++row) {
+    if (!cells.is_null(row)) bytes[bitmap + row / 8] |= std::byte{1} << (row % 8);
+    if (cells.type() == Cells::Type::kFloat) {
+      append_numbers(bytes, cells.at<float>(row));
+    } else if (cells.type() == Cells::Type::kDouble) {
+      append_numbers(bytes, cells.at<double>(row));
+    } else {
+      append_numbers(bytes,
+                     cells.is_list() ? static_cast<std::int64_t>(cells.length(row)) : cells.at<std::int64_t>(row));
+    }
+  }
+  if (!cells.is_list()) return;
+  append_cells(bytes, cells.elements().from(cells.offset(0)), cells.offset(rows) - cells.offset(0));
+}
+
+/// The result must not be used if `in` has failed. `most` is the last type that is allowed.
+Cells read_cells(LittleEndianReader& in, std::uint64_t rows, Cells::Type most, const Cells::Memory& memory) {
+  const auto type = in.number<Cells::Type>();
+  const bool holds_numbers = in.number<std::uint8_t>() != 0;
+  if (type > most || rows > in.rest().size()) in.fail();
+  if (!in.ok()) return {};
+  if (type == Cells::Type::kText || type == Cells::Type::kNested) {
+    std::vector<std::string_view> texts(rows);
+    for (std::string_view& text : texts) text = in.text(in.number<std::uint64_t>());
+    return Cells(std::move(texts), memory).as(type, holds_numbers);
+  }
+  const std::span<const std::byte> bitmap = in.bytes((rows + 7) / 8);
+  if (type != Cells::Type::kList)
+    return Cells::copy_of(type, in.bytes(rows * (type == Cells::Type::kFloat ? 4 : 8)), bitmap);
+  std::vector<std::int64_t> offsets{0};
+  while (in.ok() && offsets.size() <= rows) {
+    const auto length = in.number<std::uint64_t>();
+    if (length > in.rest().size() || offsets.back() + length > in.rest().size()) in.fail();
+    if (in.ok()) offsets.push_back(offsets.back() + static_cast<std::int64_t>(length));
+  }
+  return Cells::of_lists(read_cells(in, offsets.back(), Cells::Type::kNested, memory), offsets, bitmap);
+}
+
+}  // namespace
 
 class Frame::Rows final : public TableRows {
  public:
@@ -47,8 +102,8 @@ Frame::Frame(std::string table_name, const std::vector<std::string>& names, std:
   using Content = TableColumn::Content;
   for (const std::string& column : names) {
     const Cells cells = read_(columns.size(), 0, std::min(length, kTellingRows));
-    const Content of_text = cells.type() == Cells::Type::kText ? Content::kText : Content::kList;
-    columns.push_back({column, cells.is_text() ? of_text : Content::kNumber});
+    const Content of_others = cells.is_text() || cells.is_list() ? Content::kList : Content::kNumber;
+    columns.push_back({column, cells.type() == Cells::Type::kText ? Content::kText : of_others});
   }
 }
 
@@ -61,25 +116,8 @@ void Frame::store(const std::filesystem::path& path) const {
   file.write(little_endian(std::uint64_t{length_}));
   for (const std::size_t column : all_columns()) {
     std::vector<std::byte> bytes;
-    const auto append_text = [&bytes](std::string_view text) {
-      append_numbers(bytes, std::uint64_t{text.size()});
-      append_array(bytes, text);
-    };
-    const Cells cells = read_(column, 0, length_);
-    append_text(columns[column].name);
-    append_numbers(bytes, cells.type(), std::uint8_t{cells.holds_numbers()});
-    const std::size_t bitmap = bytes.size();
-    if (!cells.is_text()) bytes.resize(bitmap + (length_ + 7) / 8);
-    for (std::size_t row = 0; row < length_; ++row) {
-      if (cells.is_text()) {
-        append_text(cells.text(row));
-        continue;
-      }
-      if (!cells.is_null(row)) bytes[bitmap + row / 8] |= std::byte{1} << (row % 8);
-      if (cells.type() == Cells::Type::kFloat) append_numbers(bytes, cells.at<float>(row));
-      if (cells.type() == Cells::Type::kDouble) append_numbers(bytes, cells.at<double>(row));
-      if (!cells.is_real()) append_numbers(bytes, cells.at<std::int64_t>(row));
-    }
+    append_text(bytes, columns[column].name);
+    append_cells(bytes, read_(column, 0, length_), length_);
     file.write(bytes);
   }
   file.finish();
@@ -94,17 +132,7 @@ Frame Frame::load(const std::filesystem::path& path) {
   std::vector<Cells> whole;
   while (in.ok() && !in.rest().empty()) {
     names.emplace_back(in.text(in.number<std::uint64_t>()));
-    const auto type = in.number<Cells::Type>();
-    const bool holds_numbers = in.number<std::uint8_t>() != 0;
-    if (type > Cells::Type::kVector) in.fail();
-    if (type >= Cells::Type::kText) {
-      std::vector<std::string_view> texts(length);
-      for (std::string_view& text : texts) text = in.text(in.number<std::uint64_t>());
-      whole.push_back(Cells(std::move(texts), file).as(type, holds_numbers));
-    } else {
-      const std::span<const std::byte> bitmap = in.bytes((length + 7) / 8);
-      whole.push_back(Cells::copy_of(type, in.bytes(length * (type == Cells::Type::kFloat ? 4 : 8)), bitmap));
-    }
+    whole.push_back(read_cells(in, length, Cells::Type::kList, file));
   }
   if (!in.ok()) throw Error(ErrorCode::kCorrupt, "the temporary copy of a data frame is damaged", path.string());
   return {path.stem().string(), names, length,

@@ -15,10 +15,11 @@ namespace {
 /// Restores what the module's few types do not tell.
 Cells with_stored_type(const Cells& cells, const TableColumn& column) {
   const std::string& stored = column.stored_type;
-  if (cells.type() == Cells::Type::kMicroseconds && stored.starts_with("date"))
-    return cells.as(Cells::Type::kDay, false);
-  if (cells.type() != Cells::Type::kText) return cells;
-  return cells.as(column.content == TableColumn::Content::kList ? Cells::Type::kList : cells.type(),
+  const Cells::Type type = (cells.is_list() ? cells.elements() : cells).type();
+  if (type == Cells::Type::kMicroseconds && stored.starts_with("date")) return cells.as(Cells::Type::kDay, false);
+  if (type != Cells::Type::kText) return cells;
+  const bool is_nested = column.content == TableColumn::Content::kList && !cells.is_list();
+  return cells.as(is_nested ? Cells::Type::kNested : type,
                   stored.starts_with("int") || stored.starts_with("uint") || stored == "double" || stored == "float");
 }
 
@@ -90,7 +91,7 @@ void ParquetPart::open(Section& section) {
     const auto schema = arrow::releasing<arrow::Schema>();
     if (stream->get_schema(stream, schema.get()) != 0) reader_->fail("a column has an unknown type");
     columns[k].stream = {streams, stream};
-    columns[k].format = schema->children[0]->format;
+    columns[k].schema = schema;
     columns[k].stored = &reader_->columns()[positions_[k]];
     columns[k].next_row = section.first_row;
     columns[k].end_row = section.end_row;
@@ -151,7 +152,7 @@ void ParquetPart::decode_next(Column& column, std::unique_lock<std::mutex>& lock
       reader_->fail(message != nullptr ? message : "unknown error");
     }
     const auto rows = static_cast<std::uint64_t>(array->release == nullptr ? 0 : array->length);
-    const Cells cells = rows == 0 ? Cells() : Cells::of_arrow(*array->children[0], column.format, array);
+    const Cells cells = rows == 0 ? Cells() : Cells::of_arrow(*array->children[0], *column.schema->children[0], array);
     lock.lock();
     if (rows != wanted)
       reader_->fail(

@@ -39,7 +39,7 @@ class ParquetPart : public std::enable_shared_from_this<ParquetPart> {
  private:
   struct Column {
     std::shared_ptr<arrow::Stream> stream;  // It is released after its last batch.
-    std::string format;
+    std::shared_ptr<arrow::Schema> schema;
     const TableColumn* stored = nullptr;
     std::uint64_t next_row = 0;
     std::uint64_t end_row = 0;

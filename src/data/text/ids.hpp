@@ -15,7 +15,7 @@
 namespace concerto::data {
 
 /// Looks at eight characters at a time.
-[[nodiscard]] inline bool is_printable_ascii(std::string_view text) noexcept {
+[[nodiscard, gnu::always_inline]] inline bool is_printable_ascii(std::string_view text) noexcept {
   constexpr std::uint64_t kOnes = 0x0101010101010101U;
   // Adding 1 to DEL, and subtracting a space from a control character, sets the highest bit of its byte.
   const auto marks_at = [text](std::size_t at, std::size_t bytes) {

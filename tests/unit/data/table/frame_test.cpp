@@ -8,6 +8,7 @@
 
 #include "concerto/base/file.hpp"
 
+#include "data/parser/coded_labels.hpp"
 #include "data/spellings.hpp"
 #include "unit/data/reader_support.hpp"
 
@@ -21,10 +22,12 @@ using FrameReader = ReaderTest;
 data::Frame padded_orders() {
   constexpr std::array kItems{7.0, 8.0, 7.0, 9.0};
   constexpr std::array kValidity{std::byte{0b0111}};
-  const std::vector columns{Cells({"b ", "b", "b ", " c"}, nullptr),
-                            Cells::copy_of(Cells::Type::kDouble, std::as_bytes(std::span(kItems)), {}),
-                            Cells::copy_of(Cells::Type::kDouble, std::as_bytes(std::span(kItems)), kValidity)};
-  return {"X", {"user", "item", "other_id"}, 4, [columns](std::size_t column, std::size_t first, std::size_t) {
+  constexpr std::array<std::int64_t, 5> kOffsets{1, 3, 3, 4, 4};
+  const Cells users({"b ", "b", "b ", " c"}, nullptr);
+  const std::vector columns{users, Cells::copy_of(Cells::Type::kDouble, std::as_bytes(std::span(kItems)), {}),
+                            Cells::copy_of(Cells::Type::kDouble, std::as_bytes(std::span(kItems)), kValidity),
+                            Cells::of_lists(users.select({3, 0, -1, 1}, 4), kOffsets, kValidity)};
+  return {"X", {"user", "item", "other_id", "tags"}, 4, [columns](std::size_t column, std::size_t first, std::size_t) {
             return columns[column].from(first);
           }};
 }
@@ -40,6 +43,34 @@ TEST_F(FrameReader, ComparesIdsLikeAFileAndRestoresTheirSpelling) {
   const IdMap spelled = data::with_spellings(keys, spellings);
   EXPECT_EQ(spelled.text(keys.find("b").value()), "b ");
   for (const char* id : {"b", "b  ", "c", "c\u00a0"}) EXPECT_EQ(spelled.find(id).value(), keys.find(id)) << id;
+}
+
+TEST_F(FrameReader, ListsAreWrittenWithTheirNullsAndSpaces) {
+  std::vector<std::string> lists;
+  for (const std::vector<std::string>& row : padded_orders().first_rows({3})) lists.push_back(row[3]);
+  EXPECT_THAT(lists, ElementsAre(R"(["b ",""])", "[]", R"(["b"])", ""));
+}
+
+TEST_F(FrameReader, CodesAreLookedUpAgainAfterTheTableWasEmptied) {
+  const Cells cells = Cells({"a", "b", "c"}, nullptr).select({2, 1, 2, 0, 2, -1}, 3);
+  ThreadPool pool(1);
+  data::LabelTable table;
+  data::CodedLabels coded;
+  const auto labels_from = [&](std::size_t first) {
+    std::vector<std::uint32_t> ids(3);
+    data::LabelList list;
+    coded.use(cells);
+    ids.resize(coded.take(cells, first, ids, [](std::string_view) { return true; }));
+    ids.push_back(list.insert("d"));
+    coded.number(ids, list, table);
+    std::vector<std::uint32_t> ranks;
+    const std::vector<std::string> sorted = table.take_sorted(ranks, pool);
+    std::string joined;
+    for (const std::uint32_t id : ids) joined += sorted.at(ranks.at(id));
+    return joined;
+  };
+  EXPECT_EQ(labels_from(0), "cbcd");
+  EXPECT_EQ(labels_from(3), "acd");
 }
 
 TEST_F(FrameReader, AModelWithTwoSpellingsPrefersTheExactOne) {
