@@ -5,6 +5,7 @@ import numpy as np
 import pandas as pd
 import polars as pl
 import pyarrow as pa
+import pyarrow.parquet as pq
 import pytest
 import scipy.sparse as sp
 from concerto_mf import Factorization
@@ -114,6 +115,63 @@ def test_a_frame_of_many_batches_gives_the_model_of_its_file(tmp_path):
     data.loc[145_000, "item"] = None
     with pytest.raises(ValueError, match='X: position 145000: column "item"'):
         fitted(data)
+
+
+def baskets(count):
+    """Some lists are empty or null, and some elements are null."""
+    random = np.random.default_rng(1)
+    rows = []
+    for length in random.integers(0, 5, count):
+        rows.append({"user": random.choice(["u", "\xfc"]) + str(random.integers(300)),
+                     "item": [int(item) or None for item in random.integers(0, 90, length)],
+                     "rating": random.integers(1, 6, length).tolist(),
+                     "timestamp": (np.datetime64("2024-01-01T00:00:00") + random.integers(0, 10**7, length)).tolist()})
+        if random.random() < 0.01:
+            rows[-1] |= dict.fromkeys(("item", "rating", "timestamp"))
+    return pa.Table.from_pylist(rows)
+
+
+def test_lists_give_the_model_of_their_elements(tmp_path):
+    table = baskets(40_000)
+    pq.write_table(table, tmp_path / "lists.parquet", row_group_size=15_000)
+    flat = pl.from_arrow(table).explode("item", "rating", "timestamp").drop_nulls()
+    flat.write_csv(tmp_path / "flat.csv")
+
+    def factors(data):  # The newest rating of a pair counts.
+        return Factorization("explicit", rank=2, epochs=1, threads=2,
+                             settings={"data.missing": "skip"}).fit(data).item_factors_
+
+    expected = factors(tmp_path / "flat.csv")
+    for data in (tmp_path / "lists.parquet", table, table.to_pandas(), pl.from_arrow(table),
+                 pd.DataFrame(table.to_pylist()).astype({"user": "category"})):
+        np.testing.assert_array_equal(factors(data), expected)
+
+
+@pytest.mark.parametrize("item, rating, message", [
+    ([1, None], [4, 5], 'position 7: column "item": the item is missing'),
+    ([1, 2], [4], 'position 7: column "rating": the list has 1 element'),
+    ([1, 2.0**60], [4, 5], 'position 7: column "item": the floating-point id')])
+def test_an_error_in_a_list_names_its_row(item, rating, message):
+    data = pd.DataFrame([{"user": user, "item": [1, 2, 3], "rating": [3, 4, 5]} for user in range(7)]
+                        + [{"user": 7, "item": item, "rating": rating}])
+    with pytest.raises(ValueError, match=message):
+        Factorization("explicit").fit(data)
+
+
+@pytest.mark.parametrize("workers", [1, 2])
+def test_integers_and_lists_of_a_catalog_give_the_model_of_their_text(tmp_path, workers):
+    random = np.random.default_rng(1)
+    data = pd.DataFrame({"user": random.integers(1, 99, 3000), "item": random.integers(1, 180, 3000)})
+    catalog = pa.table({
+        "item": range(1, 201), "pages": [None, *random.integers(-9, 900, 199).tolist()],
+        "shelf": random.integers(0, 40, 200), "brand_id": 2**60 + random.integers(0, 5, 200),
+        "added": 20240101 + random.integers(0, 28, 200), "sizes": [list(range(38, 38 + k % 4)) for k in range(200)],
+        "vector": [None, *(random.integers(-99, 99, (199, 9)) / 64).tolist()]})
+    pd.DataFrame(catalog.to_pylist(), dtype=object).to_csv(tmp_path / "catalog.csv", index=False)
+    pq.write_table(catalog, tmp_path / "catalog.parquet")
+    expected = fitted(data, workers, item_features=tmp_path / "catalog.csv").item_factors_
+    for features in (tmp_path / "catalog.parquet", catalog.to_pandas(), pl.from_arrow(catalog)):
+        np.testing.assert_array_equal(fitted(data, workers, item_features=features).item_factors_, expected)
 
 
 @pytest.mark.parametrize("width", [1, 3, 20])

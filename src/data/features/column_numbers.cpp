@@ -157,7 +157,8 @@ void read_column_amounts(FeatureColumn& column, bool is_trained, NumberReading& 
   std::vector<std::optional<Amount>> amounts(column.texts.size());
   AmountEvidence evidence;
   for (std::uint32_t k = 0; k < column.texts.size(); ++k) {
-    std::optional<Amount>& amount = amounts[k] = parse_amount(column.texts[k]);
+    std::optional<Amount>& amount = amounts[k];
+    amount = k < column.named_measures.size() ? Amount{column.named_measures[k], {}} : parse_amount(column.texts[k]);
     if (amount && amount->with_point && column.is_typed) amount->with_comma.reset();
     if (amount) evidence.add(*amount, column.texts[k]);
   }

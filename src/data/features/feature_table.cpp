@@ -2,9 +2,11 @@
 #include "data/features/feature_table.hpp"
 
 #include <algorithm>
+#include <bit>
 #include <cmath>
 #include <numeric>
 #include <set>
+#include <unordered_map>
 #include <utility>
 
 #include <fmt/format.h>
@@ -274,7 +276,15 @@ FeatureTable read_feature_matrix(const std::filesystem::path& path, const Featur
 
 void FeatureColumn::spell_out() {
   if (measures.empty()) return;
-  for (std::uint32_t& cell : cells) cell = texts.add(measure_text(cell));
+  std::unordered_map<std::uint64_t, std::uint32_t> by_bits;
+  for (std::uint32_t& cell : cells) {
+    const auto [named, is_new] = by_bits.try_emplace(std::bit_cast<std::uint64_t>(measures[cell]));
+    if (is_new) {
+      named->second = texts.add(measure_text(cell));
+      named_measures.push_back(measures[cell]);
+    }
+    cell = named->second;
+  }
   measures = std::vector<double>();
 }
 

@@ -31,11 +31,12 @@ struct FeatureColumn {
   std::vector<float> weights{};        ///< of each cell, if the file has long rows; otherwise empty
   bool is_typed = false;               ///< The file stores the cells as numbers, so a point always precedes decimals.
   std::vector<std::optional<double>> numbers{};  ///< By text, once the column has been read as numbers.
-  /// Floating-point numbers of a typed table stay here, and `cells` then refers to them instead of to `texts`.
+  /// The numbers of a typed table stay here, and `cells` then refers to them instead of to `texts`.
   std::vector<double> measures{};
-  bool has_floats = false;  ///< Whether the measures were stored with 32 bits.
+  bool has_floats = false;               ///< Whether the measures were stored with 32 bits.
+  std::vector<double> named_measures{};  ///< The number behind each of the first texts, after `spell_out`.
 
-  /// Turns any measures into texts, for every use other than as plain numbers.
+  /// Gives each distinct measure a text, for every use other than as plain numbers.
   void spell_out();
   [[nodiscard]] std::string measure_text(std::uint32_t cell) const;
 
