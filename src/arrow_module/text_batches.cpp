@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <deque>
+#include <numeric>
 #include <span>
 
 #include <arrow/array.h>
@@ -45,10 +46,21 @@ class TextBuffer final : public arrow::Buffer {
   std::deque<std::string> copies_;
 };
 
+std::shared_ptr<arrow::DataType> view_type() {
+  return arrow::fixed_size_binary(sizeof(std::string_view));
+}
+
+std::shared_ptr<arrow::ArrayData> array_of(const std::shared_ptr<TextBuffer>& buffer, std::int64_t rows) {
+  return arrow::ArrayData::Make(view_type(), rows, {nullptr, buffer}, 0);
+}
+
 class TextBatches final : public arrow::RecordBatchReader {
  public:
   TextBatches(parquet::ParquetFileReader& file, int column, std::vector<int> groups, std::int64_t batch_rows)
-      : file_(file), column_(column), groups_(std::move(groups)), levels_(batch_rows), values_(batch_rows) {}
+      : file_(file), column_(column), groups_(std::move(groups)), levels_(batch_rows), values_(batch_rows) {
+    if (std::ranges::all_of(groups_, [this](int group) { return has_codes(group); }))
+      type_ = arrow::dictionary(arrow::int32(), view_type());
+  }
 
   [[nodiscard]] std::shared_ptr<arrow::Schema> schema() const override {
     return arrow::schema({arrow::field("", type_)});
@@ -56,12 +68,10 @@ class TextBatches final : public arrow::RecordBatchReader {
 
   arrow::Status ReadNext(std::shared_ptr<arrow::RecordBatch>* batch) override {
     try {
-      const auto buffer = std::make_shared<TextBuffer>(std::ssize(values_));
-      std::int64_t rows = 0;
-      while (rows < std::ssize(values_) && has_next()) rows += read_page(*buffer, rows);
-      *batch = rows == 0 ? nullptr
-                         : arrow::RecordBatch::Make(schema(), rows,
-                                                    {arrow::ArrayData::Make(type_, rows, {nullptr, buffer}, 0)});
+      batch->reset();
+      if (!has_next()) return arrow::Status::OK();
+      const auto array = type_->id() == arrow::Type::DICTIONARY ? read_codes() : read_texts();
+      *batch = arrow::RecordBatch::Make(schema(), array->length, {array});
       return arrow::Status::OK();
     } catch (const std::exception& error) {
       return arrow::Status::Invalid(error.what());
@@ -69,36 +79,101 @@ class TextBatches final : public arrow::RecordBatchReader {
   }
 
  private:
+  /// Whether all pages of a row group refer to its dictionary.
+  [[nodiscard]] bool has_codes(int group) const {
+    const auto chunk = file_.metadata()->RowGroup(group)->ColumnChunk(column_);
+    const auto is_coded = [](const parquet::PageEncodingStats& pages) {
+      return pages.page_type == parquet::PageType::DICTIONARY_PAGE ||
+             pages.encoding == parquet::Encoding::RLE_DICTIONARY ||
+             pages.encoding == parquet::Encoding::PLAIN_DICTIONARY;
+    };
+    return !chunk->encoding_stats().empty() && std::ranges::all_of(chunk->encoding_stats(), is_coded);
+  }
+
   bool has_next() {
     while (!reader_ || !reader_->HasNext()) {
       if (next_group_ == groups_.size()) return false;
-      reader_ =
-          std::static_pointer_cast<parquet::ByteArrayReader>(file_.RowGroup(groups_[next_group_++])->Column(column_));
+      const auto group = file_.RowGroup(groups_[next_group_++]);
+      reader_ = std::static_pointer_cast<parquet::ByteArrayReader>(group->Column(column_));
+      rows_left_ = group->metadata()->num_rows();
+      dictionary_.reset();
     }
     return true;
   }
 
-  std::int64_t read_page(TextBuffer& buffer, std::int64_t first) {
-    std::int64_t filled = 0;
-    const std::int64_t rows =
-        reader_->ReadBatch(std::ssize(values_) - first, levels_.data(), nullptr, values_.data(), &filled);
+  /// Moves the `filled` values of a page apart to make room for its nulls, which must lie behind them.
+  template <class Value>
+  void spread(std::span<Value> rows, std::int64_t filled) {
     const std::int16_t present = reader_->descr()->max_definition_level();
-    if (rows == 0 || (filled < rows && std::count(levels_.begin(), levels_.begin() + rows, present) != filled))
+    if (rows.empty() || (filled < std::ssize(rows) &&
+                         std::count(levels_.begin(), levels_.begin() + std::ssize(rows), present) != filled))
       throw parquet::ParquetException("a page lacks some of its values");
-    buffer.keep(std::span(values_).first(filled), first);
-    // Moves the texts apart to make room for the nulls.
-    for (std::int64_t row = rows - 1; row >= filled; --row) {
-      if (levels_[row] == present) std::swap(buffer.texts[first + row], buffer.texts[first + --filled]);
+    for (std::int64_t row = std::ssize(rows) - 1; row >= filled; --row) {
+      if (levels_[row] == present) std::swap(rows[row], rows[--filled]);
     }
+    rows_left_ -= std::ssize(rows);
+  }
+
+  std::shared_ptr<arrow::ArrayData> read_texts() {
+    const auto buffer = std::make_shared<TextBuffer>(std::ssize(values_));
+    std::int64_t first = 0;
+    while (first < std::ssize(values_) && has_next()) {
+      std::int64_t filled = 0;
+      const std::int64_t rows =
+          reader_->ReadBatch(std::ssize(values_) - first, levels_.data(), nullptr, values_.data(), &filled);
+      buffer->keep(std::span(values_).first(filled), first);
+      spread(std::span(buffer->texts).subspan(first, rows), filled);
+      first += rows;
+    }
+    return array_of(buffer, first);
+  }
+
+  /// Returns the number of rows that were read, which is at most one page.
+  std::size_t read_page_of_codes(std::span<std::int32_t> codes) {
+    const parquet::ByteArray* texts = nullptr;
+    std::int32_t count = 0;
+    std::int64_t filled = 0;
+    const std::int64_t rows = reader_->ReadBatchWithDictionary(std::ssize(codes), levels_.data(), nullptr, codes.data(),
+                                                               &filled, &texts, &count);
+    if (std::ranges::any_of(codes.first(filled), [count](std::int32_t code) { return code < 0 || code >= count; }))
+      throw parquet::ParquetException("a value is not in its dictionary");
+    if (!dictionary_) {
+      const auto buffer = std::make_shared<TextBuffer>(count);
+      buffer->keep(std::span(texts, count), 0);
+      dictionary_ = array_of(buffer, count);
+    }
+    spread(codes.first(rows), filled);
     return rows;
   }
 
-  std::shared_ptr<arrow::DataType> type_ = arrow::fixed_size_binary(sizeof(std::string_view));
+  std::shared_ptr<arrow::ArrayData> read_codes() {
+    std::vector<std::int32_t> codes(values_.size(), -1);
+    std::shared_ptr<arrow::ArrayData> dictionary;
+    if (rows_left_ < std::ssize(codes) && next_group_ < groups_.size()) {
+      dictionary = read_texts();  // A batch that spans several row groups is its own dictionary.
+      codes.resize(dictionary->length);
+      std::iota(codes.begin(), codes.end(), 0);
+    } else {
+      std::size_t rows = 0;
+      while (rows < codes.size() && reader_->HasNext()) rows += read_page_of_codes(std::span(codes).subspan(rows));
+      codes.resize(rows);
+      dictionary = dictionary_;
+    }
+    const std::int64_t rows = std::ssize(codes);
+    auto array = arrow::ArrayData::Make(type_, rows, {nullptr, arrow::Buffer::FromVector(std::move(codes))}, 0);
+    array->dictionary = dictionary;
+    return array;
+  }
+
+  std::shared_ptr<arrow::DataType> type_ = view_type();
   parquet::ParquetFileReader& file_;
   int column_;
   std::vector<int> groups_;
   std::size_t next_group_ = 0;
+  // The next three belong to the current row group.
   std::shared_ptr<parquet::ByteArrayReader> reader_;
+  std::int64_t rows_left_ = 0;
+  std::shared_ptr<arrow::ArrayData> dictionary_;
   std::vector<std::int16_t> levels_;
   std::vector<parquet::ByteArray> values_;
 };

@@ -61,6 +61,11 @@ class ParquetTest(ProgramTest):
             self.run_well("import", "factors.parquet", "--out", "imported")
             self.assertEqual(*(self.run_well("recommend", one, "--users", "all", "--include-seen")
                                for one in ("model", "imported")))
+        factors = {"kind": ["user", "item"], "id": [7, 8], "features": [[1, 2], [3, 4]]}
+        for change, words in (({"features": [[1, 2], [3, None]]}, "row 2: a factor or a bias is missing"),
+                              ({"features": [[1, 2], None]}, "row 2: the features must be a list"),
+                              ({"id": [7, 8.5]}, "row 2: 8.5 is fractional")):
+            self.assert_rejected(words, "import", self.write_parquet("bad.parquet", factors | change))
         self.assert_rejected('no column "kind"', "import", self.write_parquet("data.parquet", interactions()))
 
     def test_strings_with_nulls_in_every_encoding(self):
@@ -300,6 +305,18 @@ class ParquetTest(ProgramTest):
         rows["item"][150_000] = rows["item"][300_000] = None
         self.write_parquet("data.parquet", rows, row_group_size=70_000)
         self.assert_rejected("row 150001", "train", "data.parquet", "--threads", 8)
+
+    def test_each_row_group_has_its_own_dictionary(self):
+        draw = random.Random(3)
+        names = [None, "caf\xe9", "cafe\u0301", "u1 ", "15", "15.0", *(f"u{k}" for k in range(500))]
+        rows = {"user": [draw.choice(names[:100 + row // 250]) for row in range(100_000)],
+                "item": [f"i{k}" for k in draw.choices(range(90), k=100_000)]}
+        rows["user"][30_000:60_000] = [None] * 30_000
+        options = ("--objective", "implicit", "--missing", "skip")
+        expected = self.model_of(self.write_csv("data.csv", rows), *options)
+        for size in (5_000, 16_385, 30_000, 100_000):
+            self.write_parquet("data.parquet", rows, row_group_size=size, data_page_size=1000)
+            self.assertEqual(self.model_of("data.parquet", *options), expected, size)
 
     def test_other_columns_are_not_read(self):
         rows = interactions(600)
