@@ -63,7 +63,7 @@ DateOrder order_of_dates(const TimePieces& pieces, const std::string& file, std:
   for (std::optional<YearLast>* date : {&day_first, &month_first, &unclear}) *date = team.first(*date);
   for (const ShortYears& other : team.gather(years))
     years = {years.firsts | other.firsts, years.months | other.months, years.lasts | other.lasts,
-             years.may_be_first && other.may_be_first};
+             years.may_be_first && other.may_be_first, years.end_months && other.end_months};
   const auto refuse = [&](const std::string& problem) {
     throw Error(ErrorCode::kBadInput, problem + "; write dates as YYYY-MM-DD", file);
   };

@@ -61,8 +61,11 @@ struct ShortYears {
   std::uint32_t months = 0;
   std::uint32_t lasts = 0;
   bool may_be_first = true;
+  bool end_months = true;  ///< Whether each first part is the last day of its month.
 
   void add(const YearLast& date) noexcept {
+    end_months =
+        end_months && date.time(YearLast::Order::kDayFirst) && !first_tick(date.year, date.second, date.first + 1);
     may_be_first = may_be_first && date.time(YearLast::Order::kYearFirst);
     firsts |= 1U << date.first;
     months |= 1U << date.second;
@@ -76,6 +79,9 @@ struct ShortYears {
     constexpr int kMostOfMonth = 25;
     const auto spread = [](std::uint32_t parts) { return 31 - std::countl_zero(parts) - std::countr_zero(parts); };
     if (!may_be_first) return true;
+    // Monthly data has the first or the last day of each month, in consecutive years.
+    const bool has_month_limits = end_months ? std::popcount(firsts) > 1 : firsts == 2;
+    if (has_month_limits && std::popcount(months) > 2 && spread(lasts) < std::popcount(lasts)) return true;
     if (lasts == 2) return std::popcount(firsts) >= kMostOfMonth && firsts >> 28U != 0;  // Monthly data ends in 01 too.
     if (spread(firsts) >= kMostOfMonth && spread(lasts) <= 1) return true;
     // A few years with a few days of each month also have more first parts than last ones. Unlike days, such years lie

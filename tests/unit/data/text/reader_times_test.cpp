@@ -69,6 +69,12 @@ TEST_F(TimesReader, RejectsFewDaysThatMayFollowTheirYears) {
   EXPECT_THAT(error_of_times({"24.03.01", "24.03.02", "24.03.05"}).message(), HasSubstr("YY.MM.DD"));
 }
 
+TEST_F(TimesReader, ReadsMonthlyDatesWithShortYears) {
+  EXPECT_EQ(times_of({"01.03.21", "01.07.22", "01.01.23", "01.02.24"}),
+            times_of({"2021-03-01", "2022-07-01", "2023-01-01", "2024-02-01"}));
+  EXPECT_EQ(times_of({"31/01/24", "29/02/24", "30/04/24"}), times_of({"2024-01-31", "2024-02-29", "2024-04-30"}));
+}
+
 TEST_F(TimesReader, ReadsRandomLogsRightOrRejectsTheirShortYears) {
   std::mt19937 random(1);  // NOLINT: seeded on purpose
   for (int trial = 0; trial < 200; ++trial) {
