@@ -80,6 +80,7 @@ struct FeatureFileOptions {
   std::string encoding{};                   ///< of text that is not UTF-8
   std::optional<bool> had_header{};         ///< of the file that a model was trained with, whose ids are `id_names[0]`
   bool is_first_version = false;            ///< See FeatureEncoding.
+  bool takes_roles = true;                  ///< Whether the user can give `roles`.
   /// Throws if this many more bytes do not fit. It is called before and while the file is read.
   std::function<void(std::uint64_t)> require_memory = [](std::uint64_t) {};
 };

@@ -23,11 +23,20 @@ struct IdCandidate {
   [[nodiscard]] bool is_index() const { return column->name == kFrameIndex; }
 };
 
+data::ColumnRole role_of_ids(const FeatureFileOptions& options) {
+  return options.side == Side::kUsers ? data::ColumnRole::kUser : data::ColumnRole::kItem;
+}
+
+/// The trust in a column whose name has the words of an id, as in "ProductKey", without being a standard name.
+constexpr double kTrustInWords = 1.45;
+
 double trust_in(const IdCandidate& one, bool is_first, const FeatureFileOptions& options) {
   if (one.is_index()) return 0.9;
   if (one.likelihood < options.id_names.size()) return 10.0;
   if (data::name_key(one.column->name) == "id") return 1.5;  // It may number the rows.
   if (one.is_named()) return one.is_unique ? 3.0 : 1.6;      // A table of tracks may have a column "artist".
+  if (one.is_unique && data::name_score(one.column->name, role_of_ids(options)) >= data::kClearName)
+    return kTrustInWords;
   return is_first && one.is_unique ? 1.4 : 1.0;
 }
 
@@ -77,9 +86,13 @@ std::string doubt_about_ids(const std::vector<IdCandidate>& all, const FeatureFi
   const IdCandidate& best = all.front();
   const bool has_integers = options.known->kind() != IdKind::kLabel;
   const double enough = best.matches * (best.likelihood < options.id_names.size() ? 2.0 : 0.9);
+  // In a name such as "RelatedProductID", the first word may say that these are other items.
+  const bool is_clear =
+      best.is_named() || data::name_score(best.column->name, role_of_ids(options)) >= data::kPlainIdName;
   for (const IdCandidate& other : std::span(all).subspan(1)) {
     if (other.is_index() || other.column->texts == best.column->texts) continue;
-    const bool fits_too = other.matches >= enough && other.is_unique && (other.is_named() || !best.is_named());
+    const bool fits_too =
+        other.matches >= enough && other.is_unique && (other.trust >= kTrustInWords || other.is_named() || !is_clear);
     const bool looks_likelier = has_integers && other.trust > std::max(best.trust, 1.0);
     if (fits_too || (looks_likelier && (other.matches > 0 || other.likelihood < options.id_names.size())))
       return quoted_name(other.column->name) + " could be the id column too";
@@ -97,8 +110,7 @@ std::size_t id_likelihood(std::string_view name, const FeatureFileOptions& optio
   for (std::size_t k = 0; k < options.id_names.size(); ++k) {
     if (name == options.id_names[k] || (!key.empty() && key == data::name_key(options.id_names[k]))) return k;
   }
-  const auto usual =
-      data::known_names(options.side == Side::kUsers ? data::ColumnRole::kUser : data::ColumnRole::kItem);
+  const auto usual = data::known_names(role_of_ids(options));
   const auto found = key == "id" ? usual.begin() + 2 : std::ranges::find(usual, key);
   return found == usual.end() ? std::string::npos
                               : options.id_names.size() + static_cast<std::size_t>(found - usual.begin());
@@ -115,9 +127,11 @@ std::size_t find_id_column(FeatureTable& table, const FeatureFileOptions& option
   if (all.empty()) return 0;
   const std::string doubt = all.front().matches > 0 && table.has_header ? doubt_about_ids(all, options) : "";
   if (!doubt.empty() && !options.had_header) {
-    table.warnings.push_back(
-        fmt::format(R"(the ids are taken from {}, but {}; to choose, set data.{}_feature_roles = ["NAME=id"])",
-                    quoted_name(all.front().column->name), doubt, options.side == Side::kUsers ? "user" : "item"));
+    const std::string remedy = options.takes_roles ? fmt::format(R"(set data.{}_feature_roles = ["NAME=id"])",
+                                                                 options.side == Side::kUsers ? "user" : "item")
+                                                   : "remove the other column";
+    table.warnings.push_back(fmt::format("the ids are taken from {}, but {}; to choose, {}",
+                                         quoted_name(all.front().column->name), doubt, remedy));
   }
   return static_cast<std::size_t>(all.front().column - table.columns.data());
 }

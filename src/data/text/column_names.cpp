@@ -103,21 +103,22 @@ int id_score(std::string_view name, std::string_view nouns, std::string_view oth
   const int label = is_key ? 0 : take_ending(kLabelWords);
   if (words.empty() || !is_noun(words.back()) || (!is_key && is_word_of(words.back(), "stock kd kun art mat")))
     return 0;
-  const int score = is_key ? kClearName + 40 : kClearName - 20 - 2 * label;
+  const int score = is_key ? kPlainIdName : kClearName - 20 - 2 * label;
   return (score - (words.size() > 1 ? 30 : 0)) / (is_word_of(words.back(), nouns) ? 1 : 2);
 }
 
 int value_score(std::string_view name) {
   if (has_word_of(name, "id key avg average mean date time stock available")) return -1;
   constexpr std::string_view kOfInteraction =
-      "rating stars score quantity qty units review reviews user customer my star given overall value order ordered "
+      "rating stars score quantity quantities qty units review reviews user customer my star given overall value order "
+      "ordered "
       "purchased sold sales line transaction";
   const bool is_clear = std::ranges::all_of(words_of_name(name),
                                             [&](const std::string& word) { return is_word_of(word, kOfInteraction); });
   const bool is_rating = has_word_of(name, "rating ratings stars overall") || name_key(name) == "reviewscore";
   if (is_rating && !has_word_of(name, "count number num total")) return is_clear ? kClearName + 1 : 1;
   if (name_key(name) == "quantityordered") return kClearName;
-  if (has_word_of(name, "quantity qty units")) return is_clear ? kClearName : 0;
+  if (has_word_of(name, "quantity quantities qty units")) return is_clear ? kClearName : 0;
   return name_key(name) == "eventvalue" ? 1 : 0;
 }
 

@@ -29,6 +29,8 @@ enum class ColumnRole : std::uint8_t { kUser, kItem, kValue, kTime };
 inline constexpr int kKnownName = 1000;
 /// The same for names whose words leave little doubt, such as "CustomerKey" and "transaction_date".
 inline constexpr int kClearName = 200;
+/// The score of a name that is only the noun of its role and a word such as "key".
+inline constexpr int kPlainIdName = kClearName + 40;
 
 /// Returns how strongly a name speaks for a role. The score is 0 if it says nothing, and negative if it rules the role
 /// out, as "birth_date" does for the time.

@@ -103,7 +103,9 @@ ItemTable::ItemTable(const std::string& path, const Model& model, const std::str
   options.id_names.push_back(json_text(model.config_json, "/data/columns/item").value_or(""));
   options.encoding = encoding.empty() ? json_text(model.config_json, "/data/encoding").value_or("") : encoding;
   options.require_memory = feature_memory_check(path, 0);
+  options.takes_roles = false;
   table_ = read_feature_table(path, options);
+  for (const std::string& warning : table_.warnings) log.warn(fmt::format("{}: {}", path, warning));
   if (table_.matrix)
     throw Error(ErrorCode::kBadInput, "a catalog must be a table, such as a CSV file, and not a matrix", path);
   if (table_.lines_without_id > 0)
