@@ -18,13 +18,23 @@
 namespace concerto {
 namespace {
 
-/// Short lists of floating-point numbers may be tags, such as sizes, so they keep all their digits.
+/// Embeddings are long and have one length. Other lists of floating-point numbers may be tags, and keep all their
+/// digits.
 bool holds_vectors(const data::Cells& cells, std::size_t rows) {
   constexpr std::size_t kShortestVector = 8;
+  constexpr double kFirstInexactFloat = 0x1p24;
   if (!cells.is_list() || !cells.elements().is_real()) return false;
-  std::size_t filled = 0;
-  for (std::size_t row = 0; row < rows; ++row) filled += cells.is_null(row) || cells.length(row) == 0 ? 0 : 1;
-  return cells.offset(rows) - cells.offset(0) >= kShortestVector * filled;
+  std::size_t length = 0;
+  for (std::size_t row = 0; row < rows; ++row) {
+    if (cells.is_null(row) || cells.length(row) == 0) continue;
+    if (length != 0 && cells.length(row) != length) return false;
+    length = cells.length(row);
+  }
+  const data::Cells& elements = cells.elements();
+  for (std::size_t k = cells.offset(0); elements.type() == data::Cells::Type::kDouble && k < cells.offset(rows); ++k) {
+    if (!elements.is_null(k) && std::fabs(elements.real(k)) > kFirstInexactFloat) return false;
+  }
+  return length >= kShortestVector;
 }
 
 /// Returns NaN for a null, and infinity for an integer that a double cannot hold.
@@ -82,6 +92,7 @@ bool FeatureTableBuilder::store_measures(std::size_t column, const data::Cells& 
   }
   target.is_typed = true;
   target.has_floats = has_floats;
+  const std::size_t before = target.cells.size();
   for (std::size_t row = 0; row < rows; ++row) {
     const double measure = measure_in(cells, row);
     if (std::isnan(measure)) continue;
@@ -89,7 +100,7 @@ bool FeatureTableBuilder::store_measures(std::size_t column, const data::Cells& 
     target.rows.push_back(static_cast<RowIndex>(table_.lines_without_id + row));
     target.measures.push_back(measure);
   }
-  count_cells(rows, 0);
+  count_cells(target.cells.size() - before, 0);
   return true;
 }
 
