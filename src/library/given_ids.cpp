@@ -18,7 +18,7 @@ void GivenIds::add(std::string_view text) {
 }
 
 void GivenIds::add(const data::Cells& cells, std::size_t row, const std::string& where) {
-  if (keeps_type_) ids_.type = cells.holds_numbers() ? IdType::kInteger : IdType::kString;
+  if (keeps_type_ || cells.holds_numbers()) ids_.type = cells.holds_numbers() ? IdType::kInteger : IdType::kString;
   if (std::int64_t number = 0; cells.read_integer(row, number)) return add_number(number);
   const std::string text = cells.is_text() ? std::string(cells.text(row)) : cells.written(row);
   if (text.empty()) {

@@ -37,8 +37,6 @@ namespace {
 
 using ValueType = storage::ColumnValues::Type;
 
-constexpr const char* kExportMark = "concerto.export";
-
 /// The mark is in the footer, after the descriptions of the row groups.
 void require_earlier_export(const std::filesystem::path& path) {
   if (storage::is_folder(path))
@@ -47,7 +45,7 @@ void require_earlier_export(const std::filesystem::path& path) {
   const InputFile file(path);
   std::string tail(std::min<std::uint64_t>(file.size(), 1U << 16U), '\0');
   file.read_at(file.size() - tail.size(), std::as_writable_bytes(std::span(tail)));
-  if (tail.ends_with("PAR1") && tail.find(kExportMark) != std::string::npos) return;
+  if (tail.ends_with("PAR1") && tail.find(model::kExportMark) != std::string::npos) return;
   throw Error(ErrorCode::kBadInput,
               "file already exists and is not a Concerto export; choose another name or remove it", path.string());
 }

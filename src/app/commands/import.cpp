@@ -23,6 +23,7 @@
 #include "data/table/parquet_table.hpp"
 #include "data/text/values.hpp"
 #include "library/given_ids.hpp"
+#include "model/export_parquet.hpp"
 #include "setup/paths.hpp"
 
 namespace concerto {
@@ -48,23 +49,25 @@ void end_imported_row(ImportedMatrix& matrix, std::size_t length, const std::str
     refuse_import(fmt::format("expected {} numbers after the id, found {}", matrix.columns, length), place);
 }
 
+float imported_number(std::string_view text, const std::string& place) {
+  const data::ParsedFloat parsed = data::parse_value(text, data::DecimalMark::kEither);
+  if (parsed.kind != data::NumberKind::kFinite && parsed.kind != data::NumberKind::kNotFinite)
+    refuse_import(text.empty() ? "a factor or a bias is missing" : data::quote(text) + " is not a number", place);
+  return parsed.value;
+}
+
+float imported_number(const data::Cells& cells, std::size_t row, const std::string& place) {
+  if (cells.is_real() && !cells.is_null(row)) return static_cast<float>(cells.real(row));
+  std::int64_t number = 0;
+  return cells.read_integer(row, number) ? static_cast<float>(number) : imported_number(cells.written(row), place);
+}
+
 void add_imported_row(ImportedMatrix& matrix, std::string_view id, std::span<const std::string_view> numbers,
                       const std::string& place) {
   if (numbers.empty()) refuse_import("expected an id and its factors, separated by tabs", place);
   matrix.ids.add(id);
-  for (const std::string_view number : numbers) {
-    const data::ParsedFloat parsed = data::parse_value(number, data::DecimalMark::kEither);
-    if (parsed.kind != data::NumberKind::kFinite && parsed.kind != data::NumberKind::kNotFinite)
-      refuse_import(data::quote(number) + " is not a number", place);
-    matrix.values.push_back(parsed.value);
-  }
+  for (const std::string_view number : numbers) matrix.values.push_back(imported_number(number, place));
   end_imported_row(matrix, numbers.size(), place);
-}
-
-float imported_number(const data::Cells& cells, std::size_t row, const std::string& place) {
-  if (cells.is_null(row) || !(cells.is_real() || cells.type() == data::Cells::Type::kInteger))
-    refuse_import("a factor or a bias is missing or not stored as a number", place);
-  return cells.is_real() ? static_cast<float>(cells.real(row)) : static_cast<float>(cells.at<std::int64_t>(row));
 }
 
 /// Reads a text file in any encoding and compression. `add` gets the result, a line, and the line's number from 1.
@@ -141,6 +144,7 @@ struct ImportedFactors {
   ImportedSide users;
   ImportedSide items;
   std::optional<double> mean;
+  bool may_have_lost_mean = false;  // Another program wrote the table, and such programs drop its metadata.
 };
 
 double imported_mean(std::string_view text, const std::filesystem::path& file) {
@@ -172,7 +176,9 @@ ImportedFactors read_imported_table(const data::ParquetTable& table) {
     }
   }
   ImportedFactors all;
-  const std::string mean = data::open_parquet(table.files.front(), {})->metadata("mean");
+  const auto file = data::open_parquet(table.files.front(), {});
+  const std::string mean = file->metadata("mean");
+  all.may_have_lost_mean = mean.empty() && file->metadata(model::kExportMark).empty();
   if (!mean.empty()) all.mean = imported_mean(mean, table.name);
   const auto rows = table.rows({places});
   for (std::uint64_t number = 0; const data::BatchLoader load = rows->reserve();) {
@@ -207,11 +213,17 @@ void run_import(const ImportArguments& arguments, Console& console) {
         folder);
   require_model_target(arguments.out, arguments.tag, "--out");
   require_apart({"--out", arguments.out}, {{"FACTORS", folder}});
-  auto [users, items, mean] =
+  const auto [users, items, mean, may_have_lost_mean] =
       is_folder ? read_imported_folder(folder) : read_imported_table(data::ParquetTable(data::files_of(folder)));
   const bool has_biases = !users.biases.values.empty() || !items.biases.values.empty();
   const char* const usual = mean || has_biases ? "explicit" : "implicit";
   const std::string objective = arguments.objective.empty() ? usual : arguments.objective;
+  if (may_have_lost_mean && arguments.objective != "implicit") {
+    console.log.warn(
+        folder.string() +
+        " has no \"mean\" in its metadata, which rewriting a file may drop, so scores lack any mean rating; "
+        "import the original export, or pass --objective implicit if the model has no ratings");
+  }
   std::vector<std::string> overrides{"model.objective=" + objective};
   if (has_biases && objective == "explicit") overrides.emplace_back("model.biases=true");
   overrides.insert(overrides.end(), arguments.overrides.begin(), arguments.overrides.end());

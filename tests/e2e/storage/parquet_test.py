@@ -62,6 +62,9 @@ class ParquetTest(ProgramTest):
             self.assertEqual(*(self.run_well("recommend", one, "--users", "all", "--include-seen")
                                for one in ("model", "imported")))
         factors = {"kind": ["user", "item"], "id": [7, 8], "features": [[1, 2], [3, 4]]}
+        rewritten = self.call("import", self.write_parquet("other.parquet", factors), "--out", "imported")
+        self.assertEqual(rewritten.returncode, 0)
+        self.assertIn('no "mean"', rewritten.stderr)
         for change, words in (({"features": [[1, 2], [3, None]]}, "row 2: a factor or a bias is missing"),
                               ({"features": [[1, 2], None]}, "row 2: the features must be a list"),
                               ({"id": [7, 8.5]}, "row 2: 8.5 is fractional")):
@@ -317,6 +320,13 @@ class ParquetTest(ProgramTest):
         for size in (5_000, 16_385, 30_000, 100_000):
             self.write_parquet("data.parquet", rows, row_group_size=size, data_page_size=1000)
             self.assertEqual(self.model_of("data.parquet", *options), expected, size)
+
+    def test_nulls_in_a_catalog_take_no_memory(self):
+        catalog = {f"tag{k}": pa.array([1 if item % 200 == k else None for item in range(40_000)], pa.int8())
+                   for k in range(200)}
+        self.write_parquet("items.parquet", {"item": range(40_000), **catalog})
+        self.model_of(self.write_csv("data.csv", interactions()), "--item-features", "items.parquet",
+                      "--set", "compute.memory_limit_bytes=120000000")
 
     def test_other_columns_are_not_read(self):
         rows = interactions(600)
