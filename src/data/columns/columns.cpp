@@ -197,7 +197,10 @@ void ColumnChooser::take_third(ColumnPlaces& places) const {
   if (order_.size() < 3 || places.value != kNoColumn || places.has(order_[2])) return;
   const unsigned third = order_[2];
   const std::string key = name_key(name(third));
-  const bool is_key = key.ends_with("id") || key.ends_with("order") || has_word_of(name(third), "key seq sequence");
+  const bool is_position =
+      (key.ends_with("order") && has_word_of(name(third), "order")) || has_word_of(name(third), "key seq sequence");
+  const bool is_amount = has_word_of(name(third), "qty quantity count items units amount total value score rating per");
+  const bool is_key = key.ends_with("id") || (is_position && !is_amount);
   if (is_time_by_place(third)) {
     if (places.time == kNoColumn) places.time = third;
   } else if ((!is_key && mostly(table_, third, is_number)) ||

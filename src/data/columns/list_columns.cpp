@@ -3,8 +3,11 @@
 
 #include <algorithm>
 #include <exception>
+#include <map>
 #include <set>
 #include <utility>
+
+#include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
 
@@ -57,10 +60,30 @@ bool has_bracketed_ids(const TableSample& table, unsigned column) {
   return lengths.size() == 1;
 }
 
-}  // namespace
+/// Returns the mark between the items of cells such as "tea|milk", or 0. Unlike the parts of a composite id, their
+/// number varies. Such cells are not split, because a name may contain the mark too.
+char mark_of_joined_items(const TableSample& table, unsigned column) {
+  constexpr std::size_t kEnoughCells = 20;
+  std::set<std::string_view> cells;
+  for (const Fields& line : table.lines) cells.insert(cell_at(line, column));
+  for (const char mark : std::string_view(cells.size() < kEnoughCells ? "" : "|;,")) {
+    std::set<std::string_view> parts;
+    std::map<std::size_t, std::size_t> by_length;
+    for (const std::string_view cell : cells) {
+      ++by_length[std::ranges::count(cell, mark) + 1];
+      for (std::size_t begin = 0, end = 0; end != std::string_view::npos; begin = end + 1) {
+        end = cell.find(mark, begin);
+        parts.insert(cell.substr(begin, end - begin));
+      }
+    }
+    const bool is_plural = column_name(table.names, column).ends_with('s') && 2 * by_length[1] < cells.size();
+    if (by_length.size() > 2 && (is_plural || 2 * parts.size() < cells.size())) return mark;
+  }
+  return '\0';
+}
 
-ListedColumns find_listed_columns(const TableSample& table, const ColumnNames& settings, std::vector<Fields>& lines,
-                                  std::deque<std::string>& texts) {
+ListedColumns choose_with_lists(const TableSample& table, const ColumnNames& settings, std::vector<Fields>& lines,
+                                std::deque<std::string>& texts) {
   std::vector<Fields> elements = with_single_quotes(lines, texts);
   std::vector<unsigned> lists;
   for (unsigned column = 0; column < table.columns; ++column) {
@@ -101,6 +124,29 @@ ListedColumns find_listed_columns(const TableSample& table, const ColumnNames& s
   if (!has_listed_ids(places)) return {places, {}};
   if (failure) std::rethrow_exception(failure);
   return with_lists(places);
+}
+
+}  // namespace
+
+ListedColumns find_listed_columns(const TableSample& table, const ColumnNames& settings, std::vector<Fields>& lines,
+                                  std::deque<std::string>& texts) {
+  ListedColumns found = choose_with_lists(table, settings, lines, texts);
+  if (const char mark = found.lists.empty() ? mark_of_joined_items(table, found.places.item) : '\0') {
+    found.places.doubts.push_back(fmt::format(
+        R"(column {} seems to join several items with "{}", but each cell counts as one item; give each item )"
+        R"(its own line, or write lists such as ["a", "b"])",
+        quote(column_name(table.names, found.places.item)), mark));
+  }
+  const bool has_long_strings = std::ranges::any_of(table.lines, [&](const Fields& line) {
+    const std::string_view cell = cell_at(line, found.places.item);
+    return cell.starts_with('[') && std::ranges::count(cell, ',') > 1;
+  });
+  if (has_long_strings && has_bracketed_ids(table, found.places.item)) {
+    found.places.doubts.push_back(fmt::format(
+        "column {} has strings that look like lists, but each counts as one item; to split them, convert them to lists",
+        quote(column_name(table.names, found.places.item))));
+  }
+  return found;
 }
 
 }  // namespace concerto::data

@@ -4,6 +4,7 @@
 #include <charconv>
 #include <cmath>
 #include <limits>
+#include <utility>
 
 #include <fmt/format.h>
 
@@ -148,8 +149,11 @@ bool TextParser::write_row(const RowBatch& batch, std::size_t row) {
     const Cells& cells = batch.columns[column];
     const bool is_id = column == places.user || column == places.item;
     std::int64_t number = 0;
-    *text = cells.read_integer(row, number) ? std::to_string(number) : cells.written(row);
-    fields_[column] = is_id && cells.is_text() ? cells.text(row) : *text;
+    const bool is_kept = is_id && cells.is_text();
+    // Assigning a view keeps the address of an equal text, to which the key of a repeated id may refer.
+    if (!is_kept)
+      text->assign(std::string_view(cells.read_integer(row, number) ? std::to_string(number) : cells.written(row)));
+    fields_[column] = is_kept ? cells.text(row) : *text;
     if (is_id && cells.is_real() && !text->empty() && std::fabs(cells.real(row)) >= Cells::kFirstInexact)
       return fail(column + 1,
                   "the floating-point id " + *text + " is too large to be exact; store ids as integers or strings");
@@ -159,8 +163,9 @@ bool TextParser::write_row(const RowBatch& batch, std::size_t row) {
 }
 
 bool TextParser::take_flat_rows(const RowBatch& batch, std::span<const std::int32_t> lines) {
-  is_repeated_ = {false, false};
-  repeated_label_ = {};
+  const ColumnPlaces& places = rules_.layout.places;
+  const auto is_single = [&](unsigned column) { return !lines.empty() && !batch_.columns[column].is_list(); };
+  std::optional<std::uint64_t> written_line;
   // Runs grow while all is plain, so that the work that an odd row wastes is at most twice the useful work before it.
   for (std::size_t row = 0, run = 1; row < batch.rows;) {
     const std::size_t wanted = std::min(run, batch.rows - row);
@@ -169,7 +174,10 @@ bool TextParser::take_flat_rows(const RowBatch& batch, std::span<const std::int3
     run = 2 * taken + 1;
     if (taken == wanted) continue;
     lines_ = lines.empty() ? row : lines[row];
-    if (!write_row(batch, row++) || !take_entry()) return false;
+    if (!write_row(batch, row++)) return false;
+    // As in a list of text, an id that the elements of a line share is tidied and stored once.
+    if (std::exchange(written_line, lines_) != lines_) begin_elements({is_single(places.user), is_single(places.item)});
+    if (!take_entry()) return false;
   }
   return true;
 }

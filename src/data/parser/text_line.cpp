@@ -177,15 +177,19 @@ bool TextParser::take_row(std::string_view line) {
   return layout.lists.empty() ? take_entry() : take_lists();
 }
 
+void TextParser::begin_elements(std::array<bool, 2> is_repeated) {
+  is_repeated_ = is_repeated;
+  repeated_label_ = {};
+  if (is_repeated[0]) tidy_key(0, rules_.layout.places.user);
+  if (is_repeated[1]) tidy_key(1, rules_.layout.places.item);
+}
+
 // Takes one entry for each element. The lists of a line run in parallel, and its other fields apply to all elements.
 bool TextParser::take_lists() {
   const TextLayout& layout = rules_.layout;
   std::array<unsigned, 4> columns{};
   std::size_t lists = 0;
-  is_repeated_ = {true, true};
-  repeated_label_ = {};
-  tidy_key(0, layout.places.user);
-  tidy_key(1, layout.places.item);
+  begin_elements({true, true});
   for (const unsigned column : layout.lists) {
     if (column == layout.places.time && !rules_.keep_times) continue;
     const ListKind kind = lists_[lists].split_in_list_column(fields_[column]);

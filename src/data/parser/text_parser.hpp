@@ -105,6 +105,8 @@ class TextParser {
   bool take_row(std::string_view line);
   bool take_entry();
   bool take_lists();
+  /// Begins a line in which these sides have one id for all elements.
+  void begin_elements(std::array<bool, 2> is_repeated);
   bool take_adjacency();
   /// Sets `keys_[side]`, which the functions for ids below look at.
   void tidy_key(std::size_t side, unsigned field);

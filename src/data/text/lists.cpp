@@ -28,9 +28,19 @@ char closing_bracket(char opening) noexcept {
   return opening == '(' ? ')' : '\0';
 }
 
+/// pandas prints the type of its arrays on a line above their elements, and their length or categories below them.
+std::string_view without_pandas_lines(std::string_view field) noexcept {
+  const std::size_t end = field.find('\n');
+  if (end == std::string_view::npos) return field;
+  if (field.starts_with('<') && field.find("Array>") < end) field.remove_prefix(end + 1);
+  field = field.substr(0, std::min(field.find("\nLength: "), field.find("\nCategories (")));
+  return field.substr(0, field.find_last_not_of('\r') + 1);
+}
+
 /// The text between the brackets of a list. R writes c(10, 11), and Python writes an empty set as set().
 std::optional<std::string_view> list_contents(std::string_view field) noexcept {
   if (field == "set()") return std::string_view();
+  field = without_pandas_lines(field);
   if (field.starts_with("c(")) field.remove_prefix(1);
   if (field.size() < 2 || closing_bracket(field.front()) == '\0' || field.back() != closing_bracket(field.front())) {
     return std::nullopt;
@@ -38,9 +48,9 @@ std::optional<std::string_view> list_contents(std::string_view field) noexcept {
   return field.substr(1, field.size() - 2);
 }
 
-/// Removes "np.int64(" from the start of `text`. NumPy 2 prints its scalars in this way.
+/// Removes "np.int64(" from the start of `text`. NumPy 2 prints its scalars in this way, and pandas its times.
 bool take_numpy_type(std::string_view& text) noexcept {
-  if (!text.starts_with("np.")) return false;
+  if (!text.starts_with("np.") && !text.starts_with("Timestamp('")) return false;
   const std::size_t end = text.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_", 3);
   if (end == std::string_view::npos || text[end] != '(') return false;
   text.remove_prefix(end + 1);
@@ -115,6 +125,7 @@ bool ListSplitter::take_element(std::string_view& rest, std::string_view separat
     std::string_view text = rest.substr(0, rest.find_first_of(has_type ? std::string_view(")") : separators));
     rest.remove_prefix(text.size());
     text = text.substr(0, text.find_last_not_of(kListBlanks) + 1);
+    if (text.ends_with('.') && is_digits(text.substr(0, text.size() - 1))) text.remove_suffix(1);  // NumPy's 15.0
     const bool is_tuple = text.starts_with('(') && text.find(')') == std::string_view::npos;
     const std::size_t colon = text.find(": ");
     const bool is_pair =

@@ -63,6 +63,8 @@ TEST_F(Chooser, WeighsNamesAndContents) {
       {"user-id,game-title,value,", "uprr", {"user-id", "game-title", "value", ""}},
       {"shelf,book name,room,floor,person's name", "oprru", {"person's name", "book name", "", ""}},
       {"user_id,product_id,add_to_cart_order", "upr", {"user_id", "product_id", "", ""}},
+      {"user,item,qty_per_order", "upr", {"user", "item", "qty_per_order", ""}},
+      {"user,item,reorder", "upr", {"user", "item", "reorder", ""}},
       {"Reviewer,Restaurant,Rating,Review,Photo", "usroo", {"Reviewer", "Restaurant", "Rating", ""}},
       {"ProductKey,CustomerKey,StoreKey", "pur", {"CustomerKey", "ProductKey", "", ""}},
       {"user_id,track_number,artist_name", "urp", {"user_id", "artist_name", "", ""}},

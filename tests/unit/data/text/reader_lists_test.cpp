@@ -21,6 +21,7 @@ TEST_F(ListFieldReader, ReadsListsOfNumbers) {
         "user;items\n1;[10, 11, 12]\n2;13\n", "user,item\n1,\"[10 11\n 12]\"\n2,[13]\n",
         "user,item\n1,\"(10, 11, 12)\"\n2,\"(13,)\"\n", "user,item\n1,\"c(10, 11, 12)\"\n2,13\n",
         "user,item\n1,\"[np.int64(10), np.int64(11), np.int64(12)]\"\n2,[np.int64(13)]\n",
+        "user,item\r\n1,\"<IntegerArray>\r\n[10, 11,\r\n 12]\r\nLength: 3, dtype: Int64\"\r\n2,[13.]\r\n",
         "user,country,products\n1,de,\"[10, 11, 12]\"\n2,fr,[13]\n",
         " user_id | array_agg\n---------+------------\n 1 | {10,11,12}\n 2 | {13}\n(2 rows)\n",
         "{\"user\": 1, \"items\": [10, 11, 12]}\n{\"user\": 2, \"items\": [13]}\n{\"user\": 3, \"items\": []}\n",
@@ -69,6 +70,8 @@ TEST_F(ListFieldReader, ReadsValuesAndTimesBesideTheItems) {
   options.keep_times = true;
   for (const char* text :
        {"user,items,ratings,timestamps\n1,\"[7, 8]\",\"[4.5, 3]\",\"[100, 100]\"\n2,[9],[2],[200]\n",
+        ("user,items,ratings,time\n1,\"[7, 8]\",\"[4.5, 3]\",\"[Timestamp('1970-01-01 00:01:40'), "
+         "Timestamp('1970-01-01 00:01:40')]\"\n2,[9],2,[Timestamp('1970-01-01 00:03:20')]\n"),
         "user,items,ratings,time\n1,\"[7, 8]\",\"[4.5, 3]\",100\n2,[9],2,200\n",
         R"({"session": 1, "events": [{"aid": 7, "ts": 100, "qty": 4.5}, {"qty": 3, "aid": 8, "ts": 100}]}
 {"session": 2, "events": [{"aid": 9, "ts": 200, "qty": 2, "type": "cart", "tags": [[1]]}]}
