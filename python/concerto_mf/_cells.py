@@ -15,6 +15,8 @@ from ._engine import Cells, CellType
 
 Write = Callable[[list[Any]], Cells]  # It converts objects that are neither strings nor numbers.
 LISTS = (list, set, np.ndarray)  # A tuple or a frozenset may be a composite id.
+_LIBRARIES = ("pandas", "polars", "pyarrow")
+_ARRAYS = ("Array", "Categorical", "Index", "Series")  # The names of their types for lists end with these.
 _NO_NULLS = np.empty(0, dtype=np.uint8)
 
 
@@ -89,20 +91,20 @@ def _cells(part: Any, write: Write) -> Cells:
         part = part.cast(str)
     elif hasattr(getattr(part, "type", None), "index_type"):  # a dictionary of pyarrow
         if str(part.type.value_type).endswith("_view"):  # pyarrow cannot decode these.
-            return _of_objects(_listed(part), write)
+            return _of_objects(as_list(part), write)
         part = part.cast(part.type.value_type)
     elif getattr(part, "tz", None) is not None:  # pandas would make objects of these.
         part = part.tz_convert(None)
     kind = str(getattr(part, "dtype", getattr(part, "type", ""))).lower()
     if kind.startswith(("string", "large_string")) and hasattr(part, "__arrow_c_stream__"):
-        return Cells.of_stream(part.__arrow_c_stream__()) or _of_objects(_listed(part), write)
+        return Cells.of_stream(part.__arrow_c_stream__()) or _of_objects(as_list(part), write)
     values = None if "struct" in kind or "int128" in kind else np.asarray(part)
     if values is None or ("int" in kind and values.dtype.kind not in "iu"):  # NumPy rounds integers beside nulls.
-        return _of_objects(_listed(part), write)
+        return _of_objects(as_list(part), write)
     return _of_array(values, write)
 
 
-def _listed(part: Any) -> list[Any]:
+def as_list(part: Any) -> list[Any]:
     return list(part.to_pylist() if hasattr(part, "to_pylist") else part.to_list() if hasattr(part, "to_list")
                 else part)
 
@@ -138,7 +140,8 @@ def _of_objects(values: list[Any], write: Write) -> Cells:
     types = set(map(type, values))
     if types == {float} or (types == {int} and max(map(abs, values)) < 2**63):
         return _of_array(np.array(values), write)
-    values = [None if is_missing(value) else value for value in values]
+    are_arrays = {kind for kind in types if kind.__module__.startswith(_LIBRARIES) and kind.__name__.endswith(_ARRAYS)}
+    values = [None if is_missing(value) else as_list(value) if type(value) in are_arrays else value for value in values]
     present = [value for value in values if value is not None]
     types = set(map(type, present))
     are_integers = all(issubclass(kind, (int, np.integer, np.bool_)) for kind in types)
@@ -146,6 +149,9 @@ def _of_objects(values: list[Any], write: Write) -> Cells:
         return _of_numbers(CellType.BOOLEAN if types <= {bool, np.bool_} else CellType.INTEGER,
                            [value or 0 for value in values], np.int64, [value is None for value in values])
     if not are_integers and all(issubclass(kind, (int, float, np.integer, np.floating)) for kind in types):
+        if any(isinstance(value, (int, np.integer)) and abs(int(value)) >= 2**53 for value in present) and all(
+                isinstance(value, (int, np.integer)) or (abs(value) < 2**53 and value % 1 == 0) for value in present):
+            return _of_objects([None if value is None else int(value) for value in values], write)
         return _of_numbers(CellType.DOUBLE, values, np.float64)
     if are_integers:
         return of_texts(["" if value is None else str(value) for value in values], holds_numbers=True)

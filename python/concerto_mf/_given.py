@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -9,6 +10,7 @@ import numpy.typing as npt
 
 from . import _engine
 from ._cells import reader_of
+from ._messages import warn
 from ._trained import listed
 
 
@@ -27,12 +29,26 @@ def side(noun: str, factors: Any, ids: Any, biases: Any) -> Side:
         raise ValueError(f"{noun}_factors must have shape (n_{noun}s, rank) and not be empty, but its shape is "
                          f"{matrix.shape}")
     vector = _floats([] if biases is None else biases, f"{noun}_biases")
-    ids = listed(ids)
+    ids = _in_row_order(ids, f"{noun}_ids") if isinstance(ids, Mapping) else listed(ids)
+    if ids is None and hasattr(factors, "iloc") and list(factors.index) != list(range(len(matrix))):
+        warn(f"the index of {noun}_factors is ignored, and its rows get the ids from 0; pass the index as {noun}_ids")
     for name, given in (("ids", ids), ("biases", biases)):
         if given is not None and np.shape(given) != (len(matrix),):
             raise ValueError(f"{noun}_{name} must have shape ({len(matrix)},), one for each row of {noun}_factors, "
                              f"not {np.shape(given)}")
     return Side(matrix, None if ids is None else _ids(ids, f"{noun}_ids"), vector)
+
+
+def _in_row_order(ids: Mapping[Any, Any], name: str) -> list[Any]:
+    """Takes the keys of a dict. If its values are the numbers of the rows, they give the order."""
+    rows = list(range(len(ids)))
+    if all(isinstance(one, (int, np.integer)) for one in ids.values()) and sorted(ids.values()) == rows:
+        by_value = sorted(ids, key=ids.__getitem__)
+        if set(ids) != set(rows) or by_value == [ids[row] for row in rows]:
+            return by_value
+    elif set(ids) != set(rows) or not all(map(np.isscalar, ids.values())):
+        return list(ids)
+    raise ValueError(f"{name} is a dict whose keys may be rows rather than ids; pass a list with the id of each row")
 
 
 def _ids(given: Any, name: str) -> _engine.Ids:
@@ -41,6 +57,8 @@ def _ids(given: Any, name: str) -> _engine.Ids:
 
 
 def _floats(values: Any, name: str) -> npt.NDArray[np.float32]:
+    if getattr(values, "ndim", 0) == 1 and len(values) and np.ndim(next(iter(values))) == 1:  # a column of vectors
+        values = list(values)
     try:
         with np.errstate(over="ignore"):  # The engine reports infinite values.
             return np.ascontiguousarray(values, dtype=np.float32)

@@ -13,6 +13,7 @@ import numpy as np
 
 from . import _engine
 from ._cells import reader_of
+from ._structs import has_structs, leaves
 
 ROLES = ("user", "item", "value", "time", "event")
 UNUSED = object()  # The column of a role that is not read.
@@ -120,7 +121,16 @@ class Table:
             if len(column) != len(self.columns[0]):
                 raise ValueError(f"{name}: {label}: the length differs from the length of {self.names[0]}")
         self.is_empty = len(self.columns[0]) == 0
-        self._lend(name, _settings(roles, labels), values is not None, [str(label) for label in index])
+        index = [str(label) for label in index]
+        nested = {place for place in range(len(labels)) if has_structs(self.columns[place])}
+        with contextlib.suppress(*([ValueError] if nested else [])):  # Structs count only if the ids are in them.
+            self._lend(name, _settings(roles, labels), values is not None, index)
+            if not nested or nested.isdisjoint(self.id_places()):
+                return
+        fields = [leaf for label, column in zip(labels, self.columns, strict=False) for leaf in leaves(label, column)]
+        self.names[:len(labels)] = [str(label) for label, _ in fields]
+        self.columns[:len(labels)] = [column for _, column in fields]
+        self._lend(name, _settings(roles, [label for label, _ in fields]), values is not None, index)
 
     def _lend(self, name: str, settings: list[str], has_values: bool, index: list[str]) -> None:
         readers = [reader_of(np.char.decode(one, "latin-1") if _has_bytes(one) else one) for one in self.columns]

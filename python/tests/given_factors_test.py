@@ -106,6 +106,14 @@ def test_a_model_from_factors_can_be_updated():
     assert model.partial_fit(new, history=ratings).user_factors_ == pytest.approx(expected)
 
 
+def test_dicts_and_columns_give_each_id_its_row():
+    model = Factorization.from_factors(pd.Series(list(USERS)), ITEMS[:2], user_ids={"c": 2, "a": 0, "b": 1},
+                                       item_ids=[2**60, 1.0])
+    assert model.predict([("c", 2**60), ("a", 1)]) == pytest.approx([USERS[2] @ ITEMS[0], USERS[0] @ ITEMS[1]])
+    with pytest.warns(UserWarning, match="index of user_factors is ignored"):
+        Factorization.from_factors(pd.DataFrame(USERS, index=list("abc")), ITEMS)
+
+
 @pytest.mark.parametrize("arguments, message", [
     ({"user_factors": USERS[0]}, r"user_factors must have shape \(n_users, rank\)"),
     ({"item_factors": ITEMS[:0]}, "item_factors must .* not be empty"),
@@ -118,6 +126,8 @@ def test_a_model_from_factors_can_be_updated():
     ({"user_ids": ["a", "b", "b"]}, 'user_ids: rows 1 and 2 have the same id "b"'),
     ({"user_ids": ["a", None, "b"]}, "user_ids: the id at position 1 is missing"),
     ({"user_ids": ["a", "", "b"]}, "empty"),
+    ({"user_ids": {0: "a", 1: "b", 2: "c"}}, "keys may be rows"),
+    ({"user_ids": {0: 1, 1: 2, 2: 0}}, "keys may be rows"),
     ({"rank": 5}, "it is 5, but the factors have 4 columns"),
     ({"mean": 3.0}, "need the explicit objective"),
     ({"loss": "softmax"}, "squared loss"),

@@ -174,6 +174,63 @@ def test_integers_and_lists_of_a_catalog_give_the_model_of_their_text(tmp_path, 
         np.testing.assert_array_equal(fitted(data, workers, item_features=features).item_factors_, expected)
 
 
+@pytest.mark.parametrize("kind", ["string", "category", "Int64", "int64", "float64"])
+def test_baskets_from_groupby_are_lists_also_in_a_file(tmp_path, kind):
+    random = np.random.default_rng(1)
+    lines = pd.DataFrame(random.integers(1, [200, 60], (500, 2)), columns=["user", "item"]).drop_duplicates()
+    grouped = lines.astype({"item": kind}).groupby("user")["item"].unique().reset_index()
+    grouped.to_csv(tmp_path / "baskets.csv", index=False)
+    for data in (grouped, tmp_path / "baskets.csv"):
+        np.testing.assert_array_equal(fitted(data).item_factors_, fitted(lines).item_factors_)
+
+
+@pytest.mark.parametrize("columns", [None, {"user": "customer.id", "item": "lines.sku", "value": "lines.qty"}])
+def test_structs_in_a_frame_are_read_as_in_parquet(tmp_path, columns):
+    random = np.random.default_rng(1)
+    table = pa.Table.from_pylist([
+        {"customer": {"id": f"c{random.integers(50)}"},
+         "lines": [{"sku": f"s{item}", "qty": 1 + item % 3} for item in random.integers(0, 40, order % 4).tolist()]}
+        for order in range(300)])
+    pq.write_table(table, tmp_path / "orders.parquet")
+    expected, *others = (Factorization("implicit", rank=4, alpha=1, columns=columns).fit(data) for data in (
+        tmp_path / "orders.parquet", table, table.to_pandas(), pl.from_arrow(table)))
+    assert len(expected.item_ids_) == 40
+    for model in others:
+        np.testing.assert_array_equal(model.item_factors_, expected.item_factors_)
+
+
+def test_joined_items_cause_a_warning_but_composite_ids_do_not(recwarn):
+    random = np.random.default_rng(1)
+    users = random.integers(0, 30, 300)
+    fitted(pd.DataFrame({"user": users, "item": [f"s{a}|c{b}" for a, b in random.integers(0, 9, (300, 2))]}))
+    assert not recwarn
+    with pytest.warns(UserWarning, match="join several items"):
+        fitted(pd.DataFrame({"user": users, "item": ["|".join(f"s{k}" for k in random.integers(0, 30, 1 + user % 4))
+                                                     for user in users]}))
+
+
+def test_strings_that_look_like_long_lists_cause_a_warning():
+    with pytest.warns(UserWarning, match="strings that look like lists"):
+        fitted(pd.DataFrame({"user": [1, 1, 2], "item": ["[1, 2, 3]", "[4, 5, 6]", "[1, 2, 3]"]}))
+
+
+def test_large_tags_that_became_floats_stay_apart():
+    model = fitted([(user, item) for user in range(9) for item in range(user % 3, 20, 3)])
+    tags = [[100_000_000.0 + item + 20 * k for k in range(9)] for item in range(20)]
+    model.set_catalog(pd.DataFrame({"item": range(20), "tags": tags}))
+    assert model.recommend(0, include_seen=True, where={"tags": 100_000_003})[0].tolist() == [3]
+
+
+@pytest.mark.parametrize("name, other, warns", [
+    ("ProductKey", "SalesRank", False), ("DimProductID", "SalesRank", True), ("id", "ProductKey", True)])
+def test_the_words_of_a_name_choose_the_ids_of_a_catalog(recwarn, name, other, warns):
+    model = fitted([(user, item) for user in range(9) for item in range(1 + user % 3, 21, 3)])
+    model.set_catalog(pd.DataFrame({other: range(20, 0, -1), name: range(1, 21),
+                                    "title": [f"title {item}" for item in range(1, 21)]}))
+    assert model.titles([3]) == ["title 3"]
+    assert any("could be the id column too" in str(one.message) for one in recwarn) == warns
+
+
 @pytest.mark.parametrize("width", [1, 3, 20])
 def test_a_numeric_catalog_gives_the_model_of_its_text(tmp_path, width):
     random = np.random.default_rng(1)
