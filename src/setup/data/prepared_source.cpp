@@ -203,6 +203,8 @@ void PreparedSource::check(const DataConfig& data, const ReadingRules& rules, co
                 "without values, pass --objective implicit",
                 data.train);
   }
+  if (rules.need_values && !has_values() && header.merging.events.empty())
+    log.warn(data.train + " was prepared from data without values, so the weight of a pair is its number of lines");
   if (rules.use_values && !header.has_values && !(has_record && record.use_values)) {
     log.warn(data.train +
              " has no values, so model.alpha takes every count as 1; if the original data has counts, prepare it again "

@@ -129,6 +129,7 @@ class PreparedDataTest(TrainingJobsTest):
         (self.scratch / "log.csv").write_text(re.sub(r",(rating|\d),", ",", log(3000, 1)))
         self.expect_same("", "--split 0.2", "", False, extra="")
         self.assertIn("without values", self.run_on("p", "--objective explicit", status=2))
+        self.assertIn("its number of lines", self.run_on("p", f"{IMPLICIT} {WEIGHTED}"))
         (self.scratch / "key").write_text("ab" * 32)
         (self.scratch / "key").chmod(0o600)
         self.prepare("--at-rest-key key")
