@@ -2,6 +2,7 @@
 #include "data/features/table_builder.hpp"
 
 #include <cmath>
+#include <numeric>
 #include <utility>
 
 #include "concerto/base/error.hpp"
@@ -87,20 +88,22 @@ bool FeatureTableBuilder::store_measures(std::size_t column, const data::Cells& 
   const bool has_floats = cells.type() == data::Cells::Type::kFloat;
   if (!cells.is_real() && cells.type() != data::Cells::Type::kInteger) return false;
   if (target.texts.size() > 0 || (!target.cells.empty() && target.has_floats != has_floats)) return false;
+  std::vector<double> measures(rows);
+  std::vector<RowIndex> lines(rows);
+  std::size_t filled = 0;
   for (std::size_t row = 0; row < rows; ++row) {
-    if (std::fabs(measure_in(cells, row)) > std::numeric_limits<float>::max()) return false;
+    const double measure = measures[filled] = measure_in(cells, row);
+    if (std::fabs(measure) > std::numeric_limits<float>::max()) return false;
+    lines[filled] = static_cast<RowIndex>(table_.lines_without_id + row);
+    filled += std::isnan(measure) ? 0 : 1;
   }
   target.is_typed = true;
   target.has_floats = has_floats;
-  const std::size_t before = target.cells.size();
-  for (std::size_t row = 0; row < rows; ++row) {
-    const double measure = measure_in(cells, row);
-    if (std::isnan(measure)) continue;
-    target.cells.push_back(static_cast<std::uint32_t>(target.measures.size()));
-    target.rows.push_back(static_cast<RowIndex>(table_.lines_without_id + row));
-    target.measures.push_back(measure);
-  }
-  count_cells(target.cells.size() - before, 0);
+  target.cells.resize(target.cells.size() + filled);
+  std::iota(target.cells.end() - filled, target.cells.end(), static_cast<std::uint32_t>(target.measures.size()));
+  target.rows.insert(target.rows.end(), lines.data(), lines.data() + filled);
+  target.measures.insert(target.measures.end(), measures.data(), measures.data() + filled);
+  count_cells(filled, 0);
   return true;
 }
 
