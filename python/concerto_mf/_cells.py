@@ -5,7 +5,7 @@ from __future__ import annotations
 import datetime
 import itertools
 import json
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 import numpy as np
@@ -17,6 +17,7 @@ Write = Callable[[list[Any]], Cells]  # It converts objects that are neither str
 LISTS = (list, set, np.ndarray)  # A tuple or a frozenset may be a composite id.
 _LIBRARIES = ("pandas", "polars", "pyarrow")
 _ARRAYS = ("Array", "Categorical", "Index", "Series")  # The names of their types for lists end with these.
+_TELLING_ROWS = 100
 _NO_NULLS = np.empty(0, dtype=np.uint8)
 
 
@@ -156,6 +157,38 @@ def _of_objects(values: list[Any], write: Write) -> Cells:
     if are_integers:
         return of_texts(["" if value is None else str(value) for value in values], holds_numbers=True)
     return write(values)
+
+
+def has_structs(column: Any) -> bool:
+    """Whether the first cells of a column include a dict or a list of dicts."""
+    kind = str(getattr(column, "dtype", getattr(column, "type", "object"))).lower()
+    if kind != "object" and "struct" not in kind:
+        return False
+    return any(_structs_in(cell) for cell in as_list(getattr(column, "iloc", column)[:_TELLING_ROWS]))
+
+
+def leaves(label: Any, column: Any) -> Iterator[tuple[Any, Any]]:
+    """Yields the label and the cells of each field, named as in Parquet ("lines.sku"), or else the column itself."""
+    if not has_structs(column):
+        yield label, column
+        return
+    cells = as_list(column)
+    for key in dict.fromkeys(key for cell in cells for struct in _structs_in(cell) for key in struct):
+        yield from leaves(f"{label}.{key}", [_field(cell, key) for cell in cells])
+
+
+def _is_list(cell: Any) -> bool:
+    return isinstance(cell, list) or (isinstance(cell, np.ndarray) and cell.ndim == 1 and cell.dtype == object)
+
+
+def _structs_in(cell: Any) -> list[Mapping[Any, Any]]:
+    return [one for one in (cell if _is_list(cell) else [cell]) if isinstance(one, Mapping)]
+
+
+def _field(cell: Any, key: Any) -> Any:
+    if _is_list(cell):
+        return [_field(one, key) for one in cell]
+    return cell.get(key) if isinstance(cell, Mapping) else None
 
 
 def spellings_of(value: Any) -> list[str]:

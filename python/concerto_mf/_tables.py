@@ -12,8 +12,7 @@ from typing import Any
 import numpy as np
 
 from . import _engine
-from ._cells import reader_of
-from ._structs import has_structs, leaves
+from ._cells import has_structs, leaves, reader_of
 
 ROLES = ("user", "item", "value", "time", "event")
 UNUSED = object()  # The column of a role that is not read.
@@ -127,10 +126,10 @@ class Table:
             self._lend(name, _settings(roles, labels), values is not None, index)
             if not nested or nested.isdisjoint(self.id_places()):
                 return
-        fields = [leaf for label, column in zip(labels, self.columns, strict=False) for leaf in leaves(label, column)]
-        self.names[:len(labels)] = [str(label) for label, _ in fields]
-        self.columns[:len(labels)] = [column for _, column in fields]
-        self._lend(name, _settings(roles, [label for label, _ in fields]), values is not None, index)
+        flat = [leaf for label, column in zip(labels, self.columns, strict=False) for leaf in leaves(label, column)]
+        self.names[:len(labels)] = [str(label) for label, _ in flat]
+        self.columns[:len(labels)] = [column for _, column in flat]
+        self._lend(name, _settings(roles, [label for label, _ in flat]), values is not None, index)
 
     def _lend(self, name: str, settings: list[str], has_values: bool, index: list[str]) -> None:
         readers = [reader_of(np.char.decode(one, "latin-1") if _has_bytes(one) else one) for one in self.columns]
