@@ -13,6 +13,9 @@ namespace {
 
 using std::chrono::nanoseconds;
 
+/// A step that loses more than this and more than its own length was interrupted, for example by SIGSTOP.
+constexpr double kInterruptionSeconds = 0.5;
+
 double seconds(nanoseconds time) {
   return std::chrono::duration<double>(time).count();
 }
@@ -88,8 +91,10 @@ void Pace::step(std::uint32_t sweep, Side side, const std::function<void()>& wor
   if (end > done) clocks_.sleep_until(end);
   const nanoseconds now = clocks_.now();
   held_ += seconds(now - done);
-  behind_ = std::max(now - end, nanoseconds(0));
-  late_ += seconds(behind_);
+  const nanoseconds late = std::max(now - end, nanoseconds(0));
+  // Making up for an interruption would emulate a machine that is much faster than the others afterwards.
+  if (seconds(late - behind_) <= std::max(kInterruptionSeconds, meant)) behind_ = late;
+  late_ += seconds(late);
   meant_ += meant;
 }
 

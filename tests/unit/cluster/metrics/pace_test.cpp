@@ -72,6 +72,15 @@ TEST_F(PaceTest, WhatAStepIsLateByTheNextIsShorterBy) {
   EXPECT_EQ(step(fast, milliseconds(10), milliseconds(10)), milliseconds(25));
 }
 
+TEST_F(PaceTest, AnInterruptionCountsAsAnErrorButIsNotMadeUp) {
+  Pace fast = pace(0);
+  oversleep = milliseconds(1500);
+  EXPECT_EQ(step(fast, milliseconds(10), milliseconds(10)), milliseconds(1525));
+  oversleep = milliseconds(0);
+  EXPECT_EQ(step(fast, milliseconds(10), milliseconds(10)), milliseconds(25));
+  EXPECT_DOUBLE_EQ(fast.error(), 1.5 / 0.05);
+}
+
 TEST_F(PaceTest, WithoutAPaceAStepLastsAsLongAsItTakes) {
   emulation = {};
   Pace none = pace(3);
