@@ -179,7 +179,7 @@ ListRead ListCollector::finish() {
   list_.match.ids = list_.rows.size() + list_.unknown.size();
   list_.read_as = layout_.read_as;
   if (missing_ > 0) list_.read_as += fmt::format("; skipped {}", counted(missing_, "missing id"));
-  return {std::move(list_), layout_.has_given_column};
+  return {std::move(list_), layout_.has_given_column, layout_.warning};
 }
 
 ListRead read_list_input(TextInput& input, const IdMap& known, Side side, const ListOptions& options) {

@@ -310,9 +310,17 @@ void ListFinder::take_lines(const Fields& cells) {
   layout_.has_numbers = are_whole_numbers(cells);
   layout_.read_as = "one per line";
   // pandas writes the header 0 above a column without a name.
-  check_only_name(cells.front(), cells.front() == "0" && cells.size() > 1 && used_row_of("0", known_) &&
-                                     options_.given.header == HeaderLine::kAuto);
-  if (is_heading(cells)) take_header();
+  const bool may_be_header = cells.front() == "0" && cells.size() > 1 && used_row_of("0", known_) &&
+                             options_.given.header == HeaderLine::kAuto;
+  check_only_name(cells.front(), may_be_header);
+  if (is_heading(cells)) {
+    take_header();
+  } else if (may_be_header && std::ranges::count(cells, "0") == 1) {
+    layout_.warning = fmt::format(
+        R"(the first line was read as {0} 0, but pandas also writes "0" as the header of an unnamed column; )"
+        R"(begin the file with the header "{0}" to be certain)",
+        noun());
+  }
 }
 
 void ListFinder::take_column(std::size_t column) {

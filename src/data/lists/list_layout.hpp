@@ -36,6 +36,7 @@ struct ListLayout {
   bool has_numbers = false;  ///< The ids are numbers, so a word such as "None" is a missing value.
   bool has_given_column = false;
   std::string read_as;  ///< see IdList::read_as
+  std::string warning;  ///< describes a choice that the file leaves in doubt; empty if there is none
 };
 
 /// The row of an id that has training interactions.

@@ -23,6 +23,7 @@ struct ListOptions {
 struct ListRead {
   IdList list;
   bool has_given_column = false;  ///< whether the ids came from a column that ListOptions::given selects
+  std::string warning;            ///< describes a choice that the file leaves in doubt; empty if there is none
 };
 
 /// Like the installed read_id_list. Also throws Error{kBadInput} if a table lacks the given column, unless the options

@@ -1,4 +1,4 @@
-#!/usr/bin/env python3
+#!/ usr / bin / env python3
 """Lists that other programs take over: of whom, of which items, and files that appear whole or not at all."""
 import os
 import resource
@@ -53,6 +53,15 @@ class ListsTest(ProgramTest):
         _, said = self.lists("--users-file", "users.txt", status=2)
         self.assertIn("the model knows none of these users", said)
 
+    def test_a_first_line_that_may_be_the_header_of_pandas_causes_a_warning(self):
+        self.write("numbers.csv", "user,item\n" + "".join(f"{user},{user % 5}\n" for user in range(20)))
+        self.run_well("train", "run.toml", "--set", "data.train=numbers.csv")
+        for text, users, warns in (("0\n7\n", ["0", "7"], True), ("user\n7\n", ["7"], False),
+                                   ("0\n7\n0\n", ["0", "7"], False), ("7\n0\n", ["0", "7"], False)):
+            self.write("users.txt", text)
+            found, said = self.lists("--users-file", "users.txt")
+            self.assertEqual((list(found), "pandas also writes" in said), (users, warns), text)
+
     def test_lists_are_read_with_the_columns_of_the_model_and_of_the_command(self):
         self.write("events.csv", "user_id,who,item_id,what\n,u1,1,mug\n7,u1,2,cap\n,u2,3,cap\n,u3,4,pen\n")
         self.run_well("train", "run.toml", "--set", "data.train=events.csv", "--set", "data.columns.user=who",
@@ -62,7 +71,8 @@ class ListsTest(ProgramTest):
         self.assertEqual(list(found), ["u1", "u2", "u3"])
         self.write("mail.csv", "user,recipient\nu1,u2\n")
         found, _ = self.lists("--users-file", "mail.csv", "--columns", "user=recipient", "--exclude", "events.csv")
-        self.assertEqual({user: set(items) for user, items in found.items()}, {"u2": {"mug", "pen"}})
+        self.assertEqual({
+user: set(items) for user, items in found.items()}, {"u2": {"mug", "pen"}})
         for more in ([], ["--exclude", "events.csv"]):
             _, said = self.lists("--users-file", "mail.csv", "--columns", "user=absent", *more, status=2)
             self.assertIn('there is no column "absent"', said)
@@ -145,14 +155,16 @@ class ListsTest(ProgramTest):
     def test_files_are_written_whole_or_not_at_all(self):
         self.run_well("recommend", "model", "--users", "u1", "--out", "lists.tsv")
         self.run_well("export", "model", "--format", "safetensors", "--out", "factors")
-        before = {name: (self.scratch / name).read_bytes() for name in self.names() if (self.scratch / name).is_file()}
+        before = {
+name: (self.scratch / name).read_bytes() for name in self.names() if (self.scratch / name).is_file()}
         self.run_well("train", "run.toml", *settings(output={"model": "bigger"}, model={"rank": 16}))
         for words in (["recommend", "bigger", "--users", "all", "--out", "lists.tsv"],
                       ["similar", "bigger", "--items", "all", "--out", "lists.tsv"],
                       ["export", "bigger", "--format", "safetensors", "--out", "factors"]):
             finished = self.limited(*words)
             self.assertEqual(finished.returncode, 1, finished.stderr)
-            after = {name: (self.scratch / name).read_bytes() for name in before}
+            after = {
+name: (self.scratch / name).read_bytes() for name in before}
             self.assertEqual(after, before, words)
         self.assertEqual([name for name in os.listdir(self.scratch) if name.startswith(".")], [])
 
