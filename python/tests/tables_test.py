@@ -152,7 +152,8 @@ def test_lists_give_the_model_of_their_elements(tmp_path):
     ([1, 2], [4], 'position 7: column "rating": the list has 1 element'),
     ([1, 2.0**60], [4, 5], 'position 7: column "item": the floating-point id')])
 def test_an_error_in_a_list_names_its_row(item, rating, message):
-    data = pd.DataFrame([{"user": user, "item": [1, 2, 3], "rating": [3, 4, 5]} for user in range(7)]
+    data = pd.DataFrame([{
+  "user" : user, "item" : [ 1, 2, 3 ], "rating" : [ 3, 4, 5 ]} for user in range(7)]
                         + [{"user": 7, "item": item, "rating": rating}])
     with pytest.raises(ValueError, match=message):
         Factorization("explicit").fit(data)
@@ -189,7 +190,8 @@ def test_structs_in_a_frame_are_read_as_in_parquet(tmp_path, columns):
     random = np.random.default_rng(1)
     table = pa.Table.from_pylist([
         {"customer": {"id": f"c{random.integers(50)}"},
-         "lines": [{"sku": f"s{item}", "qty": 1 + item % 3} for item in random.integers(0, 40, order % 4).tolist()]}
+         "lines": [{
+    "sku" : f "s{item}", "qty" : 1 + item % 3} for item in random.integers(0, 40, order % 4).tolist()]}
         for order in range(300)])
     pq.write_table(table, tmp_path / "orders.parquet")
     expected, *others = (Factorization("implicit", rank=4, alpha=1, columns=columns).fit(data) for data in (
@@ -225,7 +227,8 @@ def test_large_tags_that_became_floats_stay_apart():
     ("ProductKey", "SalesRank", False), ("DimProductID", "SalesRank", True), ("id", "ProductKey", True)])
 def test_the_words_of_a_name_choose_the_ids_of_a_catalog(recwarn, name, other, warns):
     model = fitted([(user, item) for user in range(9) for item in range(1 + user % 3, 21, 3)])
-    model.set_catalog(pd.DataFrame({other: range(20, 0, -1), name: range(1, 21),
+    model.set_catalog(pd.DataFrame({
+other: range(20, 0, -1), name: range(1, 21),
                                     "title": [f"title {item}" for item in range(1, 21)]}))
     assert model.titles([3]) == ["title 3"]
     assert any("could be the id column too" in str(one.message) for one in recwarn) == warns
@@ -306,3 +309,15 @@ def test_guessed_times_that_cannot_be_split_leave_the_split_random(tmp_path, dat
     for source in (data, tmp_path / "log.csv"):
         model = Factorization("implicit", rank=4, auto=True).fit(source, validation=0.1)
         assert model.settings_.get("data.split.by", "random") == "random"
+
+
+@pytest.mark.parametrize("labels", ["0123", range(4)])
+def test_an_error_does_not_suggest_numbers_that_are_other_labels(labels):
+    noise = np.random.default_rng(0).random(300)
+    columns = noise, [f"u{row % 30}" for row in range(300)], [f"i{row % 19}" for row in range(300)], noise
+    frame = pd.DataFrame(dict(zip(labels, columns, strict=True)))
+    with pytest.raises(ValueError, match=r'"user": frame.columns\[1\], "item": frame.columns\[2\]'):
+        Factorization().fit(frame)
+    chosen = {"user": frame.columns[1], "item": frame.columns[2]}
+    model = Factorization(objective="implicit", rank=2, columns=chosen).fit(frame)
+    assert set(model.item_ids_) == set(columns[2])

@@ -64,7 +64,14 @@ std::string columns_setting(const TableSample& table, const ColumnPlaces& places
     };
     if (!std::ranges::all_of(name, is_safe) || name.front() <= '9' || std::ranges::count(table.names, name) > 1)
       name = std::to_string(column + 1);
-    parts.push_back(table.is_in_memory ? fmt::format(R"("{}": "{}")", role, name) : fmt::format("{}={}", role, name));
+    if (!table.is_in_memory) {
+      parts.push_back(fmt::format("{}={}", role, name));
+    } else if (name != column_name(table.names, column) && std::ranges::count(table.names, name) > 0) {
+      // Python would take this number for the label of another column.
+      parts.push_back(fmt::format(R"("{}": frame.columns[{}])", role, column));
+    } else {
+      parts.push_back(fmt::format(R"("{}": "{}")", role, name));
+    }
   }
   if (table.is_in_memory) return fmt::format("columns={{{}}}", fmt::join(parts, ", "));
   const std::string list = fmt::format("{}", fmt::join(parts, ","));
