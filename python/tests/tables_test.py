@@ -152,8 +152,7 @@ def test_lists_give_the_model_of_their_elements(tmp_path):
     ([1, 2], [4], 'position 7: column "rating": the list has 1 element'),
     ([1, 2.0**60], [4, 5], 'position 7: column "item": the floating-point id')])
 def test_an_error_in_a_list_names_its_row(item, rating, message):
-    data = pd.DataFrame([{
-  "user" : user, "item" : [ 1, 2, 3 ], "rating" : [ 3, 4, 5 ]} for user in range(7)]
+    data = pd.DataFrame([{"user": user, "item": [1, 2, 3], "rating": [3, 4, 5]} for user in range(7)]
                         + [{"user": 7, "item": item, "rating": rating}])
     with pytest.raises(ValueError, match=message):
         Factorization("explicit").fit(data)
@@ -190,8 +189,7 @@ def test_structs_in_a_frame_are_read_as_in_parquet(tmp_path, columns):
     random = np.random.default_rng(1)
     table = pa.Table.from_pylist([
         {"customer": {"id": f"c{random.integers(50)}"},
-         "lines": [{
-    "sku" : f "s{item}", "qty" : 1 + item % 3} for item in random.integers(0, 40, order % 4).tolist()]}
+         "lines": [{"sku": f"s{item}", "qty": 1 + item % 3} for item in random.integers(0, 40, order % 4).tolist()]}
         for order in range(300)])
     pq.write_table(table, tmp_path / "orders.parquet")
     expected, *others = (Factorization("implicit", rank=4, alpha=1, columns=columns).fit(data) for data in (
@@ -227,8 +225,7 @@ def test_large_tags_that_became_floats_stay_apart():
     ("ProductKey", "SalesRank", False), ("DimProductID", "SalesRank", True), ("id", "ProductKey", True)])
 def test_the_words_of_a_name_choose_the_ids_of_a_catalog(recwarn, name, other, warns):
     model = fitted([(user, item) for user in range(9) for item in range(1 + user % 3, 21, 3)])
-    model.set_catalog(pd.DataFrame({
-other: range(20, 0, -1), name: range(1, 21),
+    model.set_catalog(pd.DataFrame({other: range(20, 0, -1), name: range(1, 21),
                                     "title": [f"title {item}" for item in range(1, 21)]}))
     assert model.titles([3]) == ["title 3"]
     assert any("could be the id column too" in str(one.message) for one in recwarn) == warns

@@ -1,4 +1,4 @@
-#!/ usr / bin / env python3
+#!/usr/bin/env python3
 """Lists that other programs take over: of whom, of which items, and files that appear whole or not at all."""
 import os
 import resource
@@ -71,8 +71,7 @@ class ListsTest(ProgramTest):
         self.assertEqual(list(found), ["u1", "u2", "u3"])
         self.write("mail.csv", "user,recipient\nu1,u2\n")
         found, _ = self.lists("--users-file", "mail.csv", "--columns", "user=recipient", "--exclude", "events.csv")
-        self.assertEqual({
-user: set(items) for user, items in found.items()}, {"u2": {"mug", "pen"}})
+        self.assertEqual({user: set(items) for user, items in found.items()}, {"u2": {"mug", "pen"}})
         for more in ([], ["--exclude", "events.csv"]):
             _, said = self.lists("--users-file", "mail.csv", "--columns", "user=absent", *more, status=2)
             self.assertIn('there is no column "absent"', said)
@@ -155,16 +154,14 @@ user: set(items) for user, items in found.items()}, {"u2": {"mug", "pen"}})
     def test_files_are_written_whole_or_not_at_all(self):
         self.run_well("recommend", "model", "--users", "u1", "--out", "lists.tsv")
         self.run_well("export", "model", "--format", "safetensors", "--out", "factors")
-        before = {
-name: (self.scratch / name).read_bytes() for name in self.names() if (self.scratch / name).is_file()}
+        before = {name: (self.scratch / name).read_bytes() for name in self.names() if (self.scratch / name).is_file()}
         self.run_well("train", "run.toml", *settings(output={"model": "bigger"}, model={"rank": 16}))
         for words in (["recommend", "bigger", "--users", "all", "--out", "lists.tsv"],
                       ["similar", "bigger", "--items", "all", "--out", "lists.tsv"],
                       ["export", "bigger", "--format", "safetensors", "--out", "factors"]):
             finished = self.limited(*words)
             self.assertEqual(finished.returncode, 1, finished.stderr)
-            after = {
-name: (self.scratch / name).read_bytes() for name in before}
+            after = {name: (self.scratch / name).read_bytes() for name in before}
             self.assertEqual(after, before, words)
         self.assertEqual([name for name in os.listdir(self.scratch) if name.startswith(".")], [])
 
