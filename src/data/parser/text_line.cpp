@@ -2,6 +2,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "concerto/base/check.hpp"
+
 #include "data/columns/events.hpp"
 #include "data/parser/text_parser.hpp"
 #include "data/text/ids.hpp"
@@ -92,8 +94,9 @@ bool TextParser::take_line(const char*& at, const char* end) {
   const auto is_empty = [](std::string_view field) { return field.empty(); };
   const bool is_entry = !std::all_of(fields_.begin(), fields_.end(), is_empty) && !is_header_again(layout, line) &&
                         !(is_remark(line) && fields_.size() != layout.columns) && !is_client_output(line);
-  if (is_entry) {
-    if (!(layout.format == FileFormat::kAdjacency ? take_adjacency() : take_row(line))) return false;
+  if (is_entry && !(layout.format == FileFormat::kAdjacency ? take_adjacency() : take_row(line))) {
+    CONCERTO_CHECK(problem_ || needs_labels_[0] || needs_labels_[1], "the rest of a chunk would be lost");
+    return false;
   }
   lines_ += 1 + (layout.has_line_breaks ? static_cast<std::uint64_t>(std::count(line.begin(), line.end(), '\n')) : 0);
   at += length + 1;
@@ -294,10 +297,10 @@ bool TextParser::take_id(std::size_t side, unsigned field, std::uint32_t& id) {
   const auto number = is_digits(whole) && !is_padded ? digits_value(whole) : exact_integer(text);
   if (number && *number < rules_.limit[side]) {
     id = static_cast<std::uint32_t>(*number);
-    needs_labels_[side] = rules_.keeps_spellings() && fields_[field] != std::to_string(id);
-    return !needs_labels_[side];
+    if (!rules_.keeps_spellings() || fields_[field] == std::to_string(id)) return true;
+  } else if (number && rules_.is_declared[side]) {
+    return fail(field + 1, beyond_limit(side, text));
   }
-  if (number && rules_.is_declared[side]) return fail(field + 1, beyond_limit(side, text));
   needs_labels_[side] = true;
   return false;
 }

@@ -40,6 +40,13 @@ TEST_F(AdjacencyReader, IsReadAsAskedWhateverTheLinesLookLike) {
   EXPECT_THAT(colons.items.values, ElementsAre(2, 3, 5));
 }
 
+TEST_F(AdjacencyReader, ReadsOnAfterALineWithANumberBehindAWord) {
+  const RawRatings ratings = read_text("1 2\n2 x 1\n3 2 4\n", with_format(FileFormat::kAdjacency));
+  EXPECT_THAT(ratings.users.values, ElementsAre(1, 2, 2, 3, 3));
+  EXPECT_THAT(ratings.items.labels, ElementsAre("1", "2", "4", "x"));
+  EXPECT_THAT(ratings.items.values, ElementsAre(1, 3, 0, 1, 2));
+}
+
 TEST_F(AdjacencyReader, IsNotGuessedOfWhatMayBeSomethingElse) {
   for (const char* text : {"1 5 6 7 8\n2 6 9 10 11\n", "1,5,6,7,8\n2,6\n3,1,2\n4,5,6,7\n5,1\n6,2,3,4,5,6\n"}) {
     EXPECT_THAT(error_of_text(text).message(), HasSubstr("--input-format adjacency")) << text;
