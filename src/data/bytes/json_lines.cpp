@@ -362,6 +362,7 @@ bool JsonLinesSource::fill() {
 
 void JsonLinesSource::convert(std::string& text) {
   if (!fill()) return;
+  input_[filled_] = '\n';  // If brackets are unbalanced, simdjson takes the byte after a line for the next token.
   std::size_t used = 0;
   while (used < filled_) {
     const std::string_view rest(input_.data() + used, filled_ - used);

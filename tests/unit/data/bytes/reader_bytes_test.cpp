@@ -178,6 +178,18 @@ TEST_F(BytesReader, NamesTheLineOfBadJson) {
   EXPECT_THAT(error_of_text("{'user': 1, 'item': 2}\n").message(), HasSubstr("Python dict literals"));
 }
 
+TEST_F(BytesReader, DoesNotCompleteTheLastLineOfJsonWithBytesOfAnEarlierOne) {
+  for (const char filler : {',', '}', ']'}) {
+    const std::string good = R"({"user": 1, "item": [2], "note": ")" + std::string(40, filler) + "\"}\n";
+    for (const char* cut :
+         {R"({"user": 1, "note": "", "item": [[1, 2})", R"({"user": 1, "item": [2], "note": {"a": 1})"}) {
+      const Error error = error_of_text(good + cut);
+      EXPECT_EQ(error.where(), "input.txt:2") << cut;
+      EXPECT_THAT(error.message(), HasSubstr("not a single complete JSON object"));
+    }
+  }
+}
+
 TEST_F(BytesReader, SaysWhatOtherFilesAre) {
   using namespace std::string_literals;
   using namespace std::string_view_literals;
