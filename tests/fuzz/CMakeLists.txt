@@ -16,8 +16,10 @@ foreach(harness ${harnesses})
   target_link_libraries(${target} PRIVATE concerto_config concerto_model concerto_data concerto_base fmt::fmt)
   set(found ${CMAKE_CURRENT_BINARY_DIR}/found/${name})
   file(MAKE_DIRECTORY ${found} ${CMAKE_CURRENT_SOURCE_DIR}/corpus/${name})
+  # Naming each newly reached function would take most of the time, and progress lines would bury a failure in the log.
   add_test(NAME fuzz_${name} COMMAND ${target} -max_total_time=${CONCERTO_FUZZ_SECONDS} -timeout=10 -rss_limit_mb=2048
-    -print_final_stats=1 -artifact_prefix=${found}/ ${found} ${CMAKE_CURRENT_SOURCE_DIR}/corpus/${name})
+    -print_funcs=0 -verbosity=0 -print_final_stats=1 -artifact_prefix=${found}/
+    ${found} ${CMAKE_CURRENT_SOURCE_DIR}/corpus/${name})
   set_tests_properties(fuzz_${name} PROPERTIES TIMEOUT 300)
 endforeach()
 
