@@ -33,9 +33,12 @@ const FactorTable& trained_items(const Model& model) {
 }
 
 FactorTable trained_users(const Model& model) {
+  return trained_users(model, {0, model.users.rows()});
+}
+
+FactorTable trained_users(const Model& model, RowRange rows) {
   const RowReader& read = adjustments_of(model).trained_users;
-  const RowRange all{0, model.users.rows()};
-  return read ? read(all) : user_rows(model, all);
+  return read ? read(rows) : user_rows(model, rows);
 }
 
 RowReader reader_of(FactorTable table) {

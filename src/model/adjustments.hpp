@@ -9,11 +9,29 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "concerto/model/model.hpp"
 
 namespace concerto {
+
+/// Times in memory or in a mapped file, which are used like a pointer to an array. Copies share them.
+class SharedSeconds {
+ public:
+  SharedSeconds() = default;
+  SharedSeconds(std::span<const double> view, std::shared_ptr<const void> owner)
+      : view_(view), owner_(std::move(owner)) {}
+  SharedSeconds(const std::shared_ptr<const std::vector<double>>& all)  // NOLINT: implicit by design
+      : SharedSeconds(all ? *all : std::span<const double>(), all) {}
+
+  [[nodiscard]] explicit operator bool() const noexcept { return owner_ != nullptr; }
+  [[nodiscard]] std::span<const double> operator*() const noexcept { return view_; }
+
+ private:
+  std::span<const double> view_;
+  std::shared_ptr<const void> owner_;
+};
 
 struct Adjustments {
   double trend_half_life = 0.0;  ///< model.trend in seconds, or 0
@@ -28,8 +46,8 @@ struct Adjustments {
 
   std::shared_ptr<const FactorTable> trained_items{};  ///< Null if the items were not adjusted.
   // The next two are loaded only with SeenPart::kPairsAndValues.
-  RowReader trained_users{};                             ///< Empty if the users were not adjusted.
-  std::shared_ptr<const std::vector<double>> seconds{};  ///< The time of each entry of SeenItems::trained, or null.
+  RowReader trained_users{};  ///< Empty if the users were not adjusted.
+  SharedSeconds seconds{};    ///< The time of each entry of SeenItems::trained, or null.
 
   [[nodiscard]] bool uses_times() const noexcept { return trend_half_life > 0.0 || recency > 0.0; }
 };
@@ -43,6 +61,8 @@ struct Adjustments {
 [[nodiscard]] const FactorTable& trained_items(const Model& model);
 /// Returns a copy of all users as they were trained.
 [[nodiscard]] FactorTable trained_users(const Model& model);
+/// The same for whole chunks of users.
+[[nodiscard]] FactorTable trained_users(const Model& model, RowRange rows);
 
 [[nodiscard]] RowReader reader_of(FactorTable table);
 

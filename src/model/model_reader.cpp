@@ -15,6 +15,7 @@
 #include "concerto/base/pages.hpp"
 #include "concerto/base/stored_file.hpp"
 #include "concerto/base/thread_pool.hpp"
+#include "concerto/data/partition.hpp"
 
 #include "base/storage/listing_cache.hpp"
 #include "base/storage/remote_directory.hpp"
@@ -138,26 +139,22 @@ class ModelReader::Impl {
   }
 
   void read_users_and_times(const SeenItems* seen, Adjustments& adjustments) const {
-    if (files_.contains(model::kTrainedUsers)) {
-      adjustments.trained_users = [file = std::make_shared<const MappedFile>(content(model::kTrainedUsers)),
-                                   rank = manifest_.rank, bytes = row_bytes(),
-                                   where = (folder_ / model::kTrainedUsers).string()](RowRange rows) {
-        return model::read_packed_rows(file->bytes().subspan(rows.begin * bytes, rows.size() * bytes), rank, where);
-      };
-    }
+    if (files_.contains(model::kTrainedUsers)) adjustments.trained_users = trained_users();
     if (seen == nullptr || !files_.contains(model::kSeenTimes)) return;
-    std::vector<double> seconds = whole<double>(model::kSeenTimes);
+    const auto contents = std::make_shared<std::vector<MappedFile>>();
+    const std::span<const double> seconds = numbers_in<double>(model::kSeenTimes, *contents);
     if (seconds.size() != seen->trained.rows.entries() ||
         !std::ranges::all_of(seconds, [](double time) { return std::isfinite(time); }))
       corrupt(model::kSeenTimes, "file does not have a finite time for each interaction");
-    adjustments.seconds = std::make_shared<const std::vector<double>>(std::move(seconds));
+    drop_file_pages(std::as_bytes(seconds));
+    adjustments.seconds = {seconds, contents};
   }
 
   [[nodiscard]] std::uint64_t seen_bytes(SeenPart part) const {
     std::uint64_t bytes = 0;
     for (const model::FileRecord& file : manifest_.adjustment_files) {
-      const bool is_loaded =
-          file.name == model::kSeenTimes ? part == SeenPart::kPairsAndValues : file.name != model::kTrainedUsers;
+      const bool is_loaded = file.name == model::kSeenTimes ? part == SeenPart::kPairsAndValues && (!maps_ || key_)
+                                                            : file.name != model::kTrainedUsers;
       if (is_loaded) bytes += file.bytes;
     }
     for (const model::FileRecord& file : manifest_.seen_files) {
@@ -201,9 +198,11 @@ class ModelReader::Impl {
   }
 
  private:
+  static constexpr const char* kWrongChecksum = "file is corrupt: its checksum does not match the manifest";
+
   struct File {
     const model::FileRecord* listed;
-    StoredInput input;
+    std::shared_ptr<const StoredInput> input;
     std::uint64_t unit;  ///< bytes of a row; 1 of other files
     [[nodiscard]] std::uint64_t piece_bytes() const noexcept {
       return listed->piece_bytes == 0 ? std::max(listed->bytes, unit) : listed->piece_bytes;
@@ -226,11 +225,32 @@ class ModelReader::Impl {
     return found == files.end() ? nullptr : &*found;
   }
 
+  /// The file has one checksum, so it is verified now even if it is read later.
+  [[nodiscard]] RowReader trained_users() const {
+    const std::string where = (folder_ / model::kTrainedUsers).string();
+    if (!maps_) {
+      return [all = std::make_shared<const MappedFile>(content(model::kTrainedUsers)), size = row_bytes(),
+              rank = manifest_.rank, where](RowRange rows) {
+        return model::read_packed_rows(all->bytes().subspan(rows.begin * size, rows.size() * size), rank, where);
+      };
+    }
+    const File& file = files_.at(model::kTrainedUsers);
+    const auto read = [input = file.input, size = row_bytes()](RowRange rows) {
+      return MappedFile::in_memory(rows.size() * size, [&](auto bytes) { input->read_at(rows.begin * size, bytes); });
+    };
+    ChecksumStream sum;
+    for (const RowRange rows : cut_batches(manifest_.users, row_bytes())) sum.update(read(rows).bytes());
+    if (sum.digest() != file.listed->checksums.front()) corrupt(model::kTrainedUsers, kWrongChecksum);
+    return [read, rank = manifest_.rank, where](RowRange rows) {
+      return model::read_packed_rows(read(rows).bytes(), rank, where);
+    };
+  }
+
   /// The verified content of a file; empty if the model has no such file.
   [[nodiscard]] MappedFile content(std::string_view name) const {
     const auto found = files_.find(name);
     if (found == files_.end()) return {};
-    MappedFile file = IdMap::image_in(found->second.input, maps_);
+    MappedFile file = IdMap::image_in(*found->second.input, maps_);
     verify(found->second, 0, file.bytes());
     return file;
   }
@@ -332,15 +352,16 @@ class ModelReader::Impl {
   const File& open(std::string_view name, std::uint64_t expected_bytes, std::uint64_t unit) {
     const std::filesystem::path path = folder_ / name;
     if (!storage::is_file(path)) corrupt(name, storage::is_present(path) ? "not a regular file" : "file is missing");
-    const File& file = files_.emplace(name, File{record(name), StoredInput(path), unit}).first->second;
+    const File& file =
+        files_.emplace(name, File{record(name), std::make_shared<const StoredInput>(path), unit}).first->second;
     const model::FileRecord& listed = *file.listed;
-    file.input.require_like(key_);
+    file.input->require_like(key_);
     if (listed.bytes != expected_bytes) {
       corrupt(model::kManifestName, fmt::format("the manifest lists {} bytes for {}, but the model's shape requires {}",
                                                 listed.bytes, name, expected_bytes));
     }
-    if (file.input.size() != listed.bytes) {
-      corrupt(name, fmt::format("file has {} bytes, but the manifest lists {}", file.input.size(), listed.bytes));
+    if (file.input->size() != listed.bytes) {
+      corrupt(name, fmt::format("file has {} bytes, but the manifest lists {}", file.input->size(), listed.bytes));
     }
     const std::uint64_t step = file.piece_bytes();
     const std::uint64_t pieces = listed.piece_bytes == 0 ? 1 : (listed.bytes + step - 1) / step;
@@ -354,7 +375,7 @@ class ModelReader::Impl {
 
   /// Fills `bytes` with the whole pieces from `offset` on, and compares their checksums.
   void read_verified(const File& file, std::uint64_t offset, std::span<std::byte> bytes) const {
-    file.input.read_at(offset, bytes);
+    file.input->read_at(offset, bytes);
     verify(file, offset, bytes);
   }
 
@@ -367,7 +388,7 @@ class ModelReader::Impl {
         continue;
       corrupt(file.listed->name,
               file.listed->checksums.size() == 1
-                  ? "file is corrupt: its checksum does not match the manifest"
+                  ? kWrongChecksum
                   : fmt::format("file is corrupt: the checksum of rows {} to {} does not match the manifest",
                                 (offset + at) / file.unit, (offset + at + piece.size()) / file.unit));
     }
