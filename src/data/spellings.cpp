@@ -90,8 +90,7 @@ IdMap with_spellings(const IdMap& ids, const std::vector<std::string>& spellings
     if (!ids.is_used(row)) unused[row / 64] |= std::uint64_t{1} << (row % 64);
   }
   for (const auto& [spelling, row] : renamed) labels[row].first = spelling;
-  std::ranges::sort(labels);
-  return id_image::map_of(IdKind::kLabel, labels, 0, unused);
+  return id_image::map_of(std::move(labels), unused);
 }
 
 }  // namespace concerto::data

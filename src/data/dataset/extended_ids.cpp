@@ -25,22 +25,32 @@ std::vector<std::string> ids_missing_in(const IdMap& known, const IdColumn& colu
   return missing;
 }
 
-/// `old_id(rank)` returns an id of `known`. Unless `places` is empty, it has the new row of each old one, or kNoRow.
+/// `old_id(rank)` returns an id of `known`, and these ascend. Unless `places` is empty, it has the new row of each old
+/// one, or kNoRow.
 template <class Id, class OldId>
 IdMap map_of_both(IdKind kind, const IdMap& known, const OldId& old_id, std::vector<Id> added,
                   std::span<const RowIndex> places = {}) {
   sort_distinct(added);
-  std::vector<std::pair<Id, RowIndex>> all;
-  all.reserve(known.size() + added.size());
-  for (RowIndex rank = 0; rank < known.size(); ++rank) {
-    const RowIndex row = places.empty() ? known.row_order()[rank] : places[known.row_order()[rank]];
-    if (row != kNoRow) all.emplace_back(old_id(rank), row);
-  }
-  if (!std::ranges::is_sorted(all)) std::ranges::sort(all);
-  for (Id& id : added) all.emplace_back(std::move(id), static_cast<RowIndex>(all.size()));
-  std::ranges::inplace_merge(all, all.end() - std::ssize(added));
+  const auto for_each = [&](const auto& visit) {
+    RowIndex next = 0;
+    known.stream([&](RowRange ranks) {
+      for (RowIndex rank = ranks.begin; rank < ranks.end; ++rank) {
+        const Id id = old_id(rank);
+        for (; next < added.size() && added[next] < id; ++next) visit(added[next], known.size() + next);
+        const RowIndex row = places.empty() ? known.row_order()[rank] : places[known.row_order()[rank]];
+        if (row != kNoRow) visit(id, row);
+      }
+    });
+    for (; next < added.size(); ++next) visit(added[next], known.size() + next);
+  };
+  return id_image::map_of(kind, for_each, kind == IdKind::kIndex ? known.base() : 0);
+}
 
-  return id_image::map_of(kind, all, kind == IdKind::kIndex ? known.base() : 0);
+IdMap as_labels(const IdMap& ids) {
+  if (ids.kind() == IdKind::kLabel) return ids;
+  std::vector<std::pair<std::string, RowIndex>> labels;
+  for (RowIndex rank = 0; rank < ids.size(); ++rank) labels.emplace_back(ids.text_at(rank), ids.row_order()[rank]);
+  return id_image::map_of(std::move(labels));
 }
 
 }  // namespace
@@ -64,8 +74,9 @@ IdMap extended_ids(const IdMap& known, const IdColumn& column, RowIndex shape) {
   for (RowIndex index = known.size(); known.kind() == IdKind::kIndex && index < shape; ++index)
     numbers.push_back(std::uint64_t{known.base()} + index);
   if (known.kind() == IdKind::kLabel || has_labels) {
-    const auto label = [&known](RowIndex rank) { return known.text_at(rank); };
-    return map_of_both(IdKind::kLabel, known, label, std::move(missing));
+    const IdMap labels = as_labels(known);
+    const auto label = [&labels](RowIndex rank) { return labels.text_at(rank); };
+    return map_of_both(IdKind::kLabel, labels, label, std::move(missing));
   }
   IdKind kind = known.kind();
   if (kind == IdKind::kIndex && !numbers.empty()) {

@@ -3,8 +3,12 @@
 // Version 2 ends with the first index, a flag, and, if the flag is set, a bit for each unused row.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
+#include <cstring>
+#include <string>
+#include <utility>
 #include <vector>
 
 #include "concerto/base/little_endian.hpp"
@@ -34,28 +38,47 @@ struct Frame {
   return bytes;
 }
 
-/// Builds a map with any order of rows. `all` has each id with its row, in ascending order.
-template <class Id>
-[[nodiscard]] IdMap map_of(IdKind kind, const std::vector<std::pair<Id, RowIndex>>& all, std::uint32_t base,
+/// Builds a map with any order of rows. `for_each(visit)` calls `visit(id, row)` in ascending order of the ids, which
+/// are strings or integers. It is called twice.
+template <class ForEach>
+[[nodiscard]] IdMap map_of(IdKind kind, const ForEach& for_each, std::uint32_t base,
                            const std::vector<std::uint64_t>& unused = {}) {
-  std::vector<RowIndex> rows;
-  std::vector<std::uint64_t> words;
-  std::string text;
-  for (const auto& [id, row] : all) {
-    rows.push_back(row);
-    if constexpr (std::is_same_v<Id, std::string>) {
-      text += id;
-      words.push_back(text.size());
-    } else if (kind == IdKind::kInteger) {
-      words.push_back(id);
-    }
-  }
-  Frame image = frame(kind, static_cast<RowIndex>(all.size()), base, unused);
-  append_array(image.head, rows);
-  append_array(image.head, words);
-  append_array(image.head, text);
-  append_array(image.head, image.tail);
-  return IdMap::deserialize(image.head, "the ids");
+  std::size_t count = 0;
+  std::size_t text_bytes = 0;
+  for_each([&]<class Id>(const Id& id, RowIndex /*row*/) {
+    ++count;
+    if constexpr (std::is_same_v<Id, std::string>) text_bytes += id.size();
+  });
+  const Frame image = frame(kind, static_cast<RowIndex>(count), base, unused);
+  const std::size_t first_word = image.head.size() + count * sizeof(RowIndex);
+  const std::size_t text = first_word + (kind == IdKind::kIndex ? 0 : count * sizeof(std::uint64_t));
+  const auto fill = [&](std::span<std::byte> bytes) {
+    std::ranges::copy(image.head, bytes.begin());
+    std::ranges::copy(image.tail, bytes.last(image.tail.size()).begin());
+    std::size_t rank = 0;
+    std::uint64_t word = 0;
+    for_each([&]<class Id>(const Id& id, RowIndex row) {
+      if constexpr (std::is_same_v<Id, std::string>) {
+        std::memcpy(bytes.data() + text + word, id.data(), id.size());
+        word += id.size();
+      } else {
+        word = id;
+      }
+      if (kind != IdKind::kIndex) std::memcpy(&bytes[first_word + rank * sizeof(word)], &word, sizeof(word));
+      std::memcpy(&bytes[image.head.size() + rank++ * sizeof(row)], &row, sizeof(row));
+    });
+  };
+  return IdMap::of_image(MappedFile::in_memory(text + text_bytes + image.tail.size(), fill), "the ids");
+}
+
+/// The same for labels in any order.
+[[nodiscard]] inline IdMap map_of(std::vector<std::pair<std::string, RowIndex>> labels,
+                                  const std::vector<std::uint64_t>& unused = {}) {
+  std::ranges::sort(labels);
+  const auto for_each = [&](const auto& visit) {
+    for (const auto& [label, row] : labels) visit(label, row);
+  };
+  return map_of(IdKind::kLabel, for_each, 0, unused);
 }
 
 }  // namespace concerto::id_image
