@@ -1,10 +1,13 @@
 // Chooses the solver of a loss, and implements the installed functions for fold-in and explanations with it.
 #include "train/solvers/row_solver.hpp"
 
+#include <algorithm>
+
 #include "concerto/base/check.hpp"
 #include "concerto/train/fold_in.hpp"
 
 #include "compute/row_copies.hpp"
+#include "train/sums/packed_gram.hpp"
 
 namespace concerto {
 namespace {
@@ -17,6 +20,35 @@ std::unique_ptr<RowSolver> solver_for(const Objective& objective, const FactorTa
 }
 
 }  // namespace
+
+void RowSolver::add_absent(Backend& backend, const HostTable& batch, const CompressedRows& entries,
+                           AbsentSums& absent) const {
+  const auto add = [](const std::vector<float>& terms, auto to) {
+    std::transform(terms.begin(), terms.end(), to, to, std::plus());
+  };
+  const Objective objective = objective_of_epoch(1);
+  const std::size_t floats = summed_floats();
+  const std::unique_ptr<Buffer> ratings = backend.load_ratings(entries);
+  absent.sums.resize(entries.rows * floats);
+  absent.counts.resize(entries.rows);
+  std::vector<float> sums;
+  for (const RowRange rows : cut_batches(entries.rows, floats * sizeof(float))) {
+    sums.resize(rows.size() * floats);
+    sum_entries(backend, {ratings.get(), &batch, rows, objective}, entries, sums);
+    add(sums, &absent.sums[rows.begin * floats]);
+  }
+  for (RowIndex row = 0; row < entries.rows; ++row) absent.counts[row] += counted_entries(objective, entries, row);
+  if (!objective.needs_gram()) return;
+  const RowRange all{0, batch.factors.rows()};
+  sums = PackedGram(backend, batch.factors.shape(), {&all, 1}).of(batch);
+  absent.gram.resize(sums.size());
+  add(sums, absent.gram.begin());
+}
+
+EntryIndex counted_entries(const Objective& objective, const CompressedRows& entries, RowIndex row) {
+  const auto is_ignored = [&objective](float value) { return !objective.counts(value); };
+  return entries.count(row) - std::ranges::count_if(entries.row_values(row), is_ignored);
+}
 
 std::unique_ptr<RowSolver> make_row_solver(const TrainOptions& options) {
   return options.objective.is_softmax() ? make_softmax_solver(options) : make_squared_solver(options);

@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "concerto/compute/host_table.hpp"
 #include "concerto/data/partition.hpp"
 #include "concerto/train/explain.hpp"
 #include "concerto/train/trainer.hpp"
@@ -42,6 +43,17 @@ struct FixedSide {
   /// If it is set, the solver may keep work for later epochs there. It must always come with the same `lengths`.
   std::any* ahead = nullptr;
   KnownGram known{};
+  /// If it is not empty, `table` has only some rows, in their order. This has the place of each row there, or kNoRow.
+  /// The columns of MovedSide::entries are then such places, and MovedSide::absent stands for the other entries.
+  std::span<const RowIndex> places{};
+};
+
+/// What the fixed rows that are not in memory add to the steps of the moved rows. They do not change, so one pass over
+/// them serves all epochs. It needs a backend on the host, and the moved rows must be items.
+struct AbsentSums {
+  std::vector<float> sums;         ///< RowSolver::summed_floats() for each moved row
+  std::vector<EntryIndex> counts;  ///< by moved row; see Objective::counts
+  std::vector<double> gram;        ///< the upper triangle, if the objective needs it
 };
 
 /// Describes a whole matrix of the data, under its global row numbers.
@@ -58,6 +70,7 @@ struct MovedSide {
   Effort effort = Effort::kEpoch;
   std::span<float> losses = {};          ///< See SolveStep::losses. It needs a single range of rows.
   const Buffer* device_prior = nullptr;  ///< It replaces `prior` in the epochs of a GPU.
+  const AbsentSums* absent = nullptr;    ///< See FixedSide::places.
 };
 
 /// Holds what all steps against one fixed matrix share, such as its Gram matrix or the sampled negatives.
@@ -117,6 +130,17 @@ class RowSolver {
   /// Whether tiles() can also solve the users, so that the items can be partitioned.
   [[nodiscard]] virtual bool is_symmetric() const = 0;
   [[nodiscard]] virtual UpdatePlan update_plan() const = 0;
+  /// Returns the rows that begin() reads, whichever rows are moved. They must not be absent from the table.
+  [[nodiscard]] virtual std::vector<RowIndex> sampled_rows(const FixedSide& /*fixed*/, std::uint32_t /*epoch*/) const {
+    return {};
+  }
+  /// Writes summed_floats() for each row of the step, as AbsentSums has them.
+  virtual void sum_entries(Backend& backend, const SumStep& step, const CompressedRows& /*entries*/,
+                           std::span<float> sums) const {
+    backend.sum_systems(step, sums);
+  }
+  /// Adds a batch of absent rows, which `entries` has as its columns. Its other rows must be zero.
+  void add_absent(Backend& backend, const HostTable& batch, const CompressedRows& entries, AbsentSums& absent) const;
 
   /// Everything that `items` refers to must outlive the result.
   [[nodiscard]] virtual FoldIn fold_in(Backend& backend, const FixedItems& items) const = 0;
@@ -148,6 +172,9 @@ class RowSolver {
 [[nodiscard]] inline bool has_deadlines(const TrainOptions& options) noexcept {
   return options.objective.is_implicit() && options.traits().solves_rows;
 }
+
+/// Returns the number of a row's entries that count in its penalty.
+[[nodiscard]] EntryIndex counted_entries(const Objective& objective, const CompressedRows& entries, RowIndex row);
 
 [[nodiscard]] std::unique_ptr<RowSolver> make_row_solver(const TrainOptions& options);
 [[nodiscard]] std::unique_ptr<RowSolver> make_squared_solver(const TrainOptions& options);

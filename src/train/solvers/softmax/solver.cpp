@@ -33,11 +33,26 @@ class SoftmaxSweep final : public RowSweep {
       return device->solve_ranges(step, ranges);
     for (const RowRange rows : ranges) {
       step.rows = rows;
-      moved.effort == Effort::kFromScratch ? step_from_zero(backend_, step) : backend_.softmax_step(step);
+      for (const float rate :
+           moved.effort == Effort::kFromScratch ? rates_from_zero() : std::span<const float>(&terms_.rate, 1)) {
+        step.terms.rate = rate;
+        moved.absent != nullptr ? take_step(step, *moved.absent) : backend_.softmax_step(step);
+      }
     }
   }
 
  private:
+  void take_step(SoftmaxStep step, const AbsentSums& absent) {
+    FactorTable& items = dynamic_cast<HostTable&>(*step.target).factors;
+    const std::size_t floats = softmax_sum_floats(items.rank());
+    std::vector<float> sums(step.rows.size() * floats);
+    step.sums = sums;
+    backend_.softmax_step(step);
+    for (std::size_t k = 0; k < sums.size(); ++k) sums[k] += absent.sums[step.rows.begin * floats + k];
+    for (RowIndex k = 0; k < step.rows.size(); ++k)
+      move_row(step.terms, step.sums.subspan(k * floats, floats), items.row(step.rows.begin + k));
+  }
+
   Backend& backend_;
   const Buffer* fixed_;
   SoftmaxTerms terms_;
@@ -58,6 +73,10 @@ struct PlansAhead {
   std::vector<EntryIndex> offsets;  ///< The threads read this copy, because a worker's share can change meanwhile.
   std::map<std::uint32_t, std::future<DrawPlan>> plans;
 };
+
+std::uint64_t stream_of_draw(Side side, std::uint32_t epoch, std::uint32_t part) {
+  return (std::uint64_t{epoch} << 16U | part) << 1U | static_cast<std::uint64_t>(side);
+}
 
 /// The length of the mean direction of the rows that are not zero, or 0 for so few rows that it would mean nothing.
 double concentration_of(const FactorTable& table) {
@@ -84,9 +103,8 @@ std::unique_ptr<Buffer> draw_negatives(Backend& backend, const TrainOptions& opt
     return std::max(all / parts, std::min(all, kFewestOfPart));
   };
   const auto start_plan = [&](std::launch policy, const RowLengths& lengths, std::uint32_t of_epoch) {
-    const std::uint64_t stream = (std::uint64_t{of_epoch} << 16U | part) << 1U | static_cast<std::uint64_t>(fixed.side);
     return std::async(policy, plan_draw, lengths, fixed.side, fixed.moved_rows, negatives_of(of_epoch), options.seed,
-                      stream);
+                      stream_of_draw(fixed.side, of_epoch, part));
   };
   std::future<DrawPlan> planned = start_plan(std::launch::deferred, fixed.lengths, epoch);
   if (fixed.ahead != nullptr && device_of(backend) != nullptr) {
@@ -99,7 +117,10 @@ std::unique_ptr<Buffer> draw_negatives(Backend& backend, const TrainOptions& opt
             start_plan(std::launch::async | std::launch::deferred, {fixed.lengths.rows, ahead.offsets}, later);
     }
   }
-  const DrawPlan plan = planned.get();
+  DrawPlan plan = planned.get();
+  for (std::vector<RowIndex>* rows : {&plan.pool, &plan.clustered}) {
+    for (RowIndex& row : *rows) row = fixed.places.empty() ? row : fixed.places[row];
+  }
   const std::uint32_t negatives = negatives_of(epoch);
   return backend.draw_negatives(
       plan.draw(*fixed.table, fixed.side, negatives, static_cast<float>(temperature_of(options, epoch))));
@@ -122,6 +143,21 @@ void SoftmaxSolver::constrain(Side side, bool is_warm, std::span<float> row) con
 
 std::unique_ptr<RowSweep> SoftmaxSolver::begin(Backend& backend, const FixedSide& fixed, std::uint32_t epoch) const {
   return std::make_unique<SoftmaxSweep>(backend, options_, fixed, epoch);
+}
+
+std::vector<RowIndex> SoftmaxSolver::sampled_rows(const FixedSide& fixed, std::uint32_t epoch) const {
+  DrawPlan plan = plan_draw(fixed.lengths, fixed.side, fixed.moved_rows, negatives_of_epoch(options_, epoch),
+                            options_.seed, stream_of_draw(fixed.side, epoch, 0));
+  plan.pool.insert(plan.pool.end(), plan.clustered.begin(), plan.clustered.end());
+  return std::move(plan.pool);
+}
+
+/// Without negatives, the sums of a step do not depend on the rows that it moves.
+void SoftmaxSolver::sum_entries(Backend& backend, const SumStep& step, const CompressedRows& entries,
+                                std::span<float> sums) const {
+  const auto none = backend.load_negatives({FactorTable({1, options_.rank}), {1, 0, {0, 0}, {}, {}}});
+  const auto zeros = backend.create_table({entries.rows, options_.rank});
+  backend.softmax_step({step.ratings, step.fixed, none.get(), zeros.get(), step.rows, {Side::kItems}, sums});
 }
 
 void SoftmaxSolver::apply_trend(float trend, float /*count*/, std::span<float> item) const {

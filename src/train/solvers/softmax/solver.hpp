@@ -16,6 +16,9 @@ class SoftmaxSolver final : public RowSolver {
   [[nodiscard]] Explanation explain(const FixedItems& items, const CompressedRows& history, std::span<const float> user,
                                     RowIndex item, ThreadPool& pool) const override;
   [[nodiscard]] std::unique_ptr<TileSolver> tiles(const TileInputs& inputs, bool sums_products) const override;
+  [[nodiscard]] std::vector<RowIndex> sampled_rows(const FixedSide& fixed, std::uint32_t epoch) const override;
+  void sum_entries(Backend& backend, const SumStep& step, const CompressedRows& entries,
+                   std::span<float> sums) const override;
   void apply_trend(float trend, float count, std::span<float> item) const override;
   [[nodiscard]] WorkModel work() const override;
   [[nodiscard]] std::string advice_on_quality() const override;

@@ -51,13 +51,13 @@ class SquaredSweep final : public RowSweep {
                    .variant = is_training ? variant_ : CgVariant(),
                    .losses = moved.losses};
     if (!is_training) choose_inner_solver(moved.effort == Effort::kFromScratch, step);
-    const bool needs_sums =
-        (step.prior != nullptr && !backend_.takes_prior(step)) || (fixed_.cold_rows > 0 && step.objective.needs_gram());
+    const bool needs_sums = moved.absent != nullptr || (step.prior != nullptr && !backend_.takes_prior(step)) ||
+                            (fixed_.cold_rows > 0 && step.objective.needs_gram());
     if (is_training && device_ != nullptr && !needs_sums)
       return device_->solve_ranges(step, ranges, moved.device_prior);
     for (const RowRange rows : ranges) {
       step.rows = rows;
-      needs_sums ? solve_summed(step, moved.entries) : backend_.solve_rows(step);
+      needs_sums ? solve_summed(step, moved) : backend_.solve_rows(step);
     }
   }
 
@@ -79,11 +79,15 @@ class SquaredSweep final : public RowSweep {
     }
   }
 
-  void solve_summed(const SolveStep& step, const CompressedRows& entries) {
-    const RowRange all{0, fixed_.lengths.rows};
-    if (packed_gram_.empty() && step.objective.needs_gram())
-      packed_gram_ = PackedGram(backend_, {all.end, options_.rank}, {&all, 1}).of(*fixed_.table);
-    solve_from_sums(backend_, step, entries, options_.rank, packed_gram_, all.end - fixed_.cold_rows);
+  void solve_summed(const SolveStep& step, const MovedSide& moved) {
+    const RowRange held{0, fixed_.lengths.rows - static_cast<RowIndex>(std::ranges::count(fixed_.places, kNoRow))};
+    if (packed_gram_.empty() && step.objective.needs_gram()) {
+      packed_gram_ = PackedGram(backend_, {held.end, options_.rank}, {&held, 1}).of(*fixed_.table);
+      for (std::size_t k = 0; moved.absent != nullptr && k < packed_gram_.size(); ++k)
+        packed_gram_[k] += static_cast<float>(moved.absent->gram[k]);
+    }
+    solve_from_sums(backend_, step, moved.entries, options_.rank, packed_gram_, fixed_.lengths.rows - fixed_.cold_rows,
+                    moved.absent);
   }
 
   Backend& backend_;

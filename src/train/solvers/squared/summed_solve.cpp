@@ -13,7 +13,7 @@ void add_prior(const FactorTable& prior, RowIndex row, double penalty, double bi
 }
 
 void solve_from_sums(Backend& backend, const SolveStep& step, const CompressedRows& entries, std::uint32_t rank,
-                     std::span<const float> gram, RowIndex fixed_rows) {
+                     std::span<const float> gram, RowIndex fixed_rows, const AbsentSums* absent) {
   constexpr std::size_t kFloatsOfBatch = std::size_t{4} << 20U;
   const Objective& objective = step.objective;
   const SystemLayout layout{rank, objective.biases};
@@ -27,10 +27,11 @@ void solve_from_sums(Backend& backend, const SolveStep& step, const CompressedRo
     counts.assign(rows.size(), 0);
     for (RowIndex k = 0; k < rows.size(); ++k) {
       const RowIndex row = rows.begin + k;
-      for (EntryIndex e = entries.offsets[row]; e < entries.offsets[row + 1]; ++e)
-        counts[k] += objective.counts(entries.value(e)) ? 1 : 0;
-      if (step.prior == nullptr) continue;
       const std::span<float> system = std::span(systems).subspan(k * layout.floats(), layout.floats());
+      counts[k] = counted_entries(objective, entries, row) + (absent != nullptr ? absent->counts[row] : 0);
+      for (std::size_t c = 0; absent != nullptr && c < system.size(); ++c)
+        system[c] += absent->sums[row * system.size() + c];
+      if (step.prior == nullptr) continue;
       const auto count = static_cast<double>(counts[k]);
       add_prior(*step.prior, row, objective.penalty(count, fixed_rows), objective.bias_penalty(count),
                 system.subspan(layout.right()), system.back());

@@ -3,7 +3,7 @@
 
 #include <span>
 
-#include "concerto/compute/backend.hpp"
+#include "train/solvers/row_solver.hpp"
 
 namespace concerto {
 
@@ -15,6 +15,6 @@ void add_prior(const FactorTable& prior, RowIndex row, double penalty, double bi
 /// Does what Backend::solve_rows would do with the step and its prior, if it has one, but takes the Gram matrix as an
 /// upper triangle in host memory. `entries` are those of `step.ratings`, and the penalties count `fixed_rows` rows.
 void solve_from_sums(Backend& backend, const SolveStep& step, const CompressedRows& entries, std::uint32_t rank,
-                     std::span<const float> gram, RowIndex fixed_rows);
+                     std::span<const float> gram, RowIndex fixed_rows, const AbsentSums* absent = nullptr);
 
 }  // namespace concerto
