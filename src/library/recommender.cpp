@@ -4,6 +4,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/model/versions.hpp"
 
+#include "base/storage/storage.hpp"
 #include "data/spellings.hpp"
 #include "data/table/table.hpp"
 #include "library/entries.hpp"
@@ -59,8 +60,20 @@ Recommender Recommender::open(const std::filesystem::path& model, const ComputeC
   return from_model(open_model(model, "Recommender::open", 2, SeenPart::kPairsAndValues), compute);
 }
 
+Recommender Recommender::open_lazily(const std::filesystem::path& model, const ComputeConfig& compute) {
+  const char* const what = "Recommender::open_lazily";
+  // Reading a small model twice from S3 would save little.
+  if (storage::is_remote(model)) return State::of(open_model(model, what, 2, SeenPart::kPairsAndValues), compute);
+  require_model(model, what);
+  return State::of(load_model_lazily(model, SeenPart::kPairsAndValues), compute);
+}
+
 Recommender Recommender::from_model(Model model, const ComputeConfig& compute) {
   load_all_users(model);
+  return State::of(std::move(model), compute);
+}
+
+Recommender Recommender::State::of(Model model, const ComputeConfig& compute) {
   if (!model.key) model.key = AtRestKey::held_or_read("");  // for save()
   auto state = std::make_unique<State>(compute);
   state->take(std::move(model));
@@ -68,7 +81,7 @@ Recommender Recommender::from_model(Model model, const ComputeConfig& compute) {
 }
 
 Recommender Recommender::State::successor(Model changed) const {
-  Recommender next = from_model(std::move(changed), compute);
+  Recommender next = of(std::move(changed), compute);
   next.state_->catalog->set_table(catalog->table());
   return next;
 }
@@ -103,6 +116,8 @@ Recommender Recommender::with_added(const AddOptions& options) const {
 }
 
 FactorTable Recommender::index_vectors(Side side) const {
+  if (side == Side::kUsers && model().read_users)
+    return concerto::index_vectors(model(), side, user_rows(model(), {0, model().users.rows()}));
   return concerto::index_vectors(model(), side, side == Side::kUsers ? model().users : model().items);
 }
 

@@ -25,6 +25,7 @@ struct Recommender::State {
   explicit State(const ComputeConfig& given, Log engine_log = {})
       : compute(given), log(std::move(engine_log)), engine(given, log) {}
 
+  [[nodiscard]] static Recommender of(Model model, const ComputeConfig& compute);
   void take(Model model) {
     if (!model.lineage) model.lineage = std::make_shared<Lineage>();
     engine.settle_for_model(model.items.shape(), model.users.rows());

@@ -60,40 +60,17 @@ void store_features(SideFeatures& features, RowIndex rows, std::span<const RowIn
   features.rows = SharedRows(std::move(all));
 }
 
-/// Reads the first `known` rows with `read`, and puts the rows of `cold` in their places.
-RowReader with_cold_users(RowReader read, RowIndex known, const std::vector<RowIndex>& places, FactorTable cold) {
-  struct Added {
-    std::vector<std::pair<RowIndex, RowIndex>> rows;
-    FactorTable factors;
-  };
-  const auto added = std::make_shared<Added>(Added{{}, std::move(cold)});
-  for (RowIndex k = 0; k < places.size(); ++k) added->rows.emplace_back(places[k], k);
-  std::ranges::sort(added->rows);
-  return [read = std::move(read), known, added](RowRange rows) {
-    FactorTable batch({rows.size(), added->factors.rank(), added->factors.shape().biases});
-    if (const RowRange old{rows.begin, std::min(rows.end, known)}; old.begin < old.end)
-      batch.copy_rows(read(old), {0, old.size()}, 0);
-    for (auto at = std::ranges::lower_bound(added->rows, std::pair(rows.begin, RowIndex{0}));
-         at != added->rows.end() && at->first < rows.end; ++at)
-      batch.copy_rows(added->factors, {at->second, at->second + 1}, at->first - rows.begin);
-    return batch;
-  };
-}
-
 /// `appended` are the rows that the model did not have.
-void add_to_trained_rows(Adjustments& adjustments, Side side, RowRange appended, const std::vector<RowIndex>& places,
-                         const FactorTable& cold) {
+void add_to_trained_rows(Adjustments& adjustments, Side side, RowRange appended, const ChangedRows& cold) {
   if (side == Side::kUsers) {
-    if (RowReader& users = adjustments.trained_users) users = with_cold_users(users, appended.begin, places, cold);
+    if (RowReader& users = adjustments.trained_users) users = with_changed_rows(users, appended.begin, cold);
     return;
   }
   for (std::vector<float>* counts : {&adjustments.trend, &adjustments.recent}) {
     if (!counts->empty()) counts->resize(appended.end);
   }
-  if (!adjustments.trained_items) return;
-  FactorTable items = with_more_rows(*adjustments.trained_items, appended.end);
-  for (RowIndex k = 0; k < cold.rows(); ++k) items.copy_rows(cold, {k, k + 1}, places[k]);
-  adjustments.trained_items = std::make_shared<const FactorTable>(std::move(items));
+  if (auto& items = adjustments.trained_items)
+    items = std::make_shared<const FactorTable>(with_changed_rows(*items, appended.end, cold));
 }
 
 }  // namespace
@@ -117,20 +94,17 @@ void add_cold_rows(Model& model, Side side, const EncodedRows& rows, const std::
 
   SideFeatures& features = model.features[static_cast<std::size_t>(side)];
   store_features(features, ids.size(), places, rows.features.view());
-  FactorTable& table = of_users ? model.users : model.items;
-  FactorTable cold({rows.features.rows, table.rank(), table.shape().biases});
-  for (RowIndex k = 0; k < cold.rows(); ++k) {
-    apply_map(*features.map, rows.features.view(), k, cold, k);
-    calibrate(*features.map, model.objective, cold.row(k));
+  const TableShape shape = (of_users ? model.users : model.items).shape();
+  ChangedRows cold{places, FactorTable({rows.features.rows, shape.rank, shape.biases})};
+  for (RowIndex k = 0; k < cold.factors.rows(); ++k) {
+    apply_map(*features.map, rows.features.view(), k, cold.factors, k);
+    calibrate(*features.map, model.objective, cold.factors.row(k));
   }
-  if (model.adjustments)
-    add_to_trained_rows(change_adjustments(model), side, {before.size(), ids.size()}, places, cold);
-  if (of_users && model.read_users) {
-    table = FactorTable::partial({ids.size(), cold.rank(), cold.shape().biases});
-    model.read_users = with_cold_users(std::move(model.read_users), before.size(), places, std::move(cold));
+  if (model.adjustments) add_to_trained_rows(change_adjustments(model), side, {before.size(), ids.size()}, cold);
+  if (of_users) {
+    change_users(model, model, cold);
   } else {
-    table = with_more_rows(table, ids.size());
-    for (RowIndex k = 0; k < cold.rows(); ++k) table.copy_rows(cold, {k, k + 1}, places[k]);
+    model.items = with_changed_rows(model.items, ids.size(), cold);
   }
   features.cold_rows.insert(features.cold_rows.end(), places.begin(), places.end());
   std::ranges::sort(features.cold_rows);

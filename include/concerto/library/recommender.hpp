@@ -140,6 +140,10 @@ class Recommender {
   ///         Error{kOutOfMemory} if it does not fit in memory
   [[nodiscard]] static Recommender open(const std::filesystem::path& model, const ComputeConfig& compute = {});
 
+  /// The same, but the user factors stay in their file, also in the results of updated() and without(). This suits a
+  /// program that changes a large model and saves it. Read them with user_rows(), because model().users is then empty.
+  [[nodiscard]] static Recommender open_lazily(const std::filesystem::path& model, const ComputeConfig& compute = {});
+
   /// The same for a model in memory, as load_model() returns it.
   [[nodiscard]] static Recommender from_model(Model model, const ComputeConfig& compute = {});
 

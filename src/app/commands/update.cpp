@@ -55,7 +55,7 @@ void run_update(const UpdateArguments& arguments, Console& console) {
   compute.backend = "cpu";
   repeat_while_superseded(arguments.model, console.log, [&] {
     check_model_target(target);
-    Recommender model = Recommender::open(arguments.model, compute);
+    Recommender model = Recommender::open_lazily(arguments.model, compute);
     if (!arguments.event_store.empty() && !arguments.files.events.empty() &&
         EventWeights(arguments.files.events) != EventWeights(entry_rules(model.model(), std::nullopt).events))
       throw Error(ErrorCode::kBadInput,

@@ -32,21 +32,27 @@ class RecentUsers {
 
   /// Overwrites the wanted users of `rows` in a table whose row 0 is the user `first`.
   void compute(RowRange rows, FactorTable& table, RowIndex first) const {
-    const CompressedRows& all = data_.by_user.rows;
     std::vector<RowIndex> users;
-    std::vector<double> seconds;
     for (RowIndex user = rows.begin; user < rows.end; ++user) {
-      if (wanted_.count(user) == 0 || all.count(user) == 0) continue;
-      users.push_back(user);
+      if (wanted_.count(user) > 0 && data_.by_user.rows.count(user) > 0) users.push_back(user);
+    }
+    if (users.empty()) return;
+    const FactorTable solved = of(users);
+    for (RowIndex k = 0; k < solved.rows(); ++k) table.copy_rows(solved, {k, k + 1}, users[k] - first);
+  }
+
+  /// Returns a row for each of `users`, who must have entries.
+  [[nodiscard]] FactorTable of(std::span<const RowIndex> users) const {
+    const CompressedRows& all = data_.by_user.rows;
+    std::vector<double> seconds;
+    for (const RowIndex user : users) {
       std::ranges::copy(std::span(*data_.seconds).subspan(all.offsets[user], all.count(user)),
                         std::back_inserter(seconds));
     }
-    if (users.empty()) return;
     CompressedMatrix histories = gather_rows(all, users);
     data::weigh_by_recency(histories, seconds, exponent_);
     const std::optional<FactorTable> priors = stored_priors(model_, Side::kUsers, users);
-    const FactorTable solved = solve_(*backend_, histories.view(), priors ? &*priors : nullptr);
-    for (RowIndex k = 0; k < solved.rows(); ++k) table.copy_rows(solved, {k, k + 1}, users[k] - first);
+    return solve_(*backend_, histories.view(), priors ? &*priors : nullptr);
   }
 
  private:
@@ -58,9 +64,7 @@ class RecentUsers {
   FoldIn solve_;
 };
 
-/// Users that are not `wanted` keep their rows of `earlier`, if it has them.
-void apply_recency(Model& model, const DatedRows& data, const RowLengths& wanted, const FactorTable& earlier,
-                   ThreadPool& pool) {
+void apply_recency(Model& model, const DatedRows& data, const RowLengths& wanted, ThreadPool& pool) {
   if (adjustments_of(model).recency == 0.0) return;
   const auto users = std::make_shared<const RecentUsers>(model, data, wanted, pool);
   change_adjustments(model).trained_users = model.read_users ? model.read_users : reader_of(model.users);
@@ -72,7 +76,6 @@ void apply_recency(Model& model, const DatedRows& data, const RowLengths& wanted
     };
     return;
   }
-  if (earlier.rows() > 0) model.users.copy_rows(earlier, {0, earlier.rows()}, 0);
   for (const RowRange rows : user_batches(model)) users->compute(rows, model.users, 0);
 }
 
@@ -100,30 +103,30 @@ void adjust_model(Model& model, const Config& config, const DatedRows& data, Thr
     Adjustments& adjustments = change_adjustments(model);
     adjustments.recency = config.model.recency;
     if (!config.model.trend.empty()) adjustments.trend_half_life = parse_duration(config.model.trend, "model.trend");
-    apply_recency(model, data, wanted.value_or(data.by_user.rows), {}, pool);
+    apply_recency(model, data, wanted.value_or(data.by_user.rows), pool);
     apply_times_to_items(model, data);
   }
   calibrate_cold_items(model, config, data.by_user.rows, data.seconds ? *data.seconds : std::span<const double>(), log);
   blend_rare_items(model);
 }
 
-Model without_adjustments(const Model& model) {
-  Model trained = model;
-  if (adjustments_of(model).trained_users) trained.users = trained_users(model);
-  trained.items = trained_items(model);
-  trained.adjustments = nullptr;
-  return trained;
-}
-
-void adjust_update(Model& model, const Model& old, const DatedRows& data, const RowLengths& added, ThreadPool& pool) {
+void adjust_update(Model& model, const Model& old, const DatedRows& data, const RowLengths& added, ChangedRows& users,
+                   ThreadPool& pool) {
   model.adjustments = old.adjustments;
   Adjustments& adjustments = change_adjustments(model);
   adjustments.trained_items = nullptr;
   adjustments.recent.clear();
-  if (data.seconds) {
-    apply_recency(model, data, added, old.users, pool);
-    apply_times_to_items(model, data);
+  if (adjustments.recency > 0.0) {
+    const RowReader& read = adjustments.trained_users ? adjustments.trained_users : old.read_users;
+    adjustments.trained_users = old.read_users ? with_changed_rows(read, old.users.rows(), users)
+                                               : reader_of(with_changed_rows(trained_users(old), added.rows, users));
+    users.rows.clear();
+    for (RowIndex user = 0; user < added.rows; ++user) {
+      if (added.count(user) > 0) users.rows.push_back(user);
+    }
+    if (!users.rows.empty()) users.factors = RecentUsers(model, data, added, pool).of(users.rows);
   }
+  if (data.seconds) apply_times_to_items(model, data);
   blend_rare_items(model);
 }
 

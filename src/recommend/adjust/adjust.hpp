@@ -12,6 +12,7 @@
 #include "concerto/config/config.hpp"
 
 #include "model/adjustments.hpp"
+#include "setup/model/more_rows.hpp"
 
 namespace concerto {
 
@@ -26,11 +27,9 @@ struct DatedRows {
 void adjust_model(Model& model, const Config& config, const DatedRows& data, ThreadPool& pool, const Log& log,
                   const std::optional<RowLengths>& wanted = {});
 
-/// Returns a copy that has the trained rows as its factors.
-[[nodiscard]] Model without_adjustments(const Model& model);
-
-/// Adjusts the updated trained rows in `model` as those of `old` were. Users without entries in `added` keep their
-/// factors.
-void adjust_update(Model& model, const Model& old, const DatedRows& data, const RowLengths& added, ThreadPool& pool);
+/// Adjusts the updated trained rows as those of `old` were: the items in `model`, and the changed `users`. Users
+/// without entries in `added` keep their factors.
+void adjust_update(Model& model, const Model& old, const DatedRows& data, const RowLengths& added, ChangedRows& users,
+                   ThreadPool& pool);
 
 }  // namespace concerto

@@ -5,7 +5,10 @@
 
 #include <fmt/format.h>
 
+#include "concerto/base/pages.hpp"
+
 #include "data/dataset/age_weights.hpp"
+#include "data/streaming/read_ahead.hpp"
 #include "data/text/times.hpp"
 #include "data/timeline/timeline.hpp"
 #include "model/adjustments.hpp"
@@ -65,6 +68,7 @@ std::shared_ptr<const std::vector<double>> updated_times(const Model& old, const
     log.warn(
         "the trend and recency are not updated, because an earlier version has rewritten this model; train it again");
   if (!adjustments.uses_times()) return nullptr;
+  drop_file_pages(std::as_bytes(*adjustments.seconds));
   std::vector<double> seconds(all.entries(), data::kUndated);
   const auto note = [&](const RawRatings& raw, double undated) {
     for (const auto& [user, item, time] :
@@ -73,10 +77,13 @@ std::shared_ptr<const std::vector<double>> updated_times(const Model& old, const
   };
   if (old.seen && adjustments.seconds) {
     const CompressedRows& before = old.seen->trained.rows;
-    for (RowIndex user = 0; user < before.rows; ++user) {
-      for (EntryIndex e = before.offsets[user]; e < before.offsets[user + 1]; ++e)
-        data::note_time(all, user, before.columns[e], (*adjustments.seconds)[e], seconds);
-    }
+    stream_rows(before, [&](RowRange users) {
+      for (RowIndex user = users.begin; user < users.end; ++user) {
+        for (EntryIndex e = before.offsets[user]; e < before.offsets[user + 1]; ++e)
+          data::note_time(all, user, before.columns[e], (*adjustments.seconds)[e], seconds);
+      }
+      drop_file_pages(std::as_bytes(*adjustments.seconds));
+    });
   } else if (data.history->times.empty()) {
     throw Error(ErrorCode::kBadInput,
                 "model.trend and model.recency need the times of the earlier interactions; add a time column",

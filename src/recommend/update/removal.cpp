@@ -6,6 +6,8 @@
 
 #include <fmt/format.h>
 
+#include "concerto/data/partition.hpp"
+
 #include "compute/row_copies.hpp"
 #include "data/dataset/extended_ids.hpp"
 #include "model/adjustments.hpp"
@@ -23,6 +25,8 @@ struct Remaining {
       if (const std::optional<RowIndex> row = before.find(id)) places[*row] = kNoRow;
     }
     std::vector<EntryIndex> uses{0};
+    uses.reserve(before.size() + std::size_t{1});
+    sources.reserve(before.size());
     for (RowIndex row = 0; row < before.size(); ++row) {
       const bool remains = places[row] != kNoRow;
       if (!remains && before.kind() != IdKind::kIndex) continue;
@@ -37,6 +41,20 @@ struct Remaining {
 
   [[nodiscard]] CompressedMatrix columns_of(const CompressedRows& matrix, std::span<const RowIndex> rows) const {
     return select_columns(gather_rows(matrix, rows).view(), places, ids.size());
+  }
+
+  /// Reads the remaining rows on demand, from a matrix that has the old ones.
+  [[nodiscard]] RowReader rows_of(RowReader read) const {
+    const auto all = std::make_shared<const std::vector<RowIndex>>(sources);
+    return [read = std::move(read), all, known = static_cast<RowIndex>(places.size())](RowRange rows) {
+      std::vector<RowIndex> wanted(all->begin() + rows.begin, all->begin() + rows.end);
+      // Rows move only if there is no kNoRow.
+      const auto source = [&](RowIndex row) { return (*all)[row] == kNoRow ? row : (*all)[row]; };
+      const RowRange old =
+          whole_chunks(std::array{RowRange{source(rows.begin), source(rows.end - 1) + 1}}, known).front();
+      for (RowIndex& row : wanted) row = row == kNoRow ? kNoRow : row - old.begin;
+      return gather_factors(read(old), wanted);
+    };
   }
 
   IdMap ids;
@@ -60,7 +78,12 @@ Remaining remove_rows(Model& model, Side side, std::span<const std::string> remo
   if (remaining.ids.used() == 0)
     throw Error(ErrorCode::kBadInput, fmt::format("no {} would remain; remove fewer, or delete the model", noun));
   FactorTable& factors = of_users ? model.users : model.items;
-  factors = gather_factors(factors, remaining.sources);
+  if (of_users && model.read_users) {
+    model.read_users = remaining.rows_of(model.read_users);
+    factors = FactorTable::partial({remaining.ids.size(), factors.rank(), factors.shape().biases});
+  } else {
+    factors = gather_factors(factors, remaining.sources);
+  }
   ids = remaining.ids;
   keep_features_of(model, side, remaining.sources, remaining.places);
   return remaining;
@@ -68,7 +91,9 @@ Remaining remove_rows(Model& model, Side side, std::span<const std::string> remo
 
 void keep_adjustments(const Model& old, const Remaining& users, const Remaining& items, Model& model) {
   Adjustments& kept = change_adjustments(model);
-  if (kept.trained_users) kept.trained_users = reader_of(gather_factors(trained_users(old), users.sources));
+  if (kept.trained_users)
+    kept.trained_users = old.read_users ? users.rows_of(kept.trained_users)
+                                        : reader_of(gather_factors(trained_users(old), users.sources));
   if (kept.trained_items)
     kept.trained_items = std::make_shared<const FactorTable>(gather_factors(trained_items(old), items.sources));
   for (RowIndex& item : kept.new_items) item = items.places[item];
@@ -81,6 +106,7 @@ void keep_adjustments(const Model& old, const Remaining& users, const Remaining&
   if (!kept.seconds || !old.seen) return;
   const CompressedRows& pairs = old.seen->trained.rows;
   std::vector<double> seconds;
+  seconds.reserve(pairs.entries());
   for (RowIndex user = 0; user < pairs.rows; ++user) {
     for (EntryIndex e = pairs.offsets[user]; e < pairs.offsets[user + 1]; ++e) {
       if (users.places[user] != kNoRow && items.places[pairs.columns[e]] != kNoRow)

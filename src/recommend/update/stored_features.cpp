@@ -6,7 +6,6 @@
 #include "compute/row_copies.hpp"
 #include "model/feature_map.hpp"
 #include "setup/model/fitted_settings.hpp"
-#include "setup/model/more_rows.hpp"
 #include "train/solvers/support.hpp"
 
 namespace concerto {
@@ -15,13 +14,19 @@ bool lacks_priors(const Model& model, Side side) {
   return model.features_of(side).map && !model.features_of(side).rows.owner && takes_priors(options_of(model).solver);
 }
 
-RowIndex hide_cold_rows(const Model& model, Side side, FactorTable& table) {
+void hide_cold_rows(const Model& model, Side side, FactorTable& table, RowIndex first) {
+  const std::vector<RowIndex>& cold = model.features_of(side).cold_rows;
+  for (auto row = std::ranges::lower_bound(cold, first); row != cold.end() && *row - first < table.rows(); ++row)
+    std::ranges::fill(table.row(*row - first), 0.0F);
+}
+
+RowIndex appended_cold_rows(const Model& model, Side side) {
   const SideFeatures& features = model.features_of(side);
-  for (const RowIndex row : features.cold_rows) std::ranges::fill(table.row(row), 0.0F);
   return features.map ? (side == Side::kUsers ? model.users : model.items).rows() - features.trained_rows : 0;
 }
 
-void keep_cold_rows(const Model& old, const RowLengths& lengths, Side side, Model& model, const Log& log) {
+void keep_cold_rows(const Model& old, const RowLengths& lengths, Side side, ChangedRows& changed, Model& model,
+                    const Log& log) {
   if (lacks_priors(old, side)) {
     log.warn(
         fmt::format("the model does not store the features of its {}s, because an earlier version of Concerto trained "
@@ -29,19 +34,20 @@ void keep_cold_rows(const Model& old, const RowLengths& lengths, Side side, Mode
                     side == Side::kUsers ? "user" : "item"));
   }
   SideFeatures& features = model.features[static_cast<std::size_t>(side)] = old.features_of(side);
-  const FactorTable& before = side == Side::kUsers ? old.users : old.items;
-  FactorTable& after = side == Side::kUsers ? model.users : model.items;
-  if (features.rows.owner) features.rows = with_more_rows(features.rows, after.rows(), features.rows.rows.column_count);
+  if (features.rows.owner) features.rows = with_more_rows(features.rows, lengths.rows, features.rows.rows.column_count);
   // The first few interactions of an item say less than its features, and would give it very short factors.
   const EntryIndex enough = side == Side::kItems ? 5 : 1;
-  const auto has_warmed = [&](RowIndex row) {  // A row that occurs only in the earlier interactions was not computed.
-    return lengths.count(row) >= enough &&
-           std::ranges::any_of(after.row(row), [](float value) { return value != 0.0F; });
-  };
-  const RowIndex warmed =
-      after.rows() - before.rows() + static_cast<RowIndex>(std::erase_if(features.cold_rows, has_warmed));
-  features.trained_rows = std::min(features.trained_rows + warmed, after.rows());
-  for (const RowIndex row : features.cold_rows) after.copy_rows(before, {row, row + 1}, row);
+  std::vector<bool> has_warmed(lengths.rows);
+  for (RowIndex k = 0; k < changed.rows.size(); ++k) {
+    RowIndex& row = changed.rows[k];
+    if (!std::ranges::binary_search(features.cold_rows, row)) continue;
+    has_warmed[row] = lengths.count(row) >= enough &&
+                      std::ranges::any_of(changed.factors.row(k), [](float value) { return value != 0.0F; });
+    if (!has_warmed[row]) row = kNoRow;
+  }
+  const RowIndex appended = lengths.rows - (side == Side::kUsers ? old.users : old.items).rows();
+  const auto warmed = std::erase_if(features.cold_rows, [&](RowIndex row) { return has_warmed[row]; });
+  features.trained_rows = std::min(features.trained_rows + appended + static_cast<RowIndex>(warmed), lengths.rows);
 }
 
 void keep_features_of(Model& model, Side side, std::span<const RowIndex> sources, std::span<const RowIndex> places) {

@@ -1,4 +1,7 @@
 // See touched_rows.hpp. The touched rows of a side are gathered into a small matrix, with the new rows first.
+//
+// A popular item has interactions with most users. The users who do not move are therefore summed for each touched item
+// (AbsentSums) instead of being held, if that saves enough memory.
 #include "recommend/update/touched_rows.hpp"
 
 #include <algorithm>
@@ -8,42 +11,58 @@
 #include <vector>
 
 #include "concerto/base/error.hpp"
+#include "concerto/base/pages.hpp"
 #include "concerto/compute/backends.hpp"
 
+#include "compute/row_copies.hpp"
+#include "model/adjustments.hpp"
 #include "recommend/cold_rows.hpp"
 #include "recommend/update/stored_features.hpp"
+#include "setup/memory.hpp"
 #include "setup/model/fitted_settings.hpp"
-#include "setup/model/more_rows.hpp"
 #include "train/solvers/row_solver.hpp"
 #include "train/start.hpp"
 
 namespace concerto {
 namespace {
 
+/// The interactions of the touched rows, by their place in TouchedRows::rows.
+struct Entries {
+  CompressedRows source;  ///< all interactions, by user
+  CompressedMatrix held{};
+  std::optional<AbsentSums> absent{};
+
+  [[nodiscard]] EntryIndex count(RowIndex k) const { return held.view().count(k) + (absent ? absent->counts[k] : 0); }
+};
+
 struct TouchedRows {
   std::vector<RowIndex> rows;
   RowIndex new_rows = 0;
-  std::vector<RowIndex> followers;         ///< Those of `rows` that move only during the update (see UpdatePlan).
-  CompressedMatrix entries;                ///< by place in `rows`
-  std::optional<CompressedMatrix> before;  ///< the same without the new interactions, if the rows are shifted
+  std::vector<RowIndex> followers;  ///< Those of `rows` that move only during the update (see UpdatePlan).
+  /// All interactions and, if the rows are shifted, also those without the new ones.
+  std::vector<Entries> entries;
   std::optional<FactorTable> priors;
   bool stopped_early = false;  ///< Training did not move the rows all the way to their solutions.
+
+  [[nodiscard]] bool is_shifted() const noexcept { return entries.size() > 1; }
 };
 
-/// The interactions of some users or items, which may lie beyond the matrix.
-CompressedMatrix entries_of(const CompressedRows& by_user, Side side, std::span<const RowIndex> rows,
-                            RowIndex columns) {
-  CompressedMatrix some{static_cast<RowIndex>(rows.size()), columns, std::vector<EntryIndex>(rows.size() + 1), {}, {}};
-  std::vector<RowIndex> places(side == Side::kUsers ? by_user.rows : by_user.column_count, kNoRow);
-  for (RowIndex k = 0; k < rows.size(); ++k) {
-    if (rows[k] < places.size()) places[rows[k]] = k;
-  }
+void drop_pages(const CompressedRows& matrix) {
+  for (const auto part : {std::as_bytes(matrix.offsets), std::as_bytes(matrix.columns), std::as_bytes(matrix.values)})
+    drop_file_pages(part);
+}
+
+/// The interactions of `count` items, whose `places` are given, with those `users` who have a column other than kNoRow.
+template <class ColumnOf>
+CompressedMatrix entries_of_items(const CompressedRows& by_user, std::span<const RowIndex> places, RowIndex count,
+                                  RowRange users, RowIndex columns, const ColumnOf& column_of) {
+  CompressedMatrix some{count, columns, std::vector<EntryIndex>(count + std::size_t{1}), {}, {}};
   const auto for_each_entry = [&](const auto& visit) {
-    for (RowIndex user = 0; user < by_user.rows; ++user) {
-      if (side == Side::kUsers && places[user] == kNoRow) continue;
+    for (RowIndex user = users.begin; user < std::min(users.end, by_user.rows); ++user) {
+      const RowIndex column = column_of(user);
+      if (column == kNoRow) continue;
       for (EntryIndex e = by_user.offsets[user]; e < by_user.offsets[user + 1]; ++e) {
-        const RowIndex place = places[side == Side::kUsers ? user : by_user.columns[e]];
-        if (place != kNoRow) visit(place, side == Side::kUsers ? by_user.columns[e] : user, e);
+        if (const RowIndex place = places[by_user.columns[e]]; place != kNoRow) visit(place, column, e);
       }
     }
   };
@@ -56,6 +75,7 @@ CompressedMatrix entries_of(const CompressedRows& by_user, Side side, std::span<
     if (!some.values.empty()) some.values[next[place]] = by_user.values[e];
     some.columns[next[place]++] = column;
   });
+  drop_pages(by_user);
   return some;
 }
 
@@ -81,44 +101,106 @@ TouchedRows touched_rows(const Model& old, const UpdateMatrices& data, Side side
   const auto is_new = [&](RowIndex row) { return !is_warm(old, side, row); };
   touched.new_rows =
       static_cast<RowIndex>(std::ranges::stable_partition(touched.rows, is_new).begin() - touched.rows.begin());
-  const RowIndex columns = of_users ? added.column_count : added.rows;
-  touched.entries = entries_of(data.all, side, touched.rows, columns);
   touched.priors = stored_priors(old, side, touched.rows);
   touched.stopped_early = !traits_of(solver).solves_rows;
-  if (touched.stopped_early || lacks_priors(old, side))
-    touched.before = entries_of(data.before, side, touched.rows, columns);
+  touched.entries.push_back({data.all});
+  if (touched.stopped_early || lacks_priors(old, side)) touched.entries.push_back({data.before});
   return touched;
 }
 
-/// One matrix of the model, on the host and in the backend, and its touched rows.
+/// The rows of a matrix that are in memory. Cold rows are zero.
+struct HeldRows {
+  FactorTable factors;
+  std::vector<RowIndex> places{};  ///< See FixedSide::places.
+
+  [[nodiscard]] RowIndex place_of(RowIndex row) const { return places.empty() ? row : places[row]; }
+};
+
+/// Chooses the users to hold, whose factors are still zero.
+HeldRows held_users(const RowSolver& solver, const TrainOptions& options, const UpdateMatrices& data,
+                    std::span<const RowIndex> touched, std::uint64_t sum_bytes) {
+  constexpr std::uint64_t kSmallBytes = std::uint64_t{32} << 20U;
+  TableShape shape{data.all.rows, options.rank, options.objective.biases};
+  std::vector<RowIndex> places;
+  if (FactorTable::bytes(shape) > std::max(kSmallBytes, 8 * sum_bytes)) {
+    places.assign(std::exchange(shape.rows, 0), kNoRow);
+    for (const RowIndex user : touched) places[user] = 0;
+    for (std::uint32_t epoch = 1; epoch <= options.epochs; ++epoch) {
+      for (const RowIndex user : solver.sampled_rows({nullptr, Side::kUsers, data.all, data.item_lengths.rows}, epoch))
+        places[user] = 0;
+    }
+    for (RowIndex& place : places) place = place == kNoRow ? kNoRow : shape.rows++;
+  }
+  require_memory(FactorTable::bytes(shape) + (places.empty() ? 0 : sum_bytes), {}, "updating the factors", "");
+  return {FactorTable(shape), std::move(places)};
+}
+
+/// Reads the factors of the held users, and gives the touched items their entries.
+void read_users(const Model& old, Backend& backend, const RowSolver& solver, std::uint64_t sum_bytes, HeldRows& users,
+                TouchedRows& items) {
+  const CompressedRows all = items.entries.front().source;
+  const auto count = static_cast<RowIndex>(items.rows.size());
+  std::vector<RowIndex> places(all.column_count, kNoRow);
+  for (RowIndex k = 0; k < count; ++k) places[items.rows[k]] = k;
+  for (Entries& entries : items.entries) {
+    entries.held = entries_of_items(entries.source, places, count, {0, all.rows}, users.factors.rows(),
+                                    [&](RowIndex user) { return users.place_of(user); });
+    if (!users.places.empty()) entries.absent.emplace();
+  }
+  // Each batch adds to all sums, so it must not be much smaller than they are.
+  const std::uint64_t batch_bytes = std::max(std::uint64_t{8} << 20U, users.places.empty() ? 0 : sum_bytes / 2);
+  HostTable batch({0, old.users.rank()});
+  for (const RowRange rows : cut_batches(old.users.rows(), old.users.stride() * sizeof(float), batch_bytes)) {
+    batch.factors = trained_users(old, rows);
+    hide_cold_rows(old, Side::kUsers, batch.factors, rows.begin);
+    for (RowIndex k = 0; k < rows.size(); ++k) {
+      if (users.place_of(rows.begin + k) == kNoRow) continue;
+      copy_factors(batch.factors, k, users.factors, users.place_of(rows.begin + k));
+      std::ranges::fill(batch.factors.row(k), 0.0F);
+    }
+    const auto if_absent = [&](RowIndex user) { return users.places[user] == kNoRow ? user - rows.begin : kNoRow; };
+    for (Entries& entries : items.entries) {
+      if (!entries.absent) continue;
+      const CompressedMatrix absent = entries_of_items(entries.source, places, count, rows, rows.size(), if_absent);
+      solver.add_absent(backend, batch, absent.view(), *entries.absent);
+    }
+  }
+}
+
+/// One matrix of the model, and its touched rows.
 class UpdatedSide {
  public:
   UpdatedSide(Backend& backend, const RowSolver& solver, Side side, const RowLengths& lengths, TouchedRows touched,
-              FactorTable& factors, RowIndex cold_rows)
+              HeldRows held, RowIndex cold_rows)
       : backend_(backend),
         solver_(solver),
         side_(side),
         lengths_(lengths),
         touched_(std::move(touched)),
-        factors_(factors),
+        held_(std::move(held)),
         cold_rows_(cold_rows),
-        gathered_({touched_.entries.rows, factors.rank(), factors.shape().biases}),
-        whole_(backend.create_table(factors.shape())),
-        target_(backend.create_table(gathered_.shape())),
-        ratings_(backend.load_ratings(touched_.entries.view())) {
+        gathered_({static_cast<RowIndex>(touched_.rows.size()), held_.factors.rank(), held_.factors.shape().biases}),
+        whole_({0, gathered_.rank()}),
+        target_(backend.create_table(gathered_.shape())) {
+    whole_.factors = held_.factors.window({0, held_.factors.rows()});
     // Zero is a fixed point for new users and new items that have only each other.
     initialize(gathered_, side, 1, 0.01);
     for (RowIndex k = 0; k < gathered_.rows(); ++k) {
-      const RowIndex row = touched_.rows[k];
+      const RowIndex place = held_.place_of(touched_.rows[k]);
       if (k >= touched_.new_rows) {
-        gathered_.copy_rows(factors_, {row, row + 1}, k);
+        copy_factors(held_.factors, place, gathered_, k);
       } else {
         solver.constrain(side, false, gathered_.row(k));
-        factors_.copy_rows(gathered_, {k, k + 1}, row);
+        copy_factors(gathered_, k, held_.factors, place);
       }
     }
-    backend_.write_rows(*whole_, {0, factors_.rows()}, factors_);
     backend_.write_rows(*target_, {touched_.new_rows, gathered_.rows()}, gathered_);
+  }
+
+  [[nodiscard]] ChangedRows result() && {
+    std::ranges::sort(touched_.followers);
+    for (RowIndex& row : touched_.rows) row = std::ranges::binary_search(touched_.followers, row) ? kNoRow : row;
+    return {std::move(touched_.rows), std::move(gathered_)};
   }
 
   [[nodiscard]] RowIndex touched() const noexcept { return gathered_.rows(); }
@@ -136,31 +218,34 @@ class UpdatedSide {
     const std::unique_ptr<RowSweep> sweep = begin(fixed, epoch);
     solve(*sweep, {0, touched_.new_rows}, is_last ? Effort::kFromScratch : Effort::kRefine);
     const RowRange known{touched_.new_rows, touched()};
-    touched_.before ? shift(*sweep, known, touched_.before->view()) : solve(*sweep, known, Effort::kRefine);
+    touched_.is_shifted() ? shift(*sweep, known) : solve(*sweep, known, Effort::kRefine);
     publish({0, touched()});
   }
 
  private:
   [[nodiscard]] std::unique_ptr<RowSweep> begin(const UpdatedSide& fixed, std::uint32_t epoch) const {
-    return solver_.begin(backend_, {fixed.whole_.get(), fixed.side_, fixed.lengths_, factors_.rows(), fixed.cold_rows_},
-                         epoch);
+    FixedSide rows{&fixed.whole_, fixed.side_, fixed.lengths_, lengths_.rows, fixed.cold_rows_};
+    rows.places = fixed.held_.places;
+    return solver_.begin(backend_, rows, epoch);
   }
 
-  void solve(RowSweep& sweep, RowRange rows, Effort effort, const Buffer& ratings, const CompressedRows& entries) {
-    MovedSide moved{target_.get(), &ratings, entries, touched_.priors ? &*touched_.priors : nullptr};
+  void solve(RowSweep& sweep, RowRange rows, Effort effort, const Entries& entries) {
+    const std::unique_ptr<Buffer> ratings = backend_.load_ratings(entries.held.view());
+    MovedSide moved{target_.get(), ratings.get(), entries.held.view(), touched_.priors ? &*touched_.priors : nullptr};
     moved.effort = effort;
+    moved.absent = entries.absent ? &*entries.absent : nullptr;
     if (rows.size() > 0) sweep.solve(moved, {&rows, 1});
   }
-  void solve(RowSweep& sweep, RowRange rows, Effort effort) {
-    solve(sweep, rows, effort, *ratings_, touched_.entries.view());
-  }
+  void solve(RowSweep& sweep, RowRange rows, Effort effort) { solve(sweep, rows, effort, touched_.entries.front()); }
 
   /// Moves each row only as far as the new interactions move its exact solution. This keeps what that solution lacks:
   /// the early stop by which SGD avoids overfitting, or a prior that the model has not stored.
-  void shift(RowSweep& sweep, RowRange rows, const CompressedRows& before) {
+  void shift(RowSweep& sweep, RowRange rows) {
+    const Entries& all = touched_.entries.front();
+    const Entries& before = touched_.entries.back();
     FactorTable solved(gathered_.shape());
-    const auto add_solution = [&](float sign, const CompressedRows& entries) {
-      solve(sweep, rows, Effort::kFromScratch, *backend_.load_ratings(entries), entries);
+    const auto add_solution = [&](float sign, const Entries& entries) {
+      solve(sweep, rows, Effort::kFromScratch, entries);
       backend_.read_rows(*target_, rows, solved);
       for (RowIndex k = rows.begin; k < rows.end; ++k) {
         for (std::uint32_t c = 0; c < solved.rank(); ++c) gathered_.row(k)[c] += sign * solved.row(k)[c];
@@ -171,11 +256,11 @@ class UpdatedSide {
     // What SGD had not yet learned must not persist as a row's interactions grow. The exponent was chosen on
     // validation sets of MovieLens.
     for (RowIndex k = rows.begin; touched_.stopped_early && k < rows.end; ++k) {
-      const float earlier = static_cast<float>(before.count(k)) / static_cast<float>(touched_.entries.view().count(k));
+      const float earlier = static_cast<float>(before.count(k)) / static_cast<float>(all.count(k));
       for (float& value : gathered_.row(k)) value *= earlier * earlier;
       if (solved.shape().biases) gathered_.biases()[k] *= earlier * earlier;
     }
-    add_solution(1.0F, touched_.entries.view());
+    add_solution(1.0F, all);
     for (RowIndex k = rows.begin; k < rows.end; ++k) solver_.constrain(side_, true, gathered_.row(k));
     backend_.write_rows(*target_, rows, gathered_);
   }
@@ -185,11 +270,8 @@ class UpdatedSide {
     if (!all_finite(gathered_, rows)) {
       throw Error(ErrorCode::kBadInput, "the updated factors are not finite; check the new values for huge numbers");
     }
-    for (RowIndex k = rows.begin; k < rows.end; ++k) {
-      const RowIndex row = touched_.rows[k];
-      factors_.copy_rows(gathered_, {k, k + 1}, row);
-      backend_.write_rows(*whole_, {row, row + 1}, factors_);
-    }
+    for (RowIndex k = rows.begin; k < rows.end; ++k)
+      copy_factors(gathered_, k, held_.factors, held_.place_of(touched_.rows[k]));
   }
 
   Backend& backend_;
@@ -197,23 +279,18 @@ class UpdatedSide {
   Side side_;
   RowLengths lengths_;
   TouchedRows touched_;
-  FactorTable& factors_;
+  HeldRows held_;
   RowIndex cold_rows_;
   FactorTable gathered_;
-  std::unique_ptr<Buffer> whole_;
+  HostTable whole_;  ///< It shows the held rows to the backend.
   std::unique_ptr<Buffer> target_;
-  std::unique_ptr<Buffer> ratings_;
 };
 
 }  // namespace
 
-std::array<RowIndex, 2> compute_touched_rows(const Model& old, const UpdateMatrices& data, ThreadPool& pool,
-                                             Model& model) {
-  model.users = with_more_rows(old.users, model.user_ids.size());
-  model.items = with_more_rows(old.items, model.item_ids.size());
-  const RowIndex cold_users = hide_cold_rows(old, Side::kUsers, model.users);
-  const RowIndex cold_items = hide_cold_rows(old, Side::kItems, model.items);
-  if (data.added.entries() == 0) return {};
+std::array<ChangedRows, 2> compute_touched_rows(const Model& old, const UpdateMatrices& data, ThreadPool& pool) {
+  const ChangedRows none{{}, gather_factors(old.items, {})};
+  if (data.added.entries() == 0) return {none, none};
   const std::unique_ptr<Backend> backend = make_cpu_backend(pool);
   TrainOptions options = options_of(old);
   options.is_warm = true;
@@ -221,19 +298,30 @@ std::array<RowIndex, 2> compute_touched_rows(const Model& old, const UpdateMatri
   const UpdatePlan plan = make_row_solver(options)->update_plan();
   TouchedRows of_users = touched_rows(old, data, Side::kUsers, options.solver, 0);
   TouchedRows of_items = touched_rows(old, data, Side::kItems, options.solver, plan.rare_item_entries);
-  const std::vector<RowIndex> followers = std::move(of_items.followers);
-  options.epochs = of_users.before || of_items.before ? 1 : plan.epochs;  // A shift must be applied only once.
+  // A shift must be applied only once.
+  options.epochs = of_users.is_shifted() || of_items.is_shifted() ? 1 : plan.epochs;
   const std::unique_ptr<RowSolver> solver = make_row_solver(options);
-  UpdatedSide users(*backend, *solver, Side::kUsers, data.all, std::move(of_users), model.users, cold_users);
-  UpdatedSide items(*backend, *solver, Side::kItems, data.item_lengths, std::move(of_items), model.items, cold_items);
+  for (Entries& entries : of_users.entries) {
+    entries.held = gather_rows(entries.source, of_users.rows);
+    entries.held.column_count = data.all.column_count;
+  }
+  const std::uint64_t sum_bytes =
+      of_items.entries.size() * of_items.rows.size() * solver->summed_floats() * sizeof(float);
+  HeldRows some_users = held_users(*solver, options, data, of_users.rows, sum_bytes);
+  read_users(old, *backend, *solver, sum_bytes, some_users, of_items);
+  HeldRows all_items{with_more_rows(trained_items(old), data.item_lengths.rows)};
+  hide_cold_rows(old, Side::kItems, all_items.factors, 0);
+  UpdatedSide users(*backend, *solver, Side::kUsers, data.all, std::move(of_users), std::move(some_users),
+                    appended_cold_rows(old, Side::kUsers));
+  UpdatedSide items(*backend, *solver, Side::kItems, data.item_lengths, std::move(of_items), std::move(all_items),
+                    appended_cold_rows(old, Side::kItems));
   users.start(items);
   items.start(users);
   for (std::uint32_t epoch = 1; epoch <= options.epochs; ++epoch) {
     items.sweep(users, epoch, epoch == options.epochs);
     users.sweep(items, epoch, epoch == options.epochs);
   }
-  for (const RowIndex item : followers) model.items.copy_rows(old.items, {item, item + 1}, item);
-  return {users.touched(), items.touched() - static_cast<RowIndex>(followers.size())};
+  return {std::move(users).result(), std::move(items).result()};
 }
 
 }  // namespace concerto

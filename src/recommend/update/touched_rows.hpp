@@ -7,6 +7,8 @@
 #include "concerto/data/ratings.hpp"
 #include "concerto/model/model.hpp"
 
+#include "setup/model/more_rows.hpp"
+
 namespace concerto {
 
 /// The interactions of an update, by user.
@@ -17,9 +19,8 @@ struct UpdateMatrices {
   RowLengths item_lengths;  ///< in `all`
 };
 
-/// Fills the factors of `model`, whose ids extend those of `old`. Returns the numbers of users and of items that were
-/// computed.
-std::array<RowIndex, 2> compute_touched_rows(const Model& old, const UpdateMatrices& data, ThreadPool& pool,
-                                             Model& model);
+/// Returns the new trained rows of the users and of the items. It reads the users of `old` once, a batch at a time.
+[[nodiscard]] std::array<ChangedRows, 2> compute_touched_rows(const Model& old, const UpdateMatrices& data,
+                                                              ThreadPool& pool);
 
 }  // namespace concerto

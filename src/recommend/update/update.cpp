@@ -15,6 +15,7 @@
 #include "data/dataset/extended_ids.hpp"
 #include "data/event_store/address.hpp"
 #include "data/outliers/extremes.hpp"
+#include "data/streaming/read_ahead.hpp"
 #include "data/text/parse_number.hpp"
 #include "data/text/text_fields.hpp"
 #include "model/lineage.hpp"
@@ -27,6 +28,7 @@
 #include "setup/data/user_items.hpp"
 #include "setup/data/value_checks.hpp"
 #include "setup/json_text.hpp"
+#include "setup/memory.hpp"
 #include "setup/model/fitted_settings.hpp"
 #include "setup/model/more_rows.hpp"
 #include "setup/provenance.hpp"
@@ -83,13 +85,16 @@ CompressedMatrix in_rows(const Model& model, const RawRatings& raw, const std::s
 }
 
 /// `before` may have fewer rows and columns than `added`, whose values count as the newer ones.
-CompressedMatrix merged(const CompressedRows& before, const CompressedRows& added, const Aging& aging,
+CompressedMatrix merged(const CompressedRows& before, const CompressedRows& added, const Aging& aging, const Model& old,
                         const Model& model) {
   const DatasetOptions rules = entry_rules(model, std::nullopt);
   const Duplicates duplicates = rules.duplicates;
   const bool adds_up = duplicates == Duplicates::kSum && rules.use_values;
   const bool has_values = !before.values.empty() || !added.values.empty();
   CompressedMatrix all{added.rows, added.column_count, {0}, {}, {}};
+  const std::size_t entry_bytes = (has_values ? 8 : 4) + (adjustments_of(old).uses_times() ? 8 : 0);
+  require_memory(before.entries() * entry_bytes + all.rows * sizeof(EntryIndex), {}, "updating the interactions", "");
+  all.offsets.reserve(all.rows + std::size_t{1});
   all.columns.reserve(before.entries() + added.entries());
   all.values.reserve(has_values ? all.columns.capacity() : 0);
   const auto copy = [&](const CompressedRows& from, EntryIndex begin, EntryIndex end, float weight) {
@@ -97,7 +102,7 @@ CompressedMatrix merged(const CompressedRows& before, const CompressedRows& adde
     all.columns.insert(all.columns.end(), columns.begin(), columns.end());
     for (EntryIndex e = begin; has_values && e < end; ++e) all.values.push_back(weight * from.value(e));
   };
-  for (RowIndex row = 0; row < all.rows; ++row) {
+  const auto merge = [&](RowIndex row) {
     EntryIndex next = before.offsets[std::min(row, before.rows)];
     const EntryIndex end = before.offsets[std::min(row + 1, before.rows)];
     for (EntryIndex e = added.offsets[row]; e < added.offsets[row + 1]; ++e) {
@@ -120,7 +125,11 @@ CompressedMatrix merged(const CompressedRows& before, const CompressedRows& adde
     }
     copy(before, next, end, aging.of_earlier);
     all.offsets.push_back(all.columns.size());
-  }
+  };
+  stream_rows(before, [&](RowRange rows) {
+    for (RowIndex row = rows.begin; row < rows.end; ++row) merge(row);
+  });
+  for (RowIndex row = before.rows; row < all.rows; ++row) merge(row);
   return all;
 }
 
@@ -175,10 +184,10 @@ std::vector<EntryIndex> item_offsets_of(const CompressedRows& by_user) {
 
 /// An id stays in use even if a given history lacks it.
 void mark_used(IdMap& ids, const IdMap& before, const RowLengths& lengths) {
-  std::vector<EntryIndex> offsets{0};
+  std::vector<EntryIndex> offsets(ids.size() + std::size_t{1});
   for (RowIndex row = 0; row < ids.size(); ++row) {
     const bool is_used = lengths.count(row) > 0 || (row < before.size() && before.is_used(row));
-    offsets.push_back(offsets.back() + (is_used ? 1 : 0));
+    offsets[row + 1] = offsets[row] + (is_used ? 1 : 0);
   }
   ids.set_used({ids.size(), offsets});
 }
@@ -241,7 +250,7 @@ Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, 
   const CompressedRows before = old.seen ? old.seen->trained.rows : given.view();
   const Aging aging = aging_of(old, {data.added, data.name, &history}, log);
   model.reference_time = aging.reference_time;
-  const auto all = std::make_shared<CompressedMatrix>(merged(before, added.view(), aging, model));
+  const auto all = std::make_shared<CompressedMatrix>(merged(before, added.view(), aging, old, model));
   handle_outliers(all->values, model, data.name, log);
   const CompressedRows by_user = all->view();
   const std::vector<EntryIndex> item_offsets = item_offsets_of(by_user);
@@ -250,12 +259,12 @@ Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, 
   mark_used(model.item_ids, old.item_ids, item_lengths);
   const DatedRows dated{{by_user, all},
                         updated_times(old, model, by_user, {data.added, data.name, &history}, pool, log)};
-  const std::optional<Model> unadjusted = old.adjustments ? std::optional(without_adjustments(old)) : std::nullopt;
-  const Model& trained = unadjusted ? *unadjusted : old;
-  const std::array<RowIndex, 2> touched =
-      compute_touched_rows(trained, {before, added.view(), by_user, item_lengths}, pool, model);
-  keep_cold_rows(trained, by_user, Side::kUsers, model, log);
-  keep_cold_rows(trained, item_lengths, Side::kItems, model, log);
+  auto [users, items] = compute_touched_rows(old, {before, added.view(), by_user, item_lengths}, pool);
+  const std::array<std::size_t, 2> touched{users.rows.size(),
+                                           items.rows.size() - std::ranges::count(items.rows, kNoRow)};
+  keep_cold_rows(old, by_user, Side::kUsers, users, model, log);
+  keep_cold_rows(old, item_lengths, Side::kItems, items, model, log);
+  model.items = with_changed_rows(trained_items(old), model.item_ids.size(), items);
   log.info(fmt::format("updated {} users and {} items, of which {} and {} are new", touched[0], touched[1],
                        model.user_ids.used() - old.user_ids.used(), model.item_ids.used() - old.item_ids.used()));
 
@@ -265,7 +274,8 @@ Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, 
              ": all items are new to the model; check that the ids are written as before, with any leading zeros");
   for (RowIndex item = 0; item < item_lengths.rows; ++item)
     model.item_counts.push_back(static_cast<std::uint32_t>(item_lengths.count(item)));
-  if (old.adjustments) adjust_update(model, old, dated, added.view(), pool);
+  if (old.adjustments) adjust_update(model, old, dated, added.view(), users, pool);
+  change_users(model, old, users);
   for (const float value : all->values) {
     model.lowest_value = std::min(model.lowest_value, value);
     model.highest_value = std::max(model.highest_value, value);

@@ -1,7 +1,8 @@
 // Updating a model with new interactions, without training it again.
 //
 // New users and items get new last rows. Only the rows that the new interactions touch are computed, each from all of
-// its interactions. The other rows are copied, so the rest of the work is a few passes over memory.
+// its interactions. The other rows are copied. If the old model reads its users on demand, so does the new one,
+// which then holds only the changed users, the items, the ids and the interactions.
 #pragma once
 
 #include <string>

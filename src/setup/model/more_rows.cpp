@@ -1,6 +1,7 @@
 // See more_rows.hpp.
 #include "setup/model/more_rows.hpp"
 
+#include <algorithm>
 #include <memory>
 #include <numeric>
 #include <utility>
@@ -34,6 +35,36 @@ FactorTable with_more_rows(const FactorTable& table, RowIndex rows) {
   FactorTable longer({rows, table.rank(), table.shape().biases});
   longer.copy_rows(table, {0, table.rows()}, 0);
   return longer;
+}
+
+FactorTable with_changed_rows(const FactorTable& table, RowIndex rows, const ChangedRows& changed) {
+  FactorTable all = with_more_rows(table, rows);
+  for (RowIndex k = 0; k < changed.rows.size(); ++k) {
+    if (changed.rows[k] != kNoRow) copy_factors(changed.factors, k, all, changed.rows[k]);
+  }
+  return all;
+}
+
+RowReader with_changed_rows(RowReader read, RowIndex known, const ChangedRows& changed) {
+  const auto places = std::make_shared<std::vector<std::pair<RowIndex, RowIndex>>>();
+  for (RowIndex k = 0; k < changed.rows.size(); ++k) places->emplace_back(changed.rows[k], k);
+  std::ranges::sort(*places);
+  const auto factors = std::make_shared<const FactorTable>(changed.factors);
+  return [read = std::move(read), known, places, factors](RowRange rows) {
+    FactorTable batch =
+        rows.begin < known ? read({rows.begin, std::min(rows.end, known)}) : gather_factors(*factors, {});
+    if (rows.end > known) batch = with_more_rows(batch, rows.size());
+    for (auto at = std::ranges::lower_bound(*places, std::pair(rows.begin, RowIndex{0}));
+         at != places->end() && at->first < rows.end; ++at)
+      copy_factors(*factors, at->second, batch, at->first - rows.begin);
+    return batch;
+  };
+}
+
+void change_users(Model& model, const Model& old, const ChangedRows& changed) {
+  const TableShape shape{model.user_ids.size(), old.users.rank(), old.users.shape().biases};
+  if (old.read_users) model.read_users = with_changed_rows(old.read_users, old.users.rows(), changed);
+  model.users = old.read_users ? FactorTable::partial(shape) : with_changed_rows(old.users, shape.rows, changed);
 }
 
 SharedRows with_more_rows(const SharedRows& matrix, RowIndex rows, RowIndex columns) {

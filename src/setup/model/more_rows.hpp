@@ -2,6 +2,7 @@
 #pragma once
 
 #include <string>
+#include <vector>
 
 #include "concerto/model/model.hpp"
 
@@ -12,6 +13,19 @@ void require_integers(IdType type, const IdMap& before, const IdMap& after, cons
 
 /// The new rows are zero.
 [[nodiscard]] FactorTable with_more_rows(const FactorTable& table, RowIndex rows);
+
+/// New factors for some rows of a matrix.
+struct ChangedRows {
+  std::vector<RowIndex> rows;  ///< The row in the matrix of each row of `factors`, or kNoRow to ignore it.
+  FactorTable factors;
+};
+
+/// Returns a copy with so many `rows`, and with the changes. The other new rows are zero.
+[[nodiscard]] FactorTable with_changed_rows(const FactorTable& table, RowIndex rows, const ChangedRows& changed);
+/// The same for a matrix of `known` rows that is read on demand.
+[[nodiscard]] RowReader with_changed_rows(RowReader read, RowIndex known, const ChangedRows& changed);
+/// Gives `model` a row for each of its user ids, from `old` and `changed`. It reads them on demand if `old` does.
+void change_users(Model& model, const Model& old, const ChangedRows& changed);
 
 /// The new rows are empty, and the entries are shared.
 [[nodiscard]] SharedRows with_more_rows(const SharedRows& matrix, RowIndex rows, RowIndex columns);
