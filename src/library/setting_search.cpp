@@ -125,7 +125,9 @@ class SettingSearch::TrialTrainer {
     TrainResult result = trained;
     Model model = trained_model(result, options, data_, config);
     add_training_facts({}, data_, options.epochs, model);
-    const SharedRows seen = complete_rows(model, config, data_, features, engine_.pool(), Log());
+    DatedRows dated{{}, training_times(config, data_)};
+    complete_rows(model, config, data_, features, dated, engine_.pool(), Log());
+    const SharedRows& seen = dated.by_user;
     const HeldOut held_out = with_cold_entries(validation_, model);
     require_measurable(held_out.facts(), options.metrics, "the validation set");
     if (is_measured_in_training(&validation_, data_, config.data))

@@ -84,5 +84,7 @@ inline constexpr std::array kModelFiles = {kUserFiles.factors,
 
 /// Is there neither an infinity nor a NaN?
 [[nodiscard]] bool all_finite(std::span<const float> values);
+/// Throws Error{kBadInput} naming the `file` that was to be written. `what` begins the sentence.
+void require_finite(std::span<const float> values, std::string_view what, std::string_view file);
 
 }  // namespace concerto::model

@@ -15,7 +15,6 @@
 #include "concerto/base/pages.hpp"
 #include "concerto/base/stored_file.hpp"
 #include "concerto/base/thread_pool.hpp"
-#include "concerto/data/partition.hpp"
 
 #include "base/storage/listing_cache.hpp"
 #include "base/storage/remote_directory.hpp"
@@ -225,7 +224,7 @@ class ModelReader::Impl {
     return found == files.end() ? nullptr : &*found;
   }
 
-  /// The file has one checksum, so it is verified now even if it is read later.
+  /// The pieces of the file are not chunks of rows, so it is verified now even if it is read later.
   [[nodiscard]] RowReader trained_users() const {
     const std::string where = (folder_ / model::kTrainedUsers).string();
     if (!maps_) {
@@ -238,9 +237,18 @@ class ModelReader::Impl {
     const auto read = [input = file.input, size = row_bytes()](RowRange rows) {
       return MappedFile::in_memory(rows.size() * size, [&](auto bytes) { input->read_at(rows.begin * size, bytes); });
     };
-    ChecksumStream sum;
-    for (const RowRange rows : cut_batches(manifest_.users, row_bytes())) sum.update(read(rows).bytes());
-    if (sum.digest() != file.listed->checksums.front()) corrupt(model::kTrainedUsers, kWrongChecksum);
+    constexpr std::uint64_t kReadBytes = std::uint64_t{4} << 20U;
+    std::vector<std::byte> bytes;
+    for (std::uint64_t piece = 0, at = 0; at < file.listed->bytes; ++piece) {
+      ChecksumStream sum;
+      for (const std::uint64_t end = std::min(file.listed->bytes, at + file.piece_bytes()); at < end;
+           at += bytes.size()) {
+        bytes.resize(std::min(kReadBytes, end - at));
+        file.input->read_at(at, bytes);
+        sum.update(bytes);
+      }
+      if (sum.digest() != file.listed->checksums[piece]) corrupt(model::kTrainedUsers, kWrongChecksum);
+    }
     return [read, rank = manifest_.rank, where](RowRange rows) {
       return model::read_packed_rows(read(rows).bytes(), rank, where);
     };
@@ -383,11 +391,11 @@ class ModelReader::Impl {
     const std::uint64_t step = file.piece_bytes();
     for (std::uint64_t at = 0; at < bytes.size(); at += step) {
       const auto piece = bytes.subspan(at, std::min<std::uint64_t>(step, bytes.size() - at));
-      if ((step == file.listed->bytes ? streamed_checksum(piece) : checksum(piece)) ==
+      if ((file.unit == 1 || step == file.listed->bytes ? streamed_checksum(piece) : checksum(piece)) ==
           file.listed->checksums[(offset + at) / step])
         continue;
       corrupt(file.listed->name,
-              file.listed->checksums.size() == 1
+              file.unit == 1 || file.listed->checksums.size() == 1
                   ? kWrongChecksum
                   : fmt::format("file is corrupt: the checksum of rows {} to {} does not match the manifest",
                                 (offset + at) / file.unit, (offset + at + piece.size()) / file.unit));

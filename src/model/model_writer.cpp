@@ -1,6 +1,7 @@
 // Writing model directories (see model_writer.hpp). Factors are written without padding.
 #include "concerto/model/model_writer.hpp"
 
+#include <algorithm>
 #include <bit>
 #include <string>
 #include <utility>
@@ -20,6 +21,7 @@
 #include "model/lineage.hpp"
 #include "model/manifest.hpp"
 #include "model/model_files.hpp"
+#include "model/own_files.hpp"
 #include "model/version_files.hpp"
 
 namespace concerto {
@@ -30,6 +32,7 @@ namespace fs = std::filesystem;
 using model::FileRecord;
 using model::Manifest;
 using model::names_of;
+using model::require_finite;
 
 std::uint64_t row_bytes(const TableShape& shape) {
   return std::uint64_t{shape.rank} * sizeof(float);
@@ -42,71 +45,93 @@ FileRecord row_file(std::string_view name, RowIndex rows, std::uint64_t bytes_of
       std::string(name), rows * bytes_of_row, chunk_rows(rows) * bytes_of_row, {checksums.begin(), checksums.end()}};
 }
 
-/// `produce` passes the content in pieces to the function that it is given.
-template <class Produce>
-FileRecord write_in_pieces(const fs::path& folder, std::string_view name, const SharedKey& key,
-                           const Produce& produce) {
-  StoredOutput file(folder / name, key);
-  ChecksumStream sum;
-  std::uint64_t size = 0;
-  produce([&](std::span<const std::byte> piece) {
-    file.write(piece);
-    sum.update(piece);
-    size += piece.size();
-  });
-  file.finish();
-  return {std::string(name), size, 0, {sum.digest()}};
-}
+/// Writes the files of a model that are not there yet, and adds the records of all to lists of the manifest.
+class RemainingFiles {
+ public:
+  RemainingFiles(fs::path folder, SharedKey key, std::span<const FileRecord> written)
+      : folder_(std::move(folder)), key_(std::move(key)), written_(written) {}
 
-FileRecord write_whole(const fs::path& folder, std::string_view name, std::span<const std::byte> bytes,
-                       const SharedKey& key) {
-  return write_in_pieces(folder, name, key, [&](const auto& write) { stream_pages(bytes, write); });
-}
+  /// Returns false unless the file has been written.
+  bool list(std::vector<FileRecord>& files, std::string_view name) const {
+    const auto found = std::ranges::find(written_, name, &FileRecord::name);
+    if (found != written_.end()) files.push_back(*found);
+    return found != written_.end();
+  }
 
-FileRecord write_id_map(const fs::path& folder, std::string_view name, const IdMap& ids, const SharedKey& key) {
-  return write_in_pieces(folder, name, key, [&](const auto& write) { ids.write_image(true, write); });
-}
+  /// `produce` passes the content to the function that it is given, in any number of calls.
+  void add(std::vector<FileRecord>& files, std::string_view name,
+           const std::function<void(const model::WriteBytes&)>& produce, std::uint64_t piece_bytes = 0) const {
+    if (list(files, name)) return;
+    FileRecord& record = files.emplace_back(FileRecord{std::string(name), 0, piece_bytes, {}});
+    StoredOutput file(folder_ / name, key_);
+    ChecksumStream sum;
+    produce([&](std::span<const std::byte> bytes) {
+      file.write(bytes);
+      while (!bytes.empty()) {
+        const std::uint64_t end = (record.checksums.size() + 1) * piece_bytes;
+        if (piece_bytes > 0 && record.bytes == end) {
+          record.checksums.push_back(sum.digest());
+          sum.restart();
+          continue;
+        }
+        const auto some =
+            piece_bytes > 0 ? bytes.first(std::min<std::uint64_t>(bytes.size(), end - record.bytes)) : bytes;
+        sum.update(some);
+        record.bytes += some.size();
+        bytes = bytes.subspan(some.size());
+      }
+    });
+    file.finish();
+    record.checksums.push_back(sum.digest());
+  }
 
-std::vector<FileRecord> write_seen(const fs::path& folder, const SeenItems& seen, const SharedKey& key) {
+  /// An empty array has no file.
+  void add_numbers(std::vector<FileRecord>& files, std::string_view name, auto numbers) const {
+    if (list(files, name) || numbers.empty()) return;
+    add(files, name, std::bind_front(stream_pages, std::as_bytes(numbers)),
+        model::piece_bytes_of(numbers.size_bytes()));
+  }
+
+  void add_ids(std::vector<FileRecord>& files, std::string_view name, const IdMap& ids) const {
+    add(files, name, [&](const auto& write) { ids.write_image(true, write); });
+  }
+
+ private:
+  fs::path folder_;
+  SharedKey key_;
+  std::span<const FileRecord> written_;
+};
+
+std::vector<FileRecord> write_seen(const RemainingFiles& out, const SeenItems& seen) {
   std::vector<FileRecord> files;
-  const auto write = [&](std::string_view name, auto numbers) {
-    if (!numbers.empty()) files.push_back(write_whole(folder, name, std::as_bytes(numbers), key));
+  const auto write = [&](const model::MatrixNames& names, const CompressedRows& matrix) {
+    out.add_numbers(files, names.offsets, matrix.offsets);
+    out.add_numbers(files, names.items, matrix.columns);
   };
-  const CompressedRows untrained = seen.untrained.items.view();
-  write(model::kSeenTrained.offsets, seen.trained.rows.offsets);
-  write(model::kSeenTrained.items, seen.trained.rows.columns);
-  write(model::kSeenValues, seen.trained.rows.values);
-  write(model::kSeenUntrained.offsets, untrained.offsets);
-  write(model::kSeenUntrained.items, untrained.columns);
-  if (seen.untrained.other_users.size() > 0) {
-    files.push_back(write_id_map(folder, model::kSeenUsers, seen.untrained.other_users, key));
-  }
+  write(model::kSeenTrained, seen.trained.rows);
+  out.add_numbers(files, model::kSeenValues, seen.trained.rows.values);
+  write(model::kSeenUntrained, seen.untrained.items.view());
+  if (seen.untrained.other_users.size() > 0) out.add_ids(files, model::kSeenUsers, seen.untrained.other_users);
   if (seen.untrained.other_items.size() > 0) {
-    files.push_back(write_id_map(folder, model::kSeenOtherIds, seen.untrained.other_items, key));
-    write(model::kSeenOther.offsets, seen.untrained.other_pairs.view().offsets);
-    write(model::kSeenOther.items, seen.untrained.other_pairs.view().columns);
+    out.add_ids(files, model::kSeenOtherIds, seen.untrained.other_items);
+    write(model::kSeenOther, seen.untrained.other_pairs.view());
   }
   return files;
 }
 
-std::vector<FileRecord> write_adjustment_files(const fs::path& folder, const Model& model, bool keeps_seen) {
+std::vector<FileRecord> write_adjustment_files(const RemainingFiles& out, const Model& model, bool keeps_seen) {
   const Adjustments& adjustments = *model.adjustments;
-  std::vector files{write_in_pieces(folder, model::kAdjustments, model.key,
-                                    [&](const auto& write) { model::write_adjustments(adjustments, write); })};
+  std::vector<FileRecord> files;
+  out.add(files, model::kAdjustments, [&](const auto& write) { model::write_adjustments(adjustments, write); });
   if (adjustments.trained_users) {
-    files.push_back(write_in_pieces(folder, model::kTrainedUsers, model.key, [&](const auto& write) {
+    const auto produce = [&](const auto& write) {
       for (const RowRange rows : user_batches(model)) model::write_packed_rows(adjustments.trained_users(rows), write);
-    }));
+    };
+    out.add(files, model::kTrainedUsers, produce,
+            model::piece_bytes_of(model.users.rows() * row_bytes(model.users.shape())));
   }
-  if (adjustments.seconds && keeps_seen)
-    files.push_back(write_whole(folder, model::kSeenTimes, std::as_bytes(std::span(*adjustments.seconds)), model.key));
+  if (keeps_seen) out.add_numbers(files, model::kSeenTimes, *adjustments.seconds);
   return files;
-}
-
-void require_finite(std::span<const float> values, std::string_view what, std::string_view file) {
-  if (model::all_finite(values)) return;
-  throw Error(ErrorCode::kBadInput, std::string(what) + " are not finite; the model was not written",
-              std::string(file));
 }
 
 /// One thread's buffers.
@@ -163,6 +188,12 @@ bool model::all_finite(std::span<const float> values) {
   std::uint32_t carries = 0;  // into the sign; with a bool instead, GCC makes no vector code of this
   for (const float value : values) carries |= (std::bit_cast<std::uint32_t>(value) & kExponent) + kItsLowestBit;
   return carries >> 31U == 0;
+}
+
+void model::require_finite(std::span<const float> values, std::string_view what, std::string_view file) {
+  if (all_finite(values)) return;
+  throw Error(ErrorCode::kBadInput, std::string(what) + " are not finite; the model was not written",
+              std::string(file));
 }
 
 PieceChecksums::PieceChecksums(const ModelShape& shape) : shape_(shape) {
@@ -251,6 +282,20 @@ StagedModel::StagedModel(ModelTarget target)
     : target_(std::move(target)), directory_(place_to_stage(target_), model::kModelFiles) {}
 
 void StagedModel::commit(const Model& model, const PieceChecksums& checksums) {
+  std::vector<FileRecord> written;
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    const TableShape& shape = side == Side::kUsers ? model.users.shape() : model.items.shape();
+    const RowRange all{0, shape.rows};
+    written.push_back(
+        row_file(names_of(side).factors, shape.rows, row_bytes(shape), checksums.of(checksums.factors(side, all))));
+    if (shape.biases)
+      written.push_back(
+          row_file(names_of(side).biases, shape.rows, sizeof(float), checksums.of(checksums.biases(side, all))));
+  }
+  commit(model, written);
+}
+
+void StagedModel::commit(const Model& model, const std::vector<FileRecord>& written) {
   check_shapes(model);
   Manifest manifest{.users = model.users.rows(),
                     .items = model.items.rows(),
@@ -267,42 +312,26 @@ void StagedModel::commit(const Model& model, const PieceChecksums& checksums) {
                     .item_id_type = model.item_id_type,
                     .given_keys = model.given_keys,
                     .reference_time = model.reference_time};
+  const RemainingFiles out(folder(), model.key, written);
   for (const Side side : {Side::kUsers, Side::kItems}) {
-    const TableShape& shape = side == Side::kUsers ? model.users.shape() : model.items.shape();
-    const RowRange all{0, shape.rows};
-    const IdMap& ids = side == Side::kUsers ? model.user_ids : model.item_ids;
-    manifest.files.push_back(
-        row_file(names_of(side).factors, shape.rows, row_bytes(shape), checksums.of(checksums.factors(side, all))));
-    if (shape.biases) {
-      manifest.files.push_back(
-          row_file(names_of(side).biases, shape.rows, sizeof(float), checksums.of(checksums.biases(side, all))));
+    for (const std::string_view name : {names_of(side).factors, names_of(side).biases}) out.list(manifest.files, name);
+    out.add_ids(manifest.files, names_of(side).ids, side == Side::kUsers ? model.user_ids : model.item_ids);
+    const SideFeatures& features = model.features_of(side);
+    if (features.map) {
+      out.add(manifest.feature_files, names_of(side).features,
+              [&](const auto& write) { model::write_feature_image(features, write); });
     }
-    manifest.files.push_back(write_id_map(folder(), names_of(side).ids, ids, model.key));
-    if (const SideFeatures& features = model.features_of(side); features.map) {
-      manifest.feature_files.push_back(
-          write_in_pieces(folder(), names_of(side).features, model.key,
-                          [&](const auto& write) { model::write_feature_image(features, write); }));
-    }
-    if (const CompressedRows& rows = model.features_of(side).rows.rows; rows.rows > 0) {
-      manifest.feature_files.push_back(
-          write_in_pieces(folder(), names_of(side).row_features, model.key, [&](const auto& write) {
-            for (const auto part :
-                 {std::as_bytes(rows.offsets), std::as_bytes(rows.columns), std::as_bytes(rows.values)})
-              stream_pages(part, write);
-          }));
+    if (const CompressedRows& rows = features.rows.rows; rows.rows > 0) {
+      out.add(manifest.feature_files, names_of(side).row_features, [&](const auto& write) {
+        for (const auto part : {std::as_bytes(rows.offsets), std::as_bytes(rows.columns), std::as_bytes(rows.values)})
+          stream_pages(part, write);
+      });
     }
   }
-  if (!model.item_counts.empty()) {
-    manifest.files.push_back(
-        write_whole(folder(), model::kItemCounts, std::as_bytes(std::span(model.item_counts)), model.key));
-  }
-  if (!model.trained_pairs.empty()) {
-    manifest.files.push_back(
-        write_whole(folder(), model::kTrainedPairs, std::as_bytes(std::span(model.trained_pairs.lowest)), model.key));
-  }
-  if (model.seen && target_.keeps_seen) manifest.seen_files = write_seen(folder(), *model.seen, model.key);
-  if (model.adjustments)
-    manifest.adjustment_files = write_adjustment_files(folder(), model, !manifest.seen_files.empty());
+  out.add_numbers(manifest.files, model::kItemCounts, std::span(model.item_counts));
+  out.add_numbers(manifest.files, model::kTrainedPairs, std::span(model.trained_pairs.lowest));
+  if (model.seen && target_.keeps_seen) manifest.seen_files = write_seen(out, *model.seen);
+  if (model.adjustments) manifest.adjustment_files = write_adjustment_files(out, model, !manifest.seen_files.empty());
   StoredOutput file(folder() / model::kManifestName, model.key);
   const std::string text = model::manifest_text(manifest);
   file.write(text);

@@ -6,6 +6,8 @@
 
 #include <fmt/format.h>
 
+#include "concerto/data/partition.hpp"
+
 #include "config/losses.hpp"
 #include "data/timeline/timeline.hpp"
 #include "pipeline/choice_data.hpp"
@@ -87,11 +89,32 @@ Metric metric_of_choice(const Config& config) {
   return metric;
 }
 
+/// The first users are the ones that are measured, so the members take the chunks in turn.
+data::OwnUsers chunks_in_turn(const data::Team& team, RowIndex users) {
+  std::vector<RowRange> rows;
+  for (std::size_t chunk = team.index(); chunk < chunk_count(users); chunk += team.size())
+    add_rows(rows, chunk_range(users, static_cast<RowIndex>(chunk)));
+  return data::OwnUsers::of(team, std::move(rows), users);
+}
+
+DatedRows own_part(const ChoiceData& data, const data::OwnUsers& own) {
+  if (own.has_all() || !data.seconds) return {own_rows(data.train, own), data.seconds, own};
+  const RowLengths lengths = data.train.lengths(Side::kUsers);
+  std::vector<double> seconds;
+  for (const RowRange rows : own.rows(lengths.rows))
+    seconds.insert(seconds.end(), data.seconds->data() + lengths.offsets[rows.begin],
+                   data.seconds->data() + lengths.offsets[rows.end]);
+  return {own_rows(data.train, own), std::make_shared<const std::vector<double>>(std::move(seconds)), own};
+}
+
 class CandidateScorer {
  public:
   CandidateScorer(const Config& config, const ChoiceData& data, TrainingFeatures features, Engine& engine,
-                  const Log& log, std::stop_token stop)
+                  const Log& log, std::stop_token stop, const ChoiceTeam& workers)
       : data_(data),
+        workers_(workers),
+        trained_(own_part(data, chunks_in_turn(workers.team, data.train.lengths(Side::kUsers).rows))),
+        validation_{local_rows(data.validation.known.view(), trained_.own.rows(data.validation.known.rows)), {}},
         features_(std::move(features)),
         metric_(metric_of_choice(config)),
         shape_(shape_of(data.train, config.model, data.train.by_user().values)),
@@ -110,17 +133,18 @@ class CandidateScorer {
         best != nullptr && training_of(best->candidate) == training_of(candidate) ? best->rows.get() : nullptr;
     const bool is_trained = similar != nullptr && best->candidate.regularization == candidate.regularization;
     tune::Scored scored{candidate, 0.0, {}, is_trained ? best->rows : train_rows(config, similar)};
-    if (stop_.stop_requested())
+    if (workers_.team.any(stop_.stop_requested()))
       throw Error(ErrorCode::kCancelled, "stopped while choosing the settings; nothing was saved");
 
+    const data::OwnUsers& own = trained_.own;
     Model model = *scored.rows;
     if (candidate.has_cold_items) add_features(model, features_, data_.train, train_options(config), engine_.pool());
-    const HeldOut validation = with_cold_entries(data_.validation, model);
-    const DatedRows seen{with_more_rows(data_.train.all_by_user(), model.user_ids.size(), model.item_ids.size()),
-                         data_.seconds};
+    const HeldOut validation = with_cold_entries(validation_, model, own);
+    DatedRows seen = trained_;
+    seen.by_user = with_more_rows(seen.by_user, validation.known.rows, model.item_ids.size());
     adjust_model(model, config, seen, engine_.pool(), Log(), validation.known.view());
     MetricValues values = measure_model(model, validation, seen.by_user.rows, {metric_},
-                                        config.evaluate.clip == "range", engine_.backend());
+                                        config.evaluate.clip == "range", engine_.backend(), own);
     scored.score = values.values.front().second;
     if (!values.by_user.empty()) scored.by_user = std::move(values.by_user.front().second);
     return scored;
@@ -143,13 +167,18 @@ class CandidateScorer {
     }
     require_training_memory(config, memory_shape(options, data_.train, engine_.pool().size()), engine_, false,
                             features_.fitting_bytes(options), options);
-    TrainResult result = train(engine_.backend(), data_.train, nullptr, nullptr, options, start, {}, stop_);
+    TrainResult result = workers_.train
+                             ? workers_.train(data_.train, options, start)
+                             : train(engine_.backend(), data_.train, nullptr, nullptr, options, start, {}, stop_);
     const auto model = std::make_shared<Model>(trained_model(result, options, data_.train, config));
     add_training_facts({}, data_.train, options.epochs, *model);
     return model;
   }
 
   const ChoiceData& data_;
+  const ChoiceTeam& workers_;
+  DatedRows trained_;
+  HeldOut validation_;
   TrainingFeatures features_;
   Metric metric_;
   DataShape shape_;
@@ -184,10 +213,13 @@ std::string describe(const tune::Choice& choice) {
 
 ChoiceReport choose_settings(Config& config, const Dataset& train, const SharedHeldOut& validation,
                              const TrainingFeatures& features, Engine& engine, const Log& log,
-                             const std::stop_token& stop) {
+                             const std::stop_token& stop, const ChoiceTeam& workers) {
   constexpr EntryIndex kFewestForErrors = 30;
   const bool is_automatic = config.model.automatic;
-  const ChoiceData data = choice_data(config, train, validation, engine.pool());
+  // A configured limit counts whole, so that one process and a job take the same sample.
+  const std::uint64_t limit = config.compute.memory_limit_bytes;
+  const std::uint64_t room = workers.team.least(limit > 0 ? limit / 2 : memory_left({.ranks = workers.local_workers}));
+  const ChoiceData data = choice_data(config, train, workers.stored, validation, room, engine.pool(), log);
   const tune::Plan plan = plan_for(config, data, features, log);
   if (const bool is_small = data.validation.entries() < (is_automatic ? kFewestForErrors : 1);
       is_small || (!is_automatic && plan.losses.size() == 1)) {
@@ -202,7 +234,7 @@ ChoiceReport choose_settings(Config& config, const Dataset& train, const SharedH
   log.info(fmt::format("comparing {} by {}", is_automatic ? "settings" : "the two losses", report.basis));
   const CandidateScorer scorer(
       config, data, is_automatic ? features_of_sample(features, train, data.train, engine.pool()) : TrainingFeatures(),
-      engine, log, stop);
+      engine, log, stop, workers);
   const auto tell = [&](const tune::Choice& choice) { log.info(describe(report.choices.emplace_back(choice))); };
   config =
       tune::follow_plan(with_warm_shape(config), plan, std::cref(scorer), tell).for_data(shape_of(train, config.model));

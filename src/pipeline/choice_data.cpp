@@ -3,6 +3,8 @@
 
 #include <algorithm>
 
+#include <fmt/format.h>
+
 #include "concerto/base/rng.hpp"
 #include "concerto/data/partition.hpp"
 
@@ -16,15 +18,30 @@ namespace {
 constexpr double kValidationShare = 0.1;
 
 /// Rows are in random order, so the first chunks are a sample. model.auto trains about five models on it.
-RowRange sample_of_users(const RowLengths& users, bool is_automatic) {
+RowRange sample_of_users(const Config& config, const Dataset& data, std::uint64_t room, const Log& log) {
   constexpr EntryIndex kFewestEntries = 5'000'000;
   constexpr EntryIndex kLargestSample = 20'000'000;
   constexpr RowIndex kMostUsers = 1'000'000;
+  constexpr std::uint64_t kBytesOfEntry = 48;    // with its time, while the sample is split
+  constexpr std::uint64_t kCopiesOfFactors = 5;  // of the best model and a candidate, trained and adjusted
+  const RowLengths users = data.lengths(Side::kUsers);
   const EntryIndex entries =
-      is_automatic ? std::clamp(users.entries() / 10, kFewestEntries, kLargestSample) : kLargestSample;
+      config.model.automatic ? std::clamp(users.entries() / 10, kFewestEntries, kLargestSample) : kLargestSample;
+  const auto bytes_for = [&](RowIndex rows) {
+    const std::uint64_t all_rows = std::uint64_t{rows} + data.lengths(Side::kItems).rows;
+    return kBytesOfEntry * users.offsets[rows] +
+           kCopiesOfFactors * all_rows * FactorTable::bytes({1, config.model.rank, false});
+  };
   RowIndex end = 0;
-  for (RowIndex chunk = 0; end < std::min(users.rows, kMostUsers) && users.offsets[end] < entries; ++chunk)
-    end = chunk_range(users.rows, chunk).end;
+  for (RowIndex chunk = 0; end < std::min(users.rows, kMostUsers) && users.offsets[end] < entries; ++chunk) {
+    const RowIndex next = chunk_range(users.rows, chunk).end;
+    if (users.offsets[end] > 0 && bytes_for(next) > room) {
+      log.info(fmt::format("the memory limit reduces the sample for the comparison to {} interactions, instead of {}",
+                           users.offsets[end], std::min(entries, users.entries())));
+      break;
+    }
+    end = next;
+  }
   return {0, end};
 }
 
@@ -143,17 +160,20 @@ void keep_measured_users(ChoiceData& data, RowIndex users) {
 
 }  // namespace
 
-ChoiceData choice_data(const Config& config, const Dataset& data, const SharedHeldOut& validation, ThreadPool& pool) {
+ChoiceData choice_data(const Config& config, const Dataset& data, const PreparedDirectory* stored,
+                       const SharedHeldOut& validation, std::uint64_t room, ThreadPool& pool, const Log& log) {
   constexpr RowIndex kMeasuredUsers = 10'000;
   const bool is_automatic = config.model.automatic;
-  const std::vector users{sample_of_users(data.lengths(Side::kUsers), is_automatic)};
+  const std::vector users{sample_of_users(config, data, room, log)};
   const CompressedMatrix pairs = data.local_rows(Side::kUsers, users);
   const SplitConfig manner = config.data.split.value_or(SplitConfig{.by = "time"});
   const bool is_by_user = manner.by.starts_with("last");
   DatedSample sample{pairs.view(), {}, {}, config.model.objective == "explicit"};
+  std::vector<MergedEntry> merged;
   if (is_automatic && (is_by_user || manner.by == "time")) {
-    sample.times = data.all_times();
-    sample.merged = data.times().merged;
+    sample.times = times_of_users(data, stored, users);
+    if (stored != nullptr && !sample.has_ratings) merged = stored_repeats(*stored, pairs.columns.size());
+    sample.merged = stored != nullptr ? merged : data.times().merged;
   }
 
   HeldCounts cut;
@@ -177,7 +197,7 @@ ChoiceData choice_data(const Config& config, const Dataset& data, const SharedHe
     description = "held out at random from the training data";
   }
   ChoiceData result = divided(sample, cut, data.items(), pool);
-  if (is_given) result.validation = validation.of_users(users, false);
+  if (is_given) result.validation = validation.of_users(users, false, LocalRows(users));
   keep_measured_users(result, kMeasuredUsers);
   result.description = description;
   return result;

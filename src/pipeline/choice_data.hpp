@@ -8,6 +8,8 @@
 #include "concerto/config/config.hpp"
 #include "concerto/data/dataset.hpp"
 
+#include "setup/data/training_data.hpp"
+
 namespace concerto {
 
 /// The users are the first rows of the training data, and the items have the same rows as there.
@@ -20,7 +22,9 @@ struct ChoiceData {
 
 /// Uses `validation` if model.auto is set and it is there. Otherwise interactions are held out in the manner of
 /// data.split, which by default is by time if the data has times. The result does not depend on the number of threads.
-[[nodiscard]] ChoiceData choice_data(const Config& config, const Dataset& data, const SharedHeldOut& validation,
-                                     ThreadPool& pool);
+/// The sample and its models take at most about `room` bytes. `stored` is as in LoadedData.
+[[nodiscard]] ChoiceData choice_data(const Config& config, const Dataset& data, const PreparedDirectory* stored,
+                                     const SharedHeldOut& validation, std::uint64_t room, ThreadPool& pool,
+                                     const Log& log);
 
 }  // namespace concerto

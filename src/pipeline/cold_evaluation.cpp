@@ -42,26 +42,27 @@ class PartEvaluator {
  public:
   /// The part has the interactions of cold or warm users with `items`.
   PartEvaluator(const Model& model, const EvaluationTask& task, std::vector<RowIndex> items, bool has_cold_users,
-                const Ranker& ranker, ThreadPool& pool)
-      : model_(model), task_(task), items_(std::move(items)), ranker_(ranker), pool_(pool) {
+                Backend& backend, ThreadPool& pool)
+      : model_(model), task_(task), items_(std::move(items)), backend_(backend), pool_(pool) {
     const std::vector<RowIndex>& cold = model.features_of(Side::kUsers).cold_rows;
     test_.known = entries_among(task.test.known.view(), items_, [&](RowIndex user) {
-      return std::ranges::binary_search(cold, user) == has_cold_users;
+      return std::ranges::binary_search(cold, task.own.numbers.global(user)) == has_cold_users;
     });
-    const CompressedMatrix nothing = nothing_seen(model);
+    facts_ = data::facts_of_team(test_, task.own.team);
+    const CompressedMatrix nothing = task.hidden() ? CompressedMatrix() : nothing_seen(model);
     seen_ = entries_among(task.hidden().value_or(nothing.view()), items_,
                           [this](RowIndex user) { return test_.known.view().count(user) > 0; });
     for (const Metric& metric : task.metrics) (metric.is_ranking() ? rankings_ : ratings_).push_back(metric);
   }
 
-  [[nodiscard]] EntryIndex entries() const noexcept { return test_.entries(); }
+  [[nodiscard]] EntryIndex entries() const noexcept { return facts_.entries(); }
   [[nodiscard]] MetricValues of_model() const { return measure(task_.metrics, std::nullopt); }
 
   [[nodiscard]] MetricValues without_features(Side cold) const {
     MetricValues values = ratings_.empty() ? MetricValues() : measure(ratings_, cold);
     if (rankings_.empty()) return values;
     const MetricValues ranked = rank_by([&](RowIndex user, std::span<float> scores) {
-      Random random(user, 0);
+      Random random(task_.own.numbers.global(user), 0);
       const bool knows_counts = cold == Side::kUsers && !model_.item_counts.empty();
       for (RowIndex k = 0; k < scores.size(); ++k)
         scores[k] =
@@ -123,22 +124,24 @@ class PartEvaluator {
       if (unknown == Side::kUsers) clear_factors(users, false);
       return users;
     };
-    return measure_model(part, test_, seen_.view(), metrics, task_.clips, ranker_);
+    return measure_model(part, test_, seen_.view(), metrics, task_.clips, backend_, task_.own);
   }
 
   [[nodiscard]] MetricValues rank_by(const MetricSums::ScoreItems& score) const {
-    MetricSums sums(rankings_, test_.facts());
+    MetricSums sums(rankings_, facts_);
+    sums.number_users(task_.own.numbers);
     const IdMap order = IdMap::indices(seen_.column_count, kRowOrderSeed, 0);
     (void)sums.measure(score, order.rank_order(), test_, seen_.view(), pool_, {});
-    return sums.values(test_.facts());
+    return values_of_team(sums, rankings_, facts_, task_.own.team);
   }
 
   const Model& model_;
   const EvaluationTask& task_;
   std::vector<RowIndex> items_;
-  const Ranker& ranker_;
+  Backend& backend_;
   ThreadPool& pool_;
   HeldOut test_;
+  HeldOutFacts facts_;
   CompressedMatrix seen_;
   std::vector<Metric> rankings_;
   std::vector<Metric> ratings_;
@@ -146,24 +149,25 @@ class PartEvaluator {
 
 }  // namespace
 
-std::vector<PartMetrics> evaluate_parts(const Model& model, const EvaluationTask& task, const Ranker& ranker,
+std::vector<PartMetrics> evaluate_parts(const Model& model, const EvaluationTask& task, Backend& backend,
                                         ThreadPool& pool) {
   std::vector<PartMetrics> parts;
   std::vector<RowIndex> cold = model.features_of(Side::kItems).cold_rows;
   if (cold.empty() && model.features_of(Side::kUsers).cold_rows.empty()) return parts;
-  std::vector<bool> is_tested(model.items.rows());
-  for (const RowIndex item : task.test.known.columns) is_tested[item] = true;
-  std::erase_if(cold, [&is_tested](RowIndex item) { return !is_tested[item]; });
+  std::vector<std::uint8_t> is_tested(model.items.rows());
+  for (const RowIndex item : task.test.known.columns) is_tested[item] = 1;
+  task.own.team.reduce(std::span(is_tested), std::bit_or<std::uint8_t>());
+  std::erase_if(cold, [&is_tested](RowIndex item) { return is_tested[item] == 0; });
   std::vector<RowIndex> used = model.item_ids.used_rows();
   std::ranges::sort(used);
-  if (const PartEvaluator part(model, task, std::move(cold), false, ranker, pool); part.entries() > 0)
+  if (const PartEvaluator part(model, task, std::move(cold), false, backend, pool); part.entries() > 0)
     parts.push_back(
         {"cold_items", part.entries(), part.of_model(), part.without_features(Side::kItems), part.content_only()});
-  if (const PartEvaluator part(model, task, used, true, ranker, pool); part.entries() > 0)
+  if (const PartEvaluator part(model, task, used, true, backend, pool); part.entries() > 0)
     parts.push_back({"cold_users", part.entries(), part.of_model(), part.without_features(Side::kUsers)});
   if (parts.empty()) return parts;
   std::erase_if(used, [&model](RowIndex item) { return !is_warm(model, Side::kItems, item); });
-  if (const PartEvaluator part(model, task, std::move(used), false, ranker, pool); part.entries() > 0)
+  if (const PartEvaluator part(model, task, std::move(used), false, backend, pool); part.entries() > 0)
     parts.insert(parts.begin(), {"warm", part.entries(), part.of_model()});
   return parts;
 }

@@ -5,14 +5,13 @@
 #include <vector>
 
 #include "pipeline/evaluation.hpp"
-#include "setup/ranker.hpp"
 
 namespace concerto {
 
 /// Returns the parts that have interactions, or none if the test set has no cold user or item. Warm items compete with
 /// all warm items, and cold items with the cold items of the test set. Cold users are measured on all their items.
-[[nodiscard]] std::vector<PartMetrics> evaluate_parts(const Model& model, const EvaluationTask& task,
-                                                      const Ranker& ranker, ThreadPool& pool);
+[[nodiscard]] std::vector<PartMetrics> evaluate_parts(const Model& model, const EvaluationTask& task, Backend& backend,
+                                                      ThreadPool& pool);
 
 /// Whether the first metric of a cold part is clearly better than without features.
 [[nodiscard]] bool do_features_help(const PartMetrics& part);

@@ -16,6 +16,7 @@
 #include "setup/data/user_items.hpp"
 #include "setup/data/value_checks.hpp"
 #include "setup/json_text.hpp"
+#include "setup/provenance.hpp"
 
 namespace concerto {
 namespace {
@@ -59,20 +60,31 @@ void check_test_set(const Model& model, const EvaluationTask& task, ThreadPool& 
   require_measurable(test.facts(), task.metrics, task.test_name);
 }
 
+MetricValues measure_ranking(const ItemPopularity& popularity, const HeldOut& test, const CompressedRows& excluded,
+                             const std::vector<Metric>& metrics, const data::OwnUsers& own) {
+  const HeldOutFacts whole = data::facts_of_team(test, own.team);
+  MetricSums sums(metrics, whole);
+  sums.number_users(own.numbers);
+  sums.measure(popularity, test, excluded);
+  return values_of_team(sums, metrics, whole, own.team);
+}
+
 /// evaluate_popularity without a second copy of the training set.
 MetricValues popularity_baseline(const HeldOut& test, const CompressedRows& trained, const CompressedRows& excluded,
-                                 std::span<const RowIndex> order, const std::vector<Metric>& metrics) {
-  require_measurable(test.facts(), metrics);
+                                 std::span<const RowIndex> order, const std::vector<Metric>& metrics,
+                                 const data::OwnUsers& own) {
+  require_measurable(data::facts_of_team(test, own.team), metrics);
   std::vector<EntryIndex> offsets(trained.column_count + std::size_t{1});
   std::vector<double> value_sums(trained.column_count);
   for (EntryIndex e = 0; e < trained.entries(); ++e) {
     ++offsets[trained.columns[e] + 1];
     value_sums[trained.columns[e]] += trained.value(e);
   }
+  own.team.reduce(std::span(offsets));
+  own.team.reduce(std::span(value_sums));
   std::inclusive_scan(offsets.begin(), offsets.end(), offsets.begin());
-  MetricSums sums(metrics, test.facts());
-  sums.measure(ItemPopularity({trained.column_count, offsets}, value_sums, order), test, excluded);
-  return sums.values(test.facts());
+  return measure_ranking(ItemPopularity({trained.column_count, offsets}, value_sums, order), test, excluded, metrics,
+                         own);
 }
 
 Evaluated evaluate_as_given(const Model& model, const EvaluationTask& task, Engine& engine, const FitLog& log) {
@@ -121,13 +133,12 @@ void set_exclusions(EvaluationTask& task, const Model& model, std::optional<bool
 }
 
 std::optional<MetricValues> evaluate_recent_popularity(const Model& model, const HeldOut& test,
-                                                       const CompressedRows& excluded, std::vector<Metric> metrics) {
+                                                       const CompressedRows& excluded, std::vector<Metric> metrics,
+                                                       const data::OwnUsers& own) {
   const std::vector<float>& counts = adjustments_of(model).recent;
   std::erase_if(metrics, [](const Metric& metric) { return !metric.is_ranking(); });
   if (counts.empty() || metrics.empty()) return std::nullopt;
-  MetricSums sums(metrics, test.facts());
-  sums.measure(ItemPopularity(counts, model.item_ids.rank_order()), test, excluded);
-  return sums.values(test.facts());
+  return measure_ranking(ItemPopularity(counts, model.item_ids.rank_order()), test, excluded, metrics, own);
 }
 
 void warn_of_recent_popularity(const Model& model, const MetricValues& values,
@@ -155,13 +166,14 @@ Baselines evaluate_baselines(const Model& model, const EvaluationTask& task, con
   if (!task.trained) return {};
   const std::span<const RowIndex> order = model.item_ids.rank_order();
   std::vector<Metric> metrics = task.metrics;
-  if (task.trained->values.empty() && !model.objective.is_implicit()) {
+  if (!model.objective.is_implicit() && !task.own.team.any(!task.trained->values.empty())) {
     std::erase_if(metrics, [](const Metric& metric) { return !metric.is_ranking(); });  // Item means need the ratings.
   }
   const CompressedRows hidden = task.excluded ? task.excluded->rows : *task.trained;
   Baselines baselines;
-  baselines.recent_popularity = evaluate_recent_popularity(model, task.test, hidden, metrics);
-  if (!metrics.empty()) baselines.popularity = popularity_baseline(task.test, *task.trained, hidden, order, metrics);
+  baselines.recent_popularity = evaluate_recent_popularity(model, task.test, hidden, metrics, task.own);
+  if (!metrics.empty())
+    baselines.popularity = popularity_baseline(task.test, *task.trained, hidden, order, metrics, task.own);
   if (task.item_to_item) {
     const CompressedMatrix by_item = transpose(*task.trained, pool);
     baselines.item_to_item = evaluate_item_to_item(task.test, hidden, *task.trained, by_item.view(), order, metrics,

@@ -11,6 +11,7 @@
 #include "concerto/model/model.hpp"
 #include "concerto/train/metrics.hpp"
 
+#include "data/owners/own_users.hpp"
 #include "setup/data/overlaps.hpp"
 #include "setup/engine.hpp"
 #include "setup/memory.hpp"
@@ -32,6 +33,8 @@ struct EvaluationTask {
   const Model* stored = nullptr;         ///< Has the ids and seen items of the model from before users were folded in.
   std::optional<SharedRows> excluded{};  ///< What rankings leave out, if that is not `trained`.
   const RawRatings* other_lists = nullptr;  ///< Another system's recommendations, as a further baseline.
+  /// In a team, the matrices have only these users. Only the popularity baselines and evaluate_parts support that.
+  data::OwnUsers own{};
 
   [[nodiscard]] std::optional<CompressedRows> hidden() const { return excluded ? excluded->rows : trained; }
 };
@@ -60,7 +63,8 @@ void set_exclusions(EvaluationTask& task, const Model& model, std::optional<bool
 /// Returns nothing unless there is a ranking metric and the model knows the recent counts of its items.
 [[nodiscard]] std::optional<MetricValues> evaluate_recent_popularity(const Model& model, const HeldOut& test,
                                                                      const CompressedRows& excluded,
-                                                                     std::vector<Metric> metrics);
+                                                                     std::vector<Metric> metrics,
+                                                                     const data::OwnUsers& own = {});
 
 /// Warns unless the model beats that baseline by the first ranking metric.
 void warn_of_recent_popularity(const Model& model, const MetricValues& values,

@@ -11,11 +11,13 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
+#include "concerto/data/partition.hpp"
 
 #include "compute/row_copies.hpp"
 #include "pipeline/trained_model.hpp"
 #include "recommend/cold_rows.hpp"
 #include "setup/model/more_rows.hpp"
+#include "setup/model/own_rows.hpp"
 #include "train/features/row_priors.hpp"
 #include "train/solvers/support.hpp"
 
@@ -39,13 +41,14 @@ void drop_cold_ids(EncodedRows& cold, const std::vector<std::string>& filtered, 
 }
 
 SideFeatures fit_side(const Model& model, Side side, const LoadedFeatures& loaded, const Dataset& train,
-                      const TrainOptions& options, ThreadPool& pool) {
+                      const TrainOptions& options, ThreadPool& pool, const data::OwnUsers& own) {
   const FactorTable& table = side == Side::kUsers ? model.users : model.items;
   Ridge ridge(loaded.trained, regression_weights(train, side, options), table.shape(), options.feature_regularization,
               pool.size());
   if (side == Side::kUsers && model.read_users) {
     std::vector<float> sums(ridge.right_side_floats());
-    for (const RowRange rows : user_batches(model)) ridge.add_right_side(model.read_users(rows), 0, rows, sums);
+    for (const RowRange rows : own_batches(model, own)) ridge.add_right_side(model.read_users(rows), 0, rows, sums);
+    own.team.reduce(std::span(sums));
     ridge.fit(sums, kFinalRidgeSteps);
   } else {
     ridge.fit(table, kFinalRidgeSteps);
@@ -63,12 +66,16 @@ SideFeatures fit_side(const Model& model, Side side, const LoadedFeatures& loade
 
 bool is_measured_in_training(const SharedHeldOut& held_out, const Dataset& train, const DataConfig& data) {
   if (!held_out.is_there() || (data.item_features.empty() && data.user_features.empty())) return true;
-  // If ids are indices, a cold one has a row too.
-  const HeldOut whole = held_out.of_users(std::vector<RowRange>{{0, train.users().size()}}, false);
-  const auto is_warm_item = [&train](RowIndex item) { return train.items().is_used(item); };
-  for (RowIndex user = 0; user < whole.known.rows; ++user) {
-    if (train.users().is_used(user) && std::ranges::any_of(whole.known.view().row_columns(user), is_warm_item))
-      return true;
+  // If ids are indices, a cold one has a row too. Usually the first users decide.
+  const RowLengths users = train.lengths(Side::kUsers);
+  const auto is_warm_item = [items = train.lengths(Side::kItems)](RowIndex item) { return items.count(item) > 0; };
+  for (RowIndex chunk = 0; held_out.facts().known_entries > 0 && chunk < chunk_count(users.rows); ++chunk) {
+    const std::vector rows{chunk_range(users.rows, chunk)};
+    const CompressedMatrix known = held_out.of_users(rows, false, LocalRows(rows)).known;
+    for (RowIndex row = 0; row < known.rows; ++row) {
+      if (users.count(rows.front().begin + row) > 0 && std::ranges::any_of(known.view().row_columns(row), is_warm_item))
+        return true;
+    }
   }
   return false;
 }
@@ -96,24 +103,26 @@ TrainingFeatures features_of_sample(TrainingFeatures features, const Dataset& al
 }
 
 void add_features(Model& model, const TrainingFeatures& features, const Dataset& train, const TrainOptions& options,
-                  ThreadPool& pool) {
+                  ThreadPool& pool, const data::OwnUsers& own) {
   for (const Side side : {Side::kUsers, Side::kItems}) {
     const std::optional<LoadedFeatures>& loaded = features.of(side);
     if (!loaded) continue;
-    model.features[static_cast<std::size_t>(side)] = fit_side(model, side, *loaded, train, options, pool);
+    model.features[static_cast<std::size_t>(side)] = fit_side(model, side, *loaded, train, options, pool, own);
     add_cold_rows(model, side, loaded->cold, loaded->source);
   }
 }
 
-HeldOut with_cold_entries(const HeldOut& held_out, const Model& model) {
+HeldOut with_cold_entries(const HeldOut& held_out, const Model& model, const data::OwnUsers& own) {
   const CompressedRows known = held_out.known.view();
   const bool has_names = held_out.named_unknown.size() == held_out.unknown.size();
-  HeldOut all{{model.user_ids.size(), model.item_ids.size(), {0}, {}, {}},
+  HeldOut all{{own.numbers.count(model.users.rows()), model.item_ids.size(), {0}, {}, {}},
               has_names ? std::vector<UnknownEntry>() : held_out.unknown};
   std::vector<std::tuple<RowIndex, RowIndex, float>> entries;
   std::set<std::string_view> strangers;
-  for (const NamedEntry& entry : held_out.named_unknown) {
-    const RowIndex user = model.user_ids.find(entry.user).value_or(kNoRow);
+  for (std::size_t k = 0; k < held_out.named_unknown.size(); ++k) {
+    const NamedEntry& entry = held_out.named_unknown[k];
+    RowIndex user = held_out.unknown[k].user;
+    if (user == kNoRow) user = own.numbers.local(model.user_ids.find(entry.user).value_or(kNoRow));
     const RowIndex item = model.item_ids.find(entry.item).value_or(kNoRow);
     if (user == kNoRow) strangers.insert(entry.user);
     if (user == kNoRow || item == kNoRow) {

@@ -23,10 +23,10 @@ void load_run_features(const Config& config, LoadedData& data, ThreadPool& pool,
 
 /// `model` has the rows and ids of `train`. The cold items of an implicit model still need adjust_model().
 void add_features(Model& model, const TrainingFeatures& features, const Dataset& train, const TrainOptions& options,
-                  ThreadPool& pool);
+                  ThreadPool& pool, const data::OwnUsers& own = {});
 
 /// Moves a held-out set from the rows of the training data to those of a model with cold rows.
-[[nodiscard]] HeldOut with_cold_entries(const HeldOut& held_out, const Model& model);
+[[nodiscard]] HeldOut with_cold_entries(const HeldOut& held_out, const Model& model, const data::OwnUsers& own = {});
 
 /// Sets TrainOptions::features, unless the features have no strength in training.
 void give_priors(const TrainingFeatures& features, TrainOptions& options);

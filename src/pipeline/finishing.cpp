@@ -5,7 +5,9 @@
 
 #include <fmt/format.h>
 
-#include "data/text/time_scale.hpp"
+#include "concerto/data/partition.hpp"
+
+#include "data/dataset/time_batches.hpp"
 #include "data/timeline/timeline.hpp"
 #include "pipeline/cold_evaluation.hpp"
 #include "pipeline/evaluation.hpp"
@@ -13,6 +15,7 @@
 #include "pipeline/measuring.hpp"
 #include "recommend/cold_rows.hpp"
 #include "setup/model/more_rows.hpp"
+#include "setup/model/own_rows.hpp"
 #include "setup/train_options.hpp"
 
 namespace concerto {
@@ -21,89 +24,113 @@ bool rewrites_rows(const Config& config, const TrainingFeatures& features) {
   return !features.empty() || config.model.uses_times();
 }
 
-std::shared_ptr<const std::vector<double>> training_times(const Config& config, const Dataset& train) {
+std::shared_ptr<const std::vector<double>> training_times(const Config& config, const Dataset& train,
+                                                          const PreparedDirectory* stored, const data::OwnUsers& own) {
   const ReadingRules rules = reading_rules(config);
-  const bool are_wanted =
-      rules.is_implicit && rules.wants_times && do_times_fit(train.entries(), {config.compute.memory_limit_bytes});
-  if (!rules.keep_times && !are_wanted) return nullptr;
-  const std::vector<std::int64_t> read = train.times().empty() ? train.all_times() : std::vector<std::int64_t>();
-  const std::vector<std::int64_t>& times = read.empty() ? train.times().times : read;
-  if (times.empty() && !rules.keep_times) return nullptr;
-  if (times.empty())
+  const data::Team& team = own.team;
+  const bool are_wanted = rules.is_implicit && rules.wants_times &&
+                          do_times_fit(train.entries() / team.size(), {config.compute.memory_limit_bytes});
+  if (!rules.keep_times && team.any(!are_wanted)) return nullptr;
+  const std::vector<RowRange> users = own.rows(train.lengths(Side::kUsers).rows);
+  const bool are_at_hand = own.has_all() && stored == nullptr;
+  const std::vector<std::int64_t> read =
+      are_at_hand ? std::vector<std::int64_t>() : times_of_users(train, stored, users);
+  const std::vector<std::int64_t>& times = are_at_hand ? train.times().times : read;
+  if (team.sum(times.size()) < train.entries()) {
+    if (!rules.keep_times) return nullptr;
     throw Error(ErrorCode::kBadInput, "timestamps are required, but the data has none; select its time column",
                 rules.key_of_times);
-  if (!config.model.trend.empty()) (void)data::TimeScale(times, parse_duration(config.model.trend, ""), "model.trend");
+  }
+  if (!config.model.trend.empty())
+    (void)data::TimeScale(data::TimeBatches::of(times, team).sample(/*with_extremes=*/false),
+                          parse_duration(config.model.trend, ""), "model.trend");
+  std::shared_ptr<const std::vector<double>> seconds;
   try {
-    return std::make_shared<const std::vector<double>>(data::seconds_of(times));
-  } catch (const Error&) {
-    if (rules.keep_times) throw;
+    team.together([&] { seconds = std::make_shared<const std::vector<double>>(data::seconds_of(times, team)); });
+  } catch (const Error& error) {
+    if (rules.keep_times || error.code() != ErrorCode::kBadInput) throw;
     return nullptr;
   }
-}
-
-SharedRows complete_rows(Model& model, const Config& config, const Dataset& train, const TrainingFeatures& features,
-                         ThreadPool& pool, const Log& log, const std::shared_ptr<const std::vector<double>>& seconds) {
-  DatedRows dated{{}, seconds ? seconds : training_times(config, train)};
-  add_features(model, features, train, train_options(config), pool);
-  dated.by_user = with_more_rows(train.all_by_user(), model.user_ids.size(), model.item_ids.size());
-  adjust_model(model, config, dated, pool, log);
-  return dated.by_user;
+  return seconds;
 }
 
 namespace {
 
-void complete_and_measure(Model& model, const TrainingSetup& setup, const LoadedData& data, TrainingOutcome& outcome,
-                          Engine& engine, const Log& log) {
-  const bool is_changed = rewrites_rows(setup.config, data.features);
-  auto seconds = training_times(setup.config, data.train);
-  if (!is_changed && !seconds) return;
+SharedRows trained_rows(const Model& model, const Dataset& train, const data::OwnUsers& own) {
+  return with_more_rows(own_rows(train, own), own.numbers.count(model.users.rows()), model.items.rows());
+}
+
+void measure_finished(Model& model, const TrainingSetup& setup, const LoadedData& data, const DatedRows& trained,
+                      TrainingOutcome& outcome, Engine& engine, const Log& log) {
   const TrainOptions& options = setup.options;
-  const SharedRows seen = complete_rows(model, setup.config, data.train, data.features, engine.pool(), log,
-                                        std::exchange(seconds, nullptr));
-  if (!data.counts.filtered_items.empty()) change_adjustments(model).filtered_items = data.counts.filtered_items;
+  const data::OwnUsers& own = trained.own;
+  const CompressedRows& seen = trained.by_user.rows;
   const auto in_model = [&](const LoadedSet& warm, const LoadedSet& cold) -> std::optional<HeldOut> {
     const LoadedSet& set = warm.is_there() ? warm : cold;
     if (!set.is_there()) return std::nullopt;
-    HeldOut whole = set.read_all();
-    if (data.features.empty()) return whole;
-    if (whole.named_unknown.size() != whole.unknown.size()) {
+    HeldOut part = set.read(own);
+    if (data.features.empty()) return part;
+    if (own.team.any(part.named_unknown.size() != part.unknown.size())) {
       log.warn(
           fmt::format("{} test interactions count as unknown, because this prepared directory does not store the ids "
                       "of cold users and items; prepare it again, or pass the test set as a file",
-                      whole.unknown.size()));
+                      set.facts().unknown_entries));
     }
-    return with_cold_entries(whole, model);
+    return with_cold_entries(part, model, own);
   };
   outcome.test = in_model(data.test, data.cold_test);
   TrainResult& result = outcome.result;
   const DataConfig& source = setup.config.data;
   const bool may_be_later = !source.splits_test() || splits_by_time(source);
   if (outcome.test && (may_be_later || setup.rules.keep_times))
-    outcome.recent_popularity = evaluate_recent_popularity(model, *outcome.test, seen.rows, options.metrics);
-  if (!is_changed || result.was_stopped) return;  // Nobody is kept waiting for metrics.
-  const std::optional<HeldOut> validation = in_model(data.validation, data.cold_validation);
+    outcome.recent_popularity = evaluate_recent_popularity(model, *outcome.test, seen, options.metrics, own);
+  // Nobody is kept waiting for metrics after a stop.
+  if (!rewrites_rows(setup.config, data.features) || own.team.any(result.was_stopped)) return;
   const auto measure = [&](const HeldOut& part) -> std::optional<MetricValues> {
-    if (has_ranking(options.metrics) && !part.facts().has_known_user) return std::nullopt;
-    return measure_model(model, part, seen.rows, options.metrics, options.clip_to_range, engine.ranker());
+    if (has_ranking(options.metrics) && !own.team.any(part.facts().has_known_user)) return std::nullopt;
+    return measure_model(model, part, seen, options.metrics, options.clip_to_range, engine.backend(), own);
   };
-  if (validation) result.final_validation = measure(*validation);
+  if (const auto validation = in_model(data.validation, data.cold_validation))
+    result.final_validation = measure(*validation);
   if (!outcome.test) return;
   result.final_test = measure(*outcome.test);
   model.metrics_json = settled_metrics(result.final_test);
   if (!result.final_test) return;
-  EvaluationTask task{*outcome.test, {}, seen.rows, {}, options.metrics, options.clip_to_range};
+  EvaluationTask task{*outcome.test, {}, seen, {}, options.metrics, options.clip_to_range};
+  task.own = own;
   task.item_content = [&rows = model.features_of(Side::kItems).rows.rows] {
     return rows.rows > 0 ? local_rows(rows, std::array{RowRange{0, rows.rows}}) : CompressedMatrix();
   };
   outcome.popularity = evaluate_baselines(model, task, {}, engine.pool(), Log()).popularity;
-  outcome.parts = evaluate_parts(model, task, engine.ranker(), engine.pool());
+  outcome.parts = evaluate_parts(model, task, engine.backend(), engine.pool());
 }
 
 }  // namespace
 
-void finish_model(Model& model, const TrainingSetup& setup, const LoadedData& data, TrainingOutcome& outcome,
-                  Engine& engine, const Log& log) {
-  complete_and_measure(model, setup, data, outcome, engine, log);
+void complete_rows(Model& model, const Config& config, const Dataset& train, const TrainingFeatures& features,
+                   DatedRows& data, ThreadPool& pool, const Log& log) {
+  add_features(model, features, train, train_options(config), pool, data.own);
+  data.by_user = trained_rows(model, train, data.own);
+  adjust_model(model, config, data, pool, log);
+  // A single worker that saves a failed job has no memory for all users, and reads them only once.
+  if (config.model.recency > 0.0 && data.own.team.size() > 1) hold_own_users(model, data.own);
+}
+
+void finish_model(Model& model, const TrainingSetup& setup, const LoadedData& data, bool keeps_seen,
+                  TrainingOutcome& outcome, Engine& engine, const Log& log, const data::OwnUsers& own) {
+  model.seen = nullptr;
+  DatedRows trained{{}, training_times(setup.config, data.train, data.stored.get(), own), own};
+  if (trained.seconds || rewrites_rows(setup.config, data.features)) {
+    complete_rows(model, setup.config, data.train, data.features, trained, engine.pool(), log);
+    trained.seconds = nullptr;
+    if (!data.counts.filtered_items.empty()) change_adjustments(model).filtered_items = data.counts.filtered_items;
+    measure_finished(model, setup, data, trained, outcome, engine, log);
+  } else if (keeps_seen) {
+    trained.by_user = trained_rows(model, data.train, own);
+  }
+  if (keeps_seen)
+    model.seen = std::make_shared<const SeenItems>(
+        SeenItems{trained.by_user, data.untrained(model.user_ids, model.item_ids, own)});
   for (const Side side : {Side::kUsers, Side::kItems}) {
     if (const auto& features = data.features.of(side)) spell_cold_ids(model, side, features->cold.ids);
   }

@@ -1,4 +1,7 @@
-// The stage between the last epoch and publication: cold rows, adjustments, and the final metrics with both.
+// The stage between the last epoch and publication: cold rows, adjustments, seen items, and the final metrics.
+//
+// The workers of a job call these functions together, each for its own users, and exchange only sums. One process is a
+// team of one.
 #pragma once
 
 #include "pipeline/trained_model.hpp"
@@ -6,21 +9,23 @@
 
 namespace concerto {
 
-/// Whether finish_model changes factors, so that the workers of a job cannot each write their own rows.
+/// Whether finish_model changes factors.
 [[nodiscard]] bool rewrites_rows(const Config& config, const TrainingFeatures& features);
 
 /// Returns the times of the training interactions in seconds, or null if there are none or they are of no use. Throws
-/// Error{kBadInput} if they do not suit model.trend or model.recency.
-[[nodiscard]] std::shared_ptr<const std::vector<double>> training_times(const Config& config, const Dataset& train);
+/// Error{kBadInput} if they do not suit model.trend or model.recency. `stored` is as in LoadedData.
+[[nodiscard]] std::shared_ptr<const std::vector<double>> training_times(const Config& config, const Dataset& train,
+                                                                        const PreparedDirectory* stored = nullptr,
+                                                                        const data::OwnUsers& own = {});
 
-/// Adds the cold rows to a model of `train`, and adjusts it. Returns the training set in the model's rows.
-/// A caller that has the result of training_times passes it as `seconds`.
-SharedRows complete_rows(Model& model, const Config& config, const Dataset& train, const TrainingFeatures& features,
-                         ThreadPool& pool, const Log& log,
-                         const std::shared_ptr<const std::vector<double>>& seconds = {});
+/// Adds the cold rows to a model of `train`, and adjusts it. It sets `data.by_user` to the training set in the model's
+/// rows.
+void complete_rows(Model& model, const Config& config, const Dataset& train, const TrainingFeatures& features,
+                   DatedRows& data, ThreadPool& pool, const Log& log);
 
-/// Completes the rows, measures the held-out sets again if that has changed any, and measures recent popularity.
-void finish_model(Model& model, const TrainingSetup& setup, const LoadedData& data, TrainingOutcome& outcome,
-                  Engine& engine, const Log& log);
+/// Completes the rows, measures the held-out sets again if that has changed any, and measures recent popularity. With
+/// `keeps_seen`, it sets Model::seen, which may refer to `data`. The seen items and `outcome.test` are those of `own`.
+void finish_model(Model& model, const TrainingSetup& setup, const LoadedData& data, bool keeps_seen,
+                  TrainingOutcome& outcome, Engine& engine, const Log& log, const data::OwnUsers& own = {});
 
 }  // namespace concerto

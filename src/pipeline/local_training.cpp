@@ -8,8 +8,6 @@
 
 #include <fmt/format.h>
 
-#include "concerto/data/partition.hpp"
-
 #include "pipeline/finishing.hpp"
 #include "pipeline/trained_model.hpp"
 #include "pipeline/unpublished.hpp"
@@ -28,6 +26,7 @@ Trained train_once(TrainingSetup& setup, LoadedData data, const TrainingHooks& h
   const HeldOut* const any_validation = data.validation.whole.get();  // It may turn out to be cold.
   Dataset& train = data.train;
   setup.take_data(data, engine, is_refit ? Log() : log);
+  setup.check_times(data);
   if (!is_refit) {
     setup.choose(data, engine, log, stop);
     setup.settle(train, log, train.by_user().values);
@@ -38,7 +37,8 @@ Trained train_once(TrainingSetup& setup, LoadedData data, const TrainingHooks& h
   const HeldOut* const validation = data.validation.whole.get();
   require_training_memory(config, memory_shape(options, train, engine.pool().size()), engine, train.is_streamed(),
                           data.features.fitting_bytes(options), options);
-  const std::optional<WarmTables> warm = setup.load_start(data, engine.pool(), &log);
+  const std::optional<WarmTables> warm = setup.load_start(data, &log);
+  if (warm) setup.check_held_out_sets(*warm, data, engine.pool(), log);
   EpochControl control = hooks.begin(data, any_validation, options, is_refit);
   Trained trained;
   auto& [model, outcome] = trained;
@@ -47,9 +47,7 @@ Trained train_once(TrainingSetup& setup, LoadedData data, const TrainingHooks& h
   model = trained_model(outcome.result, options, train, setup.kept);
   const bool needs_seen =
       hooks.wants_seen || config.output.keep_seen || config.evaluate.item_to_item || !config.output.publish_if.empty();
-  add_run_facts(setup, data, outcome.result.kept_epoch, needs_seen, model);
-  data.left_out.clear();
-  data.unknown_left_out = {};
+  add_run_facts(setup, data, outcome.result.kept_epoch, model);
   model.trained_pairs = sample_pairs(train.by_user(), train.users(), train.items(), engine.pool());
   // This baseline takes one thread, and so does much of finish_model, so they run at the same time.
   std::future<MetricValues> popularity;
@@ -65,7 +63,7 @@ Trained train_once(TrainingSetup& setup, LoadedData data, const TrainingHooks& h
         fmt::format(R"({{"users":{},"items":{},"entries":{}}})", train.users().used(), train.items().used(),
                     train.entries() + (validation != nullptr ? validation->entries() : 0));
   }
-  finish_model(model, setup, data, outcome, engine, log);
+  finish_model(model, setup, data, needs_seen, outcome, engine, log);
   if (test != nullptr) outcome.popularity = outcome.popularity.value_or(popularity.get());
   if (!outcome.test && test != nullptr) outcome.test = std::move(*data.test.whole);
   setup.options.features = {};
@@ -106,13 +104,9 @@ Trained train_locally(TrainingSetup& setup, LoadedData data, const TrainingHooks
 Publication publish_locally(const TrainingSetup& setup, const Model& model, TrainingOutcome& outcome,
                             bool was_terminated, Engine& engine, const Log& log, bool keeps_on_failure) {
   const OutputConfig& output = setup.config.output;
-  const auto trained = [&model](RowRange users) {
-    const SharedRows& all = model.seen->trained;
-    return users.size() == all.rows.rows ? all : SharedRows(local_rows(all.rows, std::span(&users, 1)));
-  };
-  Publication publication = judge_model(setup, model, outcome, {}, trained, was_terminated, engine, log);
-  if (!is_written(publication.fate, output)) return publication;
   const ModelWriting writing{[&model](const ModelTarget& target) { save_model(model, target); }};
+  Publication publication = judge_model(setup, model, outcome, was_terminated, writing, engine, log);
+  if (!is_written(publication.fate, output)) return publication;
   keeps_on_failure ? publish_or_keep(model, publication.target, writing, log) : writing.write(publication.target);
   return publication;
 }

@@ -8,29 +8,30 @@
 
 #include "concerto/data/partition.hpp"
 
+#include "setup/model/own_rows.hpp"
 #include "train/metrics/ranking.hpp"
 #include "train/row_store.hpp"
 
 namespace concerto {
-namespace {
 
-/// The held-out entries of a batch of users, in rows from 0. `unknown` is sorted by user. The last batch gets the
-/// entries of unknown users.
-HeldOut part_of_batch(const CompressedRows& known, std::span<const UnknownEntry> unknown, RowRange batch) {
-  HeldOut part{local_rows(known, std::span(&batch, 1)), {}};
-  const auto from = [&](RowIndex user) { return std::ranges::lower_bound(unknown, user, {}, &UnknownEntry::user); };
-  part.unknown.assign(from(batch.begin), batch.end == known.rows ? unknown.end() : from(batch.end));
-  for (UnknownEntry& entry : part.unknown) entry.user -= entry.user == kNoRow ? 0 : batch.begin;
+HeldOutBatches::HeldOutBatches(const HeldOut& held_out) : known_(held_out.known.view()), unknown_(held_out.unknown) {
+  std::ranges::stable_sort(unknown_, {}, &UnknownEntry::user);
+}
+
+HeldOut HeldOutBatches::of(RowRange rows) const {
+  HeldOut part{local_rows(known_, std::span(&rows, 1)), {}};
+  if (rows.size() == 0) return part;
+  const auto from = [&](RowIndex user) { return std::ranges::lower_bound(unknown_, user, {}, &UnknownEntry::user); };
+  part.unknown.assign(from(rows.begin), rows.end == known_.rows ? unknown_.end() : from(rows.end));
+  for (UnknownEntry& entry : part.unknown) entry.user -= entry.user == kNoRow ? 0 : rows.begin;
   return part;
 }
 
-}  // namespace
-
 BatchMeasures::BatchMeasures(const Model& model, const std::vector<Metric>& metrics, HeldOutFacts whole, bool clips,
-                             const Ranker& ranker)
-    : items_(ranker.backend->create_table(model.items.shape())),
+                             Backend& backend)
+    : metrics_(metrics),
+      items_(backend.create_table(model.items.shape())),
       sums_(metrics, HeldOutFacts{.items = model.items.rows(), .known_users = whole.known_users}) {
-  Backend& backend = *ranker.backend;
   backend.write_rows(*items_, {0, model.items.rows()}, model.items);
   scorer_.backend = &backend;
   scorer_.items = items_.get();
@@ -41,43 +42,71 @@ BatchMeasures::BatchMeasures(const Model& model, const std::vector<Metric>& metr
     scorer_.high = model.highest_value;
   }
   scorer_.item_order = model.item_ids.rank_order();
-  if (ranker.share && std::ranges::any_of(metrics, &Metric::is_ranking))
-    shared_top_k_ = ranker.share(model.items, scorer_.item_order);
 }
 
-void BatchMeasures::add(FactorTable users, const HeldOut& part, const CompressedRows& seen, RowIndex first_user) {
-  sums_.count_users_from(first_user);
+void BatchMeasures::add(FactorTable users, const HeldOut& part, const CompressedRows& seen,
+                        std::vector<RowRange> rows) {
   const RowStore store(*scorer_.backend, std::move(users));
   Scorer scorer = scorer_;
   scorer.users = &store.buffer();
   scorer.host_users = &store.factors();
-  if (shared_top_k_) scorer.top_k = [&](const TopKQuery& query) { return shared_top_k_(store.factors(), query); };
-  sums_.measure(scorer, part, seen);
+  sums_.measure_ratings(scorer, part);
+  scorer.user_numbers = LocalRows(std::move(rows));  // They decide the sample, but do not apply to `host_users`.
+  sums_.measure_rankings(scorer, part, seen, 1);
 }
 
-std::vector<RowRange> measured_batches(const Model& model) {
-  return model.read_users ? user_batches(model) : std::vector{RowRange{0, model.users.rows()}};
+MetricValues BatchMeasures::values(const HeldOutFacts& whole, const data::Team& team) const {
+  return values_of_team(sums_, metrics_, whole, team);
+}
+
+MetricValues values_of_team(const MetricSums& own, const std::vector<Metric>& metrics, const HeldOutFacts& whole,
+                            const data::Team& team) {
+  MetricValues mine = own.values(whole);
+  if (team.size() == 1) return mine;
+  std::vector<std::byte> bytes(own.bytes());
+  own.write(bytes);
+  MetricSums sums(metrics, whole.items);
+  for (const std::vector<std::byte>& of_member : team.gather(bytes)) sums.add(of_member);
+  MetricValues all = sums.values(whole);
+  all.ranked_one_in = mine.ranked_one_in;
+  if (!metrics.front().keeps_users) return all;
+
+  const std::vector<std::vector<RowIndex>> users = team.gather(mine.users);
+  for (const std::vector<RowIndex>& some : users) all.users.insert(all.users.end(), some.begin(), some.end());
+  std::ranges::sort(all.users);
+  all.by_user = std::move(mine.by_user);
+  for (auto& [name, values] : all.by_user) {
+    const std::vector<std::vector<double>> parts = team.gather(values);
+    values.resize(all.users.size());
+    for (std::size_t member = 0; member < team.size(); ++member) {
+      for (std::size_t k = 0; k < users[member].size(); ++k)
+        values[static_cast<std::size_t>(std::ranges::lower_bound(all.users, users[member][k]) - all.users.begin())] =
+            parts[member][k];
+    }
+  }
+  return all;
 }
 
 MetricValues measure_model(const Model& model, const HeldOut& held_out, const CompressedRows& seen,
-                           const std::vector<Metric>& metrics, bool clips, const Ranker& ranker) {
-  const HeldOutFacts whole = held_out.facts();
+                           const std::vector<Metric>& metrics, bool clips, Backend& backend,
+                           const data::OwnUsers& own) {
+  const HeldOutFacts whole = data::facts_of_team(held_out, own.team);
   require_measurable(whole, metrics);
-  BatchMeasures measures(model, metrics, whole, clips, ranker);
-  if (!model.read_users) {
-    measures.add(model.users, held_out, seen, 0);
-    return measures.values(whole);
+  BatchMeasures measures(model, metrics, whole, clips, backend);
+  if (!model.read_users && own.has_all()) {
+    measures.add(model.users, held_out, seen, {{0, model.users.rows()}});
+    return measures.values(whole, own.team);
   }
-  std::vector<UnknownEntry> unknown = held_out.unknown;
-  std::ranges::stable_sort(unknown, {}, &UnknownEntry::user);
+  const HeldOutBatches batches(held_out);
   LongStep step = ranking_step();
-  for (const RowRange batch : user_batches(model)) {
-    step.reach(batch.begin, model.users.rows());
-    const HeldOut part = part_of_batch(held_out.known.view(), unknown, batch);
-    if (part.entries() > 0)
-      measures.add(model.read_users(batch), part, local_rows(seen, std::span(&batch, 1)).view(), batch.begin);
+  for (const RowRange local : local_batches(model, own)) {
+    step.reach(local.begin, seen.rows);
+    const HeldOut part = batches.of(local);
+    if (part.entries() == 0) continue;
+    measures.add(local_user_rows(model, own, local), part, local_rows(seen, std::span(&local, 1)).view(),
+                 own.rows_of(local));
   }
-  return measures.values(whole);
+  return measures.values(whole, own.team);
 }
 
 void warn_of_unranked_users(const MetricValues& values, const Log& log) {
@@ -90,21 +119,6 @@ void warn_of_unranked_users(const MetricValues& values, const Log& log) {
 
 CompressedMatrix nothing_seen(const Model& model) {
   return {model.users.rows(), model.items.rows(), std::vector<EntryIndex>(model.users.rows() + std::size_t{1}), {}, {}};
-}
-
-HeldOut MeasuredRun::test_of(RowRange users) const {
-  const std::vector<RowRange> rows{users};
-  return test.of_users(rows, users.end == test.facts().users, LocalRows(rows));
-}
-
-MetricValues measure_run(const Model& model, const MeasuredRun& run) {
-  require_measurable(run.test.facts(), run.metrics);
-  BatchMeasures measures(model, run.metrics, run.test.facts(), run.clips, run.ranker);
-  for (const RowRange batch : measured_batches(model)) {
-    const HeldOut part = run.test_of(batch);
-    if (part.entries() > 0) measures.add(user_rows(model, batch), part, run.trained(batch).rows, batch.begin);
-  }
-  return measures.values(run.test.facts());
 }
 
 }  // namespace concerto

@@ -1,7 +1,7 @@
-// The metrics of a finished model, whose users may be in memory or be read a batch at a time.
+// The metrics of a finished model, whose users may be in memory or be read a batch at a time. The members of a team
+// call these functions together, each with the interactions of its own users, and all get the metrics of all users.
 #pragma once
 
-#include <functional>
 #include <memory>
 #include <vector>
 
@@ -11,14 +11,19 @@
 #include "concerto/model/model.hpp"
 #include "concerto/train/metrics.hpp"
 
-#include "setup/ranker.hpp"
+#include "data/owners/own_users.hpp"
 
 namespace concerto {
 
 /// `held_out` and `seen`, which rankings leave out, are in the rows of the model. `clips`: predictions are kept within
 /// the range of its training values.
 [[nodiscard]] MetricValues measure_model(const Model& model, const HeldOut& held_out, const CompressedRows& seen,
-                                         const std::vector<Metric>& metrics, bool clips, const Ranker& ranker);
+                                         const std::vector<Metric>& metrics, bool clips, Backend& backend,
+                                         const data::OwnUsers& own = {});
+
+/// Adds up the sums of all members, which were made for `metrics` and `whole`.
+[[nodiscard]] MetricValues values_of_team(const MetricSums& own, const std::vector<Metric>& metrics,
+                                          const HeldOutFacts& whole, const data::Team& team);
 
 /// Warns if ranking metrics leave out most users of the test set, because the model does not know them.
 void warn_of_unranked_users(const MetricValues& values, const Log& log);
@@ -26,24 +31,17 @@ void warn_of_unranked_users(const MetricValues& values, const Log& log);
 /// An orientation without entries, for when nothing is left out.
 [[nodiscard]] CompressedMatrix nothing_seen(const Model& model);
 
-/// What a run trained on and measures with; it outlives what is made of it.
-struct MeasuredRun {
-  /// Returns the training set of whole chunks of users, in rows from 0.
-  std::function<SharedRows(RowRange)> trained;
-  const SharedHeldOut& test;
-  const std::vector<Metric>& metrics;
-  bool clips;
-  Ranker ranker;
-  ThreadPool& pool;
+/// Cuts a held-out set, which must outlive this, into batches of users.
+class HeldOutBatches {
+ public:
+  explicit HeldOutBatches(const HeldOut& held_out);
+  /// Returns the entries of these rows, numbered from 0. The last rows also get the entries of unknown users.
+  [[nodiscard]] HeldOut of(RowRange rows) const;
 
-  /// The test set of whole chunks of users, in rows from 0. The last ones also get the entries of unknown users.
-  [[nodiscard]] HeldOut test_of(RowRange users) const;
+ private:
+  CompressedRows known_;
+  std::vector<UnknownEntry> unknown_;  ///< It is sorted by user.
 };
-
-/// The model of the run on its whole test part.
-[[nodiscard]] MetricValues measure_run(const Model& model, const MeasuredRun& run);
-/// The batches in which a model is measured: one if it is in memory.
-[[nodiscard]] std::vector<RowRange> measured_batches(const Model& model);
 
 /// Measures a model on users that come a batch at a time.
 class BatchMeasures {
@@ -51,16 +49,16 @@ class BatchMeasures {
   /// The model and the backend outlive this.
   /// `whole` is the test set, which decides the sample of users.
   BatchMeasures(const Model& model, const std::vector<Metric>& metrics, HeldOutFacts whole, bool clips,
-                const Ranker& ranker);
-  /// `part` and `seen` have the rows of `users`.
-  void add(FactorTable users, const HeldOut& part, const CompressedRows& seen, RowIndex first_user);
-  [[nodiscard]] MetricValues values(const HeldOutFacts& whole) const { return sums_.values(whole); }
+                Backend& backend);
+  /// `part` and `seen` have the rows of `users`, which stand for `rows`.
+  void add(FactorTable users, const HeldOut& part, const CompressedRows& seen, std::vector<RowRange> rows);
+  [[nodiscard]] MetricValues values(const HeldOutFacts& whole, const data::Team& team) const;
 
  private:
+  std::vector<Metric> metrics_;
   std::unique_ptr<Buffer> items_;
   Scorer scorer_;
   MetricSums sums_;
-  Ranker::TopK shared_top_k_;
 };
 
 }  // namespace concerto

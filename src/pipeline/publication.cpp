@@ -199,36 +199,74 @@ void review_model(const Model& model, const TrainingOutcome& outcome, const Log&
                        model.objective.regularization));
 }
 
-Publication judge_model(const TrainingSetup& setup, const Model& model, TrainingOutcome& outcome,
-                        const SharedHeldOut& shared_test, const std::function<SharedRows(RowRange)>& trained,
-                        bool was_terminated, Engine& engine, const Log& log) try {
-  const storage::Patience patience;
+namespace {
+
+Publication judge_together(const TrainingSetup& setup, const Model& model, TrainingOutcome& outcome,
+                           bool was_terminated, Engine& engine, const Log& log, const data::OwnUsers& own) {
   const OutputConfig& output = setup.config.output;
   const TrainOptions& options = setup.options;
+  const data::Team& team = own.team;
+  const bool is_first = team.index() == 0;  // The others may not see the place of the model.
   TrainResult& result = outcome.result;
   const bool is_before_refit = !outcome.awaited_sizes_json.empty();
   // The model from before a refit is complete, so conditions may make it the first one to be published.
   if (is_before_refit && !output.publish_if.empty() && !is_model(output.model)) was_terminated = false;
-  const SharedHeldOut test = outcome.test ? SharedHeldOut(&*outcome.test) : shared_test;
-  const MeasuredRun run{trained, test, options.metrics, options.clip_to_range, engine.ranker(), engine.pool()};
-  const bool has_conditions = !output.publish_if.empty() && !(was_terminated && is_model(output.model));
-  if (result.was_stopped && has_conditions && run.test.is_there()) result.final_test = measure_run(model, run);
-  review_model(model, outcome, log);
+  const bool has_conditions = is_first && !output.publish_if.empty() && !(was_terminated && is_model(output.model));
+  if (team.any(result.was_stopped && has_conditions) && outcome.test) {
+    result.final_test = measure_model(model, *outcome.test, model.seen->trained.rows, options.metrics,
+                                      options.clip_to_range, engine.backend(), own);
+  }
   const auto compare = [&](const Log& noting) {
-    return run.test.is_there() ? compare_with(output.model, model, run, noting) : Comparison{};
+    Comparison comparison;
+    if (!outcome.test) return comparison;
+    const MeasuredRun run{model.seen->trained.rows,
+                          *outcome.test,
+                          options.metrics,
+                          options.clip_to_range,
+                          engine.backend(),
+                          engine.pool(),
+                          own};
+    team.together([&] { comparison = compare_with(output.model, model, run, noting); });
+    return comparison;
   };
+  if (!is_first) {
+    while (team.any(false)) {  // The first member asks for a comparison.
+      try {
+        (void)compare(Log());
+      } catch (const Error&) {  // NOLINT(bugprone-empty-catch): The first member has the same error, and reports it.
+      }
+    }
+    return {};
+  }
+  review_model(model, outcome, log);
   const TrainedFacts facts{outcome.last_epochs(),    result.kept_epoch,
                            result.final_loss,        result.final_test,
                            outcome.popularity,       is_before_refit ? outcome.awaited_sizes_json : model.trained_json,
                            outcome.recent_popularity};
-  Publication publication = decide_publication(output, facts, options, was_terminated, compare, log);
+  const auto ask_to_compare = [&](const Log& noting) {
+    (void)team.any(true);
+    return compare(noting);
+  };
+  Publication publication = decide_publication(output, facts, options, was_terminated, ask_to_compare, log);
+  (void)team.any(false);
   publication.target.keeps_seen = output.keep_seen;
   return publication;
+}
+
+}  // namespace
+
+Publication judge_model(const TrainingSetup& setup, const Model& model, TrainingOutcome& outcome, bool was_terminated,
+                        const ModelWriting& writing, Engine& engine, const Log& log, const data::OwnUsers& own) try {
+  const storage::Patience patience;
+  Publication publication;
+  own.team.together([&] { publication = judge_together(setup, model, outcome, was_terminated, engine, log, own); });
+  return publication;
 } catch (const Error& error) {
-  if (!storage::is_remote(setup.config.output.model) || !storage::is_remote(error.where())) throw;
-  ModelTarget kept(storage::folder_to_keep(setup.config.output.model));
-  kept.keeps_seen = setup.config.output.keep_seen;
-  save_model(model, kept);
+  const OutputConfig& output = setup.config.output;
+  if (!storage::is_remote(output.model) || !storage::is_remote(error.where())) throw;
+  ModelTarget kept(writing.ask_first([&] { return storage::folder_to_keep(output.model).string(); }));
+  kept.keeps_seen = output.keep_seen;
+  writing.write(kept);
   throw Error(error.code(),
               error.message() + "; the new model was not checked, and is kept in " + kept.directory.string(),
               error.where())

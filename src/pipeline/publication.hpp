@@ -15,6 +15,7 @@
 
 #include "pipeline/comparison.hpp"
 #include "pipeline/trained_model.hpp"
+#include "pipeline/unpublished.hpp"
 
 namespace concerto {
 
@@ -77,12 +78,12 @@ using Compare = std::function<Comparison(const Log& log)>;
 void review_model(const Model& model, const TrainingOutcome& outcome, const Log& log);
 
 /// decide_publication for a finished run. If a stop left `outcome` with the metrics of a sample of users, and
-/// conditions depend on them, all users are evaluated first. `shared_test` is used if `outcome` has no test set, and
-/// `trained` is as in MeasuredRun.
+/// conditions depend on them, all users are evaluated first. Conditions on metrics need Model::seen and `outcome.test`.
+/// If the object store fails, `writing` keeps the model elsewhere. The members of a team call this together, and the
+/// first one gets the result.
 [[nodiscard]] Publication judge_model(const TrainingSetup& setup, const Model& model, TrainingOutcome& outcome,
-                                      const SharedHeldOut& shared_test,
-                                      const std::function<SharedRows(RowRange)>& trained, bool was_terminated,
-                                      Engine& engine, const Log& log);
+                                      bool was_terminated, const ModelWriting& writing, Engine& engine, const Log& log,
+                                      const data::OwnUsers& own = {});
 
 /// Of a refused model: "my.model was not replaced: " or "my.model@b was saved but not made current: ", and why.
 [[nodiscard]] std::string refusal_text(const std::string& model, const Publication& publication);

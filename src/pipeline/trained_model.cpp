@@ -54,9 +54,10 @@ Model trained_model(TrainResult& result, const TrainOptions& options, const Data
   return model;
 }
 
-void add_training_facts(const DataSource& source, const Dataset& train, std::uint32_t epochs, Model& model) {
+void add_training_facts(const DataSource& source, const Dataset& train, std::uint32_t epochs, Model& model,
+                        bool with_user_ids) {
   constexpr EntryIndex kMostCount = std::numeric_limits<std::uint32_t>::max();
-  model.user_ids = train.users();
+  if (with_user_ids) model.user_ids = train.users();
   model.item_ids = train.items();
   model.trained_json = provenance_json(source, train, epochs);
   train.drop_pages();
@@ -75,14 +76,12 @@ void TrainingOutcome::follow(TrainResult first, EntryIndex entries) {
   if (!result.was_stopped) result.final_validation = std::move(first.final_validation);
 }
 
-void add_run_facts(const TrainingSetup& setup, const LoadedData& data, std::uint32_t epochs, bool keeps_seen,
-                   Model& model) {
-  add_training_facts(setup.source, data.train, epochs, model);
+void add_run_facts(const TrainingSetup& setup, const LoadedData& data, std::uint32_t epochs, Model& model,
+                   bool with_user_ids) {
+  add_training_facts(setup.source, data.train, epochs, model, with_user_ids);
   model.reference_time = data.reference_time;
   model.lineage = setup.lineage;
   std::tie(model.user_id_type, model.item_id_type) = setup.id_types;
-  if (model.seen || !keeps_seen) return;
-  model.seen = std::make_shared<const SeenItems>(SeenItems{data.train.all_by_user(), data.untrained()});
 }
 
 }  // namespace concerto

@@ -53,11 +53,12 @@ struct TrainingOutcome {
                                   const Config& config);
 
 /// Adds what is known of the training data: ids, how many entries items have, when and from what it was trained.
-void add_training_facts(const DataSource& source, const Dataset& train, std::uint32_t epochs, Model& model);
+/// Most workers of a job can do without the ids of the users.
+void add_training_facts(const DataSource& source, const Dataset& train, std::uint32_t epochs, Model& model,
+                        bool with_user_ids = true);
 
-/// Also adds the rest of what a run's model stores: its lineage, its reference time and, with `keeps_seen`, the seen
-/// items. The model may refer to `data` afterwards.
-void add_run_facts(const TrainingSetup& setup, const LoadedData& data, std::uint32_t epochs, bool keeps_seen,
-                   Model& model);
+/// Also adds the lineage, the reference time and the types of the ids.
+void add_run_facts(const TrainingSetup& setup, const LoadedData& data, std::uint32_t epochs, Model& model,
+                   bool with_user_ids = true);
 
 }  // namespace concerto

@@ -117,22 +117,30 @@ void TrainingSetup::take_data(LoadedData& data, Engine& engine, const Log& log) 
   require_test_set_for_conditions(config.output, data.test.is_there());
   load_run_features(config, data, engine.pool(), log);
   give_priors(data.features, options);
-  if (rules.keep_times) (void)training_times(config, data.train);  // Its errors are to come before training.
 }
 
-std::optional<WarmTables> TrainingSetup::load_start(const LoadedData& data, ThreadPool& pool, const Log* log) {
-  const Dataset& train = data.train;
-  std::optional<WarmTables> warm = load_warm_start(config.model.warm_start, train, options, log);
-  if (!warm) return warm;
-  if (!lineage) lineage = Lineage::derived_from(warm->lineage);
-  for (const auto& [name, part] : {std::pair("the test set", &data.test), {"the validation set", &data.validation}}) {
-    if (log == nullptr || !part->is_there()) continue;
-    HeldOut whole = part->of_users(std::vector<RowRange>{{0, train.lengths(Side::kUsers).rows}}, false);
-    if (rules.keeps_repeats) whole.known = without_pairs(whole.known.view(), train.all_by_user().rows);
-    warn_of_trained_entries(name, whole.known.view(), train.users(), train.items(), warm->trained_pairs,
-                            "the warm-start model", pool, FitLog(*log));
-  }
+void TrainingSetup::check_times(const LoadedData& data, const data::Team& team) const {
+  const data::OwnUsers own = data::OwnUsers::evenly(team, data.train.lengths(Side::kUsers).rows);
+  if (rules.keep_times) (void)training_times(config, data.train, data.stored.get(), own);
+}
+
+std::optional<WarmTables> TrainingSetup::load_start(const LoadedData& data, const Log* log) {
+  std::optional<WarmTables> warm = load_warm_start(config.model.warm_start, data.train, options, log);
+  if (warm && !lineage) lineage = Lineage::derived_from(warm->lineage);
   return warm;
+}
+
+void TrainingSetup::check_held_out_sets(const WarmTables& warm, const LoadedData& data, ThreadPool& pool,
+                                        const Log& log, const data::Team& team) const {
+  const Dataset& train = data.train;
+  const data::OwnUsers own = data::OwnUsers::evenly(team, train.lengths(Side::kUsers).rows);
+  for (const auto& [name, part] : {std::pair("the test set", &data.test), {"the validation set", &data.validation}}) {
+    if (!part->is_there()) continue;
+    CompressedMatrix pairs = part->read(own).known;
+    if (rules.keeps_repeats) pairs = without_pairs(pairs.view(), own_rows(train, own).rows);
+    const Overlap shared = overlap(warm.trained_pairs, pairs.view(), own.numbers, train.users(), train.items(), pool);
+    warn_of_trained_entries(name, overlap_of_team(shared, team), "the warm-start model", FitLog(log));
+  }
 }
 
 TrainingSetup TrainingSetup::for_refit(std::uint32_t epochs) const {
@@ -146,9 +154,11 @@ TrainingSetup TrainingSetup::for_refit(std::uint32_t epochs) const {
   return refit;
 }
 
-void TrainingSetup::choose(const LoadedData& data, Engine& engine, const Log& log, const std::stop_token& stop) {
+void TrainingSetup::choose(const LoadedData& data, Engine& engine, const Log& log, const std::stop_token& stop,
+                           ChoiceTeam workers) {
+  workers.stored = data.stored.get();
   if (std::exchange(is_choice_open, false))
-    choices = choose_settings(config, data.train, data.validation, data.features, engine, log, stop);
+    choices = choose_settings(config, data.train, data.validation, data.features, engine, log, stop, workers);
 }
 
 void TrainingSetup::settle(const Dataset& train, const Log& log, std::span<const float> values) {

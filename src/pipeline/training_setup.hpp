@@ -38,16 +38,22 @@ struct TrainingSetup {
   void pin_events(const std::string& json = {});
   /// Completes loaded data with its features, and checks that it has the held-out sets that the settings need.
   void take_data(LoadedData& data, Engine& engine, const Log& log);
+  /// Throws the errors of training_times now instead of after training. The members of a team call this together.
+  void check_times(const LoadedData& data, const data::Team& team = {}) const;
   /// Makes the choices of model.auto and model.loss = "auto" if they are open, before settle(). Throws the errors of
   /// choose_settings.
-  void choose(const LoadedData& data, Engine& engine, const Log& log, const std::stop_token& stop);
+  void choose(const LoadedData& data, Engine& engine, const Log& log, const std::stop_token& stop,
+              ChoiceTeam workers = {});
 
   /// Chooses the settings that depend on the data, logs them, and warns of settings without effect. `values` is as in
   /// shape_of.
   void settle(const Dataset& train, const Log& log, std::span<const float> values = {});
 
-  /// Loads model.warm_start. With a `log`, it also warns if that model has seen the held-out sets.
-  [[nodiscard]] std::optional<WarmTables> load_start(const LoadedData& data, ThreadPool& pool, const Log* log);
+  /// Loads model.warm_start.
+  [[nodiscard]] std::optional<WarmTables> load_start(const LoadedData& data, const Log* log);
+  /// Warns if that model has seen the held-out sets. The members of a team call this together.
+  void check_held_out_sets(const WarmTables& warm, const LoadedData& data, ThreadPool& pool, const Log& log,
+                           const data::Team& team = {}) const;
   /// Whether the result of continuing from a checkpoint with these settings would replace an update that it lacks.
   [[nodiscard]] bool would_undo_update(const std::string& json) const;
 

@@ -2,16 +2,8 @@
 #include "pipeline/updated_pairs.hpp"
 
 #include "compute/row_copies.hpp"
-#include "setup/json_text.hpp"
 
 namespace concerto {
-
-bool was_updated(const Model& model) {
-  const bool has_test_set = json_number(model.config_json, "/data/split/test") ||
-                            !json_text(model.config_json, "/data/test").value_or("").empty();
-  // Version 0.3 did not count updates, but cleared the metrics.
-  return json_number(model.trained_json, "/updates") || (model.metrics_json == "{}" && has_test_set);
-}
 
 CompressedMatrix take_trained_pairs(HeldOut& test, const Model& tested, const Model& updated) {
   const std::vector<RowIndex> users = rows_of_ids(tested.user_ids, updated.user_ids);

@@ -7,8 +7,6 @@
 
 namespace concerto {
 
-[[nodiscard]] bool was_updated(const Model& model);
-
 /// Removes from `test` the pairs that `updated` stores as trained, and returns them. Both use the rows of `tested`.
 [[nodiscard]] CompressedMatrix take_trained_pairs(HeldOut& test, const Model& tested, const Model& updated);
 

@@ -22,7 +22,8 @@ ModelSize predict_model_size(const Dataset& train, const TrainOptions& options, 
   const std::uint64_t items = train.items().size();
   ModelSize size{options.rank, (train.users().size() + items) * sizeof(float), items * sizeof(std::uint32_t)};
   if (options.objective.biases) size.other_bytes += size.column_bytes;
-  for (const IdMap* ids : {&train.users(), &train.items()}) size.other_bytes += ids->serialize().size();
+  for (const IdMap* ids : {&train.users(), &train.items()})
+    ids->write_image(true, [&size](std::span<const std::byte> piece) { size.other_bytes += piece.size(); });
   size.other_bytes += std::min<std::uint64_t>(train.entries(), PairSample::kMost) * sizeof(std::uint64_t);
   if (!config.model.trend.empty()) size.column_bytes += items * sizeof(float);  // The trained rows are kept too.
   if (config.model.recency > 0.0) size.column_bytes += train.users().size() * sizeof(float);

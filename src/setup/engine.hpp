@@ -14,7 +14,6 @@
 #include "concerto/compute/backend.hpp"
 #include "concerto/config/config.hpp"
 
-#include "setup/ranker.hpp"
 #include "setup/self_check.hpp"
 
 namespace concerto {
@@ -35,9 +34,6 @@ class Engine {
   Engine(ComputeConfig compute, const Log& log, unsigned local_ranks = 1);
   [[nodiscard]] ThreadPool& pool() noexcept { return pool_; }
   [[nodiscard]] Backend& backend() noexcept { return *backend_; }
-  [[nodiscard]] Ranker ranker() { return {*backend_, share_ranking_}; }
-  /// From now on, ranker() uses the other workers of a job, or no longer does if `share` is empty.
-  void share_ranking(Ranker::Share share) { share_ranking_ = std::move(share); }
   /// Why "auto" uses the CPU; empty if it does not, or if the backend was named.
   [[nodiscard]] const std::string& why_not_gpu() const noexcept { return why_not_gpu_; }
   /// Returns the backend for fold-in with this model. It reads the item factors in fp32, so that the lists of new
@@ -71,7 +67,6 @@ class Engine {
   std::unique_ptr<Backend> backend_;
   std::unique_ptr<Backend> fold_in_backend_;
   std::string why_not_gpu_;
-  Ranker::Share share_ranking_;
 };
 
 /// A backend, and in a few words why "auto" is this one: "no GPU: this machine has no NVIDIA driver"; else empty.

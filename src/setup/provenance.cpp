@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 
 #include "concerto/base/error.hpp"
+#include "concerto/model/model.hpp"
 
 #include "base/storage/storage.hpp"
 #include "data/event_store/address.hpp"
@@ -78,6 +79,13 @@ std::string provenance_of_update(const std::string& before, const DataSource& so
   json["trained_at"] = time_of_training(before);
   json["updates"] = count("/updates") + 1;
   return with_event_mark(json.dump(), event_mark_of(before));
+}
+
+bool was_updated(const Model& model) {
+  const bool has_test_set = json_number(model.config_json, "/data/split/test") ||
+                            !json_text(model.config_json, "/data/test").value_or("").empty();
+  // Version 0.3 did not count updates, but cleared the metrics.
+  return json_number(model.trained_json, "/updates") || (model.metrics_json == "{}" && has_test_set);
 }
 
 std::string provenance_of_change(const std::string& before) {

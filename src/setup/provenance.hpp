@@ -32,6 +32,9 @@ struct DataSource {
 /// The same for an updated model. It also counts the updates, and keeps the time of the last training.
 [[nodiscard]] std::string provenance_of_update(const std::string& before, const DataSource& source, const Dataset& all);
 
+struct Model;
+[[nodiscard]] bool was_updated(const Model& model);
+
 /// Marks a model as changed after its training.
 [[nodiscard]] std::string provenance_of_change(const std::string& before);
 

@@ -43,11 +43,11 @@ bool gains_from_workers(const Config& config, const MemoryShape& shape) {
 
 }  // namespace
 
-ComparisonSizes::ComparisonSizes(const TableShape& previous, RowIndex users, EntryIndex entries)
+ComparisonSizes::ComparisonSizes(const TableShape& previous, RowIndex users, EntryIndex entries, std::size_t workers)
     // A user also takes offsets and row numbers, and the interactions are held in the rows of both models.
     : user_bytes(FactorTable::bytes({1, previous.rank, previous.biases}) + 64 + 16 * entries / std::max(users, 1U)),
       // Each group may read all of the previous model, so there are about 32 at most.
-      group_bytes(std::max(kBatchBytes, users * user_bytes / 32)) {}
+      group_bytes(std::max(kBatchBytes, workers * users * user_bytes / 32)) {}
 
 std::uint64_t predict_comparison_bytes(const Config& config, const MemoryShape& shape) {
   const OutputConfig& output = config.output;
@@ -62,7 +62,7 @@ std::uint64_t predict_comparison_bytes(const Config& config, const MemoryShape& 
   const TableShape users{count("/users"), count("/rank"), true};
   const ComparisonSizes sizes(users, shape.users, shape.entries);
   constexpr std::uint64_t kIdBytes = 64;  // in both models
-  return std::min(sizes.group_bytes, shape.users * sizes.user_bytes) +
+  return std::min(sizes.group_bytes, shape.users * sizes.user_bytes) + shape.users * sizeof(RowIndex) +
          std::min(kBatchBytes, FactorTable::bytes(users)) + std::min(kBatchBytes, shape.users * kIdBytes) +
          3 * FactorTable::bytes({count("/items"), users.rank, true});
 }

@@ -16,8 +16,8 @@ namespace concerto {
 
 /// How `output.publish_if` divides the users to measure the previous model on them.
 struct ComparisonSizes {
-  /// `previous` is the shape of that model's users. `users` and `entries` are those of the run.
-  ComparisonSizes(const TableShape& previous, RowIndex users, EntryIndex entries);
+  /// `previous` is the shape of that model's users. `users` and `entries` are those of one of the `workers`.
+  ComparisonSizes(const TableShape& previous, RowIndex users, EntryIndex entries, std::size_t workers = 1);
 
   std::uint64_t user_bytes;   ///< for a user's previous factors and interactions
   std::uint64_t group_bytes;  ///< for the users that are measured together

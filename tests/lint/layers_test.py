@@ -73,6 +73,7 @@ FOLDERS = {
     "src/data/event_store": (["base", "data"], ["fmt", "databases", "loader", "posix"], ["src/base", "src/data/text"]),
     "src/page": ([], [], []),
     "src/data/team": (["base"], [], []),
+    "src/data/owners": (["base", "data"], [], []),
     "src/data/features": (["base", "data"], ["fmt", "utf8proc"],
                           ["src/data/bytes", "src/data/npz", "src/data/table", "src/data/parser", "src/data/text"]),
     "src/data/text": (["base", "data"], ["fmt", "utf8proc"], ["src/base"]),
@@ -210,7 +211,8 @@ def may_use(rule, header):
         return layer.startswith(("src/", "python/")) and not layer.startswith(("src/base", "src/comm", "src/data"))
     if owner == "src/base/storage":  # Whatever takes a path may be given an S3 address.
         return layer.startswith(("src/", "launcher", "python/"))
-    if owner in ("src/base/progress", "src/data/team"):  # Any step may be long, or be shared by workers.
+    # Any step may be long, or be shared by workers.
+    if owner in ("src/base/progress", "src/data/team", "src/data/owners"):
         return layer.startswith("src/")
     return owner == layer or any(header.startswith(f"{other}/") and len(owner) <= len(other) for other in others)
 

@@ -20,6 +20,10 @@
 
 namespace concerto {
 
+namespace model {
+struct FileRecord;
+}  // namespace model
+
 /// The shapes of both tables of a model.
 struct ModelShape {
   TableShape users;
@@ -92,6 +96,8 @@ class StagedModel {
   /// All rows are written. Writes id maps and the manifest, and puts the directory in place. Nothing but a model's
   /// files may be in the folder any more.
   void commit(const Model& model, const PieceChecksums& checksums);
+  /// The same for the workers of a job, which have `written` the files of rows and perhaps others.
+  void commit(const Model& model, const std::vector<model::FileRecord>& written);
 
  private:
   ModelTarget target_;

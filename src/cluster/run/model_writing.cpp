@@ -12,14 +12,16 @@
 #include <vector>
 
 #include <fmt/format.h>
+#include <unistd.h>
 
+#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
 #include "concerto/model/model_writer.hpp"
 
-#include "base/storage/storage.hpp"
-#include "cluster/exchange/rank_steps.hpp"
-#include "cluster/run/spread_rows.hpp"
+#include "cluster/exchange/gathered_values.hpp"
+#include "cluster/run/spread_files.hpp"
+#include "model/own_files.hpp"
 
 namespace concerto {
 namespace {
@@ -45,117 +47,100 @@ std::string random_token() {
 /// One rank's part.
 class Writing {
  public:
-  Writing(const Model& model, const ShardPlan& plan, RankSteps& steps)
-      : model_(model),
-        plan_(plan),
-        steps_(steps),
-        shape_{model.users.shape(), model.items.shape()},
-        checksums_(shape_) {}
+  Writing(const Model& model, RankSteps& steps) : model_(model), steps_(steps) {}
 
-  void make(const ModelTarget& target);
+  void stage(const ModelTarget& target);
   void find();
-  void write_rows();
-  /// Whether the first must fetch users from workers that cannot write them.
-  [[nodiscard]] bool has_blind_owners() const { return spread_reader(model_) && writers() < steps_.ranks(); }
-  void write_fetched(const RowReader& fetch);
-  void exchange_checksums();
+  void write_rows(const ShardPlan& plan, bool keeps_seen);
   void commit();
-  [[nodiscard]] Rank writers() const {
-    return 1 + static_cast<Rank>(std::count(sees_.begin() + 1, sees_.end(), std::uint8_t{1}));
-  }
-  [[nodiscard]] bool is_seen_here() const { return files_.has_value(); }
+  [[nodiscard]] WritingFacts facts() const { return {static_cast<Rank>(writers_.size()), is_writer_}; }
   [[nodiscard]] fs::path folder() const { return announcement_.folder.data(); }
 
  private:
-  /// Who writes the blocks of a rank.
-  [[nodiscard]] Rank writer_of(Rank owner) const { return sees_[owner] != 0 ? owner : 0; }
-  void look();
+  [[nodiscard]] bool sees_folder() const;
+  void open_files(StoredPlaces::Open open);
 
   const Model& model_;
-  const ShardPlan& plan_;
   RankSteps& steps_;
-  ModelShape shape_;
-  PieceChecksums checksums_;
   Announcement announcement_;
-  std::vector<std::uint8_t> sees_;  ///< by rank
+  bool is_writer_ = false;
+  std::vector<Rank> writers_;
   std::optional<StagedModel> staged_;
-  std::optional<ModelRowFiles> files_;
+  std::vector<model::FileRecord> records_;
+  std::vector<StoredPlaces> places_;
 };
 
+std::uint64_t bytes_of_piece(const model::FileRecord& file) {
+  return file.piece_bytes > 0 ? file.piece_bytes : file.bytes;
+}
+
 /// Rank 0's. The path is absolute: others may work elsewhere.
-void Writing::make(const ModelTarget& target) {
+void Writing::stage(const ModelTarget& target) {
   require_key_to_follow(target.directory, model_.key);
   staged_.emplace(target);
   const std::string folder = fs::absolute(staged_->folder()).string();
   if (folder.size() >= announcement_.folder.size()) throw Error(ErrorCode::kBadInput, "the path is too long", folder);
   const std::string token = random_token();
   write_file(staged_->folder() / kTokenName, token);
-  files_.emplace(staged_->folder(), shape_, ModelRowFiles::Open::kMake, model_.key);
   folder.copy(announcement_.folder.data(), folder.size());
   token.copy(announcement_.token.data(), token.size());
 }
 
-/// Opens the files, where this rank sees the directory and may write there.
-void Writing::look() {
-  announcement_.folder.back() = announcement_.token.back() = '\0';
-  const fs::path folder = announcement_.folder.data();
-  try {
-    if (read_file(folder / kTokenName) != announcement_.token.data()) return;
-    files_.emplace(folder, shape_, ModelRowFiles::Open::kExisting, model_.key);
-  } catch (const Error&) {
-    files_.reset();  // rank 0 writes what this rank cannot
-  }
+bool Writing::sees_folder() const try {
+  const fs::path token = folder() / kTokenName;
+  return read_file(token) == announcement_.token.data() && access(token.c_str(), W_OK) == 0;
+} catch (const Error&) {
+  return false;
 }
 
 void Writing::find() {
   steps_.broadcast(0, std::as_writable_bytes(std::span(&announcement_, 1)));
-  if (steps_.rank() != 0) look();
-  sees_.assign(steps_.ranks(), 0);
-  sees_[steps_.rank()] = files_ ? 1 : 0;
-  std::vector<GatherBlock> blocks;
-  for (Rank r = 0; r < steps_.ranks(); ++r) blocks.push_back({r, r, 1});
-  steps_.all_gather(std::as_writable_bytes(std::span(sees_)), blocks);
-}
-
-void Writing::write_rows() {
-  if (!files_) return;
-  for (const Side side : {Side::kUsers, Side::kItems}) {
-    const TableShards& shards = plan_.of(side);
-    for (std::size_t b = 0; b < shards.blocks.size(); ++b) {
-      if (writer_of(shards.owners[b]) != steps_.rank()) continue;
-      if (!model_.reader_of(side)) {
-        files_->write(side, shards.blocks[b], side == Side::kUsers ? model_.users : model_.items, checksums_);
-      } else if (shards.owners[b] == steps_.rank()) {
-        files_->write_batch(side, shards.blocks[b], model_.reader_of(side)(shards.blocks[b]), checksums_);
-      }
-    }
-  }
-  files_->finish();
-}
-
-void Writing::write_fetched(const RowReader& fetch) {
-  const Side side = spread_side(model_);
-  const TableShards& shards = plan_.of(side);
-  for (std::size_t b = 0; b < shards.blocks.size() && files_; ++b) {
-    if (writer_of(shards.owners[b]) == shards.owners[b]) continue;
-    files_->write_batch(side, shards.blocks[b], fetch(shards.blocks[b]), checksums_);
+  announcement_.folder.back() = announcement_.token.back() = '\0';
+  is_writer_ = steps_.rank() == 0 || sees_folder();
+  const std::vector<std::uint8_t> sees = values_of_ranks(steps_, static_cast<std::uint8_t>(is_writer_));
+  for (Rank rank = 0; rank < steps_.ranks(); ++rank) {
+    if (sees[rank] != 0) writers_.push_back(rank);
   }
 }
 
-void Writing::exchange_checksums() {
-  constexpr std::size_t kBytes = sizeof(std::uint64_t);
-  std::vector<GatherBlock> blocks;
-  for (const Side side : {Side::kUsers, Side::kItems}) {
-    const TableShards& shards = plan_.of(side);
-    for (std::size_t b = 0; b < shards.blocks.size(); ++b) {
-      const auto add = [&](PieceChecksums::Run run) {
-        blocks.push_back({writer_of(shards.owners[b]), run.begin * kBytes, run.count * kBytes});
-      };
-      add(checksums_.factors(side, shards.blocks[b]));
-      if (shape_.of(side).biases) add(checksums_.biases(side, shards.blocks[b]));
-    }
+void Writing::open_files(StoredPlaces::Open open) {
+  steps_.work_together([&] {
+    if (!is_writer_ || (steps_.rank() == 0) != (open == StoredPlaces::Open::kMake)) return;
+    for (const model::FileRecord& file : records_)
+      places_.emplace_back(folder() / file.name, file.bytes, bytes_of_piece(file), model_.key, open);
+  });
+}
+
+void Writing::write_rows(const ShardPlan& plan, bool keeps_seen) {
+  SpreadFiles spread(steps_, writers_);
+  std::vector<model::OwnFile> files;
+  steps_.work_as_team([&](const data::Team& team) {
+    const auto share = [&](const TableShards& shards) {
+      return data::OwnUsers::of(team, owned_rows(shards, steps_.rank()), shards.rows);
+    };
+    files = model::own_files(model_, keeps_seen, share(plan.users), share(plan.items).rows(model_.items.rows()),
+                             spread.task_bytes());
+  });
+  std::vector<std::byte> sealed;
+  std::vector<std::function<void()>> tasks;
+  for (std::size_t k = 0; k < files.size(); ++k) {
+    const std::uint64_t step = bytes_of_piece(records_.emplace_back(files[k].record));
+    records_[k].checksums.resize((records_[k].bytes + step - 1) / step);
+    const std::size_t file = spread.add(
+        records_[k].bytes, step, [this, k, step, &sealed](std::uint64_t piece, std::span<const std::byte> bytes) {
+          places_[k].write_at(piece * step, bytes, sealed);
+          records_[k].checksums[piece] = checksum(bytes);
+        });
+    for (const auto& task : files[k].tasks)
+      tasks.emplace_back([&task, &spread, file] { task(std::bind_front(&SpreadFiles::write, &spread, file)); });
   }
-  steps_.all_gather(std::as_writable_bytes(checksums_.all()), blocks);
+  open_files(StoredPlaces::Open::kMake);
+  open_files(StoredPlaces::Open::kExisting);
+  spread.run(tasks);
+  steps_.work_together([&] { std::ranges::for_each(places_, &StoredPlaces::finish); });
+  steps_.work_as_team([&](const data::Team& team) {
+    for (model::FileRecord& file : records_) team.reduce(std::span(file.checksums));
+  });
 }
 
 void Writing::commit() {
@@ -163,7 +148,7 @@ void Writing::commit() {
   if (!fs::remove(staged_->folder() / kTokenName, error)) {
     throw Error(ErrorCode::kIo, "cannot remove: " + error.message(), (staged_->folder() / kTokenName).string());
   }
-  staged_->commit(model_, checksums_);
+  staged_->commit(model_, records_);
 }
 
 }  // namespace
@@ -172,45 +157,18 @@ WritingFacts write_model_together(const Model& model, const ModelTarget& target,
                                   Communicator& communicator, std::uint32_t membership, const WritingHooks& hooks) {
   RankSteps steps(communicator, membership, Purpose::kModelFiles);
   const bool is_first = communicator.rank() == 0;
-  Writing writing(model, plan, steps);
+  Writing writing(model, steps);
   steps.work_together([&] {
-    if (is_first) writing.make(target);
+    if (is_first) writing.stage(target);
   });
   writing.find();
   if (hooks.on_staged) hooks.on_staged(writing.folder());
-  if (writing.has_blind_owners()) {
-    work_with_all_rows(steps, plan, model, std::bind_front(&Writing::write_fetched, &writing));
-  }
-  steps.work_together([&] { writing.write_rows(); });
-  writing.exchange_checksums();
+  writing.write_rows(plan, target.keeps_seen);
   if (is_first && hooks.before_commit) hooks.before_commit();
   steps.work_together([&] {
     if (is_first) writing.commit();
   });
-  return {writing.writers(), writing.is_seen_here()};
-}
-
-WritingFacts write_model_by_first(const Model& model, const std::function<const Model&(const RowReader&)>& whole,
-                                  const ModelTarget& target, const ShardPlan& plan, Communicator& communicator,
-                                  std::uint32_t membership, const WritingHooks& hooks) {
-  RankSteps steps(communicator, membership, Purpose::kModelFiles);
-  std::optional<StagedModel> staged;
-  steps.work_together([&] {
-    if (communicator.rank() != 0) return;
-    require_key_to_follow(target.directory, model.key);
-    staged.emplace(target);
-  });
-  const fs::path folder = steps.text_of_first(staged ? fs::absolute(staged->folder()).string() : "");
-  if (hooks.on_staged) hooks.on_staged(folder);
-  std::optional<PieceChecksums> checksums;
-  work_with_all_rows(steps, plan, model,
-                     [&](const RowReader& all_users) { checksums = write_all_rows(whole(all_users), folder); });
-  if (staged && hooks.before_commit) hooks.before_commit();
-  steps.work_together([&] {
-    if (staged && checksums) staged->commit(whole(model.read_users), *checksums);
-  });
-  std::error_code ignored;
-  return {1, fs::exists(target.directory, ignored) || storage::is_remote(target.directory)};
+  return writing.facts();
 }
 
 }  // namespace concerto

@@ -6,8 +6,8 @@
 //      tells all of its path and token.
 //   2. Each rank says whether it sees that directory: the token is there and the files open for writing. Host names say
 //      nothing of it: machines may share a file system, and processes of one may not.
-//   3. Each rank that does writes its blocks, fsyncs them and tells the checksums of its pieces; rank 0 writes
-//      the blocks of those that do not. It fetches partitioned users from their owners for that.
+//   3. Each rank writes the factors, seen items and times of its rows (spread_files.hpp). A rank that does not see the
+//      directory streams them to those that do. All then fsync, and tell the checksums of their pieces.
 //   4. Rank 0 writes the id maps and the manifest, fsyncs and renames.
 // While a rank works, the others exchange with it once a second or so that it is not done: a rank that dies is noticed
 // and named at once, and a slow disk meets no time limit.
@@ -42,16 +42,10 @@ struct WritingHooks {
   std::function<void()> before_commit{};
 };
 
-/// Called by every rank. All have the same tables, or read their own users on demand (spread_rows.hpp). Objective, id
-/// maps and the rest of `model` are rank 0's. Waits on this thread, works on another. Error{kIo} naming the rank that
-/// failed or was lost; on that rank its own error.
+/// Called by every rank, with a model that has the rows which `plan` gives it, as finish_model leaves it. The ids and
+/// the rest of the model are rank 0's. Waits on this thread, works on another. Error{kIo} naming the rank that failed
+/// or was lost; on that rank its own error.
 WritingFacts write_model_together(const Model& model, const ModelTarget& target, const ShardPlan& plan,
                                   Communicator& communicator, std::uint32_t membership, const WritingHooks& hooks = {});
-
-/// The same if rank 0 writes all of another model, such as one with more rows. It gets that model from `whole`, to
-/// which it passes a reader of the users of `model`, or an empty one if those are all in memory.
-WritingFacts write_model_by_first(const Model& model, const std::function<const Model&(const RowReader&)>& whole,
-                                  const ModelTarget& target, const ShardPlan& plan, Communicator& communicator,
-                                  std::uint32_t membership, const WritingHooks& hooks = {});
 
 }  // namespace concerto

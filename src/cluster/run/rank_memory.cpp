@@ -56,11 +56,9 @@ class WorkerSizes {
     const std::uint64_t snapshot = has_snapshots ? (keeps_best_ ? 2 : 1) * share(users_ + items_) : 0;
     const std::uint64_t all_items = layout_->is_transposed ? users_ : items_;
     const std::uint64_t warm = job_->config.model.warm_start.empty() ? 0 : 2 * all_items + share(offsets_);
-    const bool gathers_items = layout_->is_transposed && needs_all_items(job_->config, *job_->data);
-    const std::uint64_t publishing = job_->comparison_bytes + (gathers_items ? 2 * all_items : 0);
-    // A worker releases its interactions before it measures the previous model.
-    return kConnectionsAndThreads + std::max(entries(), publishing) + working() + snapshot + warm + recovering() +
-           (layout_->only_concludes ? asynchronous() : synchronous());
+    const std::uint64_t training =
+        entries() + recovering() + (layout_->only_concludes ? asynchronous() : synchronous());
+    return kConnectionsAndThreads + working() + snapshot + warm + std::max(training, finishing());
   }
 
  private:
@@ -84,6 +82,21 @@ class WorkerSizes {
       if (part->is_there()) sum += own_offsets() + share(part->facts().entries() * bytes);
     }
     return sum;
+  }
+
+  /// A worker releases its share of the interactions, and then reads its users again with their times.
+  [[nodiscard]] std::uint64_t finishing() const {
+    const Config& config = job_->config;
+    const auto [users, items] = layout_->is_transposed ? std::pair(items_, users_) : std::pair(users_, items_);
+    const bool has_times = config.model.uses_times() || (job_->data->has_read_times && shape_.is_implicit);
+    std::uint64_t sum = items_ + (layout_->is_partitioned ? share(users_) : users_) + job_->comparison_bytes;
+    sum += share(2 * offsets_ + shape_.entries * ((shape_.values ? 8 : 4) + (has_times ? 16 : 0)));
+    sum += share(24 * std::max(job_->data->test.facts().entries(), job_->data->validation.facts().entries()));
+    if (layout_->is_partitioned) sum += items_;  // Lost rows would be solved from them.
+    if (!needs_all_items(config, *job_->data)) return sum;
+    // The trained model stays, because the work begins again after a loss.
+    sum += 2 * items + (layout_->is_partitioned && !layout_->is_transposed ? 0 : users);
+    return sum + (config.model.recency > 0.0 ? share(users) + items : 0);
   }
 
   /// After a loss, a synchronous worker reads its larger share while it still has the former one.

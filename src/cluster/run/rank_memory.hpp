@@ -62,7 +62,7 @@ struct MemoryVerdict {
 /// A rank's samples for the consistency index, as many as it may come to hold.
 [[nodiscard]] std::uint64_t predict_sampling_bytes(const MemoryShape& shape);
 
-/// Whether the first worker must collect partitioned items after training, to adjust or to judge the model.
+/// Whether each worker must collect partitioned items after training, to adjust or to judge the model.
 [[nodiscard]] bool needs_all_items(const Config& config, const LoadedData& data);
 
 }  // namespace concerto

@@ -20,8 +20,8 @@ struct TimeBatches {
   Team team{};
 
   /// The result refers to `times`.
-  [[nodiscard]] static TimeBatches of(std::span<const std::int64_t> times) {
-    return {times.size(), [times](const Visit& visit) { visit(times); }};
+  [[nodiscard]] static TimeBatches of(std::span<const std::int64_t> times, const Team& team = {}) {
+    return {team.sum(times.size()), [times](const Visit& visit) { visit(times); }, team};
   }
   /// Returns enough of the times to tell their unit. The extremes are the earliest and the latest time.
   [[nodiscard]] std::vector<std::int64_t> sample(bool with_extremes = true) const;

@@ -2,6 +2,7 @@
 #include "data/prepared/prepared_directory.hpp"
 
 #include <algorithm>
+#include <array>
 #include <cmath>
 
 #include <fmt/format.h>
@@ -48,6 +49,16 @@ std::vector<RowIndex> chunks_of(RowIndex rows, std::span<const RowRange> ranges)
     }
   }
   return chunks;
+}
+
+/// Returns where the entries of each chunk begin if only these chunks are read, and then their end.
+std::vector<EntryIndex> places_of(const RowLengths& lengths, std::span<const RowIndex> chunks) {
+  std::vector<EntryIndex> places{0};
+  for (const RowIndex number : chunks) {
+    const RowRange chunk = chunk_range(lengths.rows, number);
+    places.push_back(places.back() + lengths.offsets[chunk.end] - lengths.offsets[chunk.begin]);
+  }
+  return places;
 }
 
 /// Whether columns fall only from one row to the next, and are in range. The long loop vectorizes.
@@ -135,26 +146,26 @@ PreparedDirectory::Matrix PreparedDirectory::open_matrix(const std::string& name
       !std::ranges::is_sorted(matrix.lengths.offsets)) {
     corrupt(path(offsets), "the offsets do not ascend from 0 to the number of interactions");
   }
-  require_pieces(matrix, name + ".columns", sizeof(RowIndex));
-  if (has_values) require_pieces(matrix, name + ".values", sizeof(float));
+  require_pieces(matrix.lengths, name + ".columns", sizeof(RowIndex));
+  if (has_values) require_pieces(matrix.lengths, name + ".values", sizeof(float));
   matrix.columns = std::make_unique<StoredInput>(path(name + ".columns"));
   if (has_values) matrix.values = std::make_unique<StoredInput>(path(name + ".values"));
   return matrix;
 }
 
 /// As many bytes as entries need, and a checksum a chunk.
-void PreparedDirectory::require_pieces(const Matrix& matrix, const std::string& name,
+void PreparedDirectory::require_pieces(const RowLengths& lengths, const std::string& name,
                                        std::size_t bytes_per_entry) const {
   const prepared::FileRecord& listed = record(name);
-  const EntryIndex entries = matrix.lengths.entries();
+  const EntryIndex entries = lengths.entries();
   if (listed.bytes / bytes_per_entry != entries || listed.bytes % bytes_per_entry != 0) {
     corrupt(path(name), fmt::format("file has {} bytes, but should contain {} values of {} bytes", listed.bytes,
                                     entries, bytes_per_entry));
   }
-  if (listed.checksums.size() != chunk_count(matrix.lengths.rows)) {
+  if (listed.checksums.size() != chunk_count(lengths.rows)) {
     corrupt(path(std::string(prepared::kHeaderName)),
             fmt::format("the header lists {} chunks for {}, which has {}", listed.checksums.size(), name,
-                        chunk_count(matrix.lengths.rows)));
+                        chunk_count(lengths.rows)));
   }
 }
 
@@ -202,11 +213,7 @@ CompressedMatrix PreparedDirectory::read_rows(const Matrix& matrix, std::span<co
   kept.columns.resize(kept.offsets.back());
   if (reads_values) kept.values.resize(kept.offsets.back());
   const std::vector<RowIndex> chunks = chunks_of(matrix.lengths.rows, rows);
-  std::vector<EntryIndex> places{0};
-  for (const RowIndex number : chunks) {
-    const RowRange chunk = chunk_range(matrix.lengths.rows, number);
-    places.push_back(places.back() + matrix.lengths.offsets[chunk.end] - matrix.lengths.offsets[chunk.begin]);
-  }
+  const std::vector<EntryIndex> places = places_of(matrix.lengths, chunks);
   pool_.parallel_for(chunks.size(), 1, [&](std::size_t k, std::size_t, unsigned) {
     const EntryIndex from = matrix.lengths.offsets[chunk_range(matrix.lengths.rows, chunks[k]).begin];
     const EntryIndex to = places[k];
@@ -256,27 +263,33 @@ CompressedRows PreparedDirectory::map(const Matrix& matrix, bool is_streamed, st
   return all;
 }
 
-/// A file with a number for each entry, whole.
+/// Reads whole chunks of a file that has a number for each entry.
 template <class T>
-std::vector<T> PreparedDirectory::numbers(const Matrix& matrix, const std::string& name) const {
-  require_pieces(matrix, name, sizeof(T));
-  std::vector<T> all(matrix.lengths.entries());
+std::vector<T> PreparedDirectory::numbers(const RowLengths& lengths, const std::string& name,
+                                          std::span<const RowRange> rows) const {
+  require_pieces(lengths, name, sizeof(T));
+  const std::vector<RowIndex> chunks = chunks_of(lengths.rows, rows);
+  const std::vector<EntryIndex> places = places_of(lengths, chunks);
+  std::vector<T> all(places.back());
   const StoredInput file(path(name));
-  pool_.parallel_for(chunk_count(matrix.lengths.rows), 1, [&](std::size_t chunk, std::size_t, unsigned) {
-    const RowRange rows = chunk_range(matrix.lengths.rows, static_cast<RowIndex>(chunk));
-    const EntryIndex from = matrix.lengths.offsets[rows.begin];
-    const std::span<T> own = std::span(all).subspan(from, matrix.lengths.offsets[rows.end] - from);
-    file.read_at(from * sizeof(T), std::as_writable_bytes(own));
-    if (checksum(std::as_bytes(own)) == record(name).checksums[chunk]) return;
+  pool_.parallel_for(chunks.size(), 1, [&](std::size_t k, std::size_t, unsigned) {
+    const RowRange chunk = chunk_range(lengths.rows, chunks[k]);
+    const std::span<T> own = std::span(all).subspan(places[k], places[k + 1] - places[k]);
+    file.read_at(lengths.offsets[chunk.begin] * sizeof(T), std::as_writable_bytes(own));
+    if (checksum(std::as_bytes(own)) == record(name).checksums[chunks[k]]) return;
     corrupt(path(name),
-            fmt::format("file is corrupt: the checksum of rows {} to {} does not match", rows.begin, rows.end));
+            fmt::format("file is corrupt: the checksum of rows {} to {} does not match", chunk.begin, chunk.end));
   });
   return all;
 }
 
 EntryTimes PreparedDirectory::times(const Matrix& by_user) const {
-  return {numbers<std::int64_t>(by_user, by_user.name + ".times"),
-          numbers<std::uint32_t>(by_user, by_user.name + ".places")};
+  const std::array all{RowRange{0, by_user.lengths.rows}};
+  return {times(by_user.lengths, all), numbers<std::uint32_t>(by_user.lengths, "by_user.places", all)};
+}
+
+std::vector<std::int64_t> PreparedDirectory::times(const RowLengths& by_user, std::span<const RowRange> rows) const {
+  return numbers<std::int64_t>(by_user, "by_user.times", rows);
 }
 
 std::vector<UnknownEntry> PreparedDirectory::unknown_of(const std::string& part) const {
@@ -310,7 +323,8 @@ IdMap PreparedDirectory::ids(Side side) const {
   return map;
 }
 
-std::vector<NamedEntry> PreparedDirectory::named_unknown_of(const std::string& part) const {
+std::vector<NamedEntry> PreparedDirectory::named_unknown_of(const std::string& part,
+                                                            const std::function<bool(RowIndex)>& is_wanted) const {
   const std::string name = part + ".names";
   if (!has_file(name)) return {};
   const MappedFile file = map_piece(name);
@@ -319,12 +333,13 @@ std::vector<NamedEntry> PreparedDirectory::named_unknown_of(const std::string& p
   for (const UnknownEntry& unknown : unknown_of(part)) {
     NamedEntry& entry = entries.emplace_back(NamedEntry{{}, {}, unknown.value});
     ids(entry.user, entry.item);
+    if (is_wanted && !is_wanted(unknown.user)) entries.pop_back();
   }
   ids.require_whole(path(name));
   return entries;
 }
 
-std::vector<MergedEntry> PreparedDirectory::merged() const {
+std::vector<MergedEntry> PreparedDirectory::merged(EntryIndex end) const {
   if (!has_file(prepared::kMergedName)) return {};
   const MappedFile file = map_piece(prepared::kMergedName);
   std::vector<MergedEntry> entries;
@@ -334,6 +349,9 @@ std::vector<MergedEntry> PreparedDirectory::merged() const {
     in.read(one.time, one.entry, one.value);
     if (!in.ok() || one.entry < before)
       corrupt(path(prepared::kMergedName), "the interactions are incomplete or unsorted");
+    if (one.entry < end) continue;
+    entries.pop_back();
+    break;
   }
   return entries;
 }

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <filesystem>
+#include <functional>
 #include <memory>
 #include <span>
 #include <string>
@@ -53,11 +54,14 @@ class PreparedDirectory {
   [[nodiscard]] CompressedRows map(const Matrix& matrix, bool is_streamed, std::vector<MappedFile>& mappings) const;
   /// Of all entries of `by_user()`, where the header has times.
   [[nodiscard]] EntryTimes times(const Matrix& by_user) const;
+  /// Returns EntryTimes::times for these whole chunks of users.
+  [[nodiscard]] std::vector<std::int64_t> times(const RowLengths& by_user, std::span<const RowRange> rows) const;
   [[nodiscard]] std::vector<UnknownEntry> unknown_of(const std::string& part) const;
-  /// Returns the same entries with their ids, or none if the ids were not stored.
-  [[nodiscard]] std::vector<NamedEntry> named_unknown_of(const std::string& part) const;
-  /// Returns EntryTimes::merged.
-  [[nodiscard]] std::vector<MergedEntry> merged() const;
+  /// Returns the same entries with their ids, or none if the ids were not stored. `is_wanted` may choose their users.
+  [[nodiscard]] std::vector<NamedEntry> named_unknown_of(const std::string& part,
+                                                         const std::function<bool(RowIndex)>& is_wanted = {}) const;
+  /// Returns EntryTimes::merged for so many first entries.
+  [[nodiscard]] std::vector<MergedEntry> merged(EntryIndex end) const;
   [[nodiscard]] IdMap ids(Side side) const;
   /// Returns a whole file that is one piece.
   [[nodiscard]] MappedFile map_piece(const std::string& name) const;
@@ -69,9 +73,10 @@ class PreparedDirectory {
   [[nodiscard]] const prepared::FileRecord& record(const std::string& name) const;
   void verify_piece(const std::string& name, std::span<const std::byte> bytes) const;
   [[nodiscard]] Matrix open_matrix(const std::string& name, Side rows, EntryIndex entries, bool has_values) const;
-  void require_pieces(const Matrix& matrix, const std::string& name, std::size_t bytes_per_entry) const;
+  void require_pieces(const RowLengths& lengths, const std::string& name, std::size_t bytes_per_entry) const;
   template <class T>
-  [[nodiscard]] std::vector<T> numbers(const Matrix& matrix, const std::string& name) const;
+  [[nodiscard]] std::vector<T> numbers(const RowLengths& lengths, const std::string& name,
+                                       std::span<const RowRange> rows) const;
   [[nodiscard]] CompressedMatrix read_rows(const Matrix& matrix, std::span<const RowRange> rows, bool with_values,
                                            std::vector<EntryIndex> offsets) const;
   void verify_chunk(const Matrix& matrix, RowIndex chunk, std::span<const RowIndex> columns,

@@ -2,6 +2,8 @@
 #include "data/timeline/timeline.hpp"
 
 #include <algorithm>
+#include <array>
+#include <bit>
 #include <cmath>
 #include <numeric>
 
@@ -13,35 +15,66 @@
 
 namespace concerto::data {
 
-std::vector<double> seconds_of(std::span<const std::int64_t> times) {
-  const TimeScale scale(TimeBatches::of(times).sample(/*with_extremes=*/false));
+namespace {
+
+/// Returns the time that has `before` others before it. Each round keeps the times that agree with it in one more byte.
+double nth_of_team(std::vector<double> times, std::uint64_t before, const Team& team) {
+  for (int shift = 56; shift >= 0; shift -= 8) {
+    const auto digit_of = [shift](double time) {
+      const auto bits = std::bit_cast<std::uint64_t>(time);
+      return (time < 0.0 ? ~bits : bits | std::uint64_t{1} << 63U) >> shift & 0xffU;
+    };
+    std::array<std::uint64_t, 256> counts{};
+    for (const double time : times) ++counts[digit_of(time)];
+    team.reduce(std::span<std::uint64_t>(counts));
+    std::size_t digit = 0;
+    while (before >= counts.at(digit)) before -= counts[digit++];
+    std::erase_if(times, [&](double time) { return digit_of(time) != digit; });
+  }
+  return team.most(times.empty() ? kUndated : times.front());
+}
+
+}  // namespace
+
+std::vector<double> seconds_of(std::span<const std::int64_t> times, const Team& team) {
+  const TimeScale scale(TimeBatches::of(times, team).sample(/*with_extremes=*/false));
   std::vector<double> seconds = large_array<double>(times.size());
   std::ranges::transform(times, seconds.begin(), [&scale](std::int64_t time) { return in_seconds(scale, time); });
   return seconds;
 }
 
-double newest_time(std::span<const double> seconds) {
-  LargestNumbers latest(seconds.size());
+double newest_time(std::span<const double> seconds, const Team& team) {
+  const std::uint64_t total = team.sum(seconds.size());
+  LargestNumbers latest(total);
   for (const double time : seconds) latest.add(time);
-  return newest_of_log(latest, seconds.size());
+  latest.unite(team);
+  return newest_of_log(latest, total);
 }
 
 double start_of_latest(std::span<const double> seconds, double fraction) {
-  constexpr std::size_t kSampledTimes = 1'000'000;
-  std::vector<double> sample;
-  for (std::size_t k = 0; k < seconds.size(); k += seconds.size() / kSampledTimes + 1) {
-    if (seconds[k] > kUndated) sample.push_back(seconds[k]);
-  }
-  if (sample.empty()) return kUndated;
-  const auto start =
-      sample.begin() + static_cast<std::ptrdiff_t>((1.0 - fraction) * static_cast<double>(sample.size()));
-  std::ranges::nth_element(sample, start);
-  return *start;
+  return start_of_latest({1, std::array<EntryIndex, 2>{0, seconds.size()}}, seconds, fraction, {});
 }
 
-std::vector<float> trend_counts(const CompressedRows& by_user, std::span<const double> seconds, double half_life) {
+double start_of_latest(const RowLengths& by_user, std::span<const double> seconds, double fraction,
+                       const OwnUsers& own) {
+  constexpr std::size_t kSampledTimes = 1'000'000;
+  const EntryIndex stride = own.team.sum(seconds.size()) / kSampledTimes + 1;
+  std::vector<double> sample;
+  for (const OwnRun& run : place_rows(own.rows_of({0, by_user.rows}), by_user, own.team)) {
+    const EntryIndex skipped = (stride - run.first % stride) % stride;
+    for (EntryIndex e = by_user.offsets[run.local.begin] + skipped; e < by_user.offsets[run.local.end]; e += stride) {
+      if (seconds[e] > kUndated) sample.push_back(seconds[e]);
+    }
+  }
+  const auto sampled = static_cast<double>(own.team.sum(sample.size()));
+  if (sampled == 0.0) return kUndated;
+  return nth_of_team(std::move(sample), static_cast<std::uint64_t>((1.0 - fraction) * sampled), own.team);
+}
+
+std::vector<float> trend_counts(const CompressedRows& by_user, std::span<const double> seconds, double half_life,
+                                const Team& team) {
   constexpr double kLeastWeight = 0.02;
-  const double newest = newest_time(seconds);
+  const double newest = newest_time(seconds, team);
   std::vector<double> weights(by_user.column_count);
   std::vector<double> counts(by_user.column_count);
   for (EntryIndex e = 0; e < by_user.entries(); ++e) {
@@ -49,22 +82,26 @@ std::vector<float> trend_counts(const CompressedRows& by_user, std::span<const d
     if (by_user.value(e) > 0.0F)
       weights[by_user.columns[e]] += std::exp2(std::min(seconds[e] - newest, 0.0) / half_life);
   }
+  team.reduce(std::span(weights));
+  team.reduce(std::span(counts));
   const double mean = std::accumulate(weights.begin(), weights.end(), 1e-300) /
-                      static_cast<double>(std::max<EntryIndex>(by_user.entries(), 1));
+                      static_cast<double>(std::max<EntryIndex>(team.sum(by_user.entries()), 1));
   std::vector<float> trend(weights.size());
   for (std::size_t item = 0; item < trend.size(); ++item)
     trend[item] = static_cast<float>(weights[item] / mean + kLeastWeight * counts[item]);
   return trend;
 }
 
-std::vector<float> recent_counts(const CompressedRows& by_user, std::span<const double> seconds) {
-  const double week_ago = newest_time(seconds) - 7.0 * kDayInSeconds + 1.0;
-  const double start = std::clamp(week_ago, start_of_latest(seconds, 0.25), start_of_latest(seconds, 0.01));
-  const double of_earlier = 1.0 / (by_user.rows + 1.0);
+std::vector<float> recent_counts(const CompressedRows& by_user, std::span<const double> seconds, const OwnUsers& own) {
+  const double week_ago = newest_time(seconds, own.team) - 7.0 * kDayInSeconds + 1.0;
+  const double earliest = start_of_latest(by_user, seconds, 0.25, own);
+  const double start = std::clamp(week_ago, earliest, start_of_latest(by_user, seconds, 0.01, own));
+  const double of_earlier = 1.0 / (static_cast<double>(own.team.sum(by_user.rows)) + 1.0);
   std::vector<double> counts(by_user.column_count);
   for (EntryIndex e = 0; e < by_user.entries(); ++e) {
     if (by_user.value(e) > 0.0F) counts[by_user.columns[e]] += seconds[e] >= start ? 1.0 : of_earlier;
   }
+  own.team.reduce(std::span(counts));
   return {counts.begin(), counts.end()};
 }
 

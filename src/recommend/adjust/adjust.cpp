@@ -34,7 +34,8 @@ class RecentUsers {
   void compute(RowRange rows, FactorTable& table, RowIndex first) const {
     std::vector<RowIndex> users;
     for (RowIndex user = rows.begin; user < rows.end; ++user) {
-      if (wanted_.count(user) > 0 && data_.by_user.rows.count(user) > 0) users.push_back(user);
+      const RowIndex local = data_.own.numbers.local(user);
+      if (local != kNoRow && wanted_.count(local) > 0 && data_.by_user.rows.count(local) > 0) users.push_back(user);
     }
     if (users.empty()) return;
     const FactorTable solved = of(users);
@@ -45,11 +46,13 @@ class RecentUsers {
   [[nodiscard]] FactorTable of(std::span<const RowIndex> users) const {
     const CompressedRows& all = data_.by_user.rows;
     std::vector<double> seconds;
+    std::vector<RowIndex> rows;
     for (const RowIndex user : users) {
-      std::ranges::copy(std::span(*data_.seconds).subspan(all.offsets[user], all.count(user)),
+      const RowIndex row = rows.emplace_back(data_.own.numbers.local(user));
+      std::ranges::copy(std::span(*data_.seconds).subspan(all.offsets[row], all.count(row)),
                         std::back_inserter(seconds));
     }
-    CompressedMatrix histories = gather_rows(all, users);
+    CompressedMatrix histories = gather_rows(all, rows);
     data::weigh_by_recency(histories, seconds, exponent_);
     const std::optional<FactorTable> priors = stored_priors(model_, Side::kUsers, users);
     return solve_(*backend_, histories.view(), priors ? &*priors : nullptr);
@@ -67,6 +70,8 @@ class RecentUsers {
 void apply_recency(Model& model, const DatedRows& data, const RowLengths& wanted, ThreadPool& pool) {
   if (adjustments_of(model).recency == 0.0) return;
   const auto users = std::make_shared<const RecentUsers>(model, data, wanted, pool);
+  if (!model.read_users && !data.own.has_all())
+    model.read_users = reader_of(std::exchange(model.users, FactorTable::partial(model.users.shape())));
   change_adjustments(model).trained_users = model.read_users ? model.read_users : reader_of(model.users);
   if (model.read_users) {
     model.read_users = [users, read = model.read_users](RowRange rows) {
@@ -82,10 +87,10 @@ void apply_recency(Model& model, const DatedRows& data, const RowLengths& wanted
 /// Counts the recent interactions, and applies the trend if the model has one.
 void apply_times_to_items(Model& model, const DatedRows& data) {
   Adjustments& adjustments = change_adjustments(model);
-  adjustments.recent = data::recent_counts(data.by_user.rows, *data.seconds);
+  adjustments.recent = data::recent_counts(data.by_user.rows, *data.seconds, data.own);
   if (adjustments.uses_times()) adjustments.seconds = data.seconds;
   if (adjustments.trend_half_life == 0.0) return;
-  adjustments.trend = data::trend_counts(data.by_user.rows, *data.seconds, adjustments.trend_half_life);
+  adjustments.trend = data::trend_counts(data.by_user.rows, *data.seconds, adjustments.trend_half_life, data.own.team);
   adjustments.trained_items = std::make_shared<const FactorTable>(model.items);
   const std::unique_ptr<RowSolver> solver = make_row_solver(options_of(model));
   for (RowIndex item = 0; item < model.items.rows(); ++item) {
@@ -106,7 +111,7 @@ void adjust_model(Model& model, const Config& config, const DatedRows& data, Thr
     apply_recency(model, data, wanted.value_or(data.by_user.rows), pool);
     apply_times_to_items(model, data);
   }
-  calibrate_cold_items(model, config, data.by_user.rows, data.seconds ? *data.seconds : std::span<const double>(), log);
+  calibrate_cold_items(model, config, data, log);
   blend_rare_items(model);
 }
 

@@ -12,18 +12,14 @@
 #include "concerto/config/config.hpp"
 
 #include "model/adjustments.hpp"
+#include "recommend/adjust/dated_rows.hpp"
 #include "setup/model/more_rows.hpp"
 
 namespace concerto {
 
-/// The training set, in the rows of a model.
-struct DatedRows {
-  SharedRows by_user;
-  std::shared_ptr<const std::vector<double>> seconds;  ///< The time of each entry, or null.
-};
-
 /// Adjusts a model that has just been trained, and has its cold rows. If `wanted` is given, only the users with
 /// entries in it are adjusted. If the model reads its users on demand, they are adjusted then, on `pool`.
+/// The members of a team call this together. Each adjusts its own users and all items.
 void adjust_model(Model& model, const Config& config, const DatedRows& data, ThreadPool& pool, const Log& log,
                   const std::optional<RowLengths>& wanted = {});
 

@@ -7,9 +7,10 @@
 #include <limits>
 #include <numeric>
 
+#include "concerto/data/partition.hpp"
+
 #include "model/feature_map.hpp"
 #include "model/losses.hpp"
-#include "recommend/cold_rows.hpp"
 
 namespace concerto {
 namespace {
@@ -30,6 +31,44 @@ float product_of_rows(std::span<const float> first, std::span<const float> secon
 
 std::size_t count_warm_items(const Model& model) {
   return model.item_ids.used() - model.features_of(Side::kItems).cold_rows.size();
+}
+
+struct UserOfSample {
+  RowIndex row = 0;
+  std::vector<float> factors;
+  std::vector<RowIndex> hidden;
+};
+
+/// Returns the first trained users of the whole team. Rows are in random order, so they are a sample.
+std::vector<UserOfSample> first_users(const Model& model, std::size_t wanted,
+                                      const std::function<bool(RowIndex)>& is_trained, const CompressedRows& seen,
+                                      const data::OwnUsers& own) {
+  constexpr RowIndex kReadUsers = 16'384;
+  const RowIndex step = chunk_rows(model.users.rows());
+  data::Message offered;
+  std::size_t count = 0;
+  for (const RowRange rows : own.rows(std::min(model.users.rows(), kReadUsers))) {
+    for (RowIndex first = rows.begin; first < rows.end && count < wanted; first += step) {
+      const FactorTable users = user_rows(model, {first, std::min(rows.end, first + step)});
+      for (RowIndex user = first; user < first + users.rows() && count < wanted; ++user) {
+        if (!is_trained(user)) continue;
+        const RowIndex local = own.numbers.local(user);
+        data::pack(offered, user, users.row(user - first),
+                   local < seen.rows ? seen.row_columns(local) : std::span<const RowIndex>());
+        ++count;
+      }
+    }
+  }
+  std::vector<UserOfSample> sample;
+  for (const data::Message& message : own.team.gather(offered)) {
+    for (data::MessageReader reader(message); !reader.is_at_end();) {
+      UserOfSample& user = sample.emplace_back();
+      reader.read(user.row, user.factors, user.hidden);
+    }
+  }
+  std::ranges::sort(sample, {}, &UserOfSample::row);
+  sample.resize(std::min(sample.size(), wanted));
+  return sample;
 }
 
 }  // namespace
@@ -66,31 +105,33 @@ bool ColdExposure::lists_have_most_items(const Model& model) {
   return count_warm_items(model) < 2 * kCalibratedPlaces;
 }
 
-ColdExposure::ColdExposure(const Model& model, std::vector<RareItem> rare, const CompressedRows& seen)
+ColdExposure::ColdExposure(const Model& model, std::vector<RareItem> rare,
+                           const std::function<bool(RowIndex)>& is_trained, const CompressedRows& seen,
+                           const data::OwnUsers& own)
     : blend_(model, std::move(rare)),
-      top_(std::clamp<std::size_t>(count_warm_items(model) / 10, 1, kCalibratedPlaces)) {
+      top_(std::clamp<std::size_t>(count_warm_items(model) / 10, 1, kCalibratedPlaces)),
+      team_(own.team) {
   constexpr std::size_t kScores = 4'000'000;
-  constexpr RowIndex kReadUsers = 16'384;  // Rows are in random order, and these are whole chunks.
-  const std::size_t wanted = std::clamp<std::size_t>(kScores / model.items.rows(), 20, 300);
-  const FactorTable users = user_rows(model, {0, std::min(model.users.rows(), kReadUsers)});
-  const std::size_t scaled = users.rank() - loss_of(model.objective).reserved_factors;
+  const std::vector<UserOfSample> sample =
+      first_users(model, std::clamp<std::size_t>(kScores / model.items.rows(), 20, 300), is_trained, seen, own);
+  sampled_ = sample.size();
+  const std::size_t scaled = model.users.rank() - loss_of(model.objective).reserved_factors;
   std::vector<RowIndex> places(model.items.rows(), kNoRow);
   for (RowIndex k = 0; k < blend_.items.size(); ++k) places[blend_.items[k].row] = k;
 
-  for (RowIndex user = 0; user < users.rows() && users_.size() < wanted; ++user) {
-    if (!is_warm(model, Side::kUsers, user)) continue;
-    const std::span<const RowIndex> hidden = user < seen.rows ? seen.row_columns(user) : std::span<const RowIndex>();
+  for (std::size_t k = team_.index(); k < sample.size(); k += team_.size()) {
+    const std::span<const float> factors = sample[k].factors;
     SampledUser& sampled = users_.emplace_back();
     std::vector<float> others;
     for (RowIndex item = 0; item < places.size(); ++item) {
-      if (!model.item_ids.is_used(item) || std::ranges::binary_search(hidden, item)) continue;
+      if (!model.item_ids.is_used(item) || std::ranges::binary_search(sample[k].hidden, item)) continue;
       const bool is_cold = places[item] != kNoRow && blend_.items[places[item]].is_cold;
-      const float score = is_cold ? 0.0F : product_of_rows(users.row(user), model.items.row(item));
+      const float score = is_cold ? 0.0F : product_of_rows(factors, model.items.row(item));
       if (places[item] == kNoRow) {
         others.push_back(score);
       } else {
         sampled.rare.push_back(
-            {places[item], score, product_of_rows(users.row(user).first(scaled), blend_.cold.row(places[item]))});
+            {places[item], score, product_of_rows(factors.first(scaled), blend_.cold.row(places[item]))});
       }
     }
     sampled.best_others.assign(top_, std::numeric_limits<float>::lowest());
@@ -100,7 +141,7 @@ ColdExposure::ColdExposure(const Model& model, std::vector<RareItem> rare, const
 
 double ColdExposure::share_at(float scale) const {
   const std::vector<float> weights = blend_.weights_at(scale);
-  double places = 0.0;
+  std::uint64_t places = 0;
   std::vector<std::pair<float, const RareScore*>> list;
   for (const SampledUser& user : users_) {
     list.clear();
@@ -114,10 +155,10 @@ double ColdExposure::share_at(float scale) const {
     for (const auto& [score, rare] : std::span(list).first(top_)) {
       if (rare == nullptr) continue;
       const RareItem& item = blend_.items[rare->place];
-      places += item.is_counted && (item.is_cold || rare->trained < last->first) ? 1.0 : 0.0;
+      places += item.is_counted && (item.is_cold || rare->trained < last->first) ? 1 : 0;
     }
   }
-  return places / static_cast<double>(std::max<std::size_t>(users_.size() * top_, 1));
+  return static_cast<double>(team_.sum(places)) / static_cast<double>(std::max<std::size_t>(sampled_ * top_, 1));
 }
 
 float ColdExposure::largest_scale(double share, float limit) const {

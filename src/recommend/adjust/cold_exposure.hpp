@@ -1,9 +1,12 @@
 // Measures how much of the lists new items would fill, if their cold factors were multiplied by some scale.
 #pragma once
 
+#include <functional>
 #include <vector>
 
 #include "concerto/model/model.hpp"
+
+#include "data/owners/own_users.hpp"
 
 namespace concerto {
 
@@ -34,8 +37,10 @@ class ColdBlend {
 
 class ColdExposure {
  public:
-  /// Scores all items for a sample of the users. `seen` may have no rows.
-  ColdExposure(const Model& model, std::vector<RareItem> rare, const CompressedRows& seen);
+  /// Scores all items for a sample of the users that `is_trained` accepts. `seen` may have no rows. The members of a
+  /// team make all calls together, and each scores a part of the sample.
+  ColdExposure(const Model& model, std::vector<RareItem> rare, const std::function<bool(RowIndex)>& is_trained,
+               const CompressedRows& seen, const data::OwnUsers& own = {});
 
   /// Whether the model has so few items that a share of a list means little.
   [[nodiscard]] static bool lists_have_most_items(const Model& model);
@@ -58,6 +63,8 @@ class ColdExposure {
 
   ColdBlend blend_;
   std::size_t top_;
+  data::Team team_;
+  std::size_t sampled_ = 0;  ///< The number of users of all members.
   std::vector<SampledUser> users_;
 };
 

@@ -72,21 +72,26 @@ struct DemandForNewItems {
 };
 
 /// Without times, the chance that the next interaction has a new item is estimated as by Good (1953).
-DemandForNewItems demand_for_new_items(const Model& model, const CompressedRows& by_user,
-                                       std::span<const double> seconds) {
-  const double start = data::start_of_latest(seconds, 0.1);
-  const auto latest = std::ranges::count_if(seconds, [start](double time) { return time >= start; });
-  if (2 * latest >= std::ssize(seconds)) {
-    return {static_cast<double>(std::ranges::count(model.item_counts, 1U)) / static_cast<double>(by_user.entries()),
+DemandForNewItems demand_for_new_items(const Model& model, const DatedRows& data) {
+  const CompressedRows& by_user = data.by_user.rows;
+  const data::Team& team = data.own.team;
+  const std::span<const double> seconds = data.seconds ? *data.seconds : std::span<const double>();
+  const double start = data.seconds ? data::start_of_latest(by_user, seconds, 0.1, data.own) : 0.0;
+  const EntryIndex entries = team.sum(by_user.entries());
+  const EntryIndex latest =
+      team.sum(static_cast<EntryIndex>(std::ranges::count_if(seconds, [start](double time) { return time >= start; })));
+  if (!data.seconds || 2 * latest >= entries) {
+    return {static_cast<double>(std::ranges::count(model.item_counts, 1U)) / static_cast<double>(entries),
             "the number of items with a single interaction"};
   }
-  std::vector<bool> is_old(by_user.column_count);
+  std::vector<std::uint8_t> is_old(by_user.column_count);
   for (EntryIndex e = 0; e < by_user.entries(); ++e) {
-    if (seconds[e] < start) is_old[by_user.columns[e]] = true;
+    if (seconds[e] < start) is_old[by_user.columns[e]] = 1;
   }
+  team.reduce(std::span(is_old), std::bit_or<std::uint8_t>());
   DemandForNewItems demand{0.0, "their share of the latest interactions"};
   for (RowIndex item = 0; item < is_old.size(); ++item) {
-    if (is_old[item] || model.item_counts[item] == 0) continue;
+    if (is_old[item] != 0 || model.item_counts[item] == 0) continue;
     demand.share += model.item_counts[item] / static_cast<double>(latest);
     demand.young_items.push_back(item);
   }
@@ -128,11 +133,10 @@ void note_new_items(Model& model, std::span<const RowIndex> items) {
 }
 
 /// Returns the scale at which new items get their share.
-float scale_for_share(Model& model, const Config& config, const CompressedRows& by_user,
-                      std::span<const double> seconds, const Log& log) {
+float scale_for_share(Model& model, const Config& config, const DatedRows& data, const Log& log) {
   constexpr float kLargestScale = 16.0F;
   const std::vector<RowIndex>& cold = model.features_of(Side::kItems).cold_rows;
-  const DemandForNewItems demand = demand_for_new_items(model, by_user, seconds);
+  const DemandForNewItems demand = demand_for_new_items(model, data);
   const std::optional<SplitConfig>& split = config.data.split;
   const double held_out = split && split->by == "new_items" ? split->test : 0.0;
   const std::optional<double> given = config.model.cold_share;
@@ -144,7 +148,10 @@ float scale_for_share(Model& model, const Config& config, const CompressedRows& 
 
   std::vector<RareItem> rare = rare_items(model);
   for (RareItem& item : rare) item.is_counted = item.is_counted || cold.empty();  // They stand in for later ones.
-  const ColdExposure exposure(model, std::move(rare), config.model.repeats ? CompressedRows() : by_user);
+  const CompressedRows& by_user = data.by_user.rows;
+  const auto is_trained = [&](RowIndex user) { return by_user.count(data.own.numbers.local(user)) > 0; };
+  const ColdExposure exposure(model, std::move(rare), is_trained, config.model.repeats ? CompressedRows() : by_user,
+                              data.own);
   const float scale = exposure.largest_scale(share, given && !cold.empty() ? kLargestScale : 1.0F);
   if (cold.empty()) return scale;
   const std::string reason =
@@ -160,14 +167,13 @@ float scale_for_share(Model& model, const Config& config, const CompressedRows& 
 
 }  // namespace
 
-void calibrate_cold_items(Model& model, const Config& config, const CompressedRows& by_user,
-                          std::span<const double> seconds, const Log& log) {
+void calibrate_cold_items(Model& model, const Config& config, const DatedRows& data, const Log& log) {
   SideFeatures& features = model.features[static_cast<std::size_t>(Side::kItems)];
   if (!features.map) return;
   const auto map = std::make_shared<FeatureMap>(*features.map);
   features.map = map;
   match_warm_items(model, config.model.calibrate, *map);
-  if (config.model.calibrate) map->scale = scale_for_share(model, config, by_user, seconds, log);
+  if (config.model.calibrate) map->scale = scale_for_share(model, config, data, log);
   map->scale *= static_cast<float>(config.model.cold_scale);
   set_cold_items(model, *map, features.cold_rows);
 }
@@ -202,8 +208,9 @@ void limit_added_items(Model& model, const Model& before) {
   if (rows.empty() || ColdExposure::lists_have_most_items(model)) return;
   // The share is that of the items before model.cold_scale multiplies them.
   const auto given = static_cast<float>(json_number(model.config_json, "/model/cold_scale").value_or(1.0));
-  const ColdExposure exposure(model, std::move(cold),
-                              model.seen && !recommends_repeats(model) ? model.seen->trained.rows : CompressedRows());
+  const ColdExposure exposure(
+      model, std::move(cold), [&model](RowIndex user) { return is_warm(model, Side::kUsers, user); },
+      model.seen && !recommends_repeats(model) ? model.seen->trained.rows : CompressedRows());
   FeatureMap map = *features.map;
   map.scale *= given * exposure.largest_scale(*share, 1.0F / given);
   set_cold_items(model, map, rows);

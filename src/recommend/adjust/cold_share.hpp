@@ -5,18 +5,16 @@
 // factors, so it moves only gradually from its cold factors to its trained ones.
 #pragma once
 
-#include <span>
-
 #include "concerto/base/log.hpp"
 #include "concerto/config/config.hpp"
 #include "concerto/model/model.hpp"
 
+#include "recommend/adjust/dated_rows.hpp"
+
 namespace concerto {
 
-/// Sets the scale of the items' map, if there is one, and computes the cold rows again. `seconds` has the time of each
-/// training interaction, or is empty.
-void calibrate_cold_items(Model& model, const Config& config, const CompressedRows& by_user,
-                          std::span<const double> seconds, const Log& log);
+/// Sets the scale of the items' map, if there is one, and computes the cold rows again.
+void calibrate_cold_items(Model& model, const Config& config, const DatedRows& data, const Log& log);
 
 /// Moves the items that have few interactions towards their cold factors, if the model is calibrated.
 void blend_rare_items(Model& model);

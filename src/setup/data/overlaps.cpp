@@ -75,6 +75,10 @@ void warn_of_trained_entries(const std::string& part, const Overlap& shared, con
              can_tell && shared.of_entries() > kHalf);
 }
 
+Overlap overlap_of_team(Overlap own, const data::Team& team) {
+  return {team.sum(own.compared), team.sum(own.common), team.most(own.sampled)};
+}
+
 void warn_of_foreign_entries(const std::filesystem::path& path, const CompressedRows& seen, const Model& model,
                              bool needs_all, ThreadPool& pool, const FitLog& log) {
   constexpr double kNearlyAll = 0.95;

@@ -10,6 +10,8 @@
 #include "concerto/data/dataset.hpp"
 #include "concerto/model/model.hpp"
 
+#include "data/team/team.hpp"
+
 namespace concerto {
 
 /// What is said of a file that is not what its option asks for: a warning, or, where most of it does not fit and
@@ -43,6 +45,9 @@ void warn_of_trained_entries(const std::string& part, const CompressedRows& held
                              const FitLog& log);
 /// The same from the overlap of the entries with that sample.
 void warn_of_trained_entries(const std::string& part, const Overlap& shared, const std::string& who, const FitLog& log);
+
+/// Adds up the overlaps of the members' own users.
+[[nodiscard]] Overlap overlap_of_team(Overlap own, const data::Team& team);
 
 /// Warns where `seen`, in the rows of the model, is not what it was trained on. `needs_all`: rankings are measured, for
 /// which all of that has to be left out; else entries that were trained on will do.

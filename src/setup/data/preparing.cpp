@@ -75,7 +75,9 @@ DataRecord prepare_in_memory(Preparation task) {
   if (loaded.validation.whole) writer->write_part(prepared::kValidationPart, *loaded.validation.whole);
   if (const RawRatings unknown = std::exchange(loaded.unknown_left_out, {}); unknown.size() > 0)
     prepared::write_lines(unknown, writer->file(prepared::kLeftOutLines));
-  if (!loaded.left_out.empty()) writer->write_part(prepared::kLeftOutPart, {loaded.untrained().items, {}});
+  if (!loaded.left_out.empty())
+    writer->write_part(prepared::kLeftOutPart,
+                       {loaded.untrained(loaded.train.users(), loaded.train.items()).items, {}});
   complete_directory(loaded, *writer);
   writer->commit(loaded.merging);
   return static_cast<const DataRecord&>(loaded);

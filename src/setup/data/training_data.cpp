@@ -73,9 +73,10 @@ LoadedSet stored_set(const Loader& loader, const PreparedSource& source, const s
   LoadedSet set(prepared::open_part(source.files, name, unknown_users));
   if (!set.is_there()) return set;
   if (!loader.rules.use_values) set.ignore_values();
-  if (expects_cold_ids(loader.data)) set.named_unknown = source.files->named_unknown_of(name);
+  if (expects_cold_ids(loader.data))
+    set.read_names = std::bind_front(&PreparedDirectory::named_unknown_of, source.files, name);
   set.digest = source.files->digest_of(name);
-  return loader.role == LoaderRole::kSingleProcess ? set_in_memory(set.read_all()) : set;
+  return loader.role == LoaderRole::kSingleProcess ? set_in_memory(set.read()) : set;
 }
 
 /// With `train`, this also counts the pairs that are in both.
@@ -172,10 +173,10 @@ RawRatings validation_lines(const Loader& loader, const RawRatings& like, FileFo
   return lines;
 }
 
-/// Gives stored data the times that the run has a use for. Workers read those of the pairs when they need them.
+/// Gives stored data the times that the run has a use for. Workers read them when they need them.
 void add_stored_times(const Loader& loader, const PreparedDirectory& files, Dataset& train) {
   const ReadingRules& rules = loader.rules;
-  if (!files.header().has_times) return;
+  if (!files.header().has_times || loader.role != LoaderRole::kSingleProcess) return;
   if (train.is_streamed() && !rules.keep_times) {
     if (rules.is_automatic)
       loader.log.warn(
@@ -185,10 +186,10 @@ void add_stored_times(const Loader& loader, const PreparedDirectory& files, Data
   EntryTimes times;
   const bool are_used =
       rules.keep_times || rules.is_automatic || (rules.wants_times && do_times_fit(train.entries(), loader.budget));
-  if (are_used && loader.role == LoaderRole::kSingleProcess) times.times = files.times(files.by_user()).times;
+  if (are_used) times.times = files.times(train.by_user(), std::array{RowRange{0, files.header().users}});
   if (rules.is_automatic && rules.is_implicit) {
     if (do_times_fit(files.header().merging.merged, loader.budget)) {
-      times.merged = files.merged();
+      times.merged = files.merged(train.entries());
     } else {
       loader.log.warn(
           "the data exceeds the memory, so model.auto validates with only the latest time of each repeated pair");
@@ -223,6 +224,7 @@ LoadedData take_stored(const Loader& loader, const PreparedSource& source, const
   loaded.merging = files.header().merging;
   if (loader.role != LoaderRole::kSingleProcess) {
     loaded.train = Dataset::open(directory, pool).dataset;
+    loaded.stored = source.files;
   } else {
     loaded.train = (streams ? Dataset::map_streamed(directory, pool) : Dataset::map(directory, pool)).dataset;
   }
@@ -233,7 +235,7 @@ LoadedData take_stored(const Loader& loader, const PreparedSource& source, const
   if (loader.rules.keep_left_out) {
     if (LoadedSet set = stored_set(loader, source, prepared::kLeftOutPart); set.is_there())
       loaded.left_out.push_back(std::move(set));
-    if (files.has_file(prepared::kLeftOutLines))
+    if (!loaded.stored && files.has_file(prepared::kLeftOutLines))
       loaded.unknown_left_out = prepared::read_lines(files, prepared::kLeftOutLines);
   }
   if (!expects_cold_ids(loader.data)) loaded.counts.filtered_items.clear();
@@ -271,7 +273,7 @@ void check_held_out_ratings(const Loader& loader, const std::string& file, const
   if (loader.rules.is_implicit || file.empty() || !set.is_there()) return;
   const std::uint64_t bytes = 8 * set.facts().entries() + 32 * std::uint64_t{set.facts().users};
   if (!set.whole && (loader.role == LoaderRole::kWorker || bytes > memory_left(loader.budget) / 2)) return;
-  const auto whole = set.whole ? set.whole : std::make_shared<HeldOut>(set.read_all());
+  const auto whole = set.whole ? set.whole : std::make_shared<HeldOut>(set.read());
   log_outliers(whole->known.view(), train.users(), train.items(), dataset_options(loader.data, loader.rules), file,
                "correct the file, because such a value dominates the error metrics", loader.log);
 }
@@ -334,20 +336,60 @@ bool is_built_again(const PreparedSource& source, const DataConfig& data, const 
   return false;
 }
 
-HeldOut LoadedSet::read_all() const {
-  if (whole) return *whole;
-  HeldOut all = of_users(std::array{RowRange{0, facts().users}}, true);
-  all.unknown_users = facts().unknown_users;
-  all.named_unknown = named_unknown;
+HeldOut LoadedSet::read(const data::OwnUsers& own) const {
+  if (whole && own.has_all()) return *whole;
+  const auto is_own = [&own](RowIndex user) {
+    return user == kNoRow ? own.has_last() : own.numbers.local(user) != kNoRow;
+  };
+  HeldOut part = of_users(own.rows(facts().users), own.has_last(), own.numbers);
+  part.unknown_users = own.has_last() ? facts().unknown_users : 0;
+  if (read_names) part.named_unknown = read_names(is_own);
+  for (std::size_t k = 0; whole && k < whole->named_unknown.size(); ++k) {
+    if (is_own(whole->unknown[k].user)) part.named_unknown.push_back(whole->named_unknown[k]);
+  }
+  return part;
+}
+
+UserItems LoadedData::untrained(const IdMap& users, const IdMap& items, const data::OwnUsers& own) const {
+  ThreadPool alone(1);
+  UserItems all;
+  if (own.team.index() == 0 && stored && stored->has_file(prepared::kLeftOutLines)) {
+    RawRatings lines = prepared::read_lines(*stored, prepared::kLeftOutLines);
+    if (unknown_left_out.size() > 0) append(lines, unknown_left_out);
+    all = untrained_pairs(lines, users, items, alone);
+  } else if (own.team.index() == 0) {
+    all = untrained_pairs(unknown_left_out, users, items, alone);
+  }
+  const RowIndex rows = own.team.gather(users.size()).front();
+  deal_pairs(all, rows, own);
+  for (const LoadedSet& set : left_out)
+    add_pairs(all, set.whole && own.has_all() ? set.whole->known.view() : set.read(own).known.view());
+  if (all.items.offsets.empty()) return all;
+  all.items.rows = own.numbers.count(rows) + all.other_users.size();
+  all.items.offsets.resize(all.items.rows + std::size_t{1}, all.items.columns.size());
+  all.items.column_count = items.size();
   return all;
 }
 
-UserItems LoadedData::untrained() const {
-  ThreadPool alone(1);
-  UserItems all = untrained_pairs(unknown_left_out, train.users(), train.items(), alone);
-  for (const LoadedSet& set : left_out)
-    add_pairs(all, set.whole ? set.whole->known.view() : set.read_all().known.view());
-  return all;
+SharedRows own_rows(const Dataset& train, const data::OwnUsers& own) {
+  if (own.has_all()) return train.all_by_user();
+  return SharedRows(train.local_rows(Side::kUsers, own.rows(train.lengths(Side::kUsers).rows)));
+}
+
+std::vector<std::int64_t> times_of_users(const Dataset& train, const PreparedDirectory* stored,
+                                         std::span<const RowRange> users) {
+  const RowLengths lengths = train.lengths(Side::kUsers);
+  if (stored != nullptr && stored->header().has_times) return stored->times(lengths, users);
+  std::vector<std::int64_t> times;
+  for (const RowRange rows : train.times().empty() ? std::span<const RowRange>() : users) {
+    const std::int64_t* const all = train.times().times.data();
+    times.insert(times.end(), all + lengths.offsets[rows.begin], all + lengths.offsets[rows.end]);
+  }
+  return times;
+}
+
+std::vector<MergedEntry> stored_repeats(const PreparedDirectory& stored, EntryIndex entries) {
+  return stored.merged(entries);
 }
 
 bool Loader::finds_times() const {

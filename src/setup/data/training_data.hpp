@@ -15,7 +15,7 @@
 
 #include "concerto/model/model.hpp"
 
-#include "data/team/team.hpp"
+#include "data/owners/own_users.hpp"
 #include "setup/data/built_file.hpp"
 #include "setup/data/data_record.hpp"
 #include "setup/data/training_features.hpp"
@@ -23,18 +23,22 @@
 
 namespace concerto {
 
+class PreparedDirectory;
+
 /// A test or validation set, in memory or in a prepared directory.
 struct LoadedSet : SharedHeldOut {
   LoadedSet() = default;
   explicit LoadedSet(SharedHeldOut stored) : SharedHeldOut(std::move(stored)) {}
   explicit LoadedSet(std::shared_ptr<HeldOut> entries) : SharedHeldOut(entries.get()), whole(std::move(entries)) {}
 
-  [[nodiscard]] HeldOut read_all() const;
+  /// Returns the part of some users, by default all of it.
+  [[nodiscard]] HeldOut read(const data::OwnUsers& own = {}) const;
   /// A copy of the result must not outlive this set.
   [[nodiscard]] const SharedHeldOut& view() const noexcept { return *this; }
 
-  std::shared_ptr<HeldOut> whole;         ///< A single process always has the whole set in memory.
-  std::vector<NamedEntry> named_unknown;  ///< This and `digest` are set only if `whole` is null.
+  std::shared_ptr<HeldOut> whole;  ///< A single process always has the whole set in memory.
+  /// This and `digest` are set only if `whole` is null. It returns HeldOut::named_unknown for the wanted users.
+  std::function<std::vector<NamedEntry>(const std::function<bool(RowIndex)>& is_wanted)> read_names;
   std::uint64_t digest = 0;
 };
 
@@ -62,9 +66,21 @@ struct LoadedData : DataRecord {
   LoadedSet cold_test;
   LoadedSet cold_validation;
 
-  /// Reads and unites the left-out pairs.
-  [[nodiscard]] UserItems untrained() const;
+  /// The directory from which a worker reads the times and `unknown_left_out` when it needs them. It is otherwise null.
+  std::shared_ptr<const PreparedDirectory> stored;
+
+  /// Reads and unites the left-out pairs of a member's users, in the rows of these ids. Only the first member needs the
+  /// ids of the users. It also gets those who have no row.
+  [[nodiscard]] UserItems untrained(const IdMap& users, const IdMap& items, const data::OwnUsers& own = {}) const;
 };
+
+/// Returns the training interactions of a member's users. The result may refer to `train`.
+[[nodiscard]] SharedRows own_rows(const Dataset& train, const data::OwnUsers& own);
+/// Returns the times of the training interactions of whole chunks of users, if there are any. `stored` is as above.
+[[nodiscard]] std::vector<std::int64_t> times_of_users(const Dataset& train, const PreparedDirectory* stored,
+                                                       std::span<const RowRange> users);
+/// Returns EntryTimes::merged for so many first interactions.
+[[nodiscard]] std::vector<MergedEntry> stored_repeats(const PreparedDirectory& stored, EntryIndex entries);
 
 /// Workers read only their own rows of a prepared directory. The first one also checks held-out files against all rows.
 enum class LoaderRole : std::uint8_t { kSingleProcess, kFirstWorker, kWorker };

@@ -6,6 +6,8 @@
 #include <utility>
 #include <vector>
 
+#include "concerto/data/partition.hpp"
+
 #include "compute/row_copies.hpp"
 #include "data/dataset/id_ranks.hpp"
 
@@ -71,6 +73,21 @@ UserItems untrained_pairs(const RawRatings& ratings, const IdMap& users, const I
     append_other_rows(others, pairs_in_rows(ratings, all.other_users, all.other_items, pool).known.view());
   all.other_pairs = std::move(others.items);
   return all;
+}
+
+void deal_pairs(UserItems& all, RowIndex users, const data::OwnUsers& own) {
+  const data::Team& team = own.team;
+  if (team.size() == 1 || !team.any(all.items.rows > 0)) return;
+  std::vector<std::vector<RowRange>> rows = team.gather(own.rows(users));
+  std::vector<data::Message> messages(team.size());
+  rows.front().push_back({users, users + all.other_users.size()});
+  for (std::size_t to = 0; team.index() == 0 && to < team.size(); ++to) {
+    const CompressedMatrix part = local_rows(all.items.view(), rows[to]);
+    data::pack(messages[to], part.rows, part.offsets, part.columns);
+  }
+  all.items = {};
+  data::MessageReader(team.exchange(std::move(messages)).front())
+      .read(all.items.rows, all.items.offsets, all.items.columns);
 }
 
 void append_other_rows(UserItems& to, const CompressedRows& others) {

@@ -10,6 +10,8 @@
 #include "concerto/data/dataset.hpp"
 #include "concerto/model/model.hpp"
 
+#include "data/owners/own_users.hpp"
+
 namespace concerto {
 
 /// Puts the pairs of `ratings` into the rows of two id maps, whatever their values. `ratings` must not be empty.
@@ -26,6 +28,10 @@ namespace concerto {
 /// Returns all pairs of `ratings`, including those whose user or item has no row.
 [[nodiscard]] UserItems untrained_pairs(const RawRatings& ratings, const IdMap& users, const IdMap& items,
                                         ThreadPool& pool);
+
+/// Gives each member the rows of its own users in `all.items`, which only the first member has so far. The rows after
+/// the first `users` stay there.
+void deal_pairs(UserItems& all, RowIndex users, const data::OwnUsers& own);
 
 /// Appends the rows of `to.other_users` to those of the model's users.
 void append_other_rows(UserItems& to, const CompressedRows& others);

@@ -168,7 +168,7 @@ void RankingSums::add(RowIndex user, std::span<const RowIndex> ranked, const Com
   const std::uint64_t wanted = count_wanted(user, held_out, seen, unknown);
   if (wanted == 0) return;
   ++users_;
-  if (keeps_users()) kept_users_.push_back(first_user_ + user);
+  if (keeps_users()) kept_users_.push_back(first_user_ + numbers_.global(user));
   if (is_relevant_.size() != held_out.column_count) is_relevant_.resize(held_out.column_count);
   for (const RowIndex item : held_out.row_columns(user)) is_relevant_[item] = true;
   hits_.clear();

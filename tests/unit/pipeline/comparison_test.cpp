@@ -52,9 +52,8 @@ TEST(Comparison, DoesNotDependOnRowsOrGroups) {
 
   Model model = model_of(kUsers, kItems, 2);
   const CompressedMatrix trained = one_each(model, 1);
-  const SharedHeldOut test(HeldOut{one_each(model, 0), {}});
-  const auto trained_of = [&](RowRange users) { return SharedRows(local_rows(trained.view(), std::span(&users, 1))); };
-  const MeasuredRun run{trained_of, test, metrics, false, *backend, pool};
+  const HeldOut test{one_each(model, 0), {}};
+  const MeasuredRun run{trained.view(), test, metrics, false, *backend, pool};
   const Comparison whole = compare_with(folder / "old", model, run, Log());
   model.read_users = [held = model](RowRange rows) { return user_rows(held, rows); };
   const Comparison grouped = compare_with(folder / "old", model, run, Log());

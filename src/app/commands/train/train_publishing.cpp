@@ -25,7 +25,6 @@
 #include "cluster/exchange/gathered_values.hpp"
 #include "cluster/metrics/waiting_advice.hpp"
 #include "cluster/run/layout.hpp"
-#include "cluster/run/model_writing.hpp"
 #include "cluster/run/rank_memory.hpp"
 #include "cluster/run/share_measures.hpp"
 #include "cluster/run/spread_rows.hpp"
@@ -33,7 +32,6 @@
 #include "pipeline/trained_model.hpp"
 #include "pipeline/unpublished.hpp"
 #include "setup/machine.hpp"
-#include "setup/model/more_rows.hpp"
 #include "setup/paths.hpp"
 
 namespace concerto {
@@ -67,10 +65,7 @@ void make_places_for_outputs(const OutputConfig& output, const std::string& page
 
 RankPublisher::RankPublisher(TrainRun& run, const JobEnvironment& job, RankedTraining& training)
     : run_(run), job_(job), training_(training), snapshots_(training.first_inputs().snapshots) {
-  const LoadedData& first = training.first_inputs().data;
   report_.load_seconds = training.founder().load_seconds;
-  report_.data = data_facts(first.train, first.test.is_there() ? first.test : first.cold_test,
-                            first.validation.is_there() ? first.validation : first.cold_validation, first.counts);
 }
 
 int RankPublisher::publish(const Roster& roster, Communicator& communicator) {
@@ -90,9 +85,10 @@ int RankPublisher::publish(const Roster& roster, Communicator& communicator) {
     });
   }
   measure(roster, communicator, steps);
-  agree_on_verdict(steps);
+  const ModelWriting writing = model_writing(roster, communicator, steps);
+  steps.work_as_team([&](const data::Team& team) { finish_together(team, writing); });
   enter_phase(JobPhase::kPublishing);
-  place_model(roster, communicator, steps);
+  place_model(roster, writing, steps);
   is_settled_ = true;
   // After the model, which a slow or lost disk of snapshots must not cost.
   if (snapshots_ != nullptr) finish_snapshots(roster, steps);
@@ -126,7 +122,7 @@ void RankPublisher::measure(const Roster& roster, Communicator& communicator, Ra
     model_ = trained_model(training_.result(), run_.options, data().train, run_.kept);
     outcome_.result = training_.result();
     if (training_.is_refitting()) outcome_.follow(training_.first_result(), data().train.entries());
-    if (training_.is_refitting() && is_written_by_first()) {
+    if (training_.is_refitting() && rewrites_rows(run_.config, data().features)) {
       outcome_.result.final_validation.reset();
       if (is_first_)
         run_.console.log.info(
@@ -138,7 +134,7 @@ void RankPublisher::measure(const Roster& roster, Communicator& communicator, Ra
   }
   plan_ = training_.trainer().model_plan();
   TableShards& spread = side == Side::kUsers ? plan_.users : plan_.items;
-  if (const std::size_t lost = spread_reader(model_) ? locate_rows(steps, held_rows_, spread) : 0;
+  if (const std::size_t lost = training_.is_partitioned() ? locate_rows(steps, held_rows_, spread) : 0;
       lost > 0 && is_first_) {
     run_.console.log.warn(
         fmt::format("{} of {} blocks of {} were lost after training, and are recomputed from the {} factors and "
@@ -152,61 +148,55 @@ void RankPublisher::measure(const Roster& roster, Communicator& communicator, Ra
 }
 
 /// Nothing is written before all members have the verdict, so a first member that has none may judge.
-void RankPublisher::agree_on_verdict(RankSteps& steps) {
+void RankPublisher::finish_together(const data::Team& team, const ModelWriting& writing) {
+  const OutputConfig& output = run_.config.output;
+  const Log log = is_first_ ? run_.console.log : Log();
   TrainResult& result = outcome_.result;
-  // An unfinished refit replaces no model, because it is worse than the epochs that the user has watched.
-  const bool is_unfinished = result.was_stopped && (run_.signals.was_terminated() || training_.is_refitting());
-  const bool was_terminated = sum_over_ranks(steps, is_unfinished ? 1 : 0) > 0;
-  std::string bytes;
-  work_with_all_rows(
-      steps, plan_, model_,
-      [&](const RowReader& all_rows) {
-        add_run_facts(run_, data(), result.kept_epoch, run_.config.output.keep_seen, model_);
-        if (all_rows || is_written_by_first()) whole_ = model_;
+  const auto own = data::OwnUsers::of(team, owned_rows(plan_.users, static_cast<Rank>(team.index())), plan_.users.rows);
+  const bool has_conditions = !output.publish_if.empty();
+  add_run_facts(run_, data(), result.kept_epoch, model_,
+                is_first_ || has_conditions || data().features.of(Side::kUsers));
+  changed_.reset();
+  if (rewrites_rows(run_.config, data().features) || (model_.read_items && has_conditions)) changed_ = model_;
+  Model& model = finished();
+  if (needs_all_items(run_.config, data())) gather_items(model, plan_.items, team);
+  outcome_.test.reset();
+  finish_model(model, run_, data(), output.keep_seen || has_conditions, outcome_, run_.engine, log, own);
+  if (has_conditions && !outcome_.test && data().test.is_there()) outcome_.test = data().test.read(own);
 
-        Model& model = model_to_write(all_rows);
-        if (all_rows)
-          (model.read_items ? model.read_items : model.read_users) = [this](RowRange rows) { return all_rows_(rows); };
-        if (needs_all_items(run_.config, data())) load_items(model);
-        finish_model(model, run_, data(), outcome_, run_.engine, run_.console.log);
-        bytes = encode_verdict(has_verdict_ ? verdict_ : judged(model, was_terminated));
-        if (is_written_by_first()) return;
-        model_.adjustments = model.adjustments;
-        whole_.reset();  // All workers write their own rows.
-      },
-      &run_.engine);
-  verdict_ = parse_verdict(steps.text_of_first(bytes));
-  verdict_.publication.target.keeps_seen = run_.config.output.keep_seen;
+  // An unfinished refit replaces no model, because it is worse than the epochs that the user has watched.
+  const bool was_terminated =
+      team.any(result.was_stopped && (run_.signals.was_terminated() || training_.is_refitting()));
+  ModelVerdict verdict = verdict_;
+  if (team.any(is_first_ && !has_verdict_)) {
+    Publication publication = judge_model(run_, model, outcome_, was_terminated, writing, run_.engine, log, own);
+    verdict = {std::move(publication), result.final_test, model.trained_json};
+  }
+  outcome_.test.reset();
+  verdict_ = parse_verdict(team.gather(is_first_ ? encode_verdict(verdict) : "").front());
+  verdict_.publication.target.keeps_seen = output.keep_seen;
   has_verdict_ = true;
   report_.publication = verdict_.publication;
-  report_.trained_json = model_.trained_json = verdict_.trained_json;
-  model_to_write(model_.read_users).trained_json = verdict_.trained_json;
+  report_.trained_json = model_.trained_json = model.trained_json = verdict_.trained_json;
   result.final_test = verdict_.test;
 }
 
-bool RankPublisher::is_written_by_first() const {
-  return rewrites_rows(run_.config, data().features);
-}
-
-Model& RankPublisher::model_to_write(const RowReader& all_rows) {
-  all_rows_ = all_rows;
-  return whole_ ? *whole_ : model_;
-}
-
-ModelVerdict RankPublisher::judged(const Model& model, bool was_terminated) {
-  const auto trained = [&](RowRange users) {
-    const RowIndex known = data().train.lengths(Side::kUsers).rows;  // Cold users follow.
-    const RowRange warm{std::min(users.begin, known), std::min(users.end, known)};
-    const SharedRows rows(warm.size() > 0 ? data().train.local_rows(Side::kUsers, std::span(&warm, 1))
-                                          : CompressedMatrix{0, 0, {0}, {}, {}});
-    return with_more_rows(rows, users.size(), model.items.rows());
+ModelWriting RankPublisher::model_writing(const Roster& roster, Communicator& communicator, RankSteps& steps) {
+  const auto write = [this, &communicator, formed = roster.formed](const ModelTarget& target) {
+    const WritingHooks hooks{[this](const std::filesystem::path& staged) { staged_.push_back(staged); },
+                             [this] { training_.confirm(); }};
+    written_ = write_model_together(finished(), target, plan_, communicator, formed, hooks);
   };
-  Publication publication =
-      judge_model(run_, model, outcome_, data().test, trained, was_terminated, run_.engine, run_.console.log);
-  return {std::move(publication), outcome_.result.final_test, model_.trained_json};
+  const auto ask_first = [this, &steps](const std::function<std::string()>& ask) {
+    std::string answer;
+    steps.work_together([&] { answer = is_first_ ? ask() : ""; });
+    return steps.text_of_first(answer);
+  };
+  return {write, ask_first, [](const Error& error) { return dynamic_cast<const SharedError*>(&error) != nullptr; },
+          [&steps](const Error& error) { steps.fail_together(error); }};
 }
 
-void RankPublisher::place_model(const Roster& roster, Communicator& communicator, RankSteps& steps) {
+void RankPublisher::place_model(const Roster& roster, const ModelWriting& writing, RankSteps& steps) {
   const Publication& publication = verdict_.publication;
   const OutputConfig& output = run_.config.output;
   // Before the writing, so that no exchange can fail a run whose model is in its place.
@@ -219,30 +209,13 @@ void RankPublisher::place_model(const Roster& roster, Communicator& communicator
   steps.work_together([&] {
     if (!is_first_ || !is_written(publication.fate, output)) return;
     if (steps.ranks() > 1 || roster.formed > 1) turn = hold_off_survivors(run_.config);
-    is_missing = staged_.empty() || !complete_if_placed(model_to_write(model_.read_users), publication.target);
+    is_missing = staged_.empty() || !complete_if_placed(finished(), publication.target);
   });
   if (sum_over_ranks(steps, is_missing ? 1 : 0) > 0) {
-    const WritingHooks hooks{[this](const std::filesystem::path& staged) { staged_.push_back(staged); },
-                             [this] { training_.confirm(); }};
     const LongStep step("writing the model");
-    WritingFacts written{1, true};
-    const ModelWriting writing{
-        [&](const ModelTarget& target) {
-          written = !is_written_by_first()
-                        ? write_model_together(model_, target, plan_, communicator, roster.formed, hooks)
-                        : write_model_by_first(model_, std::bind_front(&RankPublisher::model_to_write, this), target,
-                                               plan_, communicator, roster.formed, hooks);
-        },
-        [&](const std::function<std::string()>& ask) {
-          std::string answer;
-          steps.work_together([&] { answer = is_first_ ? ask() : ""; });
-          return steps.text_of_first(answer);
-        },
-        [](const Error& error) { return dynamic_cast<const SharedError*>(&error) != nullptr; },
-        [&](const Error& error) { steps.fail_together(error); }};
-    publish_or_keep(model_, publication.target, writing, is_first_ ? run_.console.log : Log());
-    writers = fmt::format(", with rows from {} of {} workers", written.writers, steps.ranks());
-    if (!written.is_seen_here) word += ", in a directory that is not shared with this machine";
+    publish_or_keep(finished(), publication.target, writing, is_first_ ? run_.console.log : Log());
+    writers = fmt::format(", with rows from {} of {} workers", written_.writers, steps.ranks());
+    if (!written_.is_seen_here) word += ", in a directory that is not shared with this machine";
   }
   tell(word, writers, is_displaced);
 }
@@ -285,6 +258,9 @@ void RankPublisher::finish_snapshots(const Roster& roster, RankSteps& steps) {
 
 void RankPublisher::write_report() {
   is_settled_ = false;
+  const LoadedData& first = training_.first_inputs().data;
+  report_.data = data_facts(first.train, first.test.is_there() ? first.test : first.cold_test,
+                            first.validation.is_there() ? first.validation : first.cold_validation, first.counts);
   report_.replication = training_.replication();
   report_.membership = training_.membership();
   training_.meeting_place().audit(event_of_publication(run_.config.output, verdict_.publication));

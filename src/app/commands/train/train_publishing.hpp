@@ -12,6 +12,7 @@
 #include "app/commands/train/train_run.hpp"
 #include "app/commands/train/train_verdict.hpp"
 #include "app/output/report.hpp"
+#include "cluster/run/model_writing.hpp"
 #include "cluster/run/ranked_training.hpp"
 
 namespace concerto {
@@ -31,14 +32,13 @@ class RankPublisher {
   [[nodiscard]] RankAchievement take_achievement();
 
  private:
-  [[nodiscard]] bool is_written_by_first() const;
   void measure(const Roster& roster, Communicator& communicator, RankSteps& steps);
   void fence_predecessor();
-  void agree_on_verdict(RankSteps& steps);
+  void finish_together(const data::Team& team, const ModelWriting& writing);
   [[nodiscard]] const LoadedData& data() const { return training_.inputs().data; }
-  [[nodiscard]] Model& model_to_write(const RowReader& all_rows);
-  [[nodiscard]] ModelVerdict judged(const Model& model, bool was_terminated);
-  void place_model(const Roster& roster, Communicator& communicator, RankSteps& steps);
+  [[nodiscard]] Model& finished() { return changed_ ? *changed_ : model_; }
+  [[nodiscard]] ModelWriting model_writing(const Roster& roster, Communicator& communicator, RankSteps& steps);
+  void place_model(const Roster& roster, const ModelWriting& writing, RankSteps& steps);
   void tell(const std::string& word, const std::string& writers, bool is_displaced);
   void finish_snapshots(const Roster& roster, RankSteps& steps);
   void write_report();
@@ -51,9 +51,9 @@ class RankPublisher {
   TrainReport report_;
   Model model_;
   TrainingOutcome outcome_;
-  /// On the first member, the model with the users of all workers and with the cold rows, unless that is `model_`.
-  std::optional<Model> whole_;
-  RowReader all_rows_;               ///< Reads the partitioned side for `whole_`.
+  /// The finished model, if its factors are not those of `model_`. After a loss, it is made again with other users.
+  std::optional<Model> changed_;
+  WritingFacts written_;
   std::vector<RowRange> held_rows_;  ///< if they are partitioned
   ShardPlan plan_;                   ///< who writes which rows
   ModelVerdict verdict_;

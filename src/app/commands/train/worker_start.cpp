@@ -19,6 +19,7 @@
 #include "cluster/membership/participation.hpp"
 #include "cluster/run/layout.hpp"
 #include "cluster/run/too_few_workers.hpp"
+#include "cluster/start/joint_trials.hpp"
 #include "data/team/record_bytes.hpp"
 #include "model/lineage.hpp"
 #include "setup/disk_space.hpp"
@@ -152,12 +153,14 @@ void WorkerStart::found_under(const Roster& roster) {
     steps.work_as_team([&](const data::Team& team) {
       load(team, interruption.get_token());
       enter_phase(JobPhase::kStarting);
-      agree_on_settings(team);
+      run_.check_times(data_->data, team);
+      agree_on_settings(steps, team, interruption.get_token());
       // The memory was checked for the layout of the first links, so a later formation keeps their speed.
       if (!memory_) gpu_link_ = gpu_link_speed(group_->links(roster), assembly_->of(roster).name());
       gpu_link_ = std::ranges::min(team.gather(gpu_link_));
       if (!memory_) load_start();
       compare_workers(team);
+      if (!team.any(!warm_)) run_.check_held_out_sets(*warm_, data_->data, run_.engine.pool(), log_of_first(), team);
       least_workers = team.most(memory_->least_workers);
     });
   } catch (const Error& error) {
@@ -222,14 +225,17 @@ void WorkerStart::load(const data::Team& team, const std::stop_token& stop) {
   load_seconds_ = run_.seconds();
 }
 
-/// Only one worker looks at the checkpoints and makes the choices of model.auto. If the members have changed since,
+/// Only one worker looks at the checkpoints and settles the choices of model.auto. If the members have changed since,
 /// any worker that has the result passes it on.
-void WorkerStart::agree_on_settings(const data::Team& team) {
+void WorkerStart::agree_on_settings(RankSteps& steps, const data::Team& team, const std::stop_token& stop) {
   const std::vector<int> are_settled = team.gather(is_settled_ ? 1 : 0);
   const auto leader = static_cast<std::size_t>(std::ranges::max_element(are_settled) - are_settled.begin());
+  const bool must_settle = team.index() == leader && !is_settled_;
+  if (must_settle) look_at_checkpoints();
+  if (team.any(must_settle && run_.is_choice_open)) choose_together(steps, team, stop);
+  if (must_settle) settle(job_.world_size, run_.console.log);
   data::Message decision;
   if (team.index() == leader) {
-    if (!is_settled_) settle_as_leader();
     data::pack(decision, shared_settings(run_.config, run_.options.is_warm), run_.resumes,
                run_.spared_checkpoint.has_value(), run_.spared_checkpoint.value_or(""), encode_choices(run_.choices));
   }
@@ -247,7 +253,7 @@ void WorkerStart::agree_on_settings(const data::Team& team) {
   settle(job_.world_size, Log());
 }
 
-void WorkerStart::settle_as_leader() {
+void WorkerStart::look_at_checkpoints() {
   const LoadedData& data = data_->data;
   place_leases(run_, data.train, job_.world_size);  // The defaults that a checkpoint is compared with depend on it.
   if (run_.resumes_automatically) {
@@ -255,8 +261,28 @@ void WorkerStart::settle_as_leader() {
   } else if (run_.resumes && !run_.began_warm) {  // The original first worker has done this before the rendezvous.
     run_.continue_from(settings_of_checkpoint(run_.config.output.snapshots));
   }
-  run_.choose(data, run_.engine, run_.console.log, run_.signals.token());
-  settle(job_.world_size, run_.console.log);
+}
+
+/// The workers may differ in which keys they name, so all follow the first one. Only that one keeps the result.
+void WorkerStart::choose_together(RankSteps& steps, const data::Team& team, const std::stop_token& stop) {
+  TrainingSetup trial = run_;
+  Config& config = trial.config;
+  const auto fields = [&config](auto& record) {
+    for (auto* keys : {&config.named, &config.unnamed}) record.each(*keys, [&record](auto& key) { record(key); });
+    record(config.model.warm_start, config.replication.leases_between_epochs, config.compute.memory_limit_bytes);
+  };
+  RecordEncoder own;
+  fields(own);
+  const std::string of_first = team.gather(own.bytes()).front();
+  RecordDecoder first(of_first);
+  config.named = config.unnamed = {};
+  fields(first);
+  const auto train = [&](const Dataset& sample, const TrainOptions& options, const std::optional<WarmStart>& start) {
+    return train_jointly(steps, team, run_.engine.backend(), stop, sample, options, start);
+  };
+  trial.is_choice_open = true;
+  trial.choose(data_->data, run_.engine, log_of_first(), stop, {team, train, sharing_workers()});
+  if (is_first_) static_cast<TrainingSetup&>(run_) = std::move(trial);
 }
 
 /// model.warm_start may have been replaced, made or removed since the initial workers looked. A worker that joins gets
@@ -293,9 +319,9 @@ void WorkerStart::load_start(bool is_replicated) {
   if (is_first_)
     require_disk(predict_model_size(data.train, run_.options, run_.config), disk_of_model(run_.config.output.model),
                  log);
-  if (!job_.joins) warm_ = run_.load_start(data, run_.engine.pool(), is_first_ ? &log : nullptr);
+  if (!job_.joins) warm_ = run_.load_start(data, is_first_ ? &log : nullptr);
   try {
-    if (refit_data_) refit_warm_ = refit_.load_start(refit_data_->data, run_.engine.pool(), nullptr);
+    if (refit_data_) refit_warm_ = refit_.load_start(refit_data_->data, nullptr);
   } catch (const Error& error) {
     // A worker that joins must not end the job because the warm-start model has been removed or replaced since.
     if (!job_.joins) throw;

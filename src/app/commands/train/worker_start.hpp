@@ -34,8 +34,9 @@ class WorkerStart {
   void join_training();
 
   void load(const data::Team& team, const std::stop_token& stop);
-  void agree_on_settings(const data::Team& team);
-  void settle_as_leader();
+  void agree_on_settings(RankSteps& steps, const data::Team& team, const std::stop_token& stop);
+  void look_at_checkpoints();
+  void choose_together(RankSteps& steps, const data::Team& team, const std::stop_token& stop);
   void settle_as_founders_did(const SettledRun& settled);
   void settle(Rank founders, const Log& log);
   /// With `is_replicated`, the worker needs the memory of that layout, whichever one the job began with.

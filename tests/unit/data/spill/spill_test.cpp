@@ -148,7 +148,7 @@ TEST_F(SpillTest, KeepsOptionalResultsOnlyIfTheyFitInMemory) {
     room_.memory_bytes = std::uint64_t{is_short ? 18U : 256U} << 20U;
     spill(text);
     const PreparedDirectory files(directory_ / "spilled", pool_);
-    EXPECT_EQ(files.merged().size(), 100'000U - 500 * 7);
+    EXPECT_EQ(files.merged(files.header().entries).size(), 100'000U - 500 * 7);
     EXPECT_EQ(job.results.lacks_unknown_left_out, is_short);
     EXPECT_EQ(!files.has_file(prepared::kLeftOutLines), is_short);
   }

@@ -1,0 +1,130 @@
+// See previous_model.hpp.
+#include "pipeline/baselines/previous_model.hpp"
+
+#include <algorithm>
+#include <array>
+
+#include "concerto/data/partition.hpp"
+
+#include "compute/row_copies.hpp"
+#include "setup/model/own_rows.hpp"
+#include "setup/provenance.hpp"
+#include "train/row_store.hpp"
+
+namespace concerto {
+namespace {
+
+/// For each of these rows of `from`, the row of the same id in `to`. It is kNoRow if that has no entries.
+std::vector<RowIndex> rows_in(const IdMap& to, const IdMap& from, const LocalRows& rows) {
+  std::vector<RowIndex> found(rows.count(from.size()), kNoRow);
+  from.stream([&](RowRange ranks) {
+    for (RowIndex rank = ranks.begin; rank < ranks.end; ++rank) {
+      const RowIndex place = rows.local(from.row_order()[rank]);
+      if (place == kNoRow) continue;
+      if (const auto there = to.find_at(from, rank); there && to.is_used(*there)) found[place] = *there;
+    }
+    to.stream([](RowRange) {});  // drops its pages
+  });
+  return found;
+}
+
+/// The first member answers one question at a time, so that its memory does not grow with the team.
+template <class Question, class Answer>
+auto ask_first(const data::Team& team, const Question& own, const Answer& answer) {
+  decltype(answer(own)) result;
+  if (team.index() == 0) result = answer(own);
+  for (std::size_t member = 1; member < team.size(); ++member) {
+    std::vector<data::Message> questions(team.size());
+    std::vector<data::Message> answers(team.size());
+    if (team.index() == member) data::pack(questions.front(), own);
+    questions = team.exchange(std::move(questions));
+    if (team.index() == 0) {
+      Question question;
+      data::MessageReader(questions[member]).read(question);
+      data::pack(answers[member], answer(question));
+    }
+    answers = team.exchange(std::move(answers));
+    if (team.index() == member) data::MessageReader(answers.front()).read(result);
+  }
+  return result;
+}
+
+bool count_otherwise(const IdMap& one, const IdMap& other) {
+  return one.kind() == IdKind::kIndex && other.kind() == IdKind::kIndex && one.base() != other.base();
+}
+
+}  // namespace
+
+StoredPrevious::StoredPrevious(const std::filesystem::path& path, const Model& model, const data::OwnUsers& own)
+    : team_(own.team) {
+  if (team_.index() == 0) {
+    old_ = load_model_lazily(path, SeenPart::kNone);
+    if (concerto::was_updated(old_)) old_ = load_model_lazily(path, SeenPart::kPairs);
+    facts_ = {concerto::was_updated(old_), old_.seen != nullptr,
+              count_otherwise(old_.user_ids, model.user_ids) || count_otherwise(old_.item_ids, model.item_ids)};
+  }
+  if (team_.size() > 1) share_items();
+  item_rows_ = rows_in(old_.item_ids, model.item_ids, {});
+  user_rows_ = ask_first(team_, own.numbers.ranges(), [&](const std::vector<RowRange>& rows) {
+    return rows_in(old_.user_ids, model.user_ids, LocalRows(rows));
+  });
+}
+
+void StoredPrevious::share_items() {
+  const bool is_first = team_.index() == 0;
+  const data::Message description = ask_first(team_, is_first, [this](bool) {
+    data::Message message;
+    data::pack(message, facts_, old_.objective, old_.lowest_value, old_.highest_value, old_.trained_pairs.lowest,
+               old_.users.shape(), old_.items.shape(), old_.item_ids.serialize());
+    return message;
+  });
+  if (!is_first) {
+    TableShape users;
+    TableShape items;
+    std::vector<std::byte> ids;
+    data::MessageReader(description)
+        .read(facts_, old_.objective, old_.lowest_value, old_.highest_value, old_.trained_pairs.lowest, users, items,
+              ids);
+    old_.users = FactorTable::partial(users);
+    old_.items = FactorTable(items);
+    old_.item_ids = IdMap::deserialize(ids, "the ids of the previous model");
+  }
+  unite_rows(old_.items, team_);
+}
+
+FactorTable StoredPrevious::users(const std::vector<RowIndex>& rows) const {
+  if (team_.size() == 1) return gather_users(old_, rows);
+  const std::vector<float> packed = ask_first(team_, rows, [this](const std::vector<RowIndex>& asked) {
+    std::vector<float> floats(asked.size() * packed_floats(old_.users.shape(), false));
+    pack_rows(gather_users(old_, asked), {}, {0, static_cast<RowIndex>(asked.size())}, floats.data());
+    return floats;
+  });
+  FactorTable table({static_cast<RowIndex>(rows.size()), old_.users.rank(), old_.users.shape().biases});
+  unpack_rows(packed.data(), {0, table.rows()}, table, {});
+  return table;
+}
+
+CompressedMatrix StoredPrevious::take_trained_pairs(CompressedMatrix& pairs) const {
+  using Pairs = std::vector<std::array<RowIndex, 2>>;
+  Pairs asked;
+  for (RowIndex user = 0; user < pairs.rows; ++user) {
+    for (const RowIndex item : pairs.view().row_columns(user)) asked.push_back({user_rows_[user], item_rows_[item]});
+  }
+  const std::vector<char> is_trained = ask_first(team_, asked, [this](const Pairs& question) {
+    std::vector<char> flags;
+    for (const auto& [user, item] : question)
+      flags.push_back(static_cast<char>(user != kNoRow &&
+                                        std::ranges::binary_search(old_.seen->trained.rows.row_columns(user), item)));
+    return flags;
+  });
+  const auto select = [&](char wanted) {
+    auto flag = is_trained.begin();
+    return select_entries(pairs.view(), pairs.column_count,
+                          [&](RowIndex, RowIndex item) { return *flag++ == wanted ? item : kNoRow; });
+  };
+  CompressedMatrix taken = select(1);
+  pairs = select(0);
+  return taken;
+}
+
+}  // namespace concerto

@@ -1,0 +1,18 @@
+// The interactions from which a model is adjusted.
+#pragma once
+
+#include <memory>
+#include <vector>
+
+#include "data/owners/own_users.hpp"
+
+namespace concerto {
+
+/// The training set of the users that `own` has, with the columns of a model's items.
+struct DatedRows {
+  SharedRows by_user;
+  std::shared_ptr<const std::vector<double>> seconds;  ///< The time of each entry, or null.
+  data::OwnUsers own{};
+};
+
+}  // namespace concerto
