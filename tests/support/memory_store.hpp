@@ -6,6 +6,7 @@
 #include <functional>
 #include <map>
 #include <string>
+#include <vector>
 
 #include "base/storage/requests.hpp"
 
@@ -45,6 +46,7 @@ class MemoryStore final : public ObjectStore {
   bool put(const std::string& address, std::string_view content,
            const std::optional<std::string>& expected_tag) override {
     before_request(address);
+    if (expected_tag && refuses_condition(*expected_tag)) return false;
     if (expected_tag && checks_conditions(address, *expected_tag) && *expected_tag != tag_of(address)) return false;
     objects[address] = content;
     written_ns_[address] = std::chrono::nanoseconds(time).count();
@@ -73,7 +75,11 @@ class MemoryStore final : public ObjectStore {
                      std::span<const std::string> tags) override {
     before_request(address);
     objects[address].clear();
-    for (const std::string& tag : tags) objects[address] += uploads.at(upload).at(tag);
+    part_sizes.clear();
+    for (const std::string& tag : tags) {
+      objects[address] += uploads.at(upload).at(tag);
+      part_sizes.push_back(uploads.at(upload).at(tag).size());
+    }
     uploads.erase(upload);
   }
   void abort_upload(const std::string& /*address*/, const std::string& upload) override { uploads.erase(upload); }
@@ -86,6 +92,9 @@ class MemoryStore final : public ObjectStore {
   std::size_t page_size = 1000;
   std::function<bool(const std::string& address, const std::string& expected_tag)> checks_conditions =
       [](const std::string&, const std::string&) { return true; };
+  /// It applies even to a condition that matches, and may throw.
+  std::function<bool(const std::string& expected_tag)> refuses_condition = [](const std::string&) { return false; };
+  std::vector<std::size_t> part_sizes;  ///< of the last upload in parts
   std::chrono::seconds time{0};
 
  private:

@@ -1,12 +1,13 @@
-// Reads the AWS variables, and the profile in the AWS configuration file.
+// Reads the AWS variables, and the profiles in the AWS files.
 #include "arrow_module/s3/aws_settings.hpp"
 
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
 #include <initializer_list>
-#include <map>
 #include <string_view>
+
+#include "concerto/base/error.hpp"
 
 namespace concerto::arrow_module {
 namespace {
@@ -18,8 +19,8 @@ std::string without_blanks(std::string_view text) {
 }
 
 /// The keys of one section. An indented key below `s3 =` is returned as "s3.KEY".
-std::map<std::string, std::string> read_section(const std::string& file, const std::string& wanted) {
-  std::map<std::string, std::string> values;
+Fields read_section(const std::string& file, const std::string& wanted) {
+  Fields values;
   std::ifstream lines(file);
   std::string section;
   std::string group;
@@ -35,6 +36,10 @@ std::map<std::string, std::string> read_section(const std::string& file, const s
     values[(is_indented ? group : "") + key] = value;
   }
   return values;
+}
+
+std::string aws_file(const char* variable, const char* name) {
+  return first_variable({variable}, first_variable({"HOME"}, "") + "/.aws/" + name);
 }
 
 /// The libcurl of a wheel does not know where this system keeps its certificates.
@@ -54,17 +59,46 @@ std::string first_variable(std::initializer_list<const char*> names, const std::
   return otherwise;
 }
 
-AwsSettings read_aws_settings() {
-  const std::string file = first_variable({"AWS_CONFIG_FILE"}, first_variable({"HOME"}, "") + "/.aws/config");
-  const std::string name = first_variable({"AWS_PROFILE", "AWS_DEFAULT_PROFILE"}, "default");
-  auto profile = read_section(file, "profile " + name);
-  if (name == "default") profile.merge(read_section(file, name));
-  std::string endpoint = read_section(file, "services " + profile["services"])["s3.endpoint_url"];
+std::string name_of_profile() {
+  return first_variable({"AWS_PROFILE", "AWS_DEFAULT_PROFILE"}, "default");
+}
+
+Fields read_profile(const std::string& name) {
+  Fields profile = read_section(aws_file("AWS_SHARED_CREDENTIALS_FILE", "credentials"), name);
+  profile.merge(read_section(aws_file("AWS_CONFIG_FILE", "config"), "profile " + name));
+  if (name == "default") profile.merge(read_section(aws_file("AWS_CONFIG_FILE", "config"), name));
+  return profile;
+}
+
+AwsSettings read_aws_settings(const std::string& service) {
+  Fields profile = read_profile(name_of_profile());
+  std::string endpoint =
+      read_section(aws_file("AWS_CONFIG_FILE", "config"), "services " + profile["services"])[service + ".endpoint_url"];
   if (endpoint.empty()) endpoint = profile["endpoint_url"];
   std::string authorities = first_variable({"AWS_CA_BUNDLE"}, profile["ca_bundle"]);
   if (authorities.empty()) authorities = first_variable({"SSL_CERT_FILE"}, system_authorities());
-  return {first_variable({"AWS_REGION", "AWS_DEFAULT_REGION"}, profile["region"]),
-          first_variable({"AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"}, endpoint), authorities};
+  return {
+      first_variable({"AWS_REGION", "AWS_DEFAULT_REGION"}, profile["region"].empty() ? "us-east-1" : profile["region"]),
+      first_variable({service == "s3" ? "AWS_ENDPOINT_URL_S3" : "AWS_ENDPOINT_URL_STS", "AWS_ENDPOINT_URL"}, endpoint),
+      authorities};
+}
+
+Fields encryption_headers() {
+  const std::string key = without_blanks(first_variable({"AWS_SSE_KMS_KEY_ID"}, ""));
+  const std::string kind = first_variable({"AWS_SERVER_SIDE_ENCRYPTION"}, key.empty() ? "" : "aws:kms");
+  const std::string bucket_key = first_variable({"AWS_SSE_BUCKET_KEY_ENABLED"}, "");
+  if (kind != "aws:kms" && kind != "aws:kms:dsse" && !(key.empty() && (kind.empty() || kind == "AES256")))
+    throw Error(ErrorCode::kBadInput, "must be aws:kms, aws:kms:dsse, or AES256 without AWS_SSE_KMS_KEY_ID",
+                "AWS_SERVER_SIDE_ENCRYPTION");
+  if (key.find_first_of("\r\n") != std::string::npos)
+    throw Error(ErrorCode::kBadInput, "must not contain a line break", "AWS_SSE_KMS_KEY_ID");
+  if (!bucket_key.empty() && bucket_key != "true" && bucket_key != "false")
+    throw Error(ErrorCode::kBadInput, "must be true or false", "AWS_SSE_BUCKET_KEY_ENABLED");
+  Fields headers{{"x-amz-server-side-encryption", kind},
+                 {"x-amz-server-side-encryption-aws-kms-key-id", key},
+                 {"x-amz-server-side-encryption-bucket-key-enabled", bucket_key}};
+  std::erase_if(headers, [](const auto& header) { return header.second.empty(); });
+  return headers;
 }
 
 }  // namespace concerto::arrow_module

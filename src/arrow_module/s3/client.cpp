@@ -5,14 +5,13 @@
 #include <cctype>
 #include <cstring>
 #include <memory>
-#include <mutex>
+#include <utility>
 #include <vector>
 
 #include <curl/curl.h>
-#include <pthread.h>
 #include <unistd.h>
 
-#include "arrow_module/s3/aws_settings.hpp"
+#include "arrow_module/s3/process_wide.hpp"
 #include "base/storage/requests.hpp"
 
 namespace concerto::arrow_module {
@@ -26,20 +25,25 @@ constexpr std::size_t kSchemeLength = std::string_view("s3://").size();
 using Handle = std::unique_ptr<CURL, decltype(&curl_easy_cleanup)>;
 using CurlText = std::unique_ptr<char, decltype(&curl_free)>;
 
-/// What requests share. It is never destroyed, because threads may use it while the process exits.
 struct Shared {
   CURLcode started = curl_global_init(CURL_GLOBAL_DEFAULT);
-  std::mutex mutex;
   std::map<std::string, AwsSettings> buckets;
   std::map<pid_t, std::vector<Handle>> idle;  ///< A forked child must not touch the connections of its parent.
-
-  static Shared& instance() {
-    static auto* const shared = new Shared;  // NOLINT(*-owning-memory)
-    [[maybe_unused]] static const int survives_fork =
-        pthread_atfork([] { shared->mutex.lock(); }, [] { shared->mutex.unlock(); }, [] { shared->mutex.unlock(); });
-    return *shared;
-  }
 };
+
+Handle take_handle() {
+  const ProcessWide<Shared> shared;
+  std::vector<Handle>& idle = shared->idle[getpid()];
+  if (idle.empty()) return {curl_easy_init(), curl_easy_cleanup};
+  Handle curl = std::move(idle.back());
+  idle.pop_back();
+  return curl;
+}
+
+AwsSettings settings_of(const std::string& bucket) {
+  const ProcessWide<Shared> shared;
+  return shared->buckets.contains(bucket) ? shared->buckets[bucket] : read_aws_settings("s3");
+}
 
 std::string url_encoded(const std::string& text, bool keeps_slashes) {
   std::string encoded = CurlText(curl_easy_escape(nullptr, text.c_str(), 0), curl_free).get();
@@ -48,17 +52,33 @@ std::string url_encoded(const std::string& text, bool keeps_slashes) {
   return encoded;
 }
 
+std::string query_of(const Fields& fields) {
+  std::string query;
+  for (const auto& [name, value] : fields)
+    query.append(query.empty() ? "" : "&").append(name).append("=").append(url_encoded(value, false));
+  return query;
+}
+
 bool is_host_label(const std::string& name) {
   return !name.empty() && name.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789-") == std::string::npos;
 }
 
-std::string url_of_bucket(const std::string& bucket, const AwsSettings& settings) {
+std::string url_of_service(const std::string& service, const AwsSettings& settings) {
   std::string url = settings.endpoint.substr(0, settings.endpoint.find_last_not_of('/') + 1);
-  if (url.empty()) {
-    url = "s3." + settings.region + (settings.region.starts_with("cn-") ? ".amazonaws.com.cn" : ".amazonaws.com");
-    if (is_host_label(bucket)) return "https://" + bucket + '.' + url;
+  if (url.empty())
+    url =
+        service + '.' + settings.region + (settings.region.starts_with("cn-") ? ".amazonaws.com.cn" : ".amazonaws.com");
+  return (url.find("://") == std::string::npos ? "https://" : "") + url;
+}
+
+std::string url_of(const Request& request, const std::string& bucket, const AwsSettings& settings) {
+  std::string url = url_of_service("s3", settings);
+  if (settings.endpoint.empty() && is_host_label(bucket)) {
+    url.insert(url.find("://") + 3, bucket + '.');
+  } else {
+    url += '/' + url_encoded(bucket, false);
   }
-  return (url.find("://") == std::string::npos ? "https://" : "") + url + '/' + url_encoded(bucket, false);
+  return request.is_for_bucket ? url : url + '/' + url_encoded(key_of(request.address), true);
 }
 
 struct Transfer {
@@ -101,31 +121,31 @@ struct Transfer {
     throw Error(ErrorCode::kIo, "the server does not send ranges of objects; check AWS_ENDPOINT_URL", address);
   if (code == CURLE_SSL_CONNECT_ERROR) throw storage::RefusedForNow(ErrorCode::kIo, kNoTls, address);
   constexpr const char* kUnreachable =
-      "cannot reach the object store; check the network, AWS_ENDPOINT_URL and AWS_REGION";
-  if (code == CURLE_COULDNT_RESOLVE_HOST || code == CURLE_COULDNT_CONNECT)
+      "cannot reach the object store; check the network, AWS_ENDPOINT_URL, AWS_REGION and the proxy variables";
+  if (code == CURLE_COULDNT_RESOLVE_HOST || code == CURLE_COULDNT_RESOLVE_PROXY || code == CURLE_COULDNT_CONNECT)
     throw storage::RefusedForNow(ErrorCode::kIo, kUnreachable, address);
   throw storage::TemporaryError(ErrorCode::kIo, kUnreachable, address);
 }
 
-Response perform(CURL* curl, const Request& request, const std::string& bucket, const AwsSettings& settings) {
-  std::string url = url_of_bucket(bucket, settings);
+/// `url` has no query.
+Response perform(const Request& request, std::string url, const std::string& service, const AwsSettings& settings,
+                 const Credentials& credentials) {
   const std::size_t host = url.find("://") + 3;
   const std::size_t path = std::min(url.find('/', host), url.size());
-  if (!request.is_for_bucket) url += '/' + url_encoded(key_of(request.address), true);
   if (path == url.size()) url += '/';
-  std::string query;
-  for (const auto& [name, value] : request.query)
-    query.append(query.empty() ? "" : "&").append(name).append("=").append(url_encoded(value, false));
+  const std::string query = query_of(request.query);
 
   const bool has_body = request.method == "PUT" || request.method == "POST";
   Fields headers = request.headers;
   headers["host"] = url.substr(host, path - host);
   if (has_body) headers.emplace("content-type", "application/octet-stream");
-  sign(request.method, url.substr(path), query, request.body, settings.region, headers);
+  sign(request.method, url.substr(path), query, request.body, settings.region, service, credentials, headers);
   const std::unique_ptr<curl_slist, decltype(&curl_slist_free_all)> lines(
       curl_slist_append(nullptr, "User-Agent: concerto"), curl_slist_free_all);
   for (const auto& [name, value] : headers) curl_slist_append(lines.get(), (name + ": ").append(value).c_str());
 
+  Handle handle = take_handle();
+  CURL* const curl = handle.get();
   Transfer transfer{curl, request.into};
   curl_easy_reset(curl);
   curl_easy_setopt(curl, CURLOPT_URL, (query.empty() ? url : url + '?' + query).c_str());
@@ -133,7 +153,11 @@ Response perform(CURL* curl, const Request& request, const std::string& bucket, 
   curl_easy_setopt(curl, CURLOPT_CUSTOMREQUEST, request.method.c_str());
   curl_easy_setopt(curl, CURLOPT_HTTPHEADER, lines.get());
   curl_easy_setopt(curl, CURLOPT_HTTP_VERSION, long{CURL_HTTP_VERSION_1_1});
-  curl_easy_setopt(curl, CURLOPT_PROXY, "");
+  // libcurl reads the proxy variables, except for HTTP_PROXY in upper case.
+  if (const std::string proxy = first_variable({"http_proxy", "HTTP_PROXY"}, "");
+      !proxy.empty() && url.starts_with("http:"))
+    curl_easy_setopt(curl, CURLOPT_PROXY, proxy.c_str());
+  curl_easy_setopt(curl, CURLOPT_SUPPRESS_CONNECT_HEADERS, 1L);
   curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
   curl_easy_setopt(curl, CURLOPT_BUFFERSIZE, 256L * 1024);
   curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT, kSilentSeconds);
@@ -141,7 +165,10 @@ Response perform(CURL* curl, const Request& request, const std::string& bucket, 
   curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, request.body.empty() ? kSilentSeconds : kSilentSecondsOfWrite);
   // On a reused connection that breaks, libcurl silently sends the request again.
   if (request.is_sent_once) curl_easy_setopt(curl, CURLOPT_FRESH_CONNECT, 1L);
-  if (!settings.authorities.empty()) curl_easy_setopt(curl, CURLOPT_CAINFO, settings.authorities.c_str());
+  if (!settings.authorities.empty()) {
+    curl_easy_setopt(curl, CURLOPT_CAINFO, settings.authorities.c_str());
+    curl_easy_setopt(curl, CURLOPT_PROXY_CAINFO, settings.authorities.c_str());
+  }
   if (has_body) {
     curl_easy_setopt(curl, CURLOPT_POSTFIELDS, request.body.empty() ? "" : request.body.data());
     curl_easy_setopt(curl, CURLOPT_POSTFIELDSIZE_LARGE, static_cast<curl_off_t>(request.body.size()));
@@ -150,42 +177,96 @@ Response perform(CURL* curl, const Request& request, const std::string& bucket, 
   curl_easy_setopt(curl, CURLOPT_HEADERDATA, &transfer);
   curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, Transfer::take_body);
   curl_easy_setopt(curl, CURLOPT_WRITEDATA, &transfer);
-  if (const CURLcode code = curl_easy_perform(curl); code != CURLE_OK) fail_transfer(code, request.address);
+  const CURLcode code = curl_easy_perform(curl);
+  long tunnel = 0;
+  curl_easy_getinfo(curl, CURLINFO_HTTP_CONNECTCODE, &tunnel);
   curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &transfer.response.status);
+  if (tunnel == 403 || tunnel == 407 || transfer.response.status == 407)
+    throw Error(ErrorCode::kBadInput, "the proxy refuses the request; check HTTPS_PROXY, HTTP_PROXY and NO_PROXY",
+                request.address);
+  if (code != CURLE_OK) fail_transfer(tunnel >= 300 ? CURLE_COULDNT_CONNECT : code, request.address);
+  ProcessWide<Shared>()->idle[getpid()].push_back(std::move(handle));
   return transfer.response;
+}
+
+std::string region_in(Response response) {
+  const std::string& header = response.headers["x-amz-bucket-region"];
+  const std::string region = header.empty() ? response.element("Region") : header;
+  return is_host_label(region) ? region : "";
 }
 
 }  // namespace
 
+std::string Response::element(const std::string& name) const {
+  const std::size_t tag = body.find('<' + name + '>');
+  const std::size_t begin = tag + name.size() + 2;
+  return tag == std::string::npos ? "" : body.substr(begin, body.find('<', begin) - begin);
+}
+
+std::string Response::reason() const {
+  return element("Code").empty() ? "with HTTP status " + std::to_string(status) : element("Code").substr(0, 40);
+}
+
+bool Response::is_for_other_region() const {
+  return status == 301 || reason() == "AuthorizationHeaderMalformed" ||
+         reason() == "IllegalLocationConstraintException";
+}
+
+bool Response::has_expired_token() const {
+  return reason() == "ExpiredToken" || reason() == "TokenRefreshRequired";
+}
+
 Response send(const Request& request) {
+  constexpr int kMostDetours = 5;
   const std::string bucket =
       request.address.substr(kSchemeLength, request.address.find('/', kSchemeLength) - kSchemeLength);
-  Shared& shared = Shared::instance();
-  std::unique_lock lock(shared.mutex);
-  AwsSettings settings = shared.buckets.contains(bucket) ? shared.buckets[bucket] : read_aws_settings();
-  std::vector<Handle>& idle = shared.idle[getpid()];
-  if (idle.empty()) idle.emplace_back(curl_easy_init(), curl_easy_cleanup);
-  Handle curl = std::move(idle.back());
-  idle.pop_back();
-  lock.unlock();
-
-  if (settings.region.empty()) {
-    settings.region = "us-east-1";
-    if (settings.endpoint.empty()) {  // AWS names the region in any answer to a listing, even in a refusal.
+  AwsSettings settings = settings_of(bucket);
+  Credentials credentials = current_credentials();
+  std::string url = url_of(request, bucket, settings);
+  bool has_moved = false;
+  bool is_renewed = false;
+  for (int detours = 0;; ++detours) {
+    Response response = perform(request, url, "s3", settings, credentials);
+    if (response.status < 300 || (response.status == 404 && has_moved))
+      ProcessWide<Shared>()->buckets[bucket] = settings;
+    if (response.status < 300 || response.status > 403 || detours == kMostDetours) return response;
+    std::string region = region_in(response);
+    if (region.empty() &&
+        response.is_for_other_region()) {  // AWS names it in any answer to a listing, even in a refusal.
       const Request question{
           .method = "GET", .address = request.address, .query = {{"max-keys", "0"}}, .is_for_bucket = true};
-      Response answer = perform(curl.get(), question, bucket, settings);
-      if (answer.status >= 500) return answer;
-      const std::string& region = answer.headers["x-amz-bucket-region"];
-      if (is_host_label(region)) settings.region = region;
+      region = region_in(perform(question, url_of(question, bucket, settings), "s3", settings, credentials));
+    }
+    const std::string& location = response.headers["location"];
+    const bool keeps_tls =
+        location.starts_with("https://") || (location.starts_with("http://") && url.starts_with("http:"));
+    if (response.has_expired_token() || response.reason().starts_with("InvalidToken") ||
+        response.reason() == "InvalidAccessKeyId") {
+      if (std::exchange(is_renewed, true)) return response;
+      const Credentials rejected = std::exchange(credentials, current_credentials(&credentials));
+      if (credentials == rejected) return response;
+    } else if (!region.empty() && region != settings.region && response.status <= 400) {
+      settings.region = region;
+      url = url_of(request, bucket, settings);
+      has_moved = true;
+    } else if ((response.status == 307 || response.status == 308) && keeps_tls) {
+      url = location.substr(0, location.find('?'));
+    } else {
+      return response;
     }
   }
-  Response response = perform(curl.get(), request, bucket, settings);
+}
 
-  lock.lock();
-  if (response.status < 300) shared.buckets.emplace(bucket, settings);
-  idle.push_back(std::move(curl));
-  return response;
+Response send_to_sts(const Fields& form, const Credentials& caller, const std::string& place) {
+  const AwsSettings settings = read_aws_settings("sts");
+  const std::string body = query_of(form);
+  try {
+    return perform({"POST", place, {}, {{"content-type", "application/x-www-form-urlencoded"}}, body},
+                   url_of_service("sts", settings), "sts", settings, caller);
+  } catch (const storage::TemporaryError&) {  // The request to the store has not been sent.
+    throw storage::RefusedForNow(
+        ErrorCode::kIo, "cannot reach STS to assume the role; check the network and AWS_ENDPOINT_URL_STS", place);
+  }
 }
 
 std::string key_of(const std::string& address) {

@@ -1,4 +1,4 @@
-// Sends signed requests to S3 over connections that stay open.
+// Sends signed requests to S3 and STS over connections that stay open.
 #pragma once
 
 #include <cstddef>
@@ -26,10 +26,20 @@ struct Response {
   Fields headers;  ///< with names in lower case
   std::string body;
   std::size_t received = 0;  ///< the bytes in Request::into
+
+  /// The text of the first XML element with this name, or nothing.
+  [[nodiscard]] std::string element(const std::string& name) const;
+  /// The error code or else the status, for messages.
+  [[nodiscard]] std::string reason() const;
+  [[nodiscard]] bool is_for_other_region() const;
+  [[nodiscard]] bool has_expired_token() const;
 };
 
-/// Thread-safe. Throws storage::TemporaryError if no complete response arrives.
+/// Follows a bucket to its region, follows redirects, and renews rejected credentials. Thread-safe. Throws
+/// storage::TemporaryError if no complete response arrives.
 [[nodiscard]] Response send(const Request& request);
+/// `place` is the place of errors.
+[[nodiscard]] Response send_to_sts(const Fields& form, const Credentials& caller, const std::string& place);
 
 [[nodiscard]] std::string key_of(const std::string& address);
 [[nodiscard]] std::string url_decoded(std::string text);

@@ -1,17 +1,17 @@
-// AWS Signature Version 4, with the credentials that the AWS SDK inside Arrow finds.
+// AWS Signature Version 4.
 #pragma once
 
-#include <map>
 #include <string>
 #include <string_view>
 
-namespace concerto::arrow_module {
+#include "arrow_module/s3/aws_settings.hpp"
+#include "arrow_module/s3/credentials.hpp"
 
-using Fields = std::map<std::string, std::string>;
+namespace concerto::arrow_module {
 
 /// Adds the headers that authenticate a request, unless there are no credentials. `headers` has names in lower case,
 /// among them "host". `path` and `query` are encoded, and the query is sorted.
 void sign(const std::string& method, const std::string& path, const std::string& query, std::string_view body,
-          const std::string& region, Fields& headers);
+          const std::string& region, const std::string& service, const Credentials& credentials, Fields& headers);
 
 }  // namespace concerto::arrow_module

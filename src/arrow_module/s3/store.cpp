@@ -31,20 +31,16 @@ Xml xml_of(const Response& response) {
   return tree;
 }
 
-std::string code_of(const Response& response) {
-  return xml_of(response).get("Error.Code", "");
-}
-
 bool is_missing(const Response& response) {
-  return response.status == 404 && code_of(response) != "NoSuchBucket";
+  return response.status == 404 && response.element("Code") != "NoSuchBucket";
 }
 
 /// The store's own message is not passed on, because it may contain the endpoint or a key id.
-[[noreturn]] void fail_request(const Response& response, const std::string& action, const std::string& address) {
-  const std::string code = code_of(response);
+[[noreturn]] void fail_request(const Response& response, const std::string& action, const std::string& address,
+                               ErrorCode otherwise = ErrorCode::kIo) {
+  const std::string code = response.element("Code");
   const long status = response.status;
-  const std::string answer = "cannot " + action + ": the object store answered " +
-                             (code.empty() ? "with HTTP status " + std::to_string(status) : code.substr(0, 40));
+  const std::string answer = "cannot " + action + ": the object store answered " + response.reason();
   if (code.starts_with("SlowDown") || status == 429) throw storage::RefusedForNow(ErrorCode::kIo, answer, address);
   if ((status >= 500 && status != 501) || status == 408 || (status == 200 && !code.empty()) ||
       code == "RequestTimeout" || code == "BadDigest" || code == "OperationAborted" ||
@@ -52,29 +48,40 @@ bool is_missing(const Response& response) {
     throw storage::TemporaryError(ErrorCode::kIo, answer, address);
   if (code == "NoSuchBucket" || code == "InvalidBucketName")
     throw Error(ErrorCode::kBadInput, "the bucket does not exist; create it, or correct its name", address);
-  if (status == 301 || code == "AuthorizationHeaderMalformed" || code == "IllegalLocationConstraintException")
-    throw Error(ErrorCode::kBadInput, "the bucket is in another region; correct AWS_REGION, or unset it", address);
+  if (response.is_for_other_region())
+    throw Error(ErrorCode::kBadInput, "the bucket is in another region; correct AWS_REGION and AWS_ENDPOINT_URL",
+                address);
+  if (response.has_expired_token()) {
+    const std::string expired = "cannot " + action + ": the AWS credentials have expired; renew them";
+    // Another program may soon renew a file, but it cannot change this process's variables.
+    if (first_variable({"AWS_SESSION_TOKEN"}, "").empty())
+      throw storage::RefusedForNow(ErrorCode::kBadInput, expired, address);
+    throw Error(ErrorCode::kBadInput, expired, address);
+  }
   if (code == "RequestTimeTooSkewed") throw Error(ErrorCode::kIo, answer + "; set this machine's clock", address);
   if (code == "InvalidObjectState") throw Error(ErrorCode::kIo, answer + "; restore the archived object", address);
-  if (status == 401 || status == 403 || code == "ExpiredToken" || code == "InvalidToken") {
+  if (status == 401 || status == 403 || code == "InvalidToken") {
     throw Error(ErrorCode::kBadInput,
                 "cannot " + action +
                     ": access denied; check the credentials (AWS_ACCESS_KEY_ID and "
-                    "AWS_SECRET_ACCESS_KEY, or AWS_PROFILE) and their permissions for this bucket",
+                    "AWS_SECRET_ACCESS_KEY, or AWS_PROFILE) and their permissions for this bucket" +
+                    (action == "write" ? ", which may require AWS_SERVER_SIDE_ENCRYPTION" : ""),
                 address);
   }
   if (code == "NoSuchKey" && action == "list")
     throw Error(ErrorCode::kIo, answer + "; remove the bucket from AWS_ENDPOINT_URL", address);
   if (status < 300) throw Error(ErrorCode::kIo, "the server does not answer like S3; check AWS_ENDPOINT_URL", address);
-  throw Error(ErrorCode::kIo, answer, address);
+  throw Error(otherwise, answer, address);
 }
 
-/// Returns the element `root` of the response. S3 may report an error in a response with the status 200.
+/// Returns the response's root, whose name must begin with `root`, because rclone omits the ending "Result". S3 may
+/// report an error in a response with the status 200.
 Xml result_of(const Request& request, const std::string& root, const std::string& action) {
   const Response response = send(request);
-  const Xml tree = xml_of(response);
-  if (response.status != 200 || tree.count(root) == 0) fail_request(response, action, request.address);
-  return tree.get_child(root);
+  for (const auto& [name, result] : xml_of(response)) {
+    if (response.status == 200 && name.starts_with(root)) return result;
+  }
+  fail_request(response, action, request.address);
 }
 
 /// S3 gives times in whole seconds. A hash of the tag stands in for the nanoseconds, so that code that compares times
@@ -135,17 +142,18 @@ class S3Store final : public storage::ObjectStore {
 
   bool put(const std::string& address, std::string_view content,
            const std::optional<std::string>& expected_tag) override {
-    Request request{.method = "PUT", .address = address, .body = content, .is_sent_once = expected_tag.has_value()};
-    if (expected_tag)
-      request.headers =
-          expected_tag->empty() ? Fields{{"if-none-match", "*"}} : Fields{{"if-match", '"' + *expected_tag + '"'}};
-    Response response = send(request);
-    if (expected_tag) {
-      if (response.status == 412 || response.status == 409 || is_missing(response)) return false;
-      request.headers.clear();
-      if (response.status == 501) response = send(request);  // The store has no conditions.
-    }
-    if (response.status >= 300) fail_request(response, "write", address);
+    Fields headers = encryption_headers();
+    if (expected_tag && expected_tag->empty()) headers["if-none-match"] = "*";
+    if (expected_tag && !expected_tag->empty()) headers["if-match"] = '"' + *expected_tag + '"';
+    const Response response = send({.method = "PUT",
+                                    .address = address,
+                                    .headers = headers,
+                                    .body = content,
+                                    .is_sent_once = expected_tag.has_value()});
+    if (expected_tag && (response.status == 412 || response.status == 409 || is_missing(response))) return false;
+    const bool lacks_conditions = expected_tag && (response.status == 400 || response.status == 501);
+    if (response.status >= 300)
+      fail_request(response, "write", address, lacks_conditions ? ErrorCode::kUnsupported : ErrorCode::kIo);
     return true;
   }
 
@@ -155,7 +163,7 @@ class S3Store final : public storage::ObjectStore {
   }
 
   std::string begin_upload(const std::string& address) override {
-    return result_of({"POST", address, {{"uploads", ""}}}, "InitiateMultipartUploadResult", "write")
+    return result_of({"POST", address, {{"uploads", ""}}, encryption_headers()}, "InitiateMultipartUpload", "write")
         .get("UploadId", "");
   }
 
@@ -174,7 +182,7 @@ class S3Store final : public storage::ObjectStore {
       parts += "<Part><PartNumber>" + std::to_string(k + 1) + "</PartNumber><ETag>" + tags[k] + "</ETag></Part>";
     parts += "</CompleteMultipartUpload>";
     result_of({"POST", address, {{"uploadId", upload}}, {{"content-type", "application/xml"}}, parts},
-              "CompleteMultipartUploadResult", "write");
+              "CompleteMultipartUpload", "write");
   }
 
   void abort_upload(const std::string& address, const std::string& upload) override {

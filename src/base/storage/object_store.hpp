@@ -54,7 +54,7 @@ struct ListingPage {
 
 struct StoreLimits {
   unsigned requests_at_once = 16;
-  std::size_t first_part_bytes = std::size_t{10} << 20U;
+  std::size_t least_part_bytes = std::size_t{10} << 20U;
   std::size_t most_parts = 10'000;
 };
 
@@ -69,7 +69,7 @@ class ObjectStore {
   /// Lists what begins with `prefix`, which ends in a slash.
   [[nodiscard]] virtual ListingPage list(const std::string& prefix, bool is_recursive, const std::string& page) = 0;
   /// Returns false if `expected_tag` is given and the object has another. An empty tag expects no object. Some stores
-  /// ignore the tag (see write_claim.hpp).
+  /// ignore the tag, refuse one that matches, or throw Error{kUnsupported} (see write_claim.hpp).
   virtual bool put(const std::string& address, std::string_view content,
                    const std::optional<std::string>& expected_tag) = 0;
   /// The object does not have to exist.

@@ -1,9 +1,14 @@
-// Uploads in growing parts, and conditional writes.
+// Uploads in equal parts, and conditional writes.
 #include "base/storage/object_writing.hpp"
 
 #include <algorithm>
+#include <cstdlib>
 #include <utility>
 #include <vector>
+
+#include <fcntl.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 #include "concerto/base/file.hpp"
 
@@ -16,9 +21,46 @@
 namespace concerto::storage {
 namespace {
 
+/// A nameless temporary file that collects a part which is too large for memory.
+class PartFile {
+ public:
+  explicit PartFile(std::size_t capacity) : capacity_(capacity) {
+    std::error_code error;
+    std::string name = (std::filesystem::temp_directory_path(error) / "concerto-part-XXXXXX").string();
+    if (error || (descriptor_ = ::mkostemp(name.data(), O_CLOEXEC)) < 0) return;
+    ::unlink(name.c_str());
+    mapping_ = ::mmap(nullptr, capacity_, PROT_READ, MAP_SHARED, descriptor_, 0);
+  }
+  ~PartFile() {
+    if (mapping_ != MAP_FAILED) ::munmap(mapping_, capacity_);
+    if (descriptor_ >= 0) ::close(descriptor_);
+  }
+  PartFile(const PartFile&) = delete;
+  PartFile& operator=(const PartFile&) = delete;
+
+  /// Returns false if there is no room on the disk, or no file.
+  [[nodiscard]] bool write_at(std::size_t offset, std::string_view bytes) const {
+    return mapping_ != MAP_FAILED &&
+           std::cmp_equal(::pwrite(descriptor_, bytes.data(), bytes.size(), static_cast<off_t>(offset)), bytes.size());
+  }
+  [[nodiscard]] std::string_view first(std::size_t count) const { return {static_cast<const char*>(mapping_), count}; }
+
+ private:
+  std::size_t capacity_;
+  int descriptor_ = -1;
+  void* mapping_ = MAP_FAILED;
+};
+
+/// All parts but the last are equally large, as R2 requires. An object of unknown size therefore gets parts that
+/// suffice for 5 TiB, unless it ends within the first of them, or there is no room for such a part in a temporary file.
 class PartUpload final : public Upload {
  public:
-  explicit PartUpload(std::string address) : address_(std::move(address)), limits_(object_store(address_).limits()) {}
+  PartUpload(std::string address, std::optional<std::uint64_t> most_bytes)
+      : address_(std::move(address)), limits_(object_store(address_).limits()), uses_file_(!most_bytes) {
+    constexpr std::uint64_t kLeastPartsInLargestObject = 1U << 19U;
+    const std::uint64_t least = limits_.least_part_bytes;
+    part_bytes_ = least * (1 + most_bytes.value_or(least * kLeastPartsInLargestObject) / (least * limits_.most_parts));
+  }
   ~PartUpload() override {
     if (!id_.empty()) ignoring_errors([&] { object_store(address_).abort_upload(address_, id_); });
   }
@@ -26,27 +68,24 @@ class PartUpload final : public Upload {
   PartUpload& operator=(const PartUpload&) = delete;
 
   void write(std::span<const std::byte> bytes) override {
-    constexpr std::size_t kPartsAtOnce = 4;
+    const std::size_t in_memory = 4 * limits_.least_part_bytes;
     size_ += bytes.size();
     while (!bytes.empty()) {
-      if (waiting_.empty() || waiting_.back().size() == size_of_last_part()) {
-        if (waiting_.size() * size_of_last_part() >= kPartsAtOnce * limits_.first_part_bytes) send_waiting();
-        waiting_.emplace_back();
-        waiting_.back().reserve(size_of_last_part());
-      }
-      const std::size_t count = std::min(bytes.size(), size_of_last_part() - waiting_.back().size());
-      waiting_.back().append(reinterpret_cast<const char*>(bytes.data()), count);
+      const std::size_t room = uses_file_ ? std::min(in_memory, part_bytes_ - in_file_)
+                                          : std::max(part_bytes_, in_memory - in_memory % part_bytes_);
+      waiting_.reserve(room);
+      const std::size_t count = std::min(bytes.size(), room - waiting_.size());
+      waiting_.append(reinterpret_cast<const char*>(bytes.data()), count);
       bytes = bytes.subspan(count);
+      if (!bytes.empty()) pass_on(false);
     }
   }
 
   void finish() override {
     forget_listings();
-    if (id_.empty() && waiting_.size() <= 1) {
-      waiting_.resize(1);
-      return with_retries(address_, [&](ObjectStore& store) { store.put(address_, waiting_.front(), std::nullopt); });
-    }
-    send_waiting();
+    if (size_ <= limits_.least_part_bytes)
+      return with_retries(address_, [&](ObjectStore& store) { store.put(address_, waiting_, std::nullopt); });
+    pass_on(true);
     const std::string tag_before = RemoteObject(address_, 1).entry().tag;
     try {
       with_retries(address_, [&](ObjectStore& store) { store.finish_upload(address_, id_, tags_); });
@@ -57,32 +96,54 @@ class PartUpload final : public Upload {
     id_.clear();
   }
 
-  void send_waiting() {
+  /// Sends `bytes` as the next parts.
+  void send(std::string_view bytes) {
     if (id_.empty()) with_retries(address_, [&](ObjectStore& store) { id_ = store.begin_upload(address_); });
     const std::size_t first = tags_.size();
-    tags_.resize(first + waiting_.size());
-    concurrently(address_, waiting_.size(), [&](std::size_t k) {
+    tags_.resize(first + (bytes.size() + part_bytes_ - 1) / part_bytes_);
+    if (tags_.size() > limits_.most_parts) fail_without_room();
+    concurrently(address_, tags_.size() - first, [&](std::size_t k) {
       with_retries(address_, [&](ObjectStore& store) {
-        tags_[first + k] = store.put_part(address_, id_, first + k + 1, waiting_[k]);
+        tags_[first + k] = store.put_part(address_, id_, first + k + 1, bytes.substr(k * part_bytes_, part_bytes_));
       });
     });
-    waiting_.clear();
   }
 
  private:
-  /// The size of the object is not known in advance. In the second half of the permitted parts, their size therefore
-  /// doubles after every twentieth, up to S3's limit of 5 GiB.
-  [[nodiscard]] std::size_t size_of_last_part() const {
-    const std::size_t twentieth = 20 * (tags_.size() + waiting_.size()) / limits_.most_parts;
-    return limits_.first_part_bytes << (std::clamp<std::size_t>(twentieth, 9, 18) - 9);
+  /// Moves the waiting bytes to the file or to the store.
+  void pass_on(bool is_last) {
+    const bool ends_in_first_part = is_last && tags_.empty();
+    if (uses_file_ && !ends_in_first_part && !file_) file_ = std::make_unique<PartFile>(part_bytes_);
+    if (!uses_file_) {
+      send(waiting_);
+    } else if (!ends_in_first_part && file_->write_at(in_file_, waiting_)) {
+      in_file_ += waiting_.size();
+      if (is_last || in_file_ == part_bytes_) send(file_->first(std::exchange(in_file_, 0)));
+    } else {
+      if (!tags_.empty()) fail_without_room();
+      uses_file_ = false;
+      part_bytes_ = limits_.least_part_bytes;
+      if (file_) send(std::exchange(file_, nullptr)->first(in_file_));
+      send(waiting_);
+    }
+    waiting_.clear();
+  }
+
+  [[noreturn]] void fail_without_room() const {
+    throw Error(ErrorCode::kIo, "the object is too large; up to 5 TiB are possible if TMPDIR has room for 530 MiB",
+                address_);
   }
 
   std::string address_;
   StoreLimits limits_;
+  bool uses_file_;
+  std::size_t part_bytes_;
   std::uint64_t size_ = 0;
   std::string id_;
   std::vector<std::string> tags_;
-  std::vector<std::string> waiting_;
+  std::unique_ptr<PartFile> file_;
+  std::size_t in_file_ = 0;
+  std::string waiting_;  ///< These bytes follow those in the file.
 };
 
 /// Returns false if the object no longer has this tag, and was certainly not written.
@@ -94,7 +155,7 @@ bool put_if_unchanged(const std::string& address, const std::string& content, co
   with_retries(address, [&](ObjectStore& store) {
     if (!claim.permits_write(store)) return;
     try {
-      is_stored = store.put(address, content, tag);
+      is_stored = store.put(address, content, claim.condition());
     } catch (const RefusedForNow&) {
       throw;
     } catch (const TemporaryError&) {
@@ -114,8 +175,8 @@ bool put_if_unchanged(const std::string& address, const std::string& content, co
 
 }  // namespace
 
-std::shared_ptr<Upload> upload_to(const std::filesystem::path& address) {
-  return std::make_shared<PartUpload>(address_of(address));
+std::shared_ptr<Upload> upload_to(const std::filesystem::path& address, std::optional<std::uint64_t> most_bytes) {
+  return std::make_shared<PartUpload>(address_of(address), most_bytes);
 }
 
 void change_file(const std::filesystem::path& path, const std::function<std::optional<std::string>()>& next) {
@@ -133,12 +194,12 @@ void change_file(const std::filesystem::path& path, const std::function<std::opt
 }
 
 void require_writable(const std::filesystem::path& path, Kind kind) {
-  PartUpload upload(address_of(kind == Kind::kDirectory ? path / ".write-test" : path));
-  if (kind == Kind::kDirectory) upload.write(std::as_bytes(std::span("test")));  // Parts may need further permissions.
+  const std::string address = address_of(kind == Kind::kDirectory ? path / ".write-test" : path);
   try {
-    upload.send_waiting();
+    PartUpload(address, 0).send(kind == Kind::kDirectory ? "test" : "");  // Parts may need further permissions.
+    if (kind == Kind::kDirectory) const WriteClaim claim(address, "");
   } catch (const Error& error) {
-    throw Error(error.code(), error.message(), address_of(path));
+    throw Error(error.code(), error.message(), error.where().starts_with("s3:") ? address_of(path) : error.where());
   }
 }
 

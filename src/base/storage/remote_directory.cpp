@@ -70,7 +70,7 @@ void upload_files(const Location& source, std::span<const Entry> files, const Lo
   std::vector<std::byte> piece;
   for (const Entry& entry : files) {
     const std::shared_ptr<const Readable> file = open_readable(source / entry.name);
-    const std::shared_ptr<Upload> upload = upload_to(prefix / entry.name);
+    const std::shared_ptr<Upload> upload = upload_to(prefix / entry.name, file->size());
     for (std::uint64_t offset = 0; offset < file->size(); offset += piece.size()) {
       piece.resize(std::min(kPieceBytes, file->size() - offset));
       file->read_at(offset, piece);

@@ -8,6 +8,8 @@
 
 #include <fmt/format.h>
 
+#include "base/storage/remote_object.hpp"
+
 namespace concerto::storage {
 namespace {
 
@@ -28,7 +30,12 @@ WriteClaim::WriteClaim(std::string address, std::string expected_tag, WallClock 
       now_(std::move(now)),
       folder_(fmt::format("{}/{}/", address_.substr(0, address_.rfind('/')), kClaimsFolder)) {
   choose_new_name();
-  is_needed_ = ignores_conditions();
+  try {
+    test_conditions();
+  } catch (const Error&) {
+    remove_claim(own_);
+    throw;
+  }
   if (is_needed_) patience_.emplace();
 }
 
@@ -48,24 +55,30 @@ bool WriteClaim::permits_write(ObjectStore& store) {
   return true;
 }
 
-/// A store may enforce only one of the two conditions, or enforce them only for an object that exists.
-bool WriteClaim::ignores_conditions() const {
-  int requests = 0;
+/// A store may support only one of the two conditions, or enforce them only for an object that exists. Both are always
+/// tested, because all writers must agree on whether they need claims.
+void WriteClaim::test_conditions() {
   const auto is_accepted = [&](const std::optional<std::string>& tag) {
     bool is_stored = false;
     with_retries(address_, [&](ObjectStore& store) {
-      ++requests;
-      is_stored = store.put(own_, "", tag);
+      try {
+        is_stored = store.put(own_, "", tag);
+      } catch (const Error& error) {
+        if (!tag || error.code() != ErrorCode::kUnsupported) throw;
+      }
     });
     return is_stored;
   };
-  const std::string wrong_tag(32, '0');
-  // After a retry, a refusal proves nothing, because the first attempt may have stored the object.
-  if (!expected_tag_.empty() && !is_accepted(wrong_tag) && requests == 1) return false;
-  is_accepted(std::nullopt);
-  if (is_accepted(wrong_tag) || is_accepted("")) return true;
-  remove_claim(own_);
-  return false;
+  const auto own_tag = [&] { return RemoteObject(own_, 1).entry().tag; };
+  // If an answer is lost, the retry is refused although the first attempt has changed the object.
+  const auto accepts_matching = [&](const std::string& tag) { return is_accepted(tag) || own_tag() != tag; };
+  const bool creates = accepts_matching("");
+  if (!creates) is_accepted(std::nullopt);
+  const std::string tag = own_tag();
+  const bool replaces = tag.empty() || accepts_matching(tag);  // A claim cannot replace a condition without tags.
+  sends_condition_ = expected_tag_.empty() ? creates : replaces;
+  is_needed_ = !creates || !replaces || is_accepted(std::string(32, '0')) || is_accepted("");
+  if (!is_needed_) remove_claim(own_);
 }
 
 void WriteClaim::take(ObjectStore& store) {

@@ -1,4 +1,4 @@
-// Makes writers take turns on a store that does not enforce conditional writes.
+// Makes writers take turns on a store whose conditional writes do not work.
 //
 //   DIRECTORY/.claims/RANDOM  an empty object for each writer that wants to change an object in DIRECTORY
 //
@@ -34,11 +34,15 @@ class WriteClaim {
   /// Call this immediately before each attempt to write. If the store needs a claim, this takes it, and returns false
   /// if the object has another tag. Throws RefusedForNow while another writer has a claim.
   [[nodiscard]] bool permits_write(ObjectStore& store);
+  /// The condition to send with the write. There is none if the store refuses even one that matches.
+  [[nodiscard]] std::optional<std::string> condition() const {
+    return sends_condition_ ? std::optional(expected_tag_) : std::nullopt;
+  }
   /// Call this if the write got no answer. It may still arrive, so nobody may write until the claim has expired.
   void leave_to_expire() { choose_new_name(); }
 
  private:
-  [[nodiscard]] bool ignores_conditions() const;
+  void test_conditions();
   void take(ObjectStore& store);
   void release();
   void choose_new_name();
@@ -50,6 +54,7 @@ class WriteClaim {
   std::string own_;
   std::set<std::string> released_;  ///< A listing may show these claims for a while after their removal.
   bool is_needed_ = false;
+  bool sends_condition_ = true;
   std::optional<Patience> patience_;  ///< Retries must outlast the claim of a killed writer.
 };
 

@@ -32,7 +32,7 @@ BUCKETS = itertools.count()
 
 
 @unittest.skipIf(WHY_NOT, WHY_NOT)
-class S3Test(LaunchingTest):
+class BucketTest(LaunchingTest):
     @classmethod
     def setUpClass(cls):
         cls.enterClassContext(minio())
@@ -98,6 +98,8 @@ class S3Test(LaunchingTest):
         self.addCleanup(proxy.close)
         return proxy
 
+
+class S3Test(BucketTest):
     def test_all_forms_of_data_give_the_same_factors(self):
         table = pyarrow.csv.read_csv(self.scratch / "data.csv")
         pyarrow.parquet.write_table(table, f"{self.bucket}/a b+c.parquet", filesystem=self.store, row_group_size=1000)

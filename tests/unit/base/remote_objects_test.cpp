@@ -1,5 +1,8 @@
 // Reading, listing and writing objects, on a store in memory.
+#include <algorithm>
+#include <cstdlib>
 #include <future>
+#include <optional>
 #include <random>
 #include <string>
 #include <vector>
@@ -23,16 +26,54 @@ std::string random_content(std::size_t size) {
   return content;
 }
 
-TEST(RemoteObjects, PartsGrowSoThatAnObjectCanExceedTheirNumberTimesTheFirstSize) {
+/// Uploads in uneven pieces, checks the object and that its parts are equal, and returns the size of the first part.
+std::size_t upload_in_parts(MemoryStore& store, std::size_t size, std::optional<std::uint64_t> most_bytes) {
+  const std::string content = random_content(size);
+  store.part_sizes = {size};
+  const auto upload = upload_to("s3://b/large", most_bytes);
+  for (std::size_t at = 0, piece = 1; at < size; at += piece, piece = 1 + at % 97)
+    upload->write(std::as_bytes(std::span(content).subspan(at, std::min(piece, size - at))));
+  upload->finish();
+  EXPECT_TRUE(store.objects["s3://b/large"] == content) << size;
+  const std::vector<std::size_t>& parts = store.part_sizes;
+  EXPECT_TRUE(std::all_of(parts.begin(), parts.end() - 1, [&](std::size_t part) { return part == parts[0]; })) << size;
+  EXPECT_LE(parts.back(), parts.front()) << size;
+  return parts.front();
+}
+
+TEST(RemoteObjects, AllPartsButTheLastAreEquallyLarge) {
   MemoryStore store;
-  store.own_limits.first_part_bytes = 1;  // One byte stands for 10 MiB, so the last size stands for 5 TB.
-  for (const std::size_t size : {0, 1, 2, 4, 5, 10'001, 500'000}) {
-    write_file("s3://b/large", random_content(size));
-    EXPECT_TRUE(read_file("s3://b/large") == random_content(size)) << size;
+  store.own_limits.least_part_bytes = 2;  // Two bytes stand for 10 MiB, so the last size stands for 5 TiB.
+  for (std::size_t size = 0; size < 330; ++size) {
+    EXPECT_EQ(upload_in_parts(store, size, size), std::min<std::size_t>(size, 2));
+    EXPECT_EQ(upload_in_parts(store, size, std::nullopt), size > 106 ? 106 : std::min<std::size_t>(size, 2));
   }
-  upload_to("s3://b/unfinished")->write(std::as_bytes(std::span("more than four parts")));
+  for (const std::size_t size : {19'999, 20'000, 20'001, 50'000, 1 << 20}) {
+    EXPECT_LE(upload_in_parts(store, size, size), 2 + size / 10'000);
+    EXPECT_EQ(upload_in_parts(store, size, std::nullopt), 106U);
+  }
+}
+
+TEST(RemoteObjectsDeathTest, WithoutATemporaryDirectoryPartsStaySmall) {
+  const auto upload = [] {
+    MemoryStore store;
+    store.own_limits.least_part_bytes = 1;
+    ::setenv("TMPDIR", "/dev/null/missing", 1);
+    EXPECT_EQ(upload_in_parts(store, 10'000, std::nullopt), 1U);
+    EXPECT_THROW(upload_in_parts(store, 10'001, std::nullopt), Error);
+    EXPECT_TRUE(store.uploads.empty());
+    std::_Exit(testing::Test::HasFailure() ? 1 : 0);
+  };
+  EXPECT_EXIT(upload(), testing::ExitedWithCode(0), "");
+}
+
+TEST(RemoteObjects, UnfinishedUploadsAndTestsOfPermissionLeaveNothing) {
+  MemoryStore store;
+  store.own_limits.least_part_bytes = 1;
+  const std::string content = random_content(200);
+  upload_to("s3://b/unfinished")->write(std::as_bytes(std::span(content)));
   require_writable("s3://b/model", Kind::kDirectory);
-  EXPECT_EQ(store.objects.size(), 1U);
+  EXPECT_TRUE(store.objects.empty());
   EXPECT_TRUE(store.uploads.empty());
 }
 

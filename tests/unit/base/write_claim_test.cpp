@@ -38,6 +38,47 @@ TEST_F(WriteClaims, AStoreWithConditionsNeedsNoClaim) {
   }
 }
 
+TEST_F(WriteClaims, ALostAnswerDoesNotMakeAWriterDropItsCondition) {
+  store_.checks_conditions = [](const std::string&, const std::string&) { return true; };
+  for (const char* tag : {"", "tag"}) {
+    int puts = 0;
+    store_.after_put = [&] {
+      for (auto& [address, content] : store_.objects) content = std::to_string(++puts);  // as with the tags of SSE-KMS
+      throw TemporaryError(ErrorCode::kIo, "no answer");
+    };
+    const WriteClaim claim(kClaimedObject, tag);
+    EXPECT_EQ(claim.condition(), tag);
+    EXPECT_TRUE(store_.objects.empty());
+  }
+}
+
+TEST_F(WriteClaims, AStoreThatRefusesAMatchingConditionGetsClaimsInstead) {
+  store_.checks_conditions = [](const std::string&, const std::string&) { return true; };
+  for (const bool throws : {false, true}) {
+    for (const bool refuses_creation : {false, true}) {
+      store_.refuses_condition = [&](const std::string& tag) {
+        if (tag.empty() != refuses_creation) return false;
+        return throws ? throw Error(ErrorCode::kUnsupported, "NotImplemented") : true;
+      };
+      store_.objects.clear();
+      for (const char* content : {"first", "second"}) {
+        change_file(kClaimedObject, [&] { return content; });
+        EXPECT_EQ(store_.objects, (decltype(store_.objects){{kClaimedObject, content}}));
+      }
+      const WriteClaim other(kClaimedObject, "");
+      EXPECT_THROW(change(), Error);
+    }
+  }
+}
+
+TEST_F(WriteClaims, ADeniedConditionIsFoundByTheTestOfPermission) {
+  store_.refuses_condition = [](const std::string& tag) {
+    return tag.empty() ? false : throw Error(ErrorCode::kBadInput, "access denied");
+  };
+  EXPECT_THROW(require_writable("s3://b/model", Kind::kDirectory), Error);
+  EXPECT_TRUE(store_.objects.empty());
+}
+
 TEST_F(WriteClaims, TheClaimOfAKilledWriterBlocksOthersUntilItExpires) {
   store_.put("s3://b/model/.claims/killed", "", std::nullopt);
   store_.before_request = [&](const std::string&) { ++store_.time; };

@@ -24,7 +24,13 @@ namespace {
 constexpr const char* kRemoteModel = "s3://b/model";
 constexpr unsigned kWriterSeeds = 40;
 
-enum class Conditions : std::uint8_t { kEnforced, kEnforcedIfTheObjectExists, kOnlyIfMatch, kIgnored };
+enum class Conditions : std::uint8_t {
+  kEnforced,
+  kEnforcedIfTheObjectExists,
+  kOnlyIfMatch,
+  kIfMatchIsRefused,
+  kIgnored
+};
 
 class WriterSimulation : public testing::Test {
  protected:
@@ -143,14 +149,18 @@ class RemoteWriters : public WriterSimulation, public testing::WithParamInterfac
     store_.checks_conditions = [this](const std::string& address, const std::string& expected_tag) {
       if (GetParam() == Conditions::kEnforcedIfTheObjectExists) return store_.objects.contains(address);
       if (GetParam() == Conditions::kOnlyIfMatch) return !expected_tag.empty();
-      return GetParam() == Conditions::kEnforced;
+      return GetParam() != Conditions::kIgnored;
+    };
+    store_.refuses_condition = [](const std::string& expected_tag) {
+      return GetParam() == Conditions::kIfMatchIsRefused && !expected_tag.empty();
     };
   }
 };
 
 INSTANTIATE_TEST_SUITE_P(Stores, RemoteWriters,
                          testing::Values(Conditions::kEnforced, Conditions::kEnforcedIfTheObjectExists,
-                                         Conditions::kOnlyIfMatch, Conditions::kIgnored));
+                                         Conditions::kOnlyIfMatch, Conditions::kIfMatchIsRefused,
+                                         Conditions::kIgnored));
 
 TEST_P(RemoteWriters, NoUpdateIsLostOrRepeated) {
   for (unsigned seed = 0; seed < 2 * kWriterSeeds; ++seed) {

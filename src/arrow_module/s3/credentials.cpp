@@ -1,0 +1,127 @@
+// The AWS SDK inside Arrow finds the credentials. Only a profile with a role and a source is handled here, because the
+// SDK skips it and goes on under another identity.
+#include "arrow_module/s3/credentials.hpp"
+
+#include <cstdlib>
+#include <ctime>
+#include <fstream>
+#include <memory>
+
+#include <arrow/filesystem/s3fs.h>
+
+#include "arrow_module/s3/client.hpp"
+#include "arrow_module/s3/process_wide.hpp"
+#include "base/storage/requests.hpp"
+
+namespace concerto::arrow_module {
+namespace {
+
+struct Cache {
+  std::string name;
+  Fields profile{};
+  std::shared_ptr<const arrow::fs::S3Options> sdk{};
+  Credentials credentials{};
+  std::time_t valid_until = 0;
+};
+
+/// The SDK caches and renews what it finds.
+Credentials ask_sdk(Cache& cache) {
+  if (!cache.sdk) {
+    if (!arrow::fs::EnsureS3Initialized().ok()) throw Error(ErrorCode::kIo, "cannot start the AWS SDK", "S3");
+    cache.sdk = std::make_shared<arrow::fs::S3Options>(arrow::fs::S3Options::Defaults());
+    // The SDK must be shut down before Arrow's static objects are destroyed.
+    [[maybe_unused]] static const int shuts_down = std::atexit([] { (void)arrow::fs::EnsureS3Finalized(); });
+  }
+  for (std::string id = cache.sdk->GetAccessKey(); !id.empty();) {
+    Credentials found{id, cache.sdk->GetSecretKey(), cache.sdk->GetSessionToken()};
+    id = cache.sdk->GetAccessKey();
+    if (id == found.id) return found;  // Otherwise they were renewed between the calls.
+  }
+  return {};
+}
+
+/// Returns the variable or key which shows that the user expects signed requests, or nothing.
+std::string configured_source(const Cache& cache) {
+  for (const char* variable :
+       {"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_ROLE_ARN", "AWS_WEB_IDENTITY_TOKEN_FILE",
+        "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", "AWS_CONTAINER_CREDENTIALS_FULL_URI"}) {
+    if (!first_variable({variable}, "").empty()) return variable;
+  }
+  for (const std::string key : {"aws_access_key_id", "aws_secret_access_key", "credential_process", "sso_session",
+                                "sso_start_url", "login_session", "role_arn"}) {
+    if (cache.profile.contains(key)) return key + " in the profile " + cache.name;
+  }
+  return cache.profile.empty() && cache.name != "default" ? "AWS_PROFILE" : "";
+}
+
+Credentials assume_role(const std::string& name, Cache& cache, int depth) {
+  constexpr int kLongestChain = 8;
+  constexpr std::time_t kRenewedEarlyBy = 300;
+  Fields profile = read_profile(name);
+  Fields form{{"Action", "AssumeRole"},
+              {"Version", "2011-06-15"},
+              {"RoleArn", profile["role_arn"]},
+              {"RoleSessionName", profile.emplace("role_session_name", "concerto").first->second},
+              {"DurationSeconds", profile.emplace("duration_seconds", "3600").first->second}};
+  Credentials caller;
+  if (profile.contains("source_profile")) {
+    Fields source = read_profile(profile["source_profile"]);
+    caller = {source["aws_access_key_id"], source["aws_secret_access_key"], source["aws_session_token"]};
+    if (caller.id.empty() && source.contains("role_arn") && depth < kLongestChain)
+      caller = assume_role(profile["source_profile"], cache, depth + 1);
+  } else if (profile.contains("credential_source")) {
+    caller = ask_sdk(cache);
+  } else {
+    std::ifstream(profile["web_identity_token_file"]) >> form["WebIdentityToken"];
+    form["Action"] = "AssumeRoleWithWebIdentity";
+  }
+  if (!caller.id.empty() && profile.contains("external_id")) form["ExternalId"] = profile["external_id"];
+  const std::string place = "the AWS profile " + name;
+  if (caller.id.empty() && form["WebIdentityToken"].empty()) {
+    throw Error(ErrorCode::kBadInput,
+                "cannot assume the role without credentials; set a source_profile that has keys or a role, a "
+                "credential_source, or a web_identity_token_file",
+                place);
+  }
+  cache.valid_until = std::time(nullptr) + std::strtol(form["DurationSeconds"].c_str(), nullptr, 10) - kRenewedEarlyBy;
+  const Response response = send_to_sts(form, caller, place);
+  Credentials role{response.element("AccessKeyId"), response.element("SecretAccessKey"),
+                   response.element("SessionToken")};
+  if (response.status == 200 && !role.id.empty()) return role;
+  const std::string answer = "cannot assume the role: STS answered " + response.reason();
+  if (response.status >= 500 || response.status == 429 || response.element("Code") == "Throttling")
+    throw storage::RefusedForNow(ErrorCode::kIo, answer, place);
+  throw Error(ErrorCode::kBadInput, answer + "; check the profile and the role's trust policy", place);
+}
+
+void renew(Cache& cache, bool had_credentials) {
+  const bool has_source = cache.profile.contains("source_profile") || cache.profile.contains("credential_source");
+  cache.credentials =
+      has_source && cache.profile.contains("role_arn") ? assume_role(cache.name, cache, 0) : ask_sdk(cache);
+  if (!cache.credentials.id.empty()) return;
+  if (had_credentials) throw storage::RefusedForNow(ErrorCode::kIo, "cannot renew the AWS credentials", "S3");
+  if (const std::string source = configured_source(cache); !source.empty())
+    throw Error(ErrorCode::kBadInput, "no AWS credentials were found; correct this setting, or log in again", source);
+  cache.valid_until = std::time(nullptr) + 60;  // A search that finds nothing is slow.
+}
+
+}  // namespace
+
+Credentials current_credentials(const Credentials* rejected) {
+  Cache cache = *ProcessWide<Cache>();
+  const bool had_credentials = !cache.credentials.id.empty();
+  if (const std::string name = name_of_profile();
+      name != cache.name || (rejected != nullptr && *rejected == cache.credentials))
+    cache = {name, read_profile(name)};
+  Credentials found{first_variable({"AWS_ACCESS_KEY_ID"}, ""), first_variable({"AWS_SECRET_ACCESS_KEY"}, ""),
+                    first_variable({"AWS_SESSION_TOKEN"}, "")};
+  const auto source = cache.profile.find("credential_source");
+  if (found.id.empty() || found.secret.empty() || (source != cache.profile.end() && source->second == "Environment")) {
+    if (std::time(nullptr) >= cache.valid_until) renew(cache, had_credentials);
+    found = cache.credentials;
+  }
+  *ProcessWide<Cache>() = cache;
+  return found;
+}
+
+}  // namespace concerto::arrow_module
