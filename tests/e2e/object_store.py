@@ -177,7 +177,7 @@ class Exchange(http.server.BaseHTTPRequestHandler):
                 Exchange(tunnel, self.client_address, self.server)
         self.close_connection = True
 
-    do_GET = do_PUT = do_POST = do_DELETE = answer
+    do_GET = do_PUT = do_POST = do_DELETE = answer  # noqa: N815
 
 
 class Gateway(http.server.ThreadingHTTPServer):

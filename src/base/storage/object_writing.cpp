@@ -27,7 +27,8 @@ class PartFile {
   explicit PartFile(std::size_t capacity) : capacity_(capacity) {
     std::error_code error;
     std::string name = (std::filesystem::temp_directory_path(error) / "concerto-part-XXXXXX").string();
-    if (error || (descriptor_ = ::mkostemp(name.data(), O_CLOEXEC)) < 0) return;
+    if (!error) descriptor_ = ::mkostemp(name.data(), O_CLOEXEC);
+    if (descriptor_ < 0) return;
     ::unlink(name.c_str());
     mapping_ = ::mmap(nullptr, capacity_, PROT_READ, MAP_SHARED, descriptor_, 0);
   }

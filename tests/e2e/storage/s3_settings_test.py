@@ -78,7 +78,8 @@ class S3SettingsTest(BucketTest):
                 with self.subTest(name, **exempt):
                     proxy = self.gateway()
                     store.seen.clear()
-                    self.call("inspect", f"{self.s3}/data.csv", AWS_ENDPOINT_URL=store.url, **{name: proxy.url}, **exempt)
+                    self.call("inspect", f"{self.s3}/data.csv", AWS_ENDPOINT_URL=store.url, **{name: proxy.url},
+                              **exempt)
                     self.assertEqual((bool(proxy.seen), bool(store.seen)), (not exempt, bool(exempt)))
 
     @unittest.skipUnless(shutil.which("openssl"), "SKIPPED: openssl is not installed")
@@ -157,7 +158,8 @@ class S3SettingsTest(BucketTest):
                 (f"{work}{ROLE}a\nsource_profile = work\n", {}, "source_profile"),
                 (f"{work}{ROLE}a\nsource_profile = work\n{KEYS}", {}, "STS answered AccessDenied")):
             with self.subTest(words):
-                said = self.publish(store, status=2, AWS_ENDPOINT_URL_STS=sts.url, **{**self.profiles(config), **variables})
+                said = self.publish(store, status=2, AWS_ENDPOINT_URL_STS=sts.url,
+                                    **{**self.profiles(config), **variables})
                 self.assertIn(words, said)
                 self.assertEqual(said.count("\n"), 1, said)
                 self.assertEqual(store.seen, [])

@@ -357,7 +357,7 @@ class S3Test(BucketTest):
                                                  AWS_ENDPOINT_URL=proxy.url), range(4)))
         self.assertEqual(json.loads(self.call("inspect", model, "--json").stdout)["users"], 304)
         self.assertEqual(self.objects("model/.claims"), {})
-        return any(request.startswith("GET") and ".claims" in request for request in proxy.requests)
+        return any("list-type" in request and ".claims" in request for request in proxy.requests)
 
     @long_only
     def test_large_models_and_many_parts_take_few_requests(self):

@@ -1,5 +1,6 @@
 // Reading, listing and writing objects, on a store in memory.
 #include <algorithm>
+#include <csignal>
 #include <cstdlib>
 #include <future>
 #include <optional>
@@ -8,6 +9,7 @@
 #include <vector>
 
 #include <gtest/gtest.h>
+#include <sys/resource.h>
 
 #include "concerto/base/file.hpp"
 
@@ -54,10 +56,14 @@ TEST(RemoteObjects, AllPartsButTheLastAreEquallyLarge) {
   }
 }
 
-TEST(RemoteObjectsDeathTest, WithoutATemporaryDirectoryPartsStaySmall) {
+TEST(RemoteObjectsDeathTest, WithoutRoomInATemporaryFilePartsStaySmall) {
   const auto upload = [] {
     MemoryStore store;
     store.own_limits.least_part_bytes = 1;
+    const rlimit ten_bytes{10, 10};
+    (void)std::signal(SIGXFSZ, SIG_IGN);
+    EXPECT_EQ(::setrlimit(RLIMIT_FSIZE, &ten_bytes), 0);
+    EXPECT_EQ(upload_in_parts(store, 100, std::nullopt), 1U);
     ::setenv("TMPDIR", "/dev/null/missing", 1);
     EXPECT_EQ(upload_in_parts(store, 10'000, std::nullopt), 1U);
     EXPECT_THROW(upload_in_parts(store, 10'001, std::nullopt), Error);
