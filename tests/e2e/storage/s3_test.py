@@ -32,7 +32,7 @@ BUCKETS = itertools.count()
 
 
 @unittest.skipIf(WHY_NOT, WHY_NOT)
-class S3Test(LaunchingTest):
+class BucketTest(LaunchingTest):
     @classmethod
     def setUpClass(cls):
         cls.enterClassContext(minio())
@@ -98,6 +98,8 @@ class S3Test(LaunchingTest):
         self.addCleanup(proxy.close)
         return proxy
 
+
+class S3Test(BucketTest):
     def test_all_forms_of_data_give_the_same_factors(self):
         table = pyarrow.csv.read_csv(self.scratch / "data.csv")
         pyarrow.parquet.write_table(table, f"{self.bucket}/a b+c.parquet", filesystem=self.store, row_group_size=1000)
@@ -355,7 +357,7 @@ class S3Test(LaunchingTest):
                                                  AWS_ENDPOINT_URL=proxy.url), range(4)))
         self.assertEqual(json.loads(self.call("inspect", model, "--json").stdout)["users"], 304)
         self.assertEqual(self.objects("model/.claims"), {})
-        return any(request.startswith("GET") and ".claims" in request for request in proxy.requests)
+        return any("list-type" in request and ".claims" in request for request in proxy.requests)
 
     @long_only
     def test_large_models_and_many_parts_take_few_requests(self):
