@@ -88,6 +88,29 @@ TEST(Recommender, LearnsNewUsersAndItemsWithEitherLoss) {
   }
 }
 
+TEST(Recommender, ChangesAModelWhoseUsersStayInTheFileThatItReplaces) {
+  const std::filesystem::path folder = std::filesystem::path(testing::TempDir()) / "concerto-library-lazy";
+  std::filesystem::remove_all(folder);
+  concerto::train(clicks(), config()).publish(folder, {.keep_seen = true});
+  Ratings added;
+  for (const char* user : {"u1", "new"}) added.add(user, "i2");
+  const auto changed = [&](const Recommender& model) { return model.updated(added).without({{"u3"}, {"i4"}}); };
+  const Recommender held = changed(Recommender::open(folder));
+  const Recommender lazy = changed(Recommender::open_lazily(folder));
+  EXPECT_FALSE(held.model().read_users);
+  EXPECT_TRUE(lazy.model().read_users);
+  lazy.save(folder);
+  const Recommender saved = Recommender::open(folder);
+  for (const Recommender* model : {&lazy, &saved}) {
+    const concerto::FactorTable users = model->index_vectors(concerto::Side::kUsers);
+    ASSERT_EQ(users.shape(), held.model().users.shape());
+    for (concerto::RowIndex row = 0; row < users.rows(); ++row)
+      EXPECT_TRUE(std::ranges::equal(users.row(row), held.model().users.row(row))) << row;
+    EXPECT_EQ(model->recommend("new", 1)[0].score, held.recommend("new", 1)[0].score);
+  }
+  std::filesystem::remove_all(folder);
+}
+
 TEST(Recommender, RecommendsWhatIsMissing) {
   const Ratings ratings = clicks();
   const Recommender model = concerto::train(ratings, config());
