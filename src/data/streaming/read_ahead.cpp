@@ -38,6 +38,11 @@ std::size_t streamed_batches(const CompressedRows& matrix) noexcept {
   return bytes / std::clamp(bytes / 64, std::size_t{2} << 20U, std::size_t{32} << 20U) + 1;
 }
 
+void drop_pages(const CompressedRows& matrix) noexcept {
+  for (const auto part : {std::as_bytes(matrix.offsets), std::as_bytes(matrix.columns), std::as_bytes(matrix.values)})
+    drop_file_pages(part);
+}
+
 void stream_rows(const CompressedRows& matrix, const std::function<void(RowRange)>& visit) {
   if (streamed_batches(matrix) == 1) return visit({0, matrix.rows});
   std::vector<RowRange> batches = cut_blocks(matrix, streamed_batches(matrix), {1.0, 0.0});

@@ -15,6 +15,9 @@ namespace concerto {
 /// a visit, and a batch is dropped from resident memory after it. Batches have 2 to 32 MiB.
 void stream_rows(const CompressedRows& matrix, const std::function<void(RowRange)>& visit);
 
+/// Removes a matrix in mapped files from resident memory.
+void drop_pages(const CompressedRows& matrix) noexcept;
+
 /// Reads the entries of a matrix in mapped files from the disk, one range of rows ahead of their use.
 class ReadAhead {
  public:

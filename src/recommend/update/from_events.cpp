@@ -5,6 +5,7 @@
 #include <ctime>
 
 #include "concerto/base/error.hpp"
+#include "concerto/base/pages.hpp"
 
 #include "data/event_store/interactions.hpp"
 #include "data/timeline/timeline.hpp"
@@ -43,6 +44,7 @@ Model updated_from_events(const Model& old, const std::string& address, const Up
                 "the model's times cannot be compared with those of the events; train it on dates or Unix times "
                 "instead of day numbers",
                 store.address());
+  drop_file_pages(std::as_bytes(*seconds));
   StoredInteractions stored = read_interactions(store, position, EventStore::kEnd,
                                                 {entry_rules(old, std::nullopt), !old.objective.is_implicit()}, log);
   const EventState state = stored.state;
@@ -67,6 +69,7 @@ Model updated_from_events(const Model& old, const std::string& address, const Up
   }
   std::optional<Model> model;
   if (!erased.empty()) model = without_ids(old, erased, {}, pool, log);
+  release_freed_memory();
 
   RawRatings added = data.added;
   add_interactions(added, std::move(stored));

@@ -6,10 +6,12 @@
 
 #include <fmt/format.h>
 
+#include "concerto/base/pages.hpp"
 #include "concerto/data/partition.hpp"
 
 #include "compute/row_copies.hpp"
 #include "data/dataset/extended_ids.hpp"
+#include "data/streaming/read_ahead.hpp"
 #include "model/adjustments.hpp"
 #include "model/lineage.hpp"
 #include "recommend/update/stored_features.hpp"
@@ -17,6 +19,8 @@
 
 namespace concerto {
 namespace {
+
+constexpr RowIndex kRowsBetweenDrops = 65'536;  // of the pages of the old model's files
 
 /// The rows of an id map that remain. If ids are indices, a removed one keeps an unused row, so that no index changes.
 struct Remaining {
@@ -40,7 +44,20 @@ struct Remaining {
   }
 
   [[nodiscard]] CompressedMatrix columns_of(const CompressedRows& matrix, std::span<const RowIndex> rows) const {
-    return select_columns(gather_rows(matrix, rows).view(), places, ids.size());
+    CompressedMatrix kept{static_cast<RowIndex>(rows.size()), ids.size(), {0}, {}, {}};
+    kept.offsets.reserve(rows.size() + 1);
+    kept.columns.reserve(matrix.columns.size());
+    kept.values.reserve(matrix.values.size());
+    for (const RowIndex row : rows) {
+      for (EntryIndex k = 0; row < matrix.rows && k < matrix.count(row); ++k) {
+        const RowIndex place = places[matrix.row_columns(row)[k]];
+        if (place != kNoRow) kept.columns.push_back(place);
+        if (place != kNoRow && !matrix.values.empty()) kept.values.push_back(matrix.row_values(row)[k]);
+      }
+      kept.offsets.push_back(kept.columns.size());
+      if (kept.offsets.size() % kRowsBetweenDrops == 0) drop_pages(matrix);
+    }
+    return kept;
   }
 
   /// Reads the remaining rows on demand, from a matrix that has the old ones.
@@ -112,6 +129,9 @@ void keep_adjustments(const Model& old, const Remaining& users, const Remaining&
       if (users.places[user] != kNoRow && items.places[pairs.columns[e]] != kNoRow)
         seconds.push_back((*kept.seconds)[e]);
     }
+    if (user % kRowsBetweenDrops != 0) continue;
+    drop_pages(pairs);
+    drop_file_pages(std::as_bytes(*kept.seconds));
   }
   kept.seconds = std::make_shared<const std::vector<double>>(std::move(seconds));
 }

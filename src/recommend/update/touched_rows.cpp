@@ -11,10 +11,10 @@
 #include <vector>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/pages.hpp"
 #include "concerto/compute/backends.hpp"
 
 #include "compute/row_copies.hpp"
+#include "data/streaming/read_ahead.hpp"
 #include "model/adjustments.hpp"
 #include "recommend/cold_rows.hpp"
 #include "recommend/update/stored_features.hpp"
@@ -46,11 +46,6 @@ struct TouchedRows {
 
   [[nodiscard]] bool is_shifted() const noexcept { return entries.size() > 1; }
 };
-
-void drop_pages(const CompressedRows& matrix) {
-  for (const auto part : {std::as_bytes(matrix.offsets), std::as_bytes(matrix.columns), std::as_bytes(matrix.values)})
-    drop_file_pages(part);
-}
 
 /// The interactions of `count` items, whose `places` are given, with those `users` who have a column other than kNoRow.
 template <class ColumnOf>
@@ -304,6 +299,7 @@ std::array<ChangedRows, 2> compute_touched_rows(const Model& old, const UpdateMa
   for (Entries& entries : of_users.entries) {
     entries.held = gather_rows(entries.source, of_users.rows);
     entries.held.column_count = data.all.column_count;
+    drop_pages(entries.source);
   }
   const std::uint64_t sum_bytes =
       of_items.entries.size() * of_items.rows.size() * solver->summed_floats() * sizeof(float);

@@ -257,11 +257,12 @@ Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, 
   const CompressedRows item_lengths{by_user.column_count, by_user.rows, item_offsets, {}, {}};
   mark_used(model.user_ids, old.user_ids, by_user);
   mark_used(model.item_ids, old.item_ids, item_lengths);
-  const DatedRows dated{{by_user, all},
-                        updated_times(old, model, by_user, {data.added, data.name, &history}, pool, log)};
   auto [users, items] = compute_touched_rows(old, {before, added.view(), by_user, item_lengths}, pool);
   const std::array<std::size_t, 2> touched{users.rows.size(),
                                            items.rows.size() - std::ranges::count(items.rows, kNoRow)};
+  // The times are made only now, so that they and the held users do not take memory together.
+  const DatedRows dated{{by_user, all},
+                        updated_times(old, model, by_user, {data.added, data.name, &history}, pool, log)};
   keep_cold_rows(old, by_user, Side::kUsers, users, model, log);
   keep_cold_rows(old, item_lengths, Side::kItems, items, model, log);
   model.items = with_changed_rows(trained_items(old), model.item_ids.size(), items);
