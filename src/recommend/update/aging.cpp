@@ -68,7 +68,6 @@ std::shared_ptr<const std::vector<double>> updated_times(const Model& old, const
     log.warn(
         "the trend and recency are not updated, because an earlier version has rewritten this model; train it again");
   if (!adjustments.uses_times()) return nullptr;
-  drop_file_pages(std::as_bytes(*adjustments.seconds));
   std::vector<double> seconds(all.entries(), data::kUndated);
   const auto note = [&](const RawRatings& raw, double undated) {
     for (const auto& [user, item, time] :

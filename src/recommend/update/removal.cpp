@@ -15,12 +15,11 @@
 #include "model/adjustments.hpp"
 #include "model/lineage.hpp"
 #include "recommend/update/stored_features.hpp"
+#include "recommend/update/update.hpp"
 #include "setup/provenance.hpp"
 
 namespace concerto {
 namespace {
-
-constexpr RowIndex kRowsBetweenDrops = 65'536;  // of the pages of the old model's files
 
 /// The rows of an id map that remain. If ids are indices, a removed one keeps an unused row, so that no index changes.
 struct Remaining {

@@ -18,6 +18,7 @@
 #include "model/adjustments.hpp"
 #include "recommend/cold_rows.hpp"
 #include "recommend/update/stored_features.hpp"
+#include "recommend/update/update.hpp"
 #include "setup/memory.hpp"
 #include "setup/model/fitted_settings.hpp"
 #include "train/solvers/row_solver.hpp"
@@ -47,6 +48,15 @@ struct TouchedRows {
   [[nodiscard]] bool is_shifted() const noexcept { return entries.size() > 1; }
 };
 
+CompressedMatrix entries_of_users(const CompressedRows& by_user, std::span<const RowIndex> users, RowIndex columns) {
+  CompressedMatrix some{0, columns, {0}, {}, {}};
+  for (RowIndex k = 0; k < users.size(); ++k) {
+    if (k > 0 && users[k] / kRowsBetweenDrops != users[k - 1] / kRowsBetweenDrops) drop_pages(by_user);
+    append_row(by_user, users[k], some);
+  }
+  return some;
+}
+
 /// The interactions of `count` items, whose `places` are given, with those `users` who have a column other than kNoRow.
 template <class ColumnOf>
 CompressedMatrix entries_of_items(const CompressedRows& by_user, std::span<const RowIndex> places, RowIndex count,
@@ -54,6 +64,7 @@ CompressedMatrix entries_of_items(const CompressedRows& by_user, std::span<const
   CompressedMatrix some{count, columns, std::vector<EntryIndex>(count + std::size_t{1}), {}, {}};
   const auto for_each_entry = [&](const auto& visit) {
     for (RowIndex user = users.begin; user < std::min(users.end, by_user.rows); ++user) {
+      if (user % kRowsBetweenDrops == 0) drop_pages(by_user);
       const RowIndex column = column_of(user);
       if (column == kNoRow) continue;
       for (EntryIndex e = by_user.offsets[user]; e < by_user.offsets[user + 1]; ++e) {
@@ -296,11 +307,8 @@ std::array<ChangedRows, 2> compute_touched_rows(const Model& old, const UpdateMa
   // A shift must be applied only once.
   options.epochs = of_users.is_shifted() || of_items.is_shifted() ? 1 : plan.epochs;
   const std::unique_ptr<RowSolver> solver = make_row_solver(options);
-  for (Entries& entries : of_users.entries) {
-    entries.held = gather_rows(entries.source, of_users.rows);
-    entries.held.column_count = data.all.column_count;
-    drop_pages(entries.source);
-  }
+  for (Entries& entries : of_users.entries)
+    entries.held = entries_of_users(entries.source, of_users.rows, data.all.column_count);
   const std::uint64_t sum_bytes =
       of_items.entries.size() * of_items.rows.size() * solver->summed_floats() * sizeof(float);
   HeldRows some_users = held_users(*solver, options, data, of_users.rows, sum_bytes);

@@ -10,6 +10,7 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
+#include "concerto/base/pages.hpp"
 
 #include "compute/row_copies.hpp"
 #include "data/dataset/extended_ids.hpp"
@@ -230,6 +231,7 @@ Model settings_of(const Model& old, const RawRatings& added) {
 
 Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, const Log& log) {
   require_updatable(old, data, pool);
+  drop_file_pages(std::as_bytes(*adjustments_of(old).seconds));  // The reader of the new data has looked at them.
   Model model = settings_of(old, data.added);
   require_integers(old.user_id_type, old.user_ids, model.user_ids, "user", data.name);
   require_integers(old.item_id_type, old.item_ids, model.item_ids, "item", data.name);

@@ -14,6 +14,9 @@
 
 namespace concerto {
 
+/// A pass over the old model's files drops their pages from resident memory after so many users.
+inline constexpr RowIndex kRowsBetweenDrops = 65'536;
+
 struct UpdateData {
   const RawRatings& added;
   std::string name;                     ///< of `added`, for messages
