@@ -10,6 +10,7 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
+#include "concerto/base/pages.hpp"
 
 #include "compute/row_copies.hpp"
 #include "data/dataset/extended_ids.hpp"
@@ -230,6 +231,7 @@ Model settings_of(const Model& old, const RawRatings& added) {
 
 Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, const Log& log) {
   require_updatable(old, data, pool);
+  drop_file_pages(std::as_bytes(*adjustments_of(old).seconds));  // The reader of the new data has looked at them.
   Model model = settings_of(old, data.added);
   require_integers(old.user_id_type, old.user_ids, model.user_ids, "user", data.name);
   require_integers(old.item_id_type, old.item_ids, model.item_ids, "item", data.name);
@@ -257,11 +259,12 @@ Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, 
   const CompressedRows item_lengths{by_user.column_count, by_user.rows, item_offsets, {}, {}};
   mark_used(model.user_ids, old.user_ids, by_user);
   mark_used(model.item_ids, old.item_ids, item_lengths);
-  const DatedRows dated{{by_user, all},
-                        updated_times(old, model, by_user, {data.added, data.name, &history}, pool, log)};
   auto [users, items] = compute_touched_rows(old, {before, added.view(), by_user, item_lengths}, pool);
   const std::array<std::size_t, 2> touched{users.rows.size(),
                                            items.rows.size() - std::ranges::count(items.rows, kNoRow)};
+  // The times are made only now, so that they and the held users do not take memory together.
+  const DatedRows dated{{by_user, all},
+                        updated_times(old, model, by_user, {data.added, data.name, &history}, pool, log)};
   keep_cold_rows(old, by_user, Side::kUsers, users, model, log);
   keep_cold_rows(old, item_lengths, Side::kItems, items, model, log);
   model.items = with_changed_rows(trained_items(old), model.item_ids.size(), items);
