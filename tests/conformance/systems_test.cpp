@@ -160,6 +160,7 @@ TEST_P(Systems, ProductsWithVectorsAgree) {
   const Objective& objective = named().objective;
   for (const auto& [problem, rank] : {std::pair(awkward_problem(31, 37, 300, named().values, 5), 7U),
                                       std::pair(awkward_problem(31, 37, 300, named().values, 5), 64U),
+                                      std::pair(awkward_problem(3, 5000, 9000, named().values, 6), 32U),
                                       std::pair(awkward_problem(3, 5000, 9000, named().values, 6), 35U)}) {
     if (!is_run(backend(), named().name, rank)) continue;
     const Computation products = [&, &matrix = problem.by_user, rank = rank](Backend& on) {

@@ -54,13 +54,13 @@ HWY_INLINE void group_products(const EntryBlock<kWidth, kIsRounded>& block, std:
     }
   };
   const auto multiply = [&](std::size_t v) __attribute__((always_inline)) HWY_ATTR {
-    const Vec part = hn::Load(d, x + v * kLanes);
+    const Vec part = hn::LoadU(d, x + v * kLanes);
 #pragma GCC unroll 8
     for (std::size_t r = 0; r < kGroup; ++r) sums[r] = hn::MulAdd(load_vector<kIsRounded>(rows[r], v), part, sums[r]);
   };
   const auto multiply_pair = [&](std::size_t pair) __attribute__((always_inline)) HWY_ATTR {
-    const Vec even = hn::Load(d, x + 2 * pair * kLanes);
-    const Vec odd = hn::Load(d, x + (2 * pair + 1) * kLanes);
+    const Vec even = hn::LoadU(d, x + 2 * pair * kLanes);
+    const Vec odd = hn::LoadU(d, x + (2 * pair + 1) * kLanes);
 #pragma GCC unroll 8
     for (std::size_t r = 0; r < kGroup; ++r) {
       const float* const both = rows[r] + pair * block.floats(2 * kLanes);
@@ -112,7 +112,7 @@ HWY_INLINE void add_block_columns(const EntryBlock<kWidth, kIsRounded>& block, c
 #pragma GCC unroll 8
   for (std::size_t v = 0; v < kVectors; ++v) {
     float* to = out + first + v * kLanes;
-    hn::Store(hn::Add(sums[v], hn::Load(d, to)), d, to);
+    hn::StoreU(hn::Add(sums[v], hn::LoadU(d, to)), d, to);
   }
 }
 

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <numeric>
+#include <utility>
 
 #undef HWY_TARGET_INCLUDE
 #define HWY_TARGET_INCLUDE "als/entry_pass.cpp"  // NOLINT: Highway compiles this file once for each instruction set
@@ -75,6 +76,7 @@ HWY_NOINLINE void pass_of_width(const RowStep& step, ProductForm form, std::span
   std::ranges::fill(weights, uniform.gram);
   std::ranges::fill(rights, uniform.right);
   RowIndex copies[2][kMostBlockEntries];
+  EntryIndex fetched = columns.size();  // The rows of `most` entries from this one are being prefetched.
   for (std::size_t k = 0; k < pieces.size(); ++k) {
     EntryPiece& piece = pieces[k];
     const EntryIndex following = k + 1 < pieces.size() ? pieces[k + 1].begin : piece.end;
@@ -88,9 +90,11 @@ HWY_NOINLINE void pass_of_width(const RowStep& step, ProductForm form, std::span
     for (EntryIndex first = piece.begin; first < piece.end; first += most) {
       EntryBlock<kWidth, kIsRounded> block{step.gathered(), step.width, block_columns(columns, first, copies[0]),
                                            std::min<EntryIndex>(most, piece.end - first)};
-      block.next = block_columns(columns, first + most < piece.end ? first + most : following, copies[1]);
-      // The loops of a partial block prefetch only as many rows as it has.
-      for (std::size_t e = block.count; e < most && k + 1 < pieces.size(); ++e)
+      const EntryIndex next = first + most < piece.end ? first + most : following;
+      block.next = block_columns(columns, next, copies[1]);
+      // The loops of a partial block prefetch only as many rows as it has. Behind a short piece, few rows are new.
+      const std::size_t known = most - std::min<EntryIndex>(most, next - std::exchange(fetched, next));
+      for (std::size_t e = std::max(block.count, known); e < most && k + 1 < pieces.size(); ++e)
         prefetch_row(block.row(block.next[e]), block.stride());
       if (weighs) weigh_entries(step, first, block.count, weights, rights);
       pass_over_block(block, form, weights, rights, sums_errors, piece);

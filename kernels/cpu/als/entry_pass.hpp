@@ -16,7 +16,8 @@ inline constexpr std::size_t kMostBlockEntries = 32;
   return std::clamp<std::size_t>(2048 / width / 8 * 8, 8, kMostBlockEntries);
 }
 
-/// Consecutive entries of one row, with the operands of a ProductForm. Vectors have the width of the step.
+/// Consecutive entries of one row, with the operands of a ProductForm. Vectors have the width of the step, and need not
+/// be aligned.
 struct EntryPiece {
   EntryIndex begin = 0;
   EntryIndex end = 0;

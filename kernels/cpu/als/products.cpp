@@ -50,20 +50,27 @@ struct Segment {
 /// A task passes over at most so many segments at once, so that it can prefetch across them.
 constexpr std::size_t kSegmentsOfTask = 32;
 
-/// `scratch` has three padded rows. A row that has finished its steps has a zero vector, and gets an empty piece.
-EntryPiece piece_of(const RowStep& step, ProductForm form, const Segment& segment, const float* given, float* scratch) {
-  std::fill_n(scratch, 3 * step.width, 0.0F);
-  std::copy_n(given, step.rank, scratch);
+/// The piece works in `vector` and `sums`, or if rows are padded in `scratch`, which has three of them. A row that has
+/// finished its steps has a zero vector, and gets an empty piece.
+EntryPiece piece_of(const RowStep& step, ProductForm form, const Segment& segment, const float* vector,
+                    std::span<float> sums, float* scratch) {
   const bool is_idle =
-      form != ProductForm::kResidual && std::all_of(given, given + step.rank, [](float x) { return x == 0.0F; });
-  return {is_idle ? segment.end : segment.begin, segment.end, scratch, scratch + step.width, scratch + 2 * step.width};
+      form != ProductForm::kResidual && std::all_of(vector, vector + step.rank, [](float x) { return x == 0.0F; });
+  const EntryIndex begin = is_idle ? segment.end : segment.begin;
+  if (step.rank == step.width) {
+    std::ranges::fill(sums, 0.0F);
+    return {begin, segment.end, vector, sums.data(), sums.data() + std::min(sums.size(), step.width)};
+  }
+  std::fill(std::copy_n(vector, step.rank, scratch), scratch + 3 * step.width, 0.0F);
+  return {begin, segment.end, scratch, scratch + step.width, scratch + 2 * step.width};
 }
 
-void write_sums(const RowStep& step, ProductForm form, const EntryPiece& piece, float* sums) {
+void write_sums(const RowStep& step, ProductForm form, const EntryPiece& piece, std::span<float> sums) {
   const bool has_biases = form == ProductForm::kResidual && step.objective.biases;
-  if (form != ProductForm::kCurvature) sums = std::copy_n(piece.sum, step.rank, sums);
-  if (has_biases) sums = std::copy_n(piece.plain_sum, step.rank, sums);
-  if (has_biases || form == ProductForm::kCurvature) *sums = static_cast<float>(piece.number);
+  if (has_biases || form == ProductForm::kCurvature) sums.back() = static_cast<float>(piece.number);
+  if (step.rank == step.width || form == ProductForm::kCurvature) return;
+  std::copy_n(piece.sum, step.rank, sums.begin());
+  if (has_biases) std::copy_n(piece.plain_sum, step.rank, &sums[step.rank]);
 }
 
 }  // namespace
@@ -71,13 +78,16 @@ void write_sums(const RowStep& step, ProductForm form, const EntryPiece& piece, 
 void CpuBackend::sum_products(const ProductStep& step, std::span<float> sums) {
   const RowStep view = make_sum_step({step.ratings, step.fixed, step.rows, step.objective});
   check_products(step, view.ratings.rows, view.rank, sums);
+  const std::size_t floats = product_floats(step.form, view.rank, step.objective.biases);
   std::vector<Segment> segments;
+  segments.reserve(step.rows.size());
   std::vector<std::size_t> task_ends{0};
   std::size_t spares = 0;
   for (RowIndex r = step.rows.begin; r < step.rows.end; ++r) {
     const EntryIndex first = view.ratings.offsets[r];
     const EntryIndex end = view.ratings.offsets[r + 1];
-    for (EntryIndex begin = first; begin == first || begin < end; begin += kSegmentEntries) {
+    if (first == end) std::ranges::fill(sums.subspan((r - step.rows.begin) * floats, floats), 0.0F);
+    for (EntryIndex begin = first; begin < end; begin += kSegmentEntries) {
       segments.push_back(
           {r - step.rows.begin, begin, std::min(end, begin + kSegmentEntries), begin == first ? 0 : ++spares});
       if (segments.back().end - segments[task_ends.back()].begin >= kSegmentEntries ||
@@ -86,22 +96,21 @@ void CpuBackend::sum_products(const ProductStep& step, std::span<float> sums) {
     }
   }
   task_ends.push_back(segments.size());
-  const std::size_t floats = product_floats(step.form, view.rank, step.objective.biases);
   std::vector<float> spare_sums(spares * floats);
+  const auto sums_of = [&](const Segment& segment) {
+    return segment.spare == 0 ? sums.subspan(segment.row * floats, floats)
+                              : std::span(spare_sums).subspan((segment.spare - 1) * floats, floats);
+  };
   std::vector<AlignedVector<float>> scratch(pool_.size());
   pool_.parallel_for(task_ends.size() - 1, 1, [&](std::size_t task, std::size_t, unsigned worker) {
     scratch[worker].resize(kSegmentsOfTask * 3 * view.width);
     const auto own = std::span(segments).first(task_ends[task + 1]).subspan(task_ends[task]);
     std::array<EntryPiece, kSegmentsOfTask> pieces;
     for (std::size_t k = 0; k < own.size(); ++k)
-      pieces[k] = piece_of(view, step.form, own[k], &step.vectors[own[k].row * view.rank],
+      pieces[k] = piece_of(view, step.form, own[k], &step.vectors[own[k].row * view.rank], sums_of(own[k]),
                            &scratch[worker][k * 3 * view.width]);
     pass_over_entries(view, step.form, std::span(pieces).first(own.size()));
-    for (std::size_t k = 0; k < own.size(); ++k) {
-      const std::size_t spare = own[k].spare;
-      write_sums(view, step.form, pieces[k],
-                 spare == 0 ? &sums[own[k].row * floats] : &spare_sums[(spare - 1) * floats]);
-    }
+    for (std::size_t k = 0; k < own.size(); ++k) write_sums(view, step.form, pieces[k], sums_of(own[k]));
   });
   for (const Segment& segment : segments) {
     for (std::size_t c = 0; segment.spare > 0 && c < floats; ++c) {

@@ -121,8 +121,9 @@ class WorkerSizes {
       return longer * kRoundsInFlight / std::max(kRoundsInFlight, layout_->rounds - std::min(layout_->rounds, 2U));
     }
 
+    const std::uint64_t products = (shape_.biases ? 8 : 5) * std::uint64_t{shape_.rank} + share(2 * shape_.rank);
     const std::uint64_t floats =
-        layout_->collective == Collective::kGrams ? 2 * summed_floats(job_->options) : 7 * std::uint64_t{shape_.rank};
+        layout_->collective == Collective::kGrams ? 2 * summed_floats(job_->options) : products;
     const std::uint64_t tile = shape_.items / std::max(kRoundsInFlight, layout_->item_tiles) + 1;
     return kRoundsInFlight * tile * floats * sizeof(float) + share(offsets_) / 2;
   }

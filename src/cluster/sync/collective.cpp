@@ -61,14 +61,15 @@ CollectiveBytes collective_bytes(RowIndex users, RowIndex items, const TrainOpti
 
 std::uint32_t item_tiles(RowIndex items, const TrainOptions& options, Collective collective, std::uint32_t rounds,
                          Rank ranks) {
-  // Products take several passes, so their tiles are small enough to stay in the cache. Each round costs a message to
-  // every worker, though, so tiles grow with the number of workers, and their number is bounded.
-  constexpr std::uint64_t kMessageBytes = std::uint64_t{128} << 10U;
+  // Each round costs several messages to every worker, and these take more processor time than the cache misses of a
+  // large tile. So tiles of products grow with the number of workers, and their number is bounded.
+  constexpr std::uint64_t kMessageBytes = std::uint64_t{256} << 10U;
   constexpr std::uint64_t kMostProductTiles = 96;
   constexpr std::uint64_t kSystemBytes = std::uint64_t{4} << 20U;
   if (collective == Collective::kProducts) {
     const std::uint64_t bytes = std::uint64_t{items} * options.rank * sizeof(float);
-    return static_cast<std::uint32_t>(std::min(bytes / (kMessageBytes * std::max(ranks, 4U)) + 1, kMostProductTiles));
+    const std::uint64_t tiles = bytes / (kMessageBytes * std::max(ranks, 8U));
+    return static_cast<std::uint32_t>(std::clamp<std::uint64_t>(tiles, 1, kMostProductTiles));
   }
   const std::uint64_t bytes = items * summed_floats(options) * sizeof(float);
   return static_cast<std::uint32_t>(std::max<std::uint64_t>(rounds, bytes / kSystemBytes + 1));

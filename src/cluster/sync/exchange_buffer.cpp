@@ -3,6 +3,8 @@
 
 #include <algorithm>
 
+#include "concerto/base/large_array.hpp"
+
 namespace concerto {
 
 ExchangeBuffer::ExchangeBuffer(TrainingRun& run, std::size_t transfers) : run_(&run) {
@@ -15,7 +17,7 @@ void ExchangeBuffer::reserve(std::size_t floats) {
   // The old memory is freed first, so that both are never held.
   if (!run_->is_in_place() && floats > host_.size()) {
     host_ = std::vector<float>();
-    host_.resize(floats);
+    host_ = large_array<float>(floats);
   }
   if (run_->device != nullptr && (device_ == nullptr || floats > device_->floats().size())) {
     device_.reset();

@@ -116,10 +116,10 @@ class SummingWay final : public ShardedWay {
       gram_.reserve(totals.size());
       totals = gram_.floats({0, totals.size()});
       inputs_.problem.gram = totals.first(gram_floats());
-      add_in_worker_order(parts, totals);
+      add_in_worker_order(inputs_, parts, totals);
       run_.priors(Side::kUsers).take_sums(totals.subspan(gram_floats()));
     } else {
-      add_in_worker_order(parts, totals);
+      add_in_worker_order(inputs_, parts, totals);
     }
 
     const RowRange slice = slice_of(slot.tile, run_.sharding.rank);
@@ -292,11 +292,13 @@ class SummingWay final : public ShardedWay {
 
   void lay_out(const StepId& step, Slot& slot, std::size_t sums) {
     const Rank ranks = run_.sharding.ranks;
-    slot.sums = {0, sums};
-    slot.received = {aligned_floats(sums), ranks == 1 ? 0 : ranks * given_to(run_.sharding.rank, step).size};
     const std::size_t items = is_in_place_ ? ranks * padded_slice(slot.tile) : slot.tile.size();
-    slot.results = {aligned_floats(slot.received.end()), items * slot.solver->result_floats(slot.pass)};
-    slot.buffer.reserve(slot.results.end());
+    slot.sums = {0, sums};
+    // The results replace the sums, which have been sent by then. A single worker solves from the sums themselves.
+    slot.results = {ranks == 1 ? aligned_floats(sums) : 0, items * slot.solver->result_floats(slot.pass)};
+    slot.received = {aligned_floats(std::max(sums, slot.results.end())),
+                     ranks == 1 ? 0 : ranks * given_to(run_.sharding.rank, step).size};
+    slot.buffer.reserve(slot.received.end());
   }
 
   void sum_gram(const StepId& step, Slot& slot) {
@@ -342,21 +344,6 @@ class SummingWay final : public ShardedWay {
     const auto& offsets = own_users_by_item_.offsets;
     run_.pace(run_.solver()->work().per_entry / passes_ *
               static_cast<double>(offsets[slot.tile.end] - offsets[slot.tile.begin]));
-  }
-
-  /// `totals` may be the first of the parts.
-  void add_in_worker_order(std::span<const float> parts, std::span<float> totals) const {
-    const std::size_t size = totals.size();
-    if (run_.device != nullptr)
-      return run_.device->add_in_order(parts.data(), size, run_.sharding.ranks, totals, false);
-    if (totals.data() != parts.data()) std::ranges::copy(parts.first(size), totals.begin());
-    constexpr std::size_t kFloats = 64;
-    for_each_item(inputs_, (size + kFloats - 1) / kFloats, [&](std::size_t piece) {
-      const std::size_t end = std::min(size, (piece + 1) * kFloats);
-      for (Rank r = 1; r < run_.sharding.ranks; ++r) {
-        for (std::size_t k = piece * kFloats; k < end; ++k) totals[k] += parts[r * size + k];
-      }
-    });
   }
 
   /// Tiles end in order. A block that reaches into the next tile belongs to no epoch until then.

@@ -2,8 +2,8 @@
 //
 // A message may come before there is a place for it: it is kept, and so that what is kept has a bound, each stream has
 // a window. A sender may have so many bytes on their way that the receiver has not put into places, or one message that
-// is larger; the receiver gives back what it has put. A link that waits for nothing therefore costs no round trip, and
-// a receiver that is late costs its window and no more.
+// is larger; the receiver gives back what it has put, once that is enough to be worth a message. A link that waits for
+// nothing therefore costs no round trip, and a receiver that is late costs its window and no more.
 #include "comm/collectives/channel_transport.hpp"
 
 #include <algorithm>
@@ -24,11 +24,15 @@
 #include "concerto/base/check.hpp"
 #include "concerto/base/little_endian.hpp"
 
+#include "comm/collectives/schedule.hpp"
+
 namespace concerto {
 namespace {
 
 /// Of a stream: more than a segment of a schedule, and what a link of 1 Gbit/s holds in 30 ms.
 constexpr std::size_t kWindowBytes = std::size_t{4} << 20;
+constexpr std::size_t kLeastGivenBack = kWindowBytes / 8;
+static_assert(kLeastGivenBack + kSegmentBytes <= kWindowBytes, "a sender must not wait for what is held back");
 constexpr std::uint8_t kStreams = static_cast<std::uint8_t>(group_data(kGroupLanes - 1)) + 1;
 
 /// Types of messages: a stream's number in the low bits.
@@ -102,6 +106,7 @@ class MeshTransport final : public ChannelTransport {
     std::size_t on_their_way = 0;  ///< bytes that the peer has not given back
     std::deque<Place> places;      ///< posted, and not yet filled
     std::deque<std::vector<std::byte>> early;
+    std::uint64_t put = 0;  ///< bytes that are in their places, and not yet given back
   };
   struct Peer {
     ConnectionNumber connection = 0;
@@ -227,7 +232,6 @@ void MeshTransport::take(Rank rank, ConnectionNumber connection, Message message
 
 /// What has come goes into the places that there are, and its room is given back.
 void MeshTransport::match(Rank rank, Stream stream, Lane& lane) {
-  std::uint64_t put = 0;
   for (; !lane.early.empty() && !lane.places.empty(); lane.early.pop_front(), lane.places.pop_front()) {
     const std::vector<std::byte>& bytes = lane.early.front();
     const Place& place = lane.places.front();
@@ -235,13 +239,13 @@ void MeshTransport::match(Rank rank, Stream stream, Lane& lane) {
       return reject(rank, fmt::format("{} bytes instead of the expected {}", bytes.size(), place.bytes.size()));
     }
     if (!bytes.empty()) std::memcpy(place.bytes.data(), bytes.data(), bytes.size());
-    put += bytes.size();
+    lane.put += bytes.size();
     ++place.link->received_;
     place.link->changed_.notify_all();
   }
-  if (put == 0 || peers_[rank].is_lost) return;
+  if (lane.put < kLeastGivenBack || peers_[rank].is_lost) return;
   Message give_back{static_cast<std::uint16_t>(kGiveBack | static_cast<std::uint8_t>(stream)), 0, {}};
-  append_numbers(give_back.payload, put);
+  append_numbers(give_back.payload, std::exchange(lane.put, 0));
   const auto sent = mesh_->send(rank, peers_[rank].connection, std::move(give_back));
   // The windows together are less than the queue; it is full only of a peer that breaks their rule.
   if (!sent && sent.failure().kind != FailureKind::kLost) end_peer(rank, sent.failure().message);

@@ -55,6 +55,9 @@ void for_each_item(const TileInputs& inputs, std::size_t count, const Visit& vis
                                          : visit_range(0, count, 0);
 }
 
+/// `parts` has the sums of one worker after the other. `totals` may be the first of them.
+void add_in_worker_order(const TileInputs& inputs, std::span<const float> parts, std::span<float> totals);
+
 /// Returns `on_host`, or on a GPU a solver with the same layouts that runs the kernels which `make` returns.
 [[nodiscard]] std::unique_ptr<TileSolver> on_backend(const TileInputs& inputs, std::unique_ptr<TileSolver> on_host,
                                                      std::unique_ptr<DeviceTile> (Device::*make)());

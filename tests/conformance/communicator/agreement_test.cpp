@@ -137,6 +137,23 @@ TEST_P(Communicators, BroadcastFromEachRoot) {
   });
 }
 
+// Channels acknowledge small messages only in batches. Together these exceed the flow-control window.
+TEST_P(Communicators, SmallMessagesDoNotUseUpTheRoomForLargeOnes) {
+  const Group group(GetParam(), patient());
+  const Bytes small = pattern(60'000, 0);
+  const Bytes large = pattern(5'000'000, 0);
+  group.each([&](Communicator& communicator) {
+    if (size() == 1 || communicator.rank() > 1) return;
+    for (std::uint64_t index = 0; index <= 80; ++index) {
+      const Bytes& whole = index < 80 ? small : large;
+      Bytes buffer = communicator.rank() == 0 ? whole : Bytes(whole.size());
+      ASSERT_TRUE(communicator.wait(communicator.rank() == 0 ? communicator.send(tag(index), 1, buffer)
+                                                             : communicator.receive(tag(index), 0, buffer)));
+      EXPECT_TRUE(buffer == whole);
+    }
+  });
+}
+
 TEST_P(Communicators, NobodyLeavesABarrierBeforeAllHaveEntered) {
   const Group group(GetParam(), patient());
   std::atomic<std::uint64_t> entered{0};

@@ -9,8 +9,11 @@
 //   1 .. n-1  the product with p       the next direction, and the step length along p
 //   n         the curvature along p    the step length, whether the item has entries, and its bias
 #include <algorithm>
+#include <functional>
 #include <numeric>
 #include <vector>
+
+#include "concerto/base/large_array.hpp"
 
 #include "compute/preconditioner.hpp"
 #include "train/solvers/squared/solver.hpp"
@@ -20,7 +23,7 @@ namespace concerto {
 namespace {
 
 double dot_of(std::span<const float> a, std::span<const float> b) {
-  return std::inner_product(a.begin(), a.end(), b.begin(), 0.0, std::plus{}, [](double x, double y) { return x * y; });
+  return std::transform_reduce(a.begin(), a.end(), b.begin(), 0.0, std::plus{}, std::multiplies<double>{});
 }
 
 /// The product is exact in double, so all workers get the same bits whether or not their processors fuse it.
@@ -28,8 +31,13 @@ float add_product(float to, float a, float b) {
   return static_cast<float>(static_cast<double>(to) + static_cast<double>(a) * static_cast<double>(b));
 }
 
+/// `to` may be `from`. The compiler vectorizes this loop, but not std::ranges::transform over two ranges.
+void add_scaled(std::span<const float> from, float scale, std::span<const float> values, std::span<float> to) {
+  for (std::size_t c = 0; c < from.size(); ++c) to[c] = add_product(from[c], scale, values[c]);
+}
+
 void add_scaled(std::span<float> to, double scale, std::span<const float> values) {
-  for (std::size_t c = 0; c < to.size(); ++c) to[c] = add_product(to[c], static_cast<float>(scale), values[c]);
+  add_scaled(to, static_cast<float>(scale), values, to);
 }
 
 class GradientSolver final : public TileSolver {
@@ -50,15 +58,14 @@ class GradientSolver final : public TileSolver {
 
   void sum(std::uint32_t pass, RowRange tile, std::span<float> sums) override {
     if (pass == 0) begin_tile(tile);
-    inputs_->backend->sum_products({problem_->ratings, problem_->users, tile, problem_->objective, form_of(pass),
-                                    pass == 0 ? solutions_ : directions_},
-                                   sums);
+    inputs_->backend->sum_products(
+        {problem_->ratings, problem_->users, tile, problem_->objective, form_of(pass), vectors_of(pass)}, sums);
   }
 
   void solve(std::uint32_t pass, RowRange slice, std::span<const float> totals, std::span<float> results) override {
     if (pass == 0) begin_slice(slice, totals);
     const std::size_t first = slice.begin - tile_.begin;
-    const auto vectors = std::span(pass == 0 ? solutions_ : directions_).subspan(first * rank_, residuals_.size());
+    const auto vectors = vectors_of(pass).subspan(first * rank_, residuals_.size());
     apply_rest(vectors);
     std::ranges::fill(results, 0.0F);
     for_each_item(*inputs_, slice.size(), [&](std::size_t k) {
@@ -76,12 +83,14 @@ class GradientSolver final : public TileSolver {
   }
 
   std::span<const float> apply(std::uint32_t pass, std::span<const float> results) override {
+    if (pass == last_pass_) return finish_tile(results);
     for_each_item(*inputs_, tile_.size(), [&](std::size_t k) {
       const auto result = results.subspan(k * result_floats(pass), result_floats(pass));
-      if (pass > 0) add_scaled(row(solutions_, k), result.front(), row(directions_, k));
-      if (pass < last_pass_) std::ranges::copy(result.subspan(1), row(directions_, k).begin());
+      if (pass > 0) add_scaled(row(solutions_, k), result.front(), row(directions_, k), row(moved_, k));
+      std::ranges::copy(result.subspan(1), row(directions_, k).begin());
     });
-    return pass < last_pass_ ? std::span<const float>{} : finish_tile(results);
+    if (pass > 0) solutions_ = moved_;
+    return {};
   }
 
  private:
@@ -99,17 +108,27 @@ class GradientSolver final : public TileSolver {
     if (pass == 0) return ProductForm::kResidual;
     return pass < last_pass_ ? ProductForm::kProduct : ProductForm::kCurvature;
   }
-  [[nodiscard]] std::span<float> row(std::span<float> rows, std::size_t k) const {
-    return rows.subspan(k * rank_, rank_);
+  [[nodiscard]] std::span<const float> vectors_of(std::uint32_t pass) const {
+    return pass == 0 ? solutions_ : directions_;
+  }
+  template <class Rows>
+  [[nodiscard]] auto row(Rows& rows, std::size_t k) const -> decltype(std::span(rows)) {
+    return std::span(rows).subspan(k * rank_, rank_);
   }
 
+  /// Until their first step, the solutions are read in the table, unless its rows are padded.
   void begin_tile(RowRange tile) {
     tile_ = tile;
-    solutions_.resize(std::size_t{tile.size()} * rank_);
-    directions_.resize(solutions_.size());
+    for (std::vector<float>* rows : {&directions_, &moved_}) {
+      if (rows->empty()) reserve_large(*rows, (std::size_t{tile.size()} + 1) * rank_);  // Tiles differ by one row.
+      rows->resize(std::size_t{tile.size()} * rank_);
+    }
     const FactorTable& items = inputs_->host_items();
+    const bool is_padded = items.stride() != rank_;
+    solutions_ = {is_padded ? moved_.data() : items.row(tile.begin).data(), moved_.size()};
+    if (!is_padded) return;
     for_each_item(*inputs_, tile.size(),
-                  [&](RowIndex k) { std::ranges::copy(items.row(tile.begin + k), row(solutions_, k).begin()); });
+                  [&](RowIndex k) { std::ranges::copy(items.row(tile.begin + k), row(moved_, k).begin()); });
   }
 
   void begin_slice(RowRange slice, std::span<const float> totals) {
@@ -135,7 +154,7 @@ class GradientSolver final : public TileSolver {
   }
 
   /// Leaves R v in `images_` for each vector of the slice.
-  void apply_rest(std::span<float> vectors) {
+  void apply_rest(std::span<const float> vectors) {
     images_.assign(vectors.size(), 0.0F);
     if (!base_.empty()) inputs_->backend->multiply_vectors(base_, rank_, vectors, images_);
     for_each_item(*inputs_, items_.size(), [&](std::size_t k) {
@@ -149,7 +168,7 @@ class GradientSolver final : public TileSolver {
   void first_residual(std::size_t k, std::span<const float> total) {
     const Item& item = items_[k];
     const auto residual = row(residuals_, k);
-    std::ranges::transform(total.first(rank_), row(images_, k), residual.begin(), std::minus{});
+    add_scaled(total.first(rank_), -1.0F, row(images_, k), residual);
     if (has_biases_ && item.divisor > 0.0) add_scaled(residual, -item.ratings / item.divisor, row(user_sums_, k));
   }
 
@@ -169,7 +188,7 @@ class GradientSolver final : public TileSolver {
   }
 
   /// Writes the next direction of each item that takes another step.
-  void give_directions(std::uint32_t pass, std::span<float> last, std::span<float> results) {
+  void give_directions(std::uint32_t pass, std::span<const float> last, std::span<float> results) {
     if (!inverse_.empty()) inputs_->backend->multiply_vectors(inverse_, rank_, residuals_, images_);
     for_each_item(*inputs_, items_.size(), [&](std::size_t k) {
       Item& item = items_[k];
@@ -206,14 +225,18 @@ class GradientSolver final : public TileSolver {
     const auto momentum = static_cast<float>(problem_->momentum);
     const auto moved_on = [momentum](float value, float old) { return add_product(value, momentum, value - old); };
     const std::size_t floats = rank_ + (has_biases_ ? 1 : 0);
-    finished_.assign(tile_.size() * floats, 0.0F);
+    std::vector<float>& finished = has_biases_ ? with_biases_ : moved_;
+    finished.resize(tile_.size() * floats);
     for_each_item(*inputs_, tile_.size(), [&](RowIndex k) {
       const auto result = results.subspan(k * result_floats(last_pass_));
-      if (result[1] == 0.0F) return;
-      std::ranges::transform(row(solutions_, k), before.row(tile_.begin + k), &finished_[k * floats], moved_on);
-      if (has_biases_) finished_[k * floats + rank_] = moved_on(result[2], before.bias(tile_.begin + k));
+      const auto out = std::span(finished).subspan(k * floats, floats);
+      if (result[1] == 0.0F) return void(std::ranges::fill(out, 0.0F));
+      add_scaled(row(solutions_, k), result[0], row(directions_, k), out);
+      const auto old = before.row(tile_.begin + k);
+      for (std::size_t c = 0; c < old.size(); ++c) out[c] = moved_on(out[c], old[c]);
+      if (has_biases_) out.back() = moved_on(result[2], before.bias(tile_.begin + k));
     });
-    return finished_;
+    return finished;
   }
 
   const TileInputs* inputs_;
@@ -224,9 +247,10 @@ class GradientSolver final : public TileSolver {
 
   // Of the whole tile, and the same on all workers.
   RowRange tile_;
-  std::vector<float> solutions_;
+  std::span<const float> solutions_;  ///< in the table or in `moved_`
+  std::vector<float> moved_;
   std::vector<float> directions_;
-  std::vector<float> finished_;
+  std::vector<float> with_biases_;  ///< the finished rows
   // Of the own slice.
   std::vector<Item> items_;
   std::vector<float> residuals_;

@@ -184,7 +184,8 @@ TEST(Partitioned, ConjugateGradientGivesTheLossAndFactorsOfOneProcess) {
   const Dataset dislikes = test::dataset_of(700, 90, mixed);
   for (const ObjectiveKind kind :
        {ObjectiveKind::kExplicit, ObjectiveKind::kImplicitUnobserved, ObjectiveKind::kImplicitAlpha}) {
-    for (const std::uint32_t steps : {1U, 3U}) {
+    // Rows of 16 factors have no padding, so the solver reads them in place.
+    for (const auto& [steps, rank] : {std::pair(1U, 10U), {3U, 10U}, {1U, 16U}, {3U, 16U}}) {
       Case c{kind == ObjectiveKind::kImplicitAlpha ? &dislikes : (kind == ObjectiveKind::kExplicit ? &data : &clicks),
              nullptr,
              nullptr,
@@ -193,6 +194,7 @@ TEST(Partitioned, ConjugateGradientGivesTheLossAndFactorsOfOneProcess) {
              Collective::kProducts};
       c.is_partitioned = true;
       c.options.metrics.clear();
+      c.options.rank = rank;
       c.options.cg_steps = steps;
       c.options.momentum = steps == 1 ? 0.0 : 0.2;
       c.options.cg_tolerance = steps == 1 ? 0.0 : 0.05;
@@ -201,7 +203,7 @@ TEST(Partitioned, ConjugateGradientGivesTheLossAndFactorsOfOneProcess) {
           train(*make_cpu_backend(pool), *c.data, nullptr, nullptr, c.options, std::nullopt, {}, {});
       for (const Rank ranks : {1U, 2U, 5U}) {
         SCOPED_TRACE(std::to_string(static_cast<int>(kind)) + ", " + std::to_string(steps) + " steps, " +
-                     std::to_string(ranks));
+                     std::to_string(rank) + " factors, " + std::to_string(ranks));
         Ranks run(c, ranks);
         run.run();
         Ranks again(c, ranks, 4, 2);
