@@ -121,7 +121,8 @@ class WorkerSizes {
       return longer * kRoundsInFlight / std::max(kRoundsInFlight, layout_->rounds - std::min(layout_->rounds, 2U));
     }
 
-    const std::uint64_t products = (shape_.biases ? 8 : 5) * std::uint64_t{shape_.rank} + share(2 * shape_.rank);
+    const std::uint64_t rank = shape_.rank;
+    const std::uint64_t products = (shape_.biases ? 9 : 6) * rank + share(2 * rank);  // also the copies in channels
     const std::uint64_t floats =
         layout_->collective == Collective::kGrams ? 2 * summed_floats(job_->options) : products;
     const std::uint64_t tile = shape_.items / std::max(kRoundsInFlight, layout_->item_tiles) + 1;
