@@ -16,6 +16,7 @@
 #include "concerto/base/large_array.hpp"
 
 #include "base/progress/activity.hpp"
+#include "base/storage/object_writing.hpp"
 #include "base/storage/storage.hpp"
 
 namespace concerto {
@@ -42,7 +43,7 @@ UncachedFile::UncachedFile(std::filesystem::path path, Open open)
       buffer_(map_transfer_room()),
       other_buffer_(open == Open::kMake ? map_transfer_room() : nullptr) {
   if (storage::is_remote(path_)) {
-    open == Open::kRead ? (void)object_.emplace(path_) : (void)upload_.emplace(path_);
+    open == Open::kRead ? (void)object_.emplace(path_) : (void)(upload_ = storage::upload_to(path_));
     return;
   }
   descriptor_ =
@@ -52,6 +53,11 @@ UncachedFile::UncachedFile(std::filesystem::path path, Open open)
   prefer_large_pages(buffer_.get(), kTransferBytes);  // a disk takes only so many pages in one request
   prefer_large_pages(other_buffer_.get(), kTransferBytes);
   pass_cache(true);
+}
+
+UncachedFile::UncachedFile(std::filesystem::path path, std::uint64_t most_bytes)
+    : UncachedFile(std::move(path), Open::kMake) {
+  if (upload_) upload_ = storage::upload_to(path_, most_bytes);
 }
 
 UncachedFile::~UncachedFile() {

@@ -356,7 +356,9 @@ void StagedModel::commit(const Model& model, const std::vector<FileRecord>& writ
     }
     if (lineage != nullptr) lineage->note(target_.directory, checksum(std::as_bytes(std::span(text))));
   } catch (const Error& error) {
-    if (!storage::is_remote(target_.directory) || !storage::is_folder(folder()) ||
+    // The workers of a job upload large files directly. They then write the model again to keep it.
+    const auto is_staged = [this](const FileRecord& one) { return storage::is_file(folder() / one.name); };
+    if (!storage::is_remote(target_.directory) || !std::ranges::all_of(written, is_staged) ||
         error.reason() == ErrorReason::kSuperseded)
       throw;
     throw saying_where_kept(error, storage::keep_staged(folder(), target_.directory));

@@ -23,6 +23,8 @@ class UncachedFile {
   enum class Open : std::uint8_t { kRead, kMake };
 
   UncachedFile(std::filesystem::path path, Open open);
+  /// Makes a file of at most so many bytes. An object store takes it faster if that is known.
+  UncachedFile(std::filesystem::path path, std::uint64_t most_bytes);
   ~UncachedFile();
   UncachedFile(const UncachedFile&) = delete;
   UncachedFile& operator=(const UncachedFile&) = delete;
@@ -49,8 +51,8 @@ class UncachedFile {
   std::unique_ptr<std::byte, Unmap> other_buffer_;  ///< of a writer: what the disk is taking
   std::shared_future<void> storing_;                ///< its error is that of every later transfer
   std::size_t filled_ = 0;
-  std::optional<InputFile> object_;   ///< instead of the descriptor, for S3
-  std::optional<OutputFile> upload_;  ///< likewise
+  std::optional<InputFile> object_;          ///< instead of the descriptor, for S3
+  std::shared_ptr<storage::Upload> upload_;  ///< likewise
   int descriptor_ = -1;
   bool passes_cache_ = false;
 };

@@ -59,12 +59,9 @@ class PartUpload final : public Upload {
   PartUpload(std::string address, std::optional<std::uint64_t> most_bytes)
       : address_(std::move(address)), limits_(object_store(address_).limits()), uses_file_(!most_bytes) {
     constexpr std::uint64_t kLeastPartsInLargestObject = 1U << 19U;
-    const std::uint64_t least = limits_.least_part_bytes;
-    part_bytes_ = least * (1 + most_bytes.value_or(least * kLeastPartsInLargestObject) / (least * limits_.most_parts));
+    part_bytes_ = part_bytes_for(address_, most_bytes.value_or(limits_.least_part_bytes * kLeastPartsInLargestObject));
   }
-  ~PartUpload() override {
-    if (!id_.empty()) ignoring_errors([&] { object_store(address_).abort_upload(address_, id_); });
-  }
+  ~PartUpload() override { abort_parts(address_, id_); }
   PartUpload(const PartUpload&) = delete;
   PartUpload& operator=(const PartUpload&) = delete;
 
@@ -87,26 +84,18 @@ class PartUpload final : public Upload {
     if (size_ <= limits_.least_part_bytes)
       return with_retries(address_, [&](ObjectStore& store) { store.put(address_, waiting_, std::nullopt); });
     pass_on(true);
-    const std::string tag_before = RemoteObject(address_, 1).entry().tag;
-    try {
-      with_retries(address_, [&](ObjectStore& store) { store.finish_upload(address_, id_, tags_); });
-    } catch (const Error&) {  // If the first answer was lost, the store no longer knows the upload.
-      const Entry now = RemoteObject(address_, 1).entry();
-      if (now.size != size_ || now.tag == tag_before) throw;
-    }
+    finish_parts(address_, id_, tags_, size_);
     id_.clear();
   }
 
   /// Sends `bytes` as the next parts.
   void send(std::string_view bytes) {
-    if (id_.empty()) with_retries(address_, [&](ObjectStore& store) { id_ = store.begin_upload(address_); });
+    if (id_.empty()) id_ = begin_parts(address_);
     const std::size_t first = tags_.size();
     tags_.resize(first + (bytes.size() + part_bytes_ - 1) / part_bytes_);
     if (tags_.size() > limits_.most_parts) fail_without_room();
     concurrently(address_, tags_.size() - first, [&](std::size_t k) {
-      with_retries(address_, [&](ObjectStore& store) {
-        tags_[first + k] = store.put_part(address_, id_, first + k + 1, bytes.substr(k * part_bytes_, part_bytes_));
-      });
+      tags_[first + k] = put_part(address_, id_, first + k, bytes.substr(k * part_bytes_, part_bytes_));
     });
   }
 
@@ -178,6 +167,39 @@ bool put_if_unchanged(const std::string& address, const std::string& content, co
 
 std::shared_ptr<Upload> upload_to(const std::filesystem::path& address, std::optional<std::uint64_t> most_bytes) {
   return std::make_shared<PartUpload>(address_of(address), most_bytes);
+}
+
+std::size_t part_bytes_for(const std::string& address, std::uint64_t most_bytes) {
+  const StoreLimits limits = object_store(address).limits();
+  return limits.least_part_bytes * (1 + most_bytes / (limits.least_part_bytes * limits.most_parts));
+}
+
+std::string begin_parts(const std::string& address) {
+  std::string upload;
+  with_retries(address, [&](ObjectStore& store) { upload = store.begin_upload(address); });
+  return upload;
+}
+
+std::string put_part(const std::string& address, const std::string& upload, std::size_t part, std::string_view bytes) {
+  std::string tag;
+  with_retries(address, [&](ObjectStore& store) { tag = store.put_part(address, upload, part + 1, bytes); });
+  return tag;
+}
+
+void finish_parts(const std::string& address, const std::string& upload, std::span<const std::string> tags,
+                  std::uint64_t bytes) {
+  forget_listings();
+  const std::string tag_before = RemoteObject(address, 1).entry().tag;
+  try {
+    with_retries(address, [&](ObjectStore& store) { store.finish_upload(address, upload, tags); });
+  } catch (const Error&) {  // If the first answer was lost, the store no longer knows the upload.
+    const Entry now = RemoteObject(address, 1).entry();
+    if (now.size != bytes || now.tag == tag_before) throw;
+  }
+}
+
+void abort_parts(const std::string& address, const std::string& upload) {
+  if (!upload.empty()) ignoring_errors([&] { object_store(address).abort_upload(address, upload); });
 }
 
 void change_file(const std::filesystem::path& path, const std::function<std::optional<std::string>()>& next) {

@@ -28,6 +28,8 @@ using Location = std::filesystem::path;
 
 constexpr std::string_view kPointerObject = "concerto.pointer";
 constexpr std::string_view kPrefixStart = "data-";
+/// In a local folder, this file has the address of its reserved prefix.
+constexpr std::string_view kReservation = "concerto.reserved";
 constexpr std::size_t kRandomDigits = 16;
 /// The difference between these two is how far the clocks of two writers may disagree.
 constexpr std::chrono::hours kLongestUpload{12};
@@ -63,6 +65,16 @@ std::optional<std::chrono::sys_seconds> start_of_prefix(std::string_view name) {
   const bool is_own = parsed.ec == std::errc() && rest.size() == kRandomDigits + 1 && rest.front() == '-' &&
                       rest.find_first_not_of("0123456789abcdef", 1) == std::string_view::npos;
   return is_own ? std::optional(std::chrono::sys_seconds(std::chrono::seconds(seconds))) : std::nullopt;
+}
+
+std::string new_prefix(std::chrono::system_clock::time_point now) {
+  std::random_device random;
+  return fmt::format("{}{}-{:08x}{:08x}", kPrefixStart,
+                     std::chrono::floor<std::chrono::seconds>(now).time_since_epoch().count(), random(), random());
+}
+
+std::string reserved_prefix(const Location& source) {
+  return !is_remote(source) && is_file(source / kReservation) ? read_file(source / kReservation) : "";
 }
 
 void upload_files(const Location& source, std::span<const Entry> files, const Location& prefix) {
@@ -114,15 +126,18 @@ void publish_directory(const Location& source, const Location& directory, const 
                        const WallClock& now) {
   const Patience patience;
   std::vector<Entry> files = list(source);
-  const auto start = std::chrono::floor<std::chrono::seconds>(now());
-  std::random_device random;
-  const std::string prefix =
-      fmt::format("{}{}-{:08x}{:08x}", kPrefixStart, start.time_since_epoch().count(), random(), random());
-  std::erase_if(files, [](const Entry& entry) { return entry.kind != Kind::kFile; });
+  std::erase_if(files, [](const Entry& entry) { return entry.kind != Kind::kFile || entry.name == kReservation; });
+  const std::string reserved = reserved_prefix(source);
+  const std::string reserved_name = Location(reserved).filename().string();
+  const bool has_prefix = !reserved.empty() && reserved == address_of(directory / reserved_name);
+  const std::string prefix = has_prefix ? reserved_name : new_prefix(now());
+  const std::chrono::sys_seconds start = start_of_prefix(prefix).value();
+  const std::vector<Entry> uploaded = reserved.empty() ? std::vector<Entry>() : list(reserved);
   Pointer before;
   bool may_be_current = false;  // A write that fails may have taken effect, and then the prefix must stay.
   try {
     upload_files(source, files, directory / prefix);
+    if (!has_prefix) upload_files(reserved, uploaded, directory / prefix);
     change_file(directory / kPointerObject, [&] {
       may_be_current = false;
       before = read_pointer(directory).value_or(Pointer{});
@@ -133,10 +148,14 @@ void publish_directory(const Location& source, const Location& directory, const 
       return Pointer{prefix, before.current}.text();
     });
   } catch (const Error&) {
-    if (!may_be_current) ignoring_errors([&] { remove_tree(directory / prefix); });
+    if (has_prefix && may_be_current) remove_tree(source / kReservation);
+    if (!has_prefix && !may_be_current) ignoring_errors([&] { remove_tree(directory / prefix); });
     throw;
   }
+  if (has_prefix) remove_tree(source / kReservation);
+  files.insert(files.end(), uploaded.begin(), uploaded.end());
   ignoring_errors([&] {  // A later writer removes what is left.
+    release_prefix(source);
     for (const Entry& entry : list(directory)) {
       const auto began = start_of_prefix(entry.name);
       const bool is_old = began && (entry.name == before.previous || start - *began > kAbandonedAfter);
@@ -145,6 +164,16 @@ void publish_directory(const Location& source, const Location& directory, const 
       if ((is_old && entry.name != before.current) || is_hidden) remove_tree(directory / entry.name);
     }
   });
+}
+
+Location reserve_prefix(const Location& source, const Location& directory) {
+  const std::string address = address_of(directory / new_prefix(std::chrono::system_clock::now()));
+  write_file(source / kReservation, address);
+  return address;
+}
+
+void release_prefix(const Location& source) {
+  if (const std::string reserved = reserved_prefix(source); !reserved.empty()) remove_tree(reserved);
 }
 
 void withdraw_directory(const Location& directory, std::span<const std::string_view> names,

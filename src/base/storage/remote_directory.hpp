@@ -40,6 +40,13 @@ namespace concerto::storage {
 void publish_directory(const std::filesystem::path& source, const std::filesystem::path& directory,
                        const std::function<void()>& check = {}, const WallClock& now = std::chrono::system_clock::now);
 
+/// Returns a new prefix of `directory`, into which any process may upload files. Publishing the local folder `source`
+/// then includes them.
+[[nodiscard]] std::filesystem::path reserve_prefix(const std::filesystem::path& source,
+                                                   const std::filesystem::path& directory);
+/// Removes that prefix, unless it may have been published.
+void release_prefix(const std::filesystem::path& source);
+
 /// Whether the directory has a pointer.
 [[nodiscard]] bool is_published(const std::filesystem::path& directory);
 /// Removes the published contents, or the files called `names`, but no upload that may still be under way. `check` is

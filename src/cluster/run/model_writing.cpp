@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <array>
 #include <filesystem>
+#include <map>
 #include <optional>
 #include <random>
 #include <span>
@@ -20,8 +21,9 @@
 #include "concerto/model/model_writer.hpp"
 
 #include "cluster/exchange/gathered_values.hpp"
-#include "cluster/run/spread_files.hpp"
+#include "cluster/run/spread_upload.hpp"
 #include "model/own_files.hpp"
+#include "model/version_files.hpp"
 
 namespace concerto {
 namespace {
@@ -51,9 +53,11 @@ class Writing {
 
   void stage(const ModelTarget& target);
   void find();
-  void write_rows(const ShardPlan& plan, bool keeps_seen);
+  void write_rows(const ShardPlan& plan, const ModelTarget& target);
   void commit();
-  [[nodiscard]] WritingFacts facts() const { return {static_cast<Rank>(writers_.size()), is_writer_}; }
+  [[nodiscard]] WritingFacts facts() const {
+    return {static_cast<Rank>((upload_ ? upload_->writers() : writers_).size()), is_writer_ || upload_.has_value()};
+  }
   [[nodiscard]] fs::path folder() const { return announcement_.folder.data(); }
 
  private:
@@ -66,8 +70,10 @@ class Writing {
   bool is_writer_ = false;
   std::vector<Rank> writers_;
   std::optional<StagedModel> staged_;
+  std::optional<SpreadUpload> upload_;
   std::vector<model::FileRecord> records_;
-  std::vector<StoredPlaces> places_;
+  std::vector<SpreadFiles::Store> stores_;      ///< by record
+  std::map<std::size_t, StoredPlaces> places_;  ///< by record, for those in the staged folder
 };
 
 std::uint64_t bytes_of_piece(const model::FileRecord& file) {
@@ -106,38 +112,59 @@ void Writing::find() {
 void Writing::open_files(StoredPlaces::Open open) {
   steps_.work_together([&] {
     if (!is_writer_ || (steps_.rank() == 0) != (open == StoredPlaces::Open::kMake)) return;
-    for (const model::FileRecord& file : records_)
-      places_.emplace_back(folder() / file.name, file.bytes, bytes_of_piece(file), model_.key, open);
+    for (std::size_t k = 0; k < records_.size(); ++k) {
+      if (stores_[k]) continue;
+      const model::FileRecord& file = records_[k];
+      const std::uint64_t step = bytes_of_piece(file);
+      const StoredPlaces& places =
+          places_.try_emplace(k, folder() / file.name, file.bytes, step, model_.key, open).first->second;
+      stores_[k] = [&places, step, sealed = std::vector<std::byte>()](std::uint64_t piece, auto bytes) mutable {
+        places.write_at(piece * step, bytes, sealed);
+      };
+    }
   });
 }
 
-void Writing::write_rows(const ShardPlan& plan, bool keeps_seen) {
+void Writing::write_rows(const ShardPlan& plan, const ModelTarget& target) {
   SpreadFiles spread(steps_, writers_);
   std::vector<model::OwnFile> files;
   steps_.work_as_team([&](const data::Team& team) {
     const auto share = [&](const TableShards& shards) {
       return data::OwnUsers::of(team, owned_rows(shards, steps_.rank()), shards.rows);
     };
-    files = model::own_files(model_, keeps_seen, share(plan.users), share(plan.items).rows(model_.items.rows()),
+    files = model::own_files(model_, target.keeps_seen, share(plan.users), share(plan.items).rows(model_.items.rows()),
                              spread.task_bytes());
   });
-  std::vector<std::byte> sealed;
-  std::vector<std::function<void()>> tasks;
+  const fs::path directory = steps_.text_of_first(
+      (target.tag.empty() ? target.directory : target.directory / model::kVersionsFolder / target.tag).string());
+  std::array<std::vector<std::function<void()>>, 2> tasks;  // for the staged folder, and for the upload
+  stores_.resize(files.size());
   for (std::size_t k = 0; k < files.size(); ++k) {
-    const std::uint64_t step = bytes_of_piece(records_.emplace_back(files[k].record));
-    records_[k].checksums.resize((records_[k].bytes + step - 1) / step);
-    const std::size_t file = spread.add(
-        records_[k].bytes, step, [this, k, step, &sealed](std::uint64_t piece, std::span<const std::byte> bytes) {
-          places_[k].write_at(piece * step, bytes, sealed);
-          records_[k].checksums[piece] = checksum(bytes);
-        });
+    model::FileRecord& record = records_.emplace_back(files[k].record);
+    const std::uint64_t step = bytes_of_piece(record);
+    record.checksums.resize((record.bytes + step - 1) / step);
+    const bool is_uploaded = SpreadUpload::takes(directory, record.bytes);
+    if (is_uploaded && !upload_) upload_.emplace(steps_, folder(), directory);
+    SpreadFiles& to = is_uploaded ? upload_.value().files() : spread;
+    const std::size_t file = to.add(record.bytes, step, [this, k](std::uint64_t piece, auto bytes) {
+      stores_[k](piece, bytes);
+      records_[k].checksums[piece] = checksum(bytes);
+    });
+    if (is_uploaded) stores_[k] = upload_.value().begin(record.name, record.bytes, step, model_.key);
     for (const auto& task : files[k].tasks)
-      tasks.emplace_back([&task, &spread, file] { task(std::bind_front(&SpreadFiles::write, &spread, file)); });
+      tasks[is_uploaded ? 1 : 0].emplace_back(
+          [&task, &to, file] { task(std::bind_front(&SpreadFiles::write, &to, file)); });
   }
   open_files(StoredPlaces::Open::kMake);
   open_files(StoredPlaces::Open::kExisting);
-  spread.run(tasks);
-  steps_.work_together([&] { std::ranges::for_each(places_, &StoredPlaces::finish); });
+  spread.run(tasks[0]);
+  steps_.work_together([&] {
+    for (auto& [record, places] : places_) places.finish();
+  });
+  if (upload_) {
+    upload_->files().run(tasks[1]);
+    upload_->finish();
+  }
   steps_.work_as_team([&](const data::Team& team) {
     for (model::FileRecord& file : records_) team.reduce(std::span(file.checksums));
   });
@@ -163,7 +190,7 @@ WritingFacts write_model_together(const Model& model, const ModelTarget& target,
   });
   writing.find();
   if (hooks.on_staged) hooks.on_staged(writing.folder());
-  writing.write_rows(plan, target.keeps_seen);
+  writing.write_rows(plan, target);
   if (is_first && hooks.before_commit) hooks.before_commit();
   steps.work_together([&] {
     if (is_first) writing.commit();

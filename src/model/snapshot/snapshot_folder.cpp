@@ -349,7 +349,9 @@ void write_snapshot_part(const std::filesystem::path& folder, std::uint64_t run,
   const std::filesystem::path directory = snapshots::turn_directory(folder, run, turn);
   try {
     StoredPart stored{writer};
-    UncachedFile file(directory / snapshots::part_file(writer), UncachedFile::Open::kMake);
+    std::uint64_t bytes = 0;
+    for (const SnapshotPart::Rows& rows : part.blocks()) bytes += rows.values.size() * sizeof(float);
+    UncachedFile file(directory / snapshots::part_file(writer), 2 * bytes);  // Encryption adds a little.
     StoredStream stream(part.key, std::bind_front(&UncachedFile::write, &file));
     for (const SnapshotPart::Rows& rows : part.blocks()) stored.blocks.push_back(snapshots::write_block(stream, rows));
     stream.finish();

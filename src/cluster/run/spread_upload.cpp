@@ -1,0 +1,107 @@
+// A file has two kinds of pieces. Those of the model are checksummed and encrypted, and then become ranges of the
+// stored object, whose pieces are the parts of its upload.
+#include "cluster/run/spread_upload.hpp"
+
+#include "base/file_cipher.hpp"
+#include "base/storage/object_writing.hpp"
+#include "base/storage/remote_directory.hpp"
+#include "base/storage/requests.hpp"
+#include "base/storage/storage.hpp"
+#include "cluster/exchange/gathered_values.hpp"
+
+namespace concerto {
+
+bool SpreadUpload::takes(const std::filesystem::path& directory, std::uint64_t bytes) {
+  return storage::is_remote(directory) && bytes > storage::StoreLimits().least_part_bytes;
+}
+
+SpreadUpload::SpreadUpload(RankSteps& steps, const std::filesystem::path& staged,
+                           const std::filesystem::path& directory)
+    : steps_(&steps), staged_(staged) {
+  const bool is_first = steps.rank() == 0;
+  steps.work_together([&] {
+    if (is_first) prefix_ = storage::reserve_prefix(staged, directory);
+  });
+  prefix_ = steps.text_of_first(prefix_.string());
+  std::uint8_t can_write = 1;
+  steps.work_together([&] {
+    try {
+      if (!is_first) storage::require_writable(prefix_ / "probe", storage::Kind::kFile);
+    } catch (const Error&) {
+      can_write = 0;
+    }
+  });
+  const std::vector<std::uint8_t> all = values_of_ranks(steps, can_write);
+  for (Rank rank = 0; rank < steps.ranks(); ++rank) {
+    if (all[rank] != 0) writers_.push_back(rank);
+  }
+  files_ = std::make_unique<SpreadFiles>(steps, writers_);
+}
+
+SpreadUpload::~SpreadUpload() {
+  if (steps_->rank() != 0) return;
+  storage::ignoring_errors([&] {
+    for (const Object& object : objects_) storage::abort_parts(object.address, object.upload);
+    storage::release_prefix(staged_);
+  });
+}
+
+SpreadFiles::Store SpreadUpload::begin(const std::string& name, std::uint64_t bytes, std::uint64_t piece_bytes,
+                                       const SharedKey& key) {
+  const bool is_first = steps_->rank() == 0;
+  Object& object = objects_.emplace_back(Object{storage::address_of(prefix_ / name)});
+  std::shared_ptr<const FileCipher> cipher;
+  std::uint64_t part_bytes = 0;
+  steps_->work_as_team([&](const data::Team& team) {
+    if (key && is_first) cipher = std::make_shared<const FileCipher>(key, piece_bytes);
+    const CipherHeader header = team.gather(cipher ? cipher->header() : CipherHeader()).front();
+    if (key && !is_first) cipher = std::make_shared<const FileCipher>(header, object.address);
+    object.bytes = cipher ? cipher->stored_size(bytes) : bytes;
+  });
+  steps_->work_together([&] {
+    if (!is_first) return;
+    const storage::Patience patience;
+    object.upload = storage::begin_parts(object.address);
+    part_bytes = storage::part_bytes_for(object.address, object.bytes);
+  });
+  object.upload = steps_->text_of_first(object.upload);
+  part_bytes = values_of_ranks(*steps_, part_bytes).front();
+  object.tags.resize((object.bytes + part_bytes - 1) / part_bytes);
+  const auto send = [&object](std::uint64_t part, std::span<const std::byte> content) {
+    const storage::Patience patience;
+    object.tags[part] = storage::put_part(object.address, object.upload, part,
+                                          {reinterpret_cast<const char*>(content.data()), content.size()});
+  };
+  const std::size_t file = files_->add(object.bytes, part_bytes, send);
+  return [=, this, sealed = std::vector<std::byte>()](std::uint64_t piece, std::span<const std::byte> plain) mutable {
+    if (!cipher) return files_->write(file, piece * piece_bytes, plain);
+    if (piece == 0) files_->write(file, 0, cipher->header().bytes);
+    cipher->seal(piece, piece + 1 == cipher->chunks(bytes), plain, sealed);
+    files_->write(file, cipher->place_of_chunk(piece), sealed);
+  };
+}
+
+void SpreadUpload::finish() {
+  for (; !objects_.empty(); objects_.pop_front()) {
+    Object& object = objects_.front();
+    steps_->work_as_team([&](const data::Team& team) {
+      data::Message own;
+      for (std::size_t part = 0; part < object.tags.size(); ++part) {
+        if (!object.tags[part].empty()) data::pack(own, part, object.tags[part]);
+      }
+      for (const data::Message& message : team.gather(own)) {
+        for (data::MessageReader reader(message); !reader.is_at_end();) {
+          std::size_t part = 0;
+          reader.read(part);
+          reader.read(object.tags.at(part));
+        }
+      }
+    });
+    steps_->work_together([&] {
+      const storage::Patience patience;
+      if (steps_->rank() == 0) storage::finish_parts(object.address, object.upload, object.tags, object.bytes);
+    });
+  }
+}
+
+}  // namespace concerto
