@@ -60,6 +60,7 @@ struct MergeFacts {
 };
 
 class OpenedData;
+class PreparedDirectory;
 
 /// An interaction that was merged into a later one of the same pair.
 struct MergedEntry {
@@ -148,6 +149,8 @@ class Dataset {
   /// reads nothing else. The same errors. `pool` outlives what is returned.
   struct Opened;
   [[nodiscard]] static Opened open(const std::filesystem::path& directory, ThreadPool& pool);
+  /// Only Concerto itself uses this one.
+  [[nodiscard]] static Opened open(const std::shared_ptr<const PreparedDirectory>& files);
   /// Error{kBadInput} where `write` would refuse to write: before anything is read.
   static void check_target(const std::filesystem::path& directory, const SharedKey& key = {});
   /// Is this a directory that `write` made (has it a header file)?

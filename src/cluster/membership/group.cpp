@@ -199,6 +199,7 @@ class Group::Impl {
   Rank capacity;
   std::string mark;
   MemberPlaces places;
+  bool has_spare_ports = false;
   std::shared_ptr<GroupListeners> listeners = std::make_shared<GroupListeners>();
   std::shared_ptr<RollListener> roll = std::make_shared<RollListener>();
 
@@ -239,7 +240,8 @@ Group::Impl::Impl(GroupSetup given, GroupOrigin origin)
 
 MemberHooks Group::Impl::hooks(const RankLinks& first, const RankLinks& now) {
   MemberHooks hooks;
-  if (can_have_channels(first, now)) {
+  has_spare_ports = can_have_channels(first, now);
+  if (has_spare_ports) {
     hooks.make_mesh = [this, address = now.addresses.at(setup.job.rank)](MeshEvents events) {
       return make_beat_mesh(address, std::move(events));
     };
@@ -360,6 +362,10 @@ RankLinks Group::links(const Roster& roster) const {
 
 std::unique_ptr<Network> Group::make_network() const {
   return impl_->make_network();
+}
+
+bool Group::has_spare_ports() const noexcept {
+  return impl_->has_spare_ports;
 }
 
 const std::string& Group::mark() const noexcept {

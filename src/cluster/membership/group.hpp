@@ -78,6 +78,8 @@ class Group {
   [[nodiscard]] RankLinks links(const Roster& roster) const;
   /// For channels with members, those that join later too; it follows renewed certificates.
   [[nodiscard]] std::unique_ptr<Network> make_network() const;
+  /// Whether the members can reach each other at a port that the factors do not need.
+  [[nodiscard]] bool has_spare_ports() const noexcept;
   /// The same on all ranks of this run, and on none of another.
   [[nodiscard]] const std::string& mark() const noexcept;
   /// For this rank's nodes, which report their progress and judge nobody.

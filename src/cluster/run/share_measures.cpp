@@ -11,12 +11,14 @@
 
 namespace concerto {
 
-PairSample sample_pairs_together(RankSteps& steps, const Dataset& train, const RankShare& share, ThreadPool& pool) {
+PairSample sample_pairs_together(RankSteps& steps, const Dataset& train, const PairSample& stored,
+                                 const RankShare& share, ThreadPool& pool) {
   constexpr std::size_t kNumbers = PairSample::kMost + 1;  // how many there are, and they
   std::vector<std::uint64_t> numbers(kNumbers * steps.ranks());
-  PairSample mine;
-  steps.work_together(
-      [&] { mine = sample_pairs(share.by_user, share.user_numbers, train.users(), train.items(), pool); });
+  PairSample mine = stored;
+  steps.work_together([&] {
+    if (mine.empty()) mine = sample_pairs(share.by_user, share.user_numbers, train.users(), train.items(), pool);
+  });
   const std::span<std::uint64_t> own = std::span(numbers).subspan(kNumbers * steps.rank(), kNumbers);
   own.front() = mine.lowest.size();
   std::ranges::copy(mine.lowest, own.begin() + 1);

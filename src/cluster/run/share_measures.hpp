@@ -12,9 +12,9 @@
 
 namespace concerto {
 
-/// Of all training entries.
-[[nodiscard]] PairSample sample_pairs_together(RankSteps& steps, const Dataset& train, const RankShare& share,
-                                               ThreadPool& pool);
+/// Of all training entries. A worker that has the `stored` sample needs no ids for it.
+[[nodiscard]] PairSample sample_pairs_together(RankSteps& steps, const Dataset& train, const PairSample& stored,
+                                               const RankShare& share, ThreadPool& pool);
 
 /// The popularity baseline on the test part; nothing where there is none.
 [[nodiscard]] std::optional<MetricValues> popularity_together(RankSteps& steps, const Dataset& train,

@@ -57,51 +57,76 @@ std::optional<std::filesystem::path> place_for_text(const Config& config, const 
   return std::nullopt;
 }
 
-/// If the workers' files differ, each directory is filled alone, and comparing the results then names the difference.
-bool shares_the_work(const Preparation& task, const data::Team& team) {
-  if (team.any(!can_spill(task)) || !data::have_same_files(team, task.data.train)) return false;
-  const std::string& test = task.data.test;
-  return !team.any(!test.empty() && !Dataset::is_prepared(test)) || data::have_same_files(team, test);
+/// Prepares the data alone. The other workers of this machine wait meanwhile, so their memory is free.
+void fill_alone(Preparation task, const std::filesystem::path& path) {
+  task.budget.ranks = 1;
+  task.directory = path / kPreparedName;
+  std::filesystem::remove_all(task.directory);  // A team may have failed after writing it.
+  prepare(task);
 }
 
-std::unique_ptr<SharedDirectory> filled_directory(const std::filesystem::path& folder, const JobLoading& job,
-                                                  const Loader& loader) {
-  const data::Team& team = job.team;
-  const SharedKey key = AtRestKey::held_or_read(job.config.security.at_rest_key);
-  const std::string name = key_of_text(job.config, job.rules, key);
-  std::unique_ptr<SharedDirectory> found = SharedDirectory::find(folder, name);
-  if (!team.any(found == nullptr)) return found;
-  Preparation task{loader, {}, key};
-  const auto fill = [&](const std::filesystem::path& path) {
+/// The result is for a worker in the middle of a job. It finds the times in the text only if the team has done so.
+PartService::PrepareAll preparation_of_all(const Preparation& task, const std::filesystem::path& folder,
+                                           const std::string& name, const std::filesystem::path& in_parts) {
+  const auto whole = std::make_shared<std::unique_ptr<SharedDirectory>>();
+  return [=, threads = task.pool->size()] {
+    ThreadPool pool(threads);  // The other one is reading the rows.
     Preparation alone = task;
-    alone.budget.ranks = 1;  // The other workers of this machine wait meanwhile, so their memory is free.
-    alone.directory = path / kPreparedName;
-    alone.log = job.log;
-    prepare(alone);
+    alone.pool = &pool;
+    alone.stop = {};
+    alone.log = {};
+    const bool has_times = PreparedDirectory(in_parts, pool).header().has_times;
+    alone.rules.is_automatic = alone.rules.is_automatic || has_times;
+    alone.rules.wants_times = alone.rules.wants_times && has_times;
+    *whole = SharedDirectory::fill_or_await(folder, name, std::bind_front(fill_alone, alone), {});
+    return (*whole)->path() / kPreparedName;
   };
-  if (team.size() == 1) return SharedDirectory::fill_or_await(folder, name, fill, job.stop);
+}
 
-  std::unique_ptr<SharedDirectory> made = SharedDirectory::make_for_team(folder, name, team);
-  bool is_shared = shares_the_work(task, team);
-  try {
-    task.directory = made->path() / kPreparedName;
-    if (is_shared) team.together([&] { prepare_spilled(task, team, made->is_own()); });
-  } catch (const MemoryShortage& shortage) {
-    if (team.index() == 0)
-      job.log.info(fmt::format("a worker's memory is too small for {}, so the workers do not share the preparation",
-                               shortage.message()));
-    release_freed_memory();
-    is_shared = false;
-  } catch (const Error& error) {
-    if (error.code() != ErrorCode::kIo) throw;
-    team.together([] {});  // This throws if the cause was a lost worker.
-    if (team.index() == 0) job.log.warn(std::string("the workers cannot share the preparation: ") + error.what());
-    is_shared = false;
+/// Returns false if the members must prepare the data alone after all.
+bool prepare_in_parts(const Preparation& task, const JobLoading& job, std::size_t home, PartService& service) try {
+  const data::Team& team = job.team;
+  if (!can_prepare_together(task, team)) return false;
+  prepared::PartHomes homes{team.gather(std::uint64_t{home})};
+  team.together([&] {
+    if (homes.keepers_of(0).size() > homes.copies && !service.listen(team, home == team.index()))
+      homes.copies = team.size();
+    prepare_spilled(task, team, homes);
+  });
+  return true;
+} catch (const MemoryShortage& shortage) {
+  task.log.info(fmt::format("a worker's memory is too small for {}, so the workers do not share the preparation",
+                            shortage.message()));
+  release_freed_memory();
+  return false;
+} catch (const Error& error) {
+  if (error.code() != ErrorCode::kIo) throw;
+  job.team.together([] {});  // This throws if the cause was a lost worker.
+  task.log.warn(std::string("the workers cannot share the preparation: ") + error.what());
+  return false;
+}
+
+JobDirectory filled_directory(const std::filesystem::path& folder, const JobLoading& job, const Preparation& task) {
+  const data::Team& team = job.team;
+  const std::string name = key_of_text(job.config, job.rules, task.key);
+  Preparation alone = task;
+  alone.log = job.log;
+  std::unique_ptr<SharedDirectory> files = SharedDirectory::find(folder, name);
+  // Parts may be those of workers that have ended. A worker that is alone tries them, and a team makes new ones.
+  const bool is_filled =
+      team.size() == 1 || !team.any(!files || PartService::needs_workers(files->path() / kPreparedName));
+  if (!is_filled) files = SharedDirectory::make_for_team(folder, name, team);
+  if (!files) files = SharedDirectory::fill_or_await(folder, name, std::bind_front(fill_alone, alone), job.stop);
+  Preparation shared = task;
+  shared.directory = files->path() / kPreparedName;
+  auto service = std::make_shared<PartService>(shared.directory, job.links,
+                                               preparation_of_all(task, folder, name, shared.directory), job.log);
+  const bool is_in_parts = !is_filled && prepare_in_parts(shared, job, files->maker(), *service);
+  if (!is_filled && files->maker() == team.index()) {
+    if (!is_in_parts) fill_alone(alone, files->path());
+    files->mark_filled();
   }
-  if (!made->is_own()) return made;
-  if (!is_shared) fill(made->path());
-  made->mark_filled();
-  return made;
+  return {std::move(files), std::move(service)};
 }
 
 }  // namespace
@@ -122,11 +147,18 @@ JobData load_job_data(const JobLoading& job, ThreadPool& pool) {
     JobLoading loading = job;
     if (is_any_without_place) loading.team = {};
     try {
-      std::unique_ptr<SharedDirectory> directory;
+      const Preparation task{loader, {}, AtRestKey::held_or_read(job.config.security.at_rest_key)};
+      JobDirectory directory;
+      std::optional<PreparedSource> source;
       std::optional<LoadedData> data;
-      loading.team.together([&] { directory = filled_directory(*folder, loading, loader); });
+      loading.team.together([&] { directory = filled_directory(*folder, loading, task); });
       release_freed_memory();
-      loading.team.together([&] { data = loader.load_prepared_for_job(directory->path() / kPreparedName); });
+      loading.team.together([&] {
+        source.emplace(directory.files->path() / kPreparedName, pool,
+                       std::bind_front(&PartService::read, directory.parts));
+        directory.parts->open(source->files->parts(), task.key);
+      });
+      loading.team.together([&] { data = loader.load_prepared_for_job(source.value()); });
       if (data) return {std::move(directory), *std::move(data)};
     } catch (const Error& error) {
       if (error.code() != ErrorCode::kIo) throw;
@@ -135,7 +167,7 @@ JobData load_job_data(const JobLoading& job, ThreadPool& pool) {
                    error.what());
     }
   }
-  return {nullptr, loader.load()};
+  return {{}, loader.load()};
 }
 
 }  // namespace concerto

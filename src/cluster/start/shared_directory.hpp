@@ -38,8 +38,8 @@ class SharedDirectory {
   SharedDirectory& operator=(const SharedDirectory&) = delete;
 
   [[nodiscard]] const std::filesystem::path& path() const noexcept { return path_; }
-  /// Whether this member of a team is the one to fill it.
-  [[nodiscard]] bool is_own() const noexcept { return is_own_; }
+  /// Returns the member of the team that has made it.
+  [[nodiscard]] std::size_t maker() const noexcept { return maker_; }
   void mark_filled() const;
 
  private:
@@ -49,7 +49,7 @@ class SharedDirectory {
 
   std::filesystem::path path_;
   int lock_ = -1;
-  bool is_own_ = false;
+  std::size_t maker_ = 0;
 };
 
 }  // namespace concerto

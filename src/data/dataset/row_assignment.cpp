@@ -98,8 +98,13 @@ IdChoice choose_ids(const IdColumn& column, EntryIndex entries, const ColumnRole
     check_labels_allowed(role);
     return {IdKind::kLabel};
   }
+  return choose_numeric_ids(id_range(column.values, pool), entries, role,
+                            [&](std::uint64_t count) { return are_dense(column.values, count, pool); });
+}
+
+IdChoice choose_numeric_ids(IdRange range, EntryIndex entries, const ColumnRole& role,
+                            const std::function<bool(std::uint64_t)>& are_dense_below) {
   const std::uint64_t declared = role.declared != 0 ? role.declared : role.shape;
-  const IdRange range = id_range(column.values, pool);
   if (declared != 0 && range.largest >= declared) {
     throw Error(ErrorCode::kBadInput,
                 fmt::format("{} id {} must be less than the declared count {}", role.name, range.largest, declared),
@@ -108,7 +113,7 @@ IdChoice choose_ids(const IdColumn& column, EntryIndex entries, const ColumnRole
   const std::uint64_t count = declared != 0 ? declared : std::uint64_t{range.largest} + 1;
   const bool is_asked = role.rule == IdRule::kIndices || (declared != 0 && role.rule == IdRule::kAuto);
   if (is_asked && role.declared == 0) refuse_runaway_count(count, entries, role);
-  if (is_asked || (role.rule == IdRule::kAuto && range.smallest == 0 && are_dense(column.values, count, pool))) {
+  if (is_asked || (role.rule == IdRule::kAuto && range.smallest == 0 && are_dense_below(count))) {
     return choose_indices(count, role);
   }
   return {IdKind::kInteger};

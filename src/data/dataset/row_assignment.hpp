@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <vector>
 
 #include "concerto/base/thread_pool.hpp"
@@ -45,6 +46,9 @@ struct IdChoice {
 /// Decides the kind of ids. `column` has every id of the `entries` training entries, once or more. Throws
 /// Error{kBadInput} if the ids do not fit a declared count, and for a runaway count.
 [[nodiscard]] IdChoice choose_ids(const IdColumn& column, EntryIndex entries, const ColumnRole& role, ThreadPool& pool);
+/// The same for numbers in `range`. `are_dense_below(count)` is the opposite of are_sparse_ids for them.
+[[nodiscard]] IdChoice choose_numeric_ids(IdRange range, EntryIndex entries, const ColumnRole& role,
+                                          const std::function<bool(std::uint64_t)>& are_dense_below);
 
 /// Calls choose_ids and gives each id its row. `column` may lose its labels if `may_take_labels`.
 [[nodiscard]] AssignedRows assign_rows(IdColumn& column, EntryIndex entries, bool may_take_labels,

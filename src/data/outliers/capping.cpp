@@ -75,15 +75,15 @@ void ValueCapping::cap(std::span<const std::uint32_t> users, std::span<const std
 }
 
 void ValueCapping::report(const std::function<std::string(Side, std::uint32_t)>& id_text, BuildCounts& counts) const {
-  struct Extreme {
-    float value;
-    std::uint32_t user;
-    std::uint32_t item;
+  const std::vector<float> extremes = team_.gather(extreme_);
+  const auto most = std::ranges::max_element(extremes, {}, [this](float value) { return range_.excess(value); });
+  const auto finder = static_cast<std::size_t>(most - extremes.begin());  // Only that member knows the user.
+  const auto text_of = [&](Side side, std::uint32_t id) {
+    return team_.gather(finder == team_.index() ? id_text(side, id) : "")[finder];
   };
-  const Extreme most = std::ranges::max(team_.gather(Extreme{extreme_, user_, item_}), {},
-                                        [this](const Extreme& one) { return range_.excess(one.value); });
-  report_outliers(value_outliers(team_.sum(count_), most.value, id_text(Side::kUsers, most.user),
-                                 id_text(Side::kItems, most.item), range_),
+  const EntryIndex count = team_.sum(count_);
+  std::string user = text_of(Side::kUsers, user_);
+  report_outliers(value_outliers(count, *most, std::move(user), text_of(Side::kItems, item_), range_),
                   options_.outliers, counts);
 }
 

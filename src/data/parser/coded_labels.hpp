@@ -34,6 +34,10 @@ class CodedLabels {
     return ids.size();
   }
 
+  /// Returns the label of an id of either kind.
+  [[nodiscard]] std::string_view text(std::uint32_t id, const LabelList& labels) const {
+    return id < kCoded ? labels.texts()[id] : std::string_view(cells_.dictionary()[id - kCoded]);
+  }
   /// Replaces each id, of either kind, by the number of its label in `table`.
   void number(std::span<std::uint32_t> ids, LabelList& labels, LabelTable& table);
 

@@ -57,6 +57,10 @@ class TextParser {
   void parse(const TextChunk& chunk);
   /// Puts the ids of a column of labels into `table`; `ids(side)` are then their numbers in it.
   void number_labels(std::size_t side, LabelTable& table);
+  /// Returns the label of an entry. It must not have been numbered.
+  [[nodiscard]] std::string_view label(std::size_t side, std::size_t entry) const {
+    return coded_[side].text(ids_[side][entry], labels_[side]);
+  }
 
   [[nodiscard]] std::size_t size() const noexcept { return count_; }
   [[nodiscard]] std::uint64_t lines() const noexcept { return lines_; }

@@ -148,7 +148,10 @@ Dataset::Prepared Dataset::map(const fs::path& directory, ThreadPool& pool, bool
 }
 
 Dataset::Opened Dataset::open(const fs::path& directory, ThreadPool& pool) {
-  const auto files = std::make_shared<const PreparedDirectory>(directory, pool);
+  return open(std::make_shared<const PreparedDirectory>(directory, pool));
+}
+
+Dataset::Opened Dataset::open(const std::shared_ptr<const PreparedDirectory>& files) {
   const Header& header = files->header();
   Dataset dataset;
   const auto source = std::make_shared<const OpenedData>(files);

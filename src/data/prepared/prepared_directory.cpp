@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <array>
 #include <cmath>
+#include <numeric>
 
 #include <fmt/format.h>
 
@@ -22,6 +23,8 @@ namespace concerto {
 namespace {
 
 namespace fs = std::filesystem;
+
+constexpr const char* kWrongChecksum = "file is corrupt: its checksum does not match";
 
 [[noreturn]] void corrupt(const std::string& path, std::string message) {
   throw Error(ErrorCode::kCorrupt, std::move(message), path);
@@ -77,15 +80,44 @@ bool are_rows_sound(const RowLengths& lengths, RowRange rows, std::span<const Ro
 
 }  // namespace
 
-PreparedDirectory::PreparedDirectory(const fs::path& folder, ThreadPool& pool)
+PreparedDirectory::PreparedDirectory(const fs::path& folder, ThreadPool& pool, prepared::ReadElsewhere elsewhere)
     : folder_(storage::contents_of(folder)), pool_(pool) {
   const std::string where = path(std::string(prepared::kHeaderName));
   const StoredInput header(where);
   const MappedFile file = header.whole();
   header_ = prepared::parse_header(file.bytes(), where);
   digest_ = checksum(file.bytes());
-  for (const prepared::FileRecord& one : header_.files) require_length(folder_ / one.name, one.bytes, header.key());
-  for (const char* name : {"users.ids", "items.ids"}) ids_.emplace_back(path(record(name).name));
+  if (has_file(prepared::kPartsName)) {
+    parts_ = {folder_, prepared::decode_parts(map_piece(prepared::kPartsName).bytes(), path(prepared::kPartsName)),
+              header.key(), std::move(elsewhere)};
+  }
+  for (const prepared::FileRecord& one : header_.files) {
+    if (parts_.lengths(one.name).empty()) require_length(folder_ / one.name, one.bytes, header.key());
+  }
+  for (const char* name : {"users.ids", "items.ids"}) ids_.push_back(open_file(name));
+}
+
+std::unique_ptr<StoredInput> PreparedDirectory::open_file(const std::string& name) const {
+  return parts_.lengths(name).empty() ? std::make_unique<StoredInput>(path(record(name).name)) : nullptr;
+}
+
+void PreparedDirectory::read_at(const StoredInput* file, const std::string& name, std::uint64_t offset,
+                                std::span<std::byte> bytes) const {
+  file != nullptr ? file->read_at(offset, bytes) : parts_.read_at(name, offset, bytes);
+}
+
+StoredInput PreparedDirectory::whole_file(const std::string& name) const {
+  parts_.assemble(name);
+  return StoredInput(path(record(name).name));
+}
+
+std::vector<std::uint64_t> PreparedDirectory::piece_lengths(const std::string& name) const {
+  std::vector<std::uint64_t> lengths = parts_.lengths(name);
+  if (lengths.empty()) lengths.push_back(record(name).bytes);
+  if (lengths.size() != record(name).checksums.size() ||
+      std::reduce(lengths.begin(), lengths.end()) != record(name).bytes)
+    corrupt(path(name), kWrongChecksum);
+  return lengths;
 }
 
 const prepared::FileRecord& PreparedDirectory::record(const std::string& name) const {
@@ -99,13 +131,16 @@ const prepared::FileRecord& PreparedDirectory::record(const std::string& name) c
 void PreparedDirectory::verify_piece(const std::string& name, std::span<const std::byte> bytes) const {
   const prepared::FileRecord& listed = record(name);
   if (bytes.size() != listed.bytes) corrupt(path(name), "file is truncated or corrupt: its size has changed");
-  if (listed.checksums.size() != 1 || streamed_checksum(bytes) != listed.checksums.front()) {
-    corrupt(path(name), "file is corrupt: its checksum does not match");
+  auto expected = listed.checksums.begin();
+  for (const std::uint64_t length : piece_lengths(name)) {
+    if (length > bytes.size() || streamed_checksum(bytes.first(length)) != *expected++)
+      corrupt(path(name), kWrongChecksum);
+    bytes = bytes.subspan(length);
   }
 }
 
 MappedFile PreparedDirectory::map_piece(const std::string& name) const {
-  MappedFile file = StoredInput(path(record(name).name)).whole();
+  MappedFile file = whole_file(name).whole();
   verify_piece(name, file.bytes());
   return file;
 }
@@ -148,8 +183,8 @@ PreparedDirectory::Matrix PreparedDirectory::open_matrix(const std::string& name
   }
   require_pieces(matrix.lengths, name + ".columns", sizeof(RowIndex));
   if (has_values) require_pieces(matrix.lengths, name + ".values", sizeof(float));
-  matrix.columns = std::make_unique<StoredInput>(path(name + ".columns"));
-  if (has_values) matrix.values = std::make_unique<StoredInput>(path(name + ".values"));
+  matrix.columns = open_file(name + ".columns");
+  if (has_values) matrix.values = open_file(name + ".values");
   return matrix;
 }
 
@@ -219,11 +254,12 @@ CompressedMatrix PreparedDirectory::read_rows(const Matrix& matrix, std::span<co
     const EntryIndex to = places[k];
     const EntryIndex count = places[k + 1] - to;
     const std::span<RowIndex> own_columns = std::span(kept.columns).subspan(to, count);
-    matrix.columns->read_at(from * sizeof(RowIndex), std::as_writable_bytes(own_columns));
+    read_at(matrix.columns.get(), matrix.name + ".columns", from * sizeof(RowIndex),
+            std::as_writable_bytes(own_columns));
     std::span<float> own_values;
     if (reads_values) {
       own_values = std::span(kept.values).subspan(to, count);
-      matrix.values->read_at(from * sizeof(float), std::as_writable_bytes(own_values));
+      read_at(matrix.values.get(), matrix.name + ".values", from * sizeof(float), std::as_writable_bytes(own_values));
     }
     verify_chunk(matrix, chunks[k], own_columns, own_values);
   });
@@ -232,8 +268,8 @@ CompressedMatrix PreparedDirectory::read_rows(const Matrix& matrix, std::span<co
 
 CompressedRows PreparedDirectory::map(const Matrix& matrix, bool is_streamed, std::vector<MappedFile>& mappings) const {
   const EntryIndex entries = matrix.lengths.entries();
-  const auto mapped = [&](const StoredInput& input, const std::string& name) {
-    MappedFile file = input.whole();
+  const auto mapped = [&](const StoredInput* input, const std::string& name) {
+    MappedFile file = input != nullptr ? input->whole() : whole_file(name).whole();
     if (file.bytes().size() != entries * 4) corrupt(path(name), "file is truncated or corrupt: its size has changed");
     return file;
   };
@@ -241,11 +277,11 @@ CompressedRows PreparedDirectory::map(const Matrix& matrix, bool is_streamed, st
   all.rows = matrix.lengths.rows;
   all.column_count = matrix.column_count;
   all.offsets = matrix.lengths.offsets;
-  MappedFile columns = mapped(*matrix.columns, matrix.name + ".columns");
+  MappedFile columns = mapped(matrix.columns.get(), matrix.name + ".columns");
   all.columns = {reinterpret_cast<const RowIndex*>(columns.bytes().data()), entries};
   mappings.push_back(std::move(columns));
   if (matrix.has_values) {
-    MappedFile values = mapped(*matrix.values, matrix.name + ".values");
+    MappedFile values = mapped(matrix.values.get(), matrix.name + ".values");
     all.values = {reinterpret_cast<const float*>(values.bytes().data()), entries};
     mappings.push_back(std::move(values));
   }
@@ -271,11 +307,11 @@ std::vector<T> PreparedDirectory::numbers(const RowLengths& lengths, const std::
   const std::vector<RowIndex> chunks = chunks_of(lengths.rows, rows);
   const std::vector<EntryIndex> places = places_of(lengths, chunks);
   std::vector<T> all(places.back());
-  const StoredInput file(path(name));
+  const std::unique_ptr<StoredInput> file = open_file(name);
   pool_.parallel_for(chunks.size(), 1, [&](std::size_t k, std::size_t, unsigned) {
     const RowRange chunk = chunk_range(lengths.rows, chunks[k]);
     const std::span<T> own = std::span(all).subspan(places[k], places[k + 1] - places[k]);
-    file.read_at(lengths.offsets[chunk.begin] * sizeof(T), std::as_writable_bytes(own));
+    read_at(file.get(), name, lengths.offsets[chunk.begin] * sizeof(T), std::as_writable_bytes(own));
     if (checksum(std::as_bytes(own)) == record(name).checksums[chunks[k]]) return;
     corrupt(path(name),
             fmt::format("file is corrupt: the checksum of rows {} to {} does not match", chunk.begin, chunk.end));
@@ -283,8 +319,8 @@ std::vector<T> PreparedDirectory::numbers(const RowLengths& lengths, const std::
   return all;
 }
 
-EntryTimes PreparedDirectory::times(const Matrix& by_user) const {
-  const std::array all{RowRange{0, by_user.lengths.rows}};
+EntryTimes PreparedDirectory::times(const Matrix& by_user, std::optional<RowRange> rows) const {
+  const std::array all{rows.value_or(RowRange{0, by_user.lengths.rows})};
   return {times(by_user.lengths, all), numbers<std::uint32_t>(by_user.lengths, "by_user.places", all)};
 }
 
@@ -315,8 +351,8 @@ std::vector<UnknownEntry> PreparedDirectory::unknown_of(const std::string& part)
 IdMap PreparedDirectory::ids(Side side) const {
   const std::string name = side == Side::kUsers ? "users.ids" : "items.ids";
   const RowIndex rows = side == Side::kUsers ? header_.users : header_.items;
-  const StoredInput& file = ids_[side == Side::kUsers ? 0 : 1];
-  MappedFile image = IdMap::image_in(file, true);
+  const std::unique_ptr<StoredInput>& file = ids_[side == Side::kUsers ? 0 : 1];
+  MappedFile image = file ? IdMap::image_in(*file, true) : IdMap::image_in(whole_file(name), true);
   verify_piece(name, image.bytes());
   IdMap map = IdMap::of_image(std::move(image), path(name));
   if (map.size() != rows) corrupt(path(name), fmt::format("file contains {} ids, expected {}", map.size(), rows));
@@ -339,19 +375,32 @@ std::vector<NamedEntry> PreparedDirectory::named_unknown_of(const std::string& p
   return entries;
 }
 
+PairSample PreparedDirectory::pairs() const {
+  if (!has_file(prepared::kPairsName)) return {};
+  const MappedFile file = map_piece(prepared::kPairsName);
+  PairSample sample{LittleEndianReader(file.bytes()).array<std::uint64_t>(file.bytes().size() / sizeof(std::uint64_t))};
+  return sample_of_all(std::span(&sample, 1));
+}
+
 std::vector<MergedEntry> PreparedDirectory::merged(EntryIndex end) const {
-  if (!has_file(prepared::kMergedName)) return {};
-  const MappedFile file = map_piece(prepared::kMergedName);
+  const std::string name = prepared::kMergedName;
   std::vector<MergedEntry> entries;
-  for (LittleEndianReader in(file.bytes()); !in.rest().empty();) {
-    const EntryIndex before = entries.empty() ? 0 : entries.back().entry;
-    MergedEntry& one = entries.emplace_back();
-    in.read(one.time, one.entry, one.value);
-    if (!in.ok() || one.entry < before)
-      corrupt(path(prepared::kMergedName), "the interactions are incomplete or unsorted");
-    if (one.entry < end) continue;
-    entries.pop_back();
-    break;
+  if (!has_file(name)) return entries;
+  const std::vector<std::uint64_t> lengths = piece_lengths(name);
+  for (std::uint64_t piece = 0, first = 0; piece < lengths.size(); first += lengths[piece++]) {
+    const auto read = [&](std::span<std::byte> bytes) {
+      parts_.read_at(name, first, bytes);
+      if (checksum(bytes) != record(name).checksums[piece]) corrupt(path(name), kWrongChecksum);
+    };
+    const MappedFile file = lengths.size() > 1 ? MappedFile::in_memory(lengths[piece], read) : map_piece(name);
+    for (LittleEndianReader in(file.bytes()); !in.rest().empty();) {
+      MergedEntry one{};
+      in.read(one.time, one.entry, one.value);
+      if (!in.ok() || (!entries.empty() && one.entry < entries.back().entry))
+        corrupt(path(name), "the interactions are incomplete or unsorted");
+      if (one.entry >= end) return entries;
+      entries.push_back(one);
+    }
   }
   return entries;
 }

@@ -4,6 +4,7 @@
 #include <filesystem>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -12,7 +13,9 @@
 #include "concerto/base/stored_file.hpp"
 #include "concerto/base/thread_pool.hpp"
 #include "concerto/data/dataset.hpp"
+#include "concerto/data/pair_sample.hpp"
 
+#include "data/prepared/parts/part_files.hpp"
 #include "data/prepared/prepared_header.hpp"
 
 namespace concerto {
@@ -20,8 +23,8 @@ namespace concerto {
 class PreparedDirectory {
  public:
   /// Reads the header and looks at the lengths of all files it lists: Error{kCorrupt} naming the one that is missing or
-  /// has another. `pool` outlives this.
-  PreparedDirectory(const std::filesystem::path& folder, ThreadPool& pool);
+  /// has another. `pool` outlives this. `elsewhere` supplies the parts of a job's directory that this machine lacks.
+  PreparedDirectory(const std::filesystem::path& folder, ThreadPool& pool, prepared::ReadElsewhere elsewhere = {});
 
   [[nodiscard]] const prepared::Header& header() const noexcept { return header_; }
   /// The checksum of the header's bytes.
@@ -34,7 +37,8 @@ class PreparedDirectory {
     bool has_values = false;
     MappedFile offsets;
     RowLengths lengths;
-    /// Held open: a rank takes rows over long after its start, when the directory may have been prepared anew.
+    /// Held open: a rank takes rows over long after its start, when the directory may have been prepared anew. They
+    /// are null if the files are in parts.
     std::unique_ptr<StoredInput> columns;
     std::unique_ptr<StoredInput> values;
   };
@@ -52,8 +56,8 @@ class PreparedDirectory {
   /// All entries, mapped. The mappings are appended to `mappings`, except for that of the offsets, which `matrix`
   /// keeps. With `is_streamed`, the entries do not stay in resident memory after they are verified.
   [[nodiscard]] CompressedRows map(const Matrix& matrix, bool is_streamed, std::vector<MappedFile>& mappings) const;
-  /// Of all entries of `by_user()`, where the header has times.
-  [[nodiscard]] EntryTimes times(const Matrix& by_user) const;
+  /// Of whole chunks of `by_user()`, by default of all, where the header has times.
+  [[nodiscard]] EntryTimes times(const Matrix& by_user, std::optional<RowRange> rows = {}) const;
   /// Returns EntryTimes::times for these whole chunks of users.
   [[nodiscard]] std::vector<std::int64_t> times(const RowLengths& by_user, std::span<const RowRange> rows) const;
   [[nodiscard]] std::vector<UnknownEntry> unknown_of(const std::string& part) const;
@@ -63,6 +67,9 @@ class PreparedDirectory {
   /// Returns EntryTimes::merged for so many first entries.
   [[nodiscard]] std::vector<MergedEntry> merged(EntryIndex end) const;
   [[nodiscard]] IdMap ids(Side side) const;
+  /// Returns the sample of the training pairs, which is empty if it was not stored.
+  [[nodiscard]] PairSample pairs() const;
+  [[nodiscard]] const prepared::PartTable& parts() const noexcept { return parts_.table(); }
   /// Returns a whole file that is one piece.
   [[nodiscard]] MappedFile map_piece(const std::string& name) const;
   [[nodiscard]] std::string path(const std::string& name) const { return (folder_ / name).string(); }
@@ -71,6 +78,14 @@ class PreparedDirectory {
 
  private:
   [[nodiscard]] const prepared::FileRecord& record(const std::string& name) const;
+  /// Returns null for a file that is in parts.
+  [[nodiscard]] std::unique_ptr<StoredInput> open_file(const std::string& name) const;
+  void read_at(const StoredInput* file, const std::string& name, std::uint64_t offset,
+               std::span<std::byte> bytes) const;
+  /// Puts a file together if it is in parts.
+  [[nodiscard]] StoredInput whole_file(const std::string& name) const;
+  /// A file in parts has a checksum for each range, and any other has one.
+  [[nodiscard]] std::vector<std::uint64_t> piece_lengths(const std::string& name) const;
   void verify_piece(const std::string& name, std::span<const std::byte> bytes) const;
   [[nodiscard]] Matrix open_matrix(const std::string& name, Side rows, EntryIndex entries, bool has_values) const;
   void require_pieces(const RowLengths& lengths, const std::string& name, std::size_t bytes_per_entry) const;
@@ -86,7 +101,9 @@ class PreparedDirectory {
   ThreadPool& pool_;
   prepared::Header header_;
   std::uint64_t digest_ = 0;
-  std::vector<StoredInput> ids_;  ///< of users and items; held open, since a rank reads them when training is over
+  prepared::PartFiles parts_;
+  std::vector<std::unique_ptr<StoredInput>>
+      ids_;  ///< of users and items; held open, since a rank reads them when training is over
 };
 
 namespace prepared {
@@ -97,6 +114,30 @@ namespace prepared {
 /// The result is not there if the directory has no such part.
 [[nodiscard]] SharedHeldOut open_part(const std::shared_ptr<const PreparedDirectory>& files, const std::string& name,
                                       std::uint64_t unknown_users);
+
+using VisitLabel = std::function<void(std::string_view)>;
+
+/// Turns entries of a matrix by user into lines with the ids that a reader gives, but without the text of labels.
+class LinesOfRows {
+ public:
+  /// It is for the entries of these `users`.
+  LinesOfRows(const PreparedDirectory& files, const RowLengths& by_user, RowRange users);
+
+  /// Describes the lines, and has none.
+  [[nodiscard]] const RawRatings& about() const noexcept { return about_; }
+  /// `entries` has the users from row `first` on. `times` may be empty.
+  [[nodiscard]] RawRatings read(RowIndex first, const CompressedRows& entries, const EntryTimes& times) const;
+  /// Passes the labels at these places in ascending order. The range may go beyond the last label.
+  void for_each_label(Side side, RowRange places, const VisitLabel& visit) const;
+
+ private:
+  IdMap users_;
+  IdMap items_;
+  RowIndex first_user_;
+  std::vector<std::uint32_t> user_values_;  ///< by row, from `first_user_` on
+  std::vector<std::uint32_t> item_values_;
+  RawRatings about_;
+};
 
 /// Does what read_prepared does.
 [[nodiscard]] RawRatings training_lines(const PreparedDirectory& files);

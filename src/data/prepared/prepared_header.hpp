@@ -22,13 +22,15 @@ inline constexpr const char* kLeftOutLines = "left_out.lines";
 inline constexpr const char* kSourceLines = "source.lines";
 inline constexpr const char* kMergedName = "by_user.merged";
 inline constexpr const char* kRecordName = "record";
+inline constexpr const char* kPairsName = "pairs";
+inline constexpr const char* kPartsName = "parts";
 
 /// A directory may be replaced if it has no other files than these.
 inline constexpr auto kFileNames = std::to_array<std::string_view>(
     {kHeaderName,        "users.ids",      "items.ids",       "by_user.offsets", "by_user.columns",  "by_user.values",
      "by_user.times",    "by_user.places", "by_item.offsets", "by_item.columns", "by_item.values",   "test.offsets",
      "test.columns",     "test.values",    "test.unknown",    "test.names",      "left_out.offsets", "left_out.columns",
-     "left_out.unknown", kLeftOutLines,    kSourceLines,      kMergedName,       kRecordName});
+     "left_out.unknown", kLeftOutLines,    kSourceLines,      kMergedName,       kRecordName,        kPairsName});
 
 struct FileRecord {
   std::string name;

@@ -57,7 +57,7 @@ FileRecord PieceWriter::finish(std::size_t pieces) {
   return record_;
 }
 
-MatrixWriter::MatrixWriter(const std::filesystem::path& folder, const std::string& name, RowIndex rows,
+MatrixWriter::MatrixWriter(const std::filesystem::path& folder, const std::string& name, WrittenRows rows,
                            const SharedKey& key)
     : rows_(rows),
       offsets_(folder, name + ".offsets", key),
@@ -79,17 +79,15 @@ void MatrixWriter::write_offsets(std::uint64_t end, const OffsetOf& offset_of) {
 }
 
 void MatrixWriter::append(RowIndex first, const CompressedRows& rows, const EntryTimes& times) {
-  CONCERTO_CHECK(first <= rows_ && rows.rows <= rows_ - first, "rows of the matrix");
+  CONCERTO_CHECK(first <= rows_.count && rows.rows <= rows_.count - first, "rows of the matrix");
   write_offsets(first + rows.rows,
                 [&](std::uint64_t row) { return entries() + (row < first ? 0 : rows.offsets[row - first]); });
-  std::vector<std::byte> merged;
-  for (const MergedEntry& one : times.merged) append_numbers(merged, one.time, entries() + one.entry, one.value);
-  if (!merged.empty()) merged_.append(0, merged);
+  append_merged(times.merged, entries());
   const auto append_to = [&](PieceWriter& file, auto numbers) {
     if (numbers.empty()) return;
     for (RowIndex row = 0; row < rows.rows;) {
-      const RowIndex chunk = (first + row) / chunk_rows(rows_);
-      const RowIndex end = std::min(rows.rows, chunk_range(rows_, chunk).end - first);
+      const RowIndex chunk = (first + row) / rows_.of_chunk;
+      const RowIndex end = row + std::min(rows.rows - row, rows_.of_chunk - (first + row) % rows_.of_chunk);
       file.append(chunk, std::as_bytes(numbers.subspan(rows.offsets[row], rows.offsets[end] - rows.offsets[row])));
       row = end;
     }
@@ -101,33 +99,45 @@ void MatrixWriter::append(RowIndex first, const CompressedRows& rows, const Entr
   append_to(places_, std::span(times.places));
 }
 
+void MatrixWriter::append_merged(std::span<const MergedEntry> merged, EntryIndex before) {
+  std::vector<std::byte> bytes;
+  for (const MergedEntry& one : merged) append_numbers(bytes, one.time, before + one.entry, one.value);
+  if (!bytes.empty()) merged_.append(0, bytes);
+}
+
 void MatrixWriter::finish(std::vector<FileRecord>& files) {
-  write_offsets(std::uint64_t{rows_} + 1, [this](std::uint64_t) { return entries(); });
+  const std::size_t chunks = (std::size_t{rows_.count} + rows_.of_chunk - 1) / rows_.of_chunk;
+  write_offsets(std::uint64_t{rows_.count} + 1, [this](std::uint64_t) { return entries(); });
   files.push_back(offsets_.finish(1));
-  files.push_back(columns_.finish(chunk_count(rows_)));
+  files.push_back(columns_.finish(chunks));
   for (PieceWriter* file : {&values_, &times_, &places_}) {
-    if (file->bytes() > 0) files.push_back(file->finish(chunk_count(rows_)));
+    if (file->bytes() > 0) files.push_back(file->finish(chunks));
   }
   if (merged_.bytes() > 0) files.push_back(merged_.finish(1));
 }
 
-void Writer::write_ids(const IdImage& users, const IdImage& items) {
-  header_.users = users.rows;
-  header_.items = items.rows;
-  by_user_ = std::make_unique<MatrixWriter>(staged_.path(), "by_user", users.rows, key_);
-  by_item_ = std::make_unique<MatrixWriter>(staged_.path(), "by_item", items.rows, key_);
-  for (const auto& [name, image] : {std::pair("users.ids", &users), {"items.ids", &items}}) {
-    image->write(std::bind_front(&PieceWriter::append, &file(name), 0));
-    file(name).begin_storing();
-  }
+void write_header(const std::filesystem::path& folder, const Header& header, const SharedKey& key) {
+  StoredOutput output(folder / kHeaderName, key);
+  output.write(header_image(header));
+  output.finish();
+}
+
+void Writer::set_rows(WrittenRows users, WrittenRows items) {
+  users_ = users;
+  header_.users = users.count;
+  header_.items = items.count;
+  by_user_ = std::make_unique<MatrixWriter>(staged_.path(), "by_user", users, key_);
+  by_item_ = std::make_unique<MatrixWriter>(staged_.path(), "by_item", items, key_);
 }
 
 void Writer::write_training(const Dataset& train) {
   CONCERTO_CHECK(train.times().places.size() == train.times().times.size(), "a stored time has a place");
-  const auto image_of = [](const IdMap& ids) {  // The lengths of the rows show which ids are used.
-    return IdImage{ids.size(), [&ids](const IdImage::Sink& write) { ids.write_image(false, write); }};
-  };
-  write_ids(image_of(train.users()), image_of(train.items()));
+  const auto all_of = [](const IdMap& ids) { return WrittenRows{ids.size(), chunk_rows(ids.size())}; };
+  set_rows(all_of(train.users()), all_of(train.items()));
+  for (const auto& [name, ids] : {std::pair("users.ids", &train.users()), {"items.ids", &train.items()}}) {
+    ids->write_image(false, sink(name));  // The lengths of the rows show which ids are used.
+    file(name).begin_storing();
+  }
   by_user_->append(0, train.by_user(), train.times());
   by_item_->append(0, train.by_item());
 }
@@ -146,7 +156,7 @@ void Writer::discard(const std::string& name) {
 }
 
 PartWriter& Writer::part(const std::string& name) {
-  return parts_.try_emplace(name, staged_.path(), name, header_.users, key_).first->second;
+  return parts_.try_emplace(name, staged_.path(), name, users_, key_).first->second;
 }
 
 void PartWriter::append_unknown(const HeldOut& piece) {
@@ -157,7 +167,7 @@ void PartWriter::append_unknown(const HeldOut& piece) {
   if (!ids.bytes().empty()) names.append(0, std::as_bytes(std::span(ids.bytes())));
 }
 
-void Writer::commit(const MergeFacts& merging, const std::function<void()>& last_look) {
+const Header& Writer::commit(const MergeFacts& merging, const std::function<void()>& last_look) {
   header_.entries = by_user_->entries();
   header_.has_values = by_user_->has_values();
   header_.has_times = by_user_->has_times();
@@ -176,11 +186,10 @@ void Writer::commit(const MergeFacts& merging, const std::function<void()>& last
     header_.test_unknown = files.unknown.bytes() / sizeof(UnknownEntry);
     header_.test_unknown_users = files.unknown_users;
   }
-  StoredOutput output(staged_.path() / kHeaderName, key_);
-  output.write(header_image(header_));
-  output.finish();
+  write_header(staged_.path(), header_, key_);
   if (last_look) last_look();
   staged_.commit();
+  return header_;
 }
 
 }  // namespace concerto::prepared

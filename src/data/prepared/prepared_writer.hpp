@@ -45,12 +45,20 @@ class PieceWriter {
   std::future<void> storing_;
 };
 
+/// The rows of a matrix, or those of one of its parts.
+struct WrittenRows {
+  RowIndex count = 0;
+  RowIndex of_chunk = 1;
+};
+
 /// The files of one matrix.
 class MatrixWriter {
  public:
-  MatrixWriter(const std::filesystem::path& folder, const std::string& name, RowIndex rows, const SharedKey& key);
+  MatrixWriter(const std::filesystem::path& folder, const std::string& name, WrittenRows rows, const SharedKey& key);
   /// Adds rows from `first` on, which is the next one, or the last one again if that has more entries.
   void append(RowIndex first, const CompressedRows& rows, const EntryTimes& times = {});
+  /// Adds EntryTimes::merged separately. `before` is added to the positions.
+  void append_merged(std::span<const MergedEntry> merged, EntryIndex before);
 
   [[nodiscard]] bool has_values() const noexcept { return values_.bytes() > 0; }
   [[nodiscard]] bool has_times() const noexcept { return times_.bytes() > 0; }
@@ -62,7 +70,7 @@ class MatrixWriter {
   template <class OffsetOf>
   void write_offsets(std::uint64_t end, const OffsetOf& offset_of);
 
-  RowIndex rows_;
+  WrittenRows rows_;
   PieceWriter offsets_;
   PieceWriter columns_;
   PieceWriter values_;
@@ -73,7 +81,7 @@ class MatrixWriter {
 
 /// The files of a held-out part.
 struct PartWriter {
-  PartWriter(const std::filesystem::path& folder, const std::string& name, RowIndex users, const SharedKey& key)
+  PartWriter(const std::filesystem::path& folder, const std::string& name, WrittenRows users, const SharedKey& key)
       : known(folder, name, users, key), unknown(folder, name + ".unknown", key), names(folder, name + ".names", key) {}
   /// Adds the unknown entries of some users, with their ids if `piece` has them.
   void append_unknown(const HeldOut& piece);
@@ -84,12 +92,9 @@ struct PartWriter {
   std::uint64_t unknown_users = 0;
 };
 
-/// The stored form of an id map, which need not be in memory.
-struct IdImage {
-  using Sink = std::function<void(std::span<const std::byte>)>;
-  RowIndex rows = 0;
-  std::function<void(const Sink&)> write;
-};
+using IdSink = std::function<void(std::span<const std::byte>)>;
+
+void write_header(const std::filesystem::path& folder, const Header& header, const SharedKey& key);
 
 /// The directory appears with `commit`; without it nothing is left. Error{kIo} naming the file.
 class Writer {
@@ -98,7 +103,7 @@ class Writer {
       : staged_(directory, kFileNames), key_(std::move(key)) {}
 
   /// One of these two must come before all matrices and parts.
-  void write_ids(const IdImage& users, const IdImage& items);
+  void set_rows(WrittenRows users, WrittenRows items);
   void write_training(const Dataset& train);
   void write_part(const std::string& name, const HeldOut& whole);
 
@@ -106,16 +111,19 @@ class Writer {
   [[nodiscard]] MatrixWriter& by_item() noexcept { return *by_item_; }
   /// Returns a file of one piece, which the directory then has unless it is discarded.
   [[nodiscard]] PieceWriter& file(const std::string& name);
+  /// Returns a function that appends to that file.
+  [[nodiscard]] IdSink sink(const std::string& name) { return std::bind_front(&PieceWriter::append, &file(name), 0); }
   void discard(const std::string& name);
   /// The directory has the held-out parts that were asked for here.
   [[nodiscard]] PartWriter& part(const std::string& name);
   /// `last_look` is called when all is stored, and may throw to keep the directory from appearing.
-  void commit(const MergeFacts& merging, const std::function<void()>& last_look = {});
+  const Header& commit(const MergeFacts& merging, const std::function<void()>& last_look = {});
 
  private:
   StagedDirectory staged_;
   SharedKey key_;
   Header header_;
+  WrittenRows users_;
   std::map<std::string, PieceWriter> files_;
   std::unique_ptr<MatrixWriter> by_user_;
   std::unique_ptr<MatrixWriter> by_item_;

@@ -12,31 +12,27 @@
 namespace concerto {
 namespace {
 
-/// Ids as a reader gives them, and of each row its value among them.
-struct ColumnOfRows {
-  IdColumn column;
-  std::vector<std::uint32_t> value_of_row;
-};
+/// Returns the number that a reader gives the id of each of these rows. Labels and indices are called by their places.
+std::vector<std::uint32_t> values_of_rows(const IdMap& ids, RowRange rows, const std::string& file) {
+  std::vector<std::uint32_t> values(rows.size());
+  ids.stream([&](RowRange ranks) {
+    for (RowIndex rank = ranks.begin; rank < ranks.end; ++rank) {
+      const RowIndex row = ids.row_order()[rank];
+      if (row < rows.begin || row >= rows.end) continue;
+      const std::uint64_t value = ids.kind() == IdKind::kInteger ? ids.number_at(rank).value_or(kNoRow) : rank;
+      if (value >= kNoRow)
+        throw Error(ErrorCode::kCorrupt, "the prepared data contains the invalid id " + ids.text_at(rank), file);
+      values[row - rows.begin] = static_cast<std::uint32_t>(value);
+    }
+  });
+  return values;
+}
 
-ColumnOfRows column_of(const IdMap& ids, const std::string& file) {
-  ColumnOfRows result;
-  result.column.is_label = ids.kind() == IdKind::kLabel;
-  if (ids.kind() != IdKind::kInteger) {  // labels and indices are called by their places
-    result.value_of_row.assign(ids.rank_order().begin(), ids.rank_order().end());
-    if (ids.base() != 0) result.column.first_index = ids.base();
-    if (!result.column.is_label) return result;
-    result.column.labels.reserve(ids.size());
-    for (const RowIndex row : ids.row_order()) result.column.labels.push_back(ids.text(row));
-    return result;
-  }
-  result.value_of_row.resize(ids.size());
-  for (RowIndex row = 0; row < ids.size(); ++row) {
-    const std::uint64_t number = ids.number(row).value_or(kNoRow);
-    if (number >= kNoRow)
-      throw Error(ErrorCode::kCorrupt, "the prepared data contains the invalid id " + ids.text(row), file);
-    result.value_of_row[row] = static_cast<std::uint32_t>(number);
-  }
-  return result;
+IdColumn column_without_entries(const IdMap& ids) {
+  IdColumn column;
+  column.is_label = ids.kind() == IdKind::kLabel;
+  if (ids.kind() != IdKind::kInteger && ids.base() != 0) column.first_index = ids.base();
+  return column;
 }
 
 /// How many indices were declared, where that is more than what entries use; else 0.
@@ -59,33 +55,53 @@ RawRatings prepared::training_lines(const PreparedDirectory& files) {
 }
 
 RawRatings prepared::lines_of(const PreparedDirectory& files, const CompressedRows& entries, const EntryTimes& times) {
-  const IdMap user_ids = files.ids(Side::kUsers);
-  const IdMap item_ids = files.ids(Side::kItems);
-  ColumnOfRows users = column_of(user_ids, files.path("users.ids"));
-  ColumnOfRows items = column_of(item_ids, files.path("items.ids"));
+  const LinesOfRows lines(files, entries, {0, entries.rows});
+  RawRatings raw = lines.read(0, entries, times);
+  lines.for_each_label(Side::kUsers, {0, kNoRow}, [&](std::string_view id) { raw.users.labels.emplace_back(id); });
+  lines.for_each_label(Side::kItems, {0, kNoRow}, [&](std::string_view id) { raw.items.labels.emplace_back(id); });
+  return raw;
+}
 
-  RawRatings raw;
-  raw.format = FileFormat::kAuto;
-  raw.shape_users = declared_count(user_ids, entries);
-  raw.shape_items = declared_count(item_ids, files.by_item().lengths);
-  raw.lines = entries.columns.size();
-  users.column.values.reserve(entries.columns.size());
-  items.column.values.reserve(entries.columns.size());
+prepared::LinesOfRows::LinesOfRows(const PreparedDirectory& files, const RowLengths& by_user, RowRange users)
+    : users_(files.ids(Side::kUsers)),
+      items_(files.ids(Side::kItems)),
+      first_user_(users.begin),
+      user_values_(values_of_rows(users_, users, files.path("users.ids"))),
+      item_values_(values_of_rows(items_, {0, items_.size()}, files.path("items.ids"))) {
+  about_.users = column_without_entries(users_);
+  about_.items = column_without_entries(items_);
+  about_.format = FileFormat::kAuto;
+  about_.shape_users = declared_count(users_, by_user);
+  about_.shape_items = declared_count(items_, files.by_item().lengths);
+  about_.lines = by_user.entries();
+}
+
+RawRatings prepared::LinesOfRows::read(RowIndex first, const CompressedRows& entries, const EntryTimes& times) const {
+  RawRatings raw = about_;
+  raw.users.values.reserve(entries.columns.size());
+  raw.items.values.reserve(entries.columns.size());
   std::vector<EntryIndex> order;
   for (RowIndex user = 0; user < entries.rows; ++user) {
     order.resize(entries.count(user));
     std::iota(order.begin(), order.end(), entries.offsets[user]);
     if (!times.empty()) std::ranges::sort(order, {}, [&](EntryIndex e) { return times.places[e]; });
     for (const EntryIndex e : order) {
-      users.column.values.push_back(users.value_of_row[user]);
-      items.column.values.push_back(items.value_of_row[entries.columns[e]]);
+      raw.users.values.push_back(user_values_[first - first_user_ + user]);
+      raw.items.values.push_back(item_values_[entries.columns[e]]);
       if (!entries.values.empty()) raw.values.push_back(entries.values[e]);
       if (!times.empty()) raw.times.push_back(times.times[e]);
     }
   }
-  raw.users = std::move(users.column);
-  raw.items = std::move(items.column);
   return raw;
+}
+
+void prepared::LinesOfRows::for_each_label(Side side, RowRange places, const VisitLabel& visit) const {
+  const IdMap& ids = side == Side::kUsers ? users_ : items_;
+  if (ids.kind() != IdKind::kLabel) return;
+  ids.stream([&](RowRange ranks) {
+    for (RowIndex rank = std::max(ranks.begin, places.begin); rank < std::min(ranks.end, places.end); ++rank)
+      visit(ids.text_at(rank));
+  });
 }
 
 }  // namespace concerto

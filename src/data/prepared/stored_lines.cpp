@@ -43,32 +43,70 @@ RawRatings read_lines(const PreparedDirectory& files, const std::string& name) {
 }
 
 RawRatings read_lines(const MappedFile& file, std::size_t offset, const std::string& where) {
-  LittleEndianReader in(file.bytes());
-  in.skip(offset);
-  RawRatings lines;
-  for (IdColumn* column : {&lines.users, &lines.items}) {
-    if (const auto first = in.number<std::uint32_t>(); first != kNoRow) column->first_index = first;
-    for (auto left = in.number<std::uint64_t>(); left > 0 && in.ok(); --left)
-      column->labels.emplace_back(in.text(in.number<std::uint32_t>()));
-    column->is_label = !column->labels.empty();
-  }
-  const auto read = [&]<class T>(std::vector<T>& array) {
-    array = in.array<T>(in.number<std::uint64_t>());
-    if (!array.empty() && array.size() != lines.size()) in.fail();
-    drop_file_pages(file.bytes());
-  };
-  for (IdColumn* column : {&lines.users, &lines.items}) {
-    read(column->values);
-    const std::size_t end = column->is_label ? column->labels.size() : kNoRow;
-    const bool ascends = std::ranges::adjacent_find(column->labels, std::greater_equal{}) == column->labels.end();
-    if (column->values.empty() || std::ranges::max(column->values) >= end || !ascends) in.fail();
-  }
-  read(lines.values);
-  read(lines.times);
-  if (!in.ok() || !in.rest().empty() ||
-      !std::ranges::all_of(lines.values, [](float value) { return std::isfinite(value); }))
-    throw Error(ErrorCode::kCorrupt, "file is corrupt: it does not contain valid interactions", where);
+  const StoredLines stored(file, offset, where);
+  RawRatings lines = stored.read(0, stored.size());
+  stored.for_each_label(Side::kUsers, {0, kNoRow}, [&](std::string_view id) { lines.users.labels.emplace_back(id); });
+  stored.for_each_label(Side::kItems, {0, kNoRow}, [&](std::string_view id) { lines.items.labels.emplace_back(id); });
   return lines;
+}
+
+StoredLines::StoredLines(const MappedFile& file, std::size_t offset, std::string where)
+    : file_(file.bytes()), where_(std::move(where)) {
+  LittleEndianReader in(file_);
+  in.skip(offset);
+  for (Ids& column : columns_) {
+    in.read(column.first_index, column.label_count);
+    column.labels = in.rest();
+    std::string_view last;
+    for (std::uint64_t k = 0; k < column.label_count && in.ok(); ++k) {
+      const std::string_view label = in.text(in.number<std::uint32_t>());
+      if (std::exchange(last, label) >= label && k > 0) in.fail();
+    }
+  }
+  const auto take_array = [&](std::size_t bytes_of_number, bool is_optional) {
+    const auto count = in.number<std::uint64_t>();
+    const bool has_right_size = count == 0 ? is_optional : size() == 0 || count == size();
+    if (!in.ok() || !has_right_size || count > in.rest().size() / bytes_of_number) refuse();
+    const std::span<const std::byte> array = in.rest().first(count * bytes_of_number);
+    in.skip(array.size());
+    return array;
+  };
+  for (Ids& column : columns_) column.values = take_array(sizeof(std::uint32_t), false);
+  values_ = take_array(sizeof(float), true);
+  times_ = take_array(sizeof(std::int64_t), true);
+  if (!in.rest().empty()) refuse();
+}
+
+void StoredLines::refuse() const {
+  throw Error(ErrorCode::kCorrupt, "file is corrupt: it does not contain valid interactions", where_);
+}
+
+RawRatings StoredLines::read(EntryIndex begin, EntryIndex end) const {
+  const auto copy = [&]<class T>(std::span<const std::byte> array, std::vector<T>& numbers) {
+    if (!array.empty()) numbers = LittleEndianReader(array.subspan(begin * sizeof(T))).array<T>(end - begin);
+    drop_file_pages(file_);
+  };
+  RawRatings lines;
+  for (const auto& [stored, column] : {std::pair(&columns_[0], &lines.users), {&columns_[1], &lines.items}}) {
+    if (stored->first_index != kNoRow) column->first_index = stored->first_index;
+    column->is_label = stored->label_count > 0;
+    copy(stored->values, column->values);
+    if (begin < end && std::ranges::max(column->values) >= (column->is_label ? stored->label_count : kNoRow)) refuse();
+  }
+  copy(values_, lines.values);
+  copy(times_, lines.times);
+  if (!std::ranges::all_of(lines.values, [](float value) { return std::isfinite(value); })) refuse();
+  return lines;
+}
+
+void StoredLines::for_each_label(Side side, RowRange places, const VisitLabel& visit) const {
+  const Ids& column = columns_[side == Side::kUsers ? 0 : 1];
+  LittleEndianReader in(column.labels);
+  for (std::uint64_t k = 0; k < std::min<std::uint64_t>(column.label_count, places.end); ++k) {
+    const std::string_view label = in.text(in.number<std::uint32_t>());
+    if (k >= places.begin) visit(label);
+  }
+  drop_file_pages(file_);
 }
 
 }  // namespace concerto::prepared

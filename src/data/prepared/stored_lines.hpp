@@ -1,6 +1,7 @@
 // Interactions as a reader gives them, with their own ids and in their own order, in a file of a prepared directory.
 #pragma once
 
+#include <array>
 #include <limits>
 #include <string>
 
@@ -32,6 +33,34 @@ class LinesWriter {
 };
 
 void write_lines(const RawRatings& lines, LinesWriter out);
+
+/// Reads what a LinesWriter has written from `offset` on, in any batches. `file` must outlive this. It throws
+/// Error{kCorrupt} naming `where`.
+class StoredLines {
+ public:
+  StoredLines(const MappedFile& file, std::size_t offset, std::string where);
+
+  [[nodiscard]] EntryIndex size() const noexcept { return columns_[0].values.size() / sizeof(std::uint32_t); }
+  /// The result lacks the text of the labels.
+  [[nodiscard]] RawRatings read(EntryIndex begin, EntryIndex end) const;
+  /// Passes the labels at these places in order. The range may go beyond the last label.
+  void for_each_label(Side side, RowRange places, const VisitLabel& visit) const;
+
+ private:
+  struct Ids {
+    std::uint32_t first_index = kNoRow;
+    std::uint64_t label_count = 0;
+    std::span<const std::byte> labels;
+    std::span<const std::byte> values;
+  };
+  [[noreturn]] void refuse() const;
+
+  std::span<const std::byte> file_;
+  std::string where_;
+  std::array<Ids, 2> columns_;
+  std::span<const std::byte> values_;
+  std::span<const std::byte> times_;
+};
 
 /// Returns only the ids, values and times. Throws Error{kCorrupt}.
 [[nodiscard]] RawRatings read_lines(const PreparedDirectory& files, const std::string& name);

@@ -8,7 +8,6 @@
 namespace concerto::prepared {
 
 void TrainingSummary::add(RowIndex first, const CompressedRows& rows) {
-  constexpr EntryIndex kSampledValues = 250'000;  // Users are in random order, so the first ones are a sample.
   for (EntryIndex k = 0; k < rows.values.size() && entries + k < kSampledValues && levels.size() <= kMostLevels; ++k) {
     const std::pair<float, EntryIndex> unseen(rows.values[k], 0);
     auto level = std::ranges::lower_bound(levels, unseen);
@@ -34,6 +33,27 @@ void TrainingSummary::add(RowIndex first, const CompressedRows& rows) {
     if (!has_repeats && !rows.columns.empty())
       has_repeats = std::ranges::adjacent_find(rows.row_columns(row)) != rows.row_columns(row).end();
   }
+}
+
+void TrainingSummary::add_up(std::span<const float> first_values, const data::Team& team) {
+  const EntryIndex wanted = kSampledValues - std::min(kSampledValues, team.sum_before(entries));
+  const std::span<const float> own = first_values.first(std::min<EntryIndex>(wanted, first_values.size()));
+  TrainingSummary sample;
+  for (const std::vector<float>& values : team.gather(std::vector(own.begin(), own.end())))
+    sample.add(0, {0, 0, {}, {}, values});
+  levels = std::move(sample.levels);
+  TrainingSummary range;
+  for (const std::vector<float>& values : team.gather(extremes)) range.add(0, {0, 0, {}, {}, values});
+  extremes = std::move(range.extremes);
+
+  users = static_cast<RowIndex>(team.sum(users));
+  entries = team.sum(entries);
+  has_repeats = team.any(has_repeats);
+  const std::vector<EntryIndex> most = team.gather(most_of_user);
+  const auto busiest = static_cast<std::size_t>(std::ranges::max_element(most) - most.begin());
+  second_most_of_user = team.most(busiest == team.index() ? second_most_of_user : most_of_user);
+  most_of_user = most[busiest];
+  busiest_row = team.gather(busiest_row)[busiest];
 }
 
 void TrainingSummary::note_times(std::span<const std::int64_t> sample) try {

@@ -7,12 +7,16 @@
 #include <utility>
 #include <vector>
 
+#include "concerto/data/pair_sample.hpp"
 #include "concerto/data/spill.hpp"
+
+#include "data/team/team.hpp"
 
 namespace concerto::prepared {
 
 struct TrainingSummary {
   static constexpr std::size_t kMostLevels = 101;
+  static constexpr EntryIndex kSampledValues = 250'000;  ///< Users are in random order, so the first ones are a sample.
 
   RowIndex users = 0;  ///< Only those with interactions count, as for `items`.
   RowIndex items = 0;
@@ -29,6 +33,9 @@ struct TrainingSummary {
 
   /// Adds the next users, who begin at row `first`. `rows` may have only offsets.
   void add(RowIndex first, const CompressedRows& rows);
+  /// Adds the users of the other members, whose rows are in their order. `first_values` are up to kSampledValues of the
+  /// values that this one has added.
+  void add_up(std::span<const float> first_values, const data::Team& team);
   /// Sets `latest_time` from TimeBatches::sample.
   void note_times(std::span<const std::int64_t> sample);
   [[nodiscard]] bool has_dominant_user() const noexcept {
@@ -39,6 +46,7 @@ struct TrainingSummary {
 struct BuildResults {
   BuildCounts counts;
   TrainingSummary summary;
+  PairSample pairs;  ///< of the training set. It is empty unless the data is prepared.
   PreparedTestFacts test_facts;
   PreparedTestFacts validation_facts;
   std::uint64_t unknown_validation_users = 0;

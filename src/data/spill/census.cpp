@@ -72,8 +72,8 @@ void KeyCounts::add_up(const data::Team& team) {
   }
 }
 
-std::vector<std::uint32_t> distinct_ids(const Column<std::uint32_t>& column, EntryIndex entries,
-                                        const Workspace& space) {
+std::vector<std::uint32_t> distinct_ids(const Column<std::uint32_t>& column, EntryIndex entries, const Workspace& space,
+                                        const data::Team& team) {
   const std::uint64_t most_bits = std::max(std::uint64_t{1} << 26U, 16 * space.ids());
   std::vector<std::uint64_t> low;
   HighIds high_ids;
@@ -93,9 +93,9 @@ std::vector<std::uint32_t> distinct_ids(const Column<std::uint32_t>& column, Ent
       return true;
     };
   });
-  low.resize(space.team().most(low.size()));
-  space.team().reduce(std::span(low), std::bit_or{});
-  const AscendingIds high = high_ids.take_all(space.team());
+  low.resize(team.most(low.size()));
+  team.reduce(std::span(low), std::bit_or{});
+  const AscendingIds high = high_ids.take_all(team);
   std::size_t count = high.size();
   for (const std::uint64_t bits : low) count += static_cast<std::size_t>(std::popcount(bits));
   std::vector<std::uint32_t> all;
@@ -109,24 +109,16 @@ std::vector<std::uint32_t> distinct_ids(const Column<std::uint32_t>& column, Ent
   return all;
 }
 
-KeyCounts count_ids(const Column<std::uint32_t>& column, EntryIndex entries, const IdRanks& ranks,
-                    const Workspace& space) {
-  KeyCounts counts(ranks.size());
+void KeyCounts::count(const Column<std::uint32_t>& column, EntryIndex entries, const IdRanks& ranks,
+                      std::uint32_t first, const Workspace& space) {
   space.batches_in_lanes(entries, [&](EntryIndex begin, EntryIndex end) {
-    const std::vector<std::uint32_t> ids = column.read(begin, end);
-    std::vector<std::pair<RowIndex, std::uint32_t>> runs;
-    runs.reserve(ids.size());
-    for (std::size_t first = 0, last = 0; first < ids.size(); first = last) {
-      while (last < ids.size() && ids[last] == ids[first]) ++last;
-      runs.emplace_back(ranks.rank(ids[first]), static_cast<std::uint32_t>(last - first));
-    }
-    return [&counts, runs = std::move(runs)] {
-      for (const auto& [rank, count] : runs) counts.add(rank, count);
+    std::vector<std::uint32_t> keys = column.read(begin, end);
+    for (std::uint32_t& id : keys) id = ranks.rank(id - first);
+    return [this, keys = std::move(keys)] {
+      for (const RowIndex key : keys) add(key);
       return true;
     };
   });
-  counts.add_up(space.team());
-  return counts;
 }
 
 }  // namespace concerto::spill

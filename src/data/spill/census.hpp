@@ -1,5 +1,4 @@
-// Finding and counting the distinct ids of a spilled column, in a few bytes for each. Every member of the team passes
-// its own share, and gets the result for the whole column.
+// Finding and counting the distinct ids of a spilled column, in a few bytes for each.
 #pragma once
 
 #include <cstdint>
@@ -26,6 +25,9 @@ class KeyCounts {
     const auto rest = rest_.find(key);
     return low_[key] + (rest == rest_.end() ? 0 : rest->second);
   }
+  /// Counts the entries of a column. The key of an id is the rank of `id - first`, which `ranks` must contain.
+  void count(const Column<std::uint32_t>& column, EntryIndex entries, const IdRanks& ranks, std::uint32_t first,
+             const Workspace& space);
   /// Adds the counts of the other members.
   void add_up(const data::Team& team);
   [[nodiscard]] RowIndex size() const noexcept { return static_cast<RowIndex>(low_.size()); }
@@ -35,12 +37,9 @@ class KeyCounts {
   std::unordered_map<RowIndex, EntryIndex> rest_;
 };
 
-/// Returns the distinct ids of a column in ascending order. Takes up to 12 bytes per id while it works.
+/// Returns the distinct ids in the columns of all members of `team`, in ascending order. Takes up to 12 bytes per id
+/// while it works.
 [[nodiscard]] std::vector<std::uint32_t> distinct_ids(const Column<std::uint32_t>& column, EntryIndex entries,
-                                                      const Workspace& space);
-
-/// Counts the entries of each id, by its rank. `ranks` must contain every id of the column.
-[[nodiscard]] KeyCounts count_ids(const Column<std::uint32_t>& column, EntryIndex entries, const IdRanks& ranks,
-                                  const Workspace& space);
+                                                      const Workspace& space, const data::Team& team);
 
 }  // namespace concerto::spill

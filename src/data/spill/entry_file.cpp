@@ -81,11 +81,15 @@ void NamelessFile::read_at(std::uint64_t offset, std::span<std::byte> bytes) con
 }
 
 void EntryFile::append(const Triples& entries) {
-  users.write(size, entries.users);
-  items.write(size, entries.items);
-  values.write(size, entries.values);
-  times.write(size, entries.times);
+  write(size, {entries.users, entries.items, entries.values, entries.times});
   size += entries.size();
+}
+
+void EntryFile::write(EntryIndex first, const EntrySpans& entries) {
+  users.write(first, entries.users);
+  items.write(first, entries.items);
+  values.write(first, entries.values);
+  times.write(first, entries.times);
 }
 
 Triples EntryFile::read(EntryIndex begin, EntryIndex end) const {

@@ -60,10 +60,20 @@ class Column : private NamelessFile {
   }
 };
 
+/// Some entries of a Triples.
+struct EntrySpans {
+  std::span<const RowIndex> users;
+  std::span<const RowIndex> items;
+  std::span<const float> values;
+  std::span<const std::int64_t> times;
+};
+
 struct EntryFile {
   explicit EntryFile(const SpillPlace& place) : users(place), items(place), values(place), times(place) {}
 
   void append(const Triples& entries);
+  /// It leaves `size` as it is.
+  void write(EntryIndex first, const EntrySpans& entries);
   [[nodiscard]] Triples read(EntryIndex begin, EntryIndex end) const;
   /// Gives the room on the disk back.
   void clear() noexcept;

@@ -16,9 +16,15 @@ class IdSurvey {
   void add(std::span<const std::uint32_t> numbers) noexcept;
   /// In whatever order, the result is the same.
   void add(const IdSurvey& other) noexcept;
+  /// Adds the surveys of the other members.
+  void add_up(const data::Team& team) {
+    for (const IdSurvey& survey : team.gather(*this)) add(survey);
+  }
 
-  /// With the rows of indices that none of the `entries` has, up to a `declared` count if that is not 0.
-  [[nodiscard]] IdTables tables(std::uint64_t declared, EntryIndex entries, bool forces_indices = false) const noexcept;
+  /// With the rows of indices that none of the `entries` has, up to a `declared` count if that is not 0. The result is
+  /// for one of so many `owners`, who divide the ids among them.
+  [[nodiscard]] IdTables tables(std::uint64_t declared, EntryIndex entries, bool forces_indices = false,
+                                std::size_t owners = 1) const noexcept;
 
  private:
   static constexpr unsigned kRegisterBits = 12;

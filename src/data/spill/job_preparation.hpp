@@ -7,21 +7,27 @@
 
 #include "concerto/data/spill.hpp"
 
+#include "data/prepared/parts/part_table.hpp"
 #include "data/prepared/prepared_writer.hpp"
 #include "data/prepared/summary.hpp"
+#include "data/spill/routing/stored_source.hpp"
 #include "data/team/team.hpp"
 
 namespace concerto::spill {
 
 struct JobPreparation {
   data::Team team;
-  bool writes = true;  ///< Whether this member writes a directory. All that do write the same bytes.
+  prepared::PartHomes homes{{0}};  ///< A team writes its directory in parts, one for each member.
   std::optional<SplitOptions> validation{};
   bool stores_source = false;  ///< Whether to store the lines as they were read. The team must have one member.
-  /// Is called on the members that write, before the directory is committed.
+  /// Is called on the homes, before the directory is committed.
   std::function<void(prepared::Writer&)> complete{};
-  double largest_share = 1.0;        ///< Becomes the largest fraction of the training file that one member has parsed.
-  prepared::BuildResults results{};  ///< They are complete only on the members that write.
+  /// If it is set, it supplies the training lines in place of their file.
+  std::function<StoredSource(const ReadOptions&)> stored{};
+  double largest_share = 1.0;  ///< Becomes the largest fraction of the training file that one member has parsed.
+  prepared::BuildResults results{};
+
+  [[nodiscard]] bool is_home() const { return homes.homes.at(team.index()) == team.index(); }
 };
 
 }  // namespace concerto::spill

@@ -46,15 +46,21 @@ class LabelFile {
   [[nodiscard]] std::uint64_t labels_in(std::uint64_t bytes) const noexcept;
   [[nodiscard]] LabelBlock read(std::uint64_t begin, std::uint64_t end) const;
 
+  /// Calls `visit(first, block)` for blocks that cover the share, in order.
+  template <class Visit>
+  void for_each_block(const Visit& visit, data::Share share = {}) const {
+    const std::uint64_t step = labels_in(kBufferBytes);
+    const std::uint64_t end = share.end(size_);
+    for (std::uint64_t begin = share.begin(size_); begin < end; begin += step)
+      visit(begin, read(begin, std::min(end, begin + step)));
+  }
   /// Calls `visit(position, label)` for all labels of the share, in order.
   template <class Visit>
   void for_each(const Visit& visit, data::Share share = {}) const {
-    const std::uint64_t step = labels_in(kBufferBytes);
-    const std::uint64_t end = share.end(size_);
-    for (std::uint64_t begin = share.begin(size_); begin < end; begin += step) {
-      const LabelBlock block = read(begin, std::min(end, begin + step));
-      for (std::size_t k = 0; k < block.size(); ++k) visit(static_cast<std::uint32_t>(begin + k), block[k]);
-    }
+    const auto visit_block = [&visit](std::uint64_t first, const LabelBlock& block) {
+      for (std::size_t k = 0; k < block.size(); ++k) visit(static_cast<std::uint32_t>(first + k), block[k]);
+    };
+    for_each_block(visit_block, share);
   }
 
  private:

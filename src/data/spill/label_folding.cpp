@@ -3,18 +3,28 @@
 
 #include <string>
 
+#include "data/dataset/id_ranks.hpp"
 #include "data/labels/label_list.hpp"
 #include "data/spill/label_sorter.hpp"
 #include "data/text/ids.hpp"
 
 namespace concerto::spill {
 
-std::vector<std::uint32_t> fold_labels(LabelFile& labels, const Workspace& space) {
-  constexpr std::size_t kInsertedTogether = 1024;
+namespace {
+
+bool has_only_whole_numbers(const LabelFile& labels) {
   bool are_all_whole = true;
   labels.for_each([&](std::uint32_t, std::string_view label) {
     are_all_whole = are_all_whole && !data::integer_text(label).empty();
   });
+  return are_all_whole;
+}
+
+}  // namespace
+
+std::vector<std::uint32_t> fold_labels(LabelFile& labels, const Workspace& space) {
+  constexpr std::size_t kInsertedTogether = 1024;
+  const bool are_all_whole = has_only_whole_numbers(labels);
   std::vector<std::uint32_t> numbers(labels.size());
   LabelFinder finder(labels);
   LabelSorter sorter(space);
@@ -35,6 +45,38 @@ std::vector<std::uint32_t> fold_labels(LabelFile& labels, const Workspace& space
     for (EntryIndex k = begin; k < end; ++k) numbers[k] = ranks[numbers[k]];
   });
   return numbers;
+}
+
+bool fold_labels_of_lines(LabelFile& lines, const LabelFile& own, const IdBorders& borders, const Workspace& space) {
+  const data::Team& team = space.team();
+  const bool are_all_whole = !team.any(!has_only_whole_numbers(own));
+  LabelFinder finder(own);
+  LabelFile folded(space.place());
+  bool has_changed = false;
+  const std::uint64_t step = lines.labels_in(8 * space.batch());
+  for (std::uint64_t left = team.most((lines.size() + step - 1) / step); left > 0; --left) {
+    space.end_if_stopped();
+    const LabelBlock block = lines.read(folded.size(), std::min(lines.size(), folded.size() + step));
+    std::vector<std::string> wholes(block.size());
+    std::vector<std::string> asked;
+    for (std::size_t k = 0; k < block.size(); ++k) {
+      if (std::string whole = data::integer_text(block[k]); whole != block[k]) wholes[k] = std::move(whole);
+      if (!wholes[k].empty() && !are_all_whole) asked.push_back(wholes[k]);
+    }
+    sort_distinct(asked);
+    const std::vector<int> are_there =
+        ask_owners(asked, borders, team, [&finder](const std::string& id) { return finder.find(id) ? 1 : 0; });
+    for (std::size_t k = 0; k < block.size(); ++k) {
+      const bool is_folded =
+          !wholes[k].empty() &&
+          (are_all_whole || are_there[std::ranges::lower_bound(asked, wholes[k]) - asked.begin()] != 0);
+      folded.append(is_folded ? std::string_view(wholes[k]) : block[k]);
+      has_changed = has_changed || is_folded;
+    }
+  }
+  folded.flush();
+  lines = std::move(folded);
+  return team.any(has_changed);
 }
 
 }  // namespace concerto::spill

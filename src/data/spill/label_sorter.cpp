@@ -67,9 +67,10 @@ void LabelSorter::add_run(const LabelBlock& block) {
   labels_.append(block);
 }
 
-void LabelSorter::add_entries(std::size_t run, EntryIndex count) {
-  const EntryIndex begin = ranges_.empty() ? 0 : ranges_.back().end;
-  if (ranges_.empty() || ranges_.back().run != run) ranges_.push_back({run, begin, begin});
+void LabelSorter::add_entries(std::size_t run, EntryIndex count, std::optional<EntryIndex> first) {
+  const EntryIndex begin = first.value_or(ranges_.empty() ? 0 : ranges_.back().end);
+  if (ranges_.empty() || ranges_.back().run != run || ranges_.back().end != begin)
+    ranges_.push_back({run, begin, begin});
   ranges_.back().end += count;
 }
 
@@ -110,15 +111,26 @@ LabelFile LabelSorter::merge() {
 
 void LabelSorter::for_each_range(
     const std::function<void(EntryIndex, EntryIndex, std::span<const std::uint32_t>)>& visit) {
-  std::ranges::stable_sort(ranges_, {}, &Range::run);
+  std::ranges::sort(ranges_, {}, [](const Range& range) { return std::pair(range.run, range.begin); });
   for (auto range = ranges_.begin(); range != ranges_.end();) {
     const std::size_t number = range->run;
     const Run& run = runs_[number];
     const std::vector<std::uint32_t> by_place = ranks_.read(run.first_label, run.end_label);
     std::vector<std::uint32_t> ranks = places_.read(run.first_number, run.end_number);
     for (std::uint32_t& rank : ranks) rank = by_place[rank];
-    for (; range != ranges_.end() && range->run == number; ++range) visit(range->begin, range->end, ranks);
+    while (range != ranges_.end() && range->run == number) {
+      Range joined = *range++;
+      while (range != ranges_.end() && range->run == number && range->begin == joined.end) joined.end = range++->end;
+      visit(joined.begin, joined.end, ranks);
+    }
   }
+}
+
+void LabelSorter::renumber(Column<std::uint32_t>& column) {
+  for_each_range([&](EntryIndex begin, EntryIndex end, std::span<const std::uint32_t> ranks) {
+    change_column(
+        column, begin, end, [ranks](std::uint32_t number) { return ranks[number]; }, *space_);
+  });
 }
 
 }  // namespace concerto::spill

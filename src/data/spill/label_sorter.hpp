@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <span>
 #include <vector>
 
@@ -24,14 +25,17 @@ class LabelSorter {
   void end_run(ThreadPool& pool);
   /// Adds ascending labels that no entry refers to.
   void add_run(const LabelBlock& block);
-  /// Records that the next `count` entries of the column have their numbers from the table of `run`.
-  void add_entries(std::size_t run, EntryIndex count);
+  /// Records that `count` entries of the column have their numbers from the table of `run`. By default, they follow the
+  /// entries of the last call.
+  void add_entries(std::size_t run, EntryIndex count, std::optional<EntryIndex> first = {});
 
   /// Ends the last run, and returns the distinct labels in ascending byte order.
   [[nodiscard]] LabelFile merge();
   /// After `merge`, calls `visit(begin, end, ranks)` for ranges that cover all entries. An entry of the range whose
   /// provisional number is n has the label of rank ranks[n].
   void for_each_range(const std::function<void(EntryIndex, EntryIndex, std::span<const std::uint32_t>)>& visit);
+  /// Replaces the provisional numbers in a column with those ranks.
+  void renumber(Column<std::uint32_t>& column);
 
  private:
   struct Run {

@@ -1,4 +1,4 @@
-// Merges the string ids that the members of a team have found in their shares.
+// Merges the string ids of the items that the members of a team have found in their shares.
 #pragma once
 
 #include <cstdint>

@@ -66,12 +66,6 @@ void weigh_kept_by_age(Selection& selection, const SpilledRatings& file, const D
   data::report_outliers(weights.outliers(space.team()), options.outliers, selection.counts);
 }
 
-data::ColumnHashes hash_ids(const SpilledRatings& file, Side side) {
-  std::vector<std::uint64_t> hashes = large_array<std::uint64_t>(file.labels(side).size());
-  file.labels(side).for_each([&](std::uint32_t rank, std::string_view id) { hashes[rank] = data::hash_of_id(id); });
-  return {file.column(side), std::move(hashes)};
-}
-
 constexpr std::array kFilterCounts{&BuildCounts::merged_duplicates, &BuildCounts::below_min_value,
                                    &BuildCounts::above_max_value,   &BuildCounts::only_seen,
                                    &BuildCounts::of_rare_items,     &BuildCounts::not_positive};
@@ -97,28 +91,28 @@ class SelectionPass {
           all.size, [&](EntryIndex begin, EntryIndex end) { return select(all.read(begin, end), result); });
     }
     if (filters_ && options_.min_item_entries > 1)
-      audiences_.emplace(IdRanks::of_ascending(distinct_ids(all.items, all.size, *space_), space_->pool()));
+      audiences_.emplace(
+          IdRanks::of_ascending(distinct_ids(all.items, all.size, *space_, space_->team()), space_->pool()));
     const Buckets users = gather_users(all, *space_);
     all.clear();
     release_freed_memory();
     find_hashes();
     EntryIndex most = 1;
-    for (std::size_t round = 0; round < users.rounds(); ++round) most = std::max(most, users.entries(users.own(round)));
+    for (std::size_t bucket = 0; bucket < users.size(); ++bucket) most = std::max(most, users.entries(bucket));
     if (audiences_) count_audiences(users, most, *audiences_);
-    space_->in_lanes(users.rounds(), most, [&](std::size_t round, ThreadPool& /*pool*/) {
-      return select(users.read(users.own(round)), result);
-    });
+    space_->in_lanes(users.size(), most,
+                     [&](std::size_t bucket, ThreadPool& /*pool*/) { return select(users.read(bucket), result); });
   }
 
  private:
   void find_hashes() {
     if (!splits_.empty() && splits_.back().options.by != SplitBy::kTime)
-      hashes_.emplace(hash_ids(*file_, Side::kUsers), hash_ids(*file_, Side::kItems));
+      hashes_.emplace(file_->hashes(Side::kUsers), file_->hashes(Side::kItems));
   }
 
   void count_audiences(const Buckets& users, EntryIndex most, ItemAudiences& audiences) const {
-    space_->in_lanes(users.rounds(), most, [&](std::size_t round, ThreadPool& pool) {
-      RawRatings batch = as_ratings(users.read(users.own(round)));
+    space_->in_lanes(users.size(), most, [&](std::size_t bucket, ThreadPool& pool) {
+      RawRatings batch = as_ratings(users.read(bucket));
       BuildCounts counted_later;
       return [&audiences, pairs = audiences.pairs_of(filter(batch, options_, counted_later, pool), batch)] {
         audiences.add(pairs);

@@ -2,9 +2,8 @@
 #include "data/spill/spilled_ids.hpp"
 
 #include <algorithm>
-#include <optional>
+#include <numeric>
 #include <utility>
-#include <vector>
 
 #include "concerto/base/pages.hpp"
 #include "concerto/base/rng.hpp"
@@ -14,76 +13,118 @@
 #include "data/text/ids.hpp"
 
 namespace concerto::spill {
+namespace {
+
+IdRanks ranks_of_range(RowRange range, ThreadPool& pool) {
+  if (range.begin == 0) return IdRanks::all_below(range.end);
+  std::vector<std::uint32_t> ids(range.size());
+  std::iota(ids.begin(), ids.end(), range.begin);
+  return IdRanks::of_ascending(std::move(ids), pool);
+}
+
+}  // namespace
 
 SpilledIds::SpilledIds(Side side, const SpilledRatings& file, const EntryFile& training, const DatasetOptions& options,
                        const Workspace& space)
-    : side_(side), file_(&file), space_(&space), first_(file.column(side).first_index.value_or(0)) {
+    : side_(side),
+      file_(&file),
+      space_(&space),
+      owners_(space.owners(side)),
+      borders_(side == Side::kUsers ? file.borders : IdBorders()),
+      first_(file.column(side).first_index.value_or(0)) {
   release_freed_memory();
-  const Column<std::uint32_t>& ids = side == Side::kUsers ? training.users : training.items;
   const ColumnRole role = role_of(side, file.about, options);
-  IdColumn column = file.column(side);
-  column.values = distinct_ids(ids, training.size, space);
-  used_ = static_cast<RowIndex>(column.values.size());
-  const IdChoice choice = choose_ids(column, space.team().sum(training.size), role, space.pool());
+  std::vector<std::uint32_t> ids =
+      distinct_ids(side == Side::kUsers ? training.users : training.items, training.size, space, space.sharers(side));
+  used_ = static_cast<RowIndex>(owners_.sum(ids.size()));
+  const EntryIndex entries = space.team().sum(training.size);
+  const IdRange range{owners_.least(ids.empty() ? kNoRow : ids.front()), owners_.most(ids.empty() ? 0 : ids.back())};
+  const auto are_dense = [this](std::uint64_t count) { return !are_sparse_ids(count, used_); };
+  const IdChoice choice = file.column(side).is_label ? choose_ids(file.column(side), entries, role, space.pool())
+                                                     : choose_numeric_ids(range, entries, role, are_dense);
   kind_ = choice.kind;
-  lookup_.ranks = kind_ == IdKind::kIndex ? IdRanks::all_below(choice.indices)
-                                          : IdRanks::of_ascending(std::move(column.values), space.pool());
-  column = {};
+  size_ = kind_ == IdKind::kIndex ? choice.indices : used_;
+  lookup_.ranks = IdRanks::of_ascending(std::move(ids), space.pool());
+  if (kind_ == IdKind::kIndex)
+    used_indices_ =
+        std::exchange(lookup_.ranks, ranks_of_range(borders_.numbers_of(owners_.index(), size_), space.pool()));
   release_freed_memory();
-  const KeyCounts by_rank = count_ids(ids, training.size, lookup_.ranks, space);
-  lookup_.rows = random_permutation(size(), kRowOrderSeed, role.stream);
-  counts_ = KeyCounts(size());
-  for (RowIndex rank = 0; rank < size(); ++rank) counts_.add(lookup_.rows[rank], by_rank[rank]);
+  lookup_.rows = random_permutation(size_, kRowOrderSeed, role.stream);
+  if (owners_.size() == 1) return;
+  const auto first = lookup_.rows.begin() + static_cast<std::ptrdiff_t>(owners_.sum_before(lookup_.ranks.size()));
+  lookup_.rows = std::vector(first, first + lookup_.ranks.size());
 }
 
 std::string SpilledIds::text(RowIndex row) const {
   const auto rank = static_cast<std::size_t>(std::ranges::find(lookup_.rows, row) - lookup_.rows.begin());
-  return file_->id_text(side_, lookup_.ranks.ids()[rank]);
+  return owners_.most(rank < lookup_.rows.size() ? file_->id_text(side_, lookup_.ranks.ids()[rank]) : "");
 }
 
-RowLookup SpilledIds::look_up(const SpilledRatings& other) const {
-  LabelFinder finder(file_->labels(side_));
-  const data::FindLabel find_label = [&](std::string_view label) -> std::optional<RowIndex> {
-    const RowIndex row = lookup_.row(finder.find(label).value_or(kNoRow));
-    return row == kNoRow ? std::nullopt : std::optional(row);
-  };
-  const auto row_of_number = [&](std::uint64_t id) {
-    if (kind_ == IdKind::kLabel) return data::find_spelling(std::to_string(id), find_label).value_or(kNoRow);
-    return id < first_ || id - first_ >= kNoRow ? kNoRow : lookup_.row(static_cast<std::uint32_t>(id - first_));
-  };
-  const auto row_of_text = [&](std::string_view id) {
-    if (kind_ == IdKind::kLabel) return data::find_spelling(id, find_label).value_or(kNoRow);
-    const std::optional<std::uint64_t> number = data::number_of_id(id);
-    return number ? row_of_number(*number) : kNoRow;
-  };
-
-  RowLookup found;
-  const IdColumn& column = other.column(side_);
-  if (column.is_label) {
-    found.ranks = IdRanks::all_below(static_cast<RowIndex>(other.labels(side_).size()));
-    found.rows.resize(found.ranks.size());
-    other.labels(side_).for_each([&](std::uint32_t rank, std::string_view id) { found.rows[rank] = row_of_text(id); },
-                                 space_->team().share());
-    space_->team().reduce(std::span(found.rows));
-    return found;
+std::vector<SpilledIds::FoundId> SpilledIds::find(const std::vector<std::string>& ids, LabelFinder& finder) const {
+  const auto of_number = [this](std::uint32_t id) { return FoundId{lookup_.row(id), is_used(id) ? 1U : 0U}; };
+  if (kind_ != IdKind::kLabel) {
+    std::vector<std::uint32_t> numbers;
+    for (const std::string& id : ids) {
+      const std::optional<std::uint64_t> number = data::number_of_id(id);
+      const bool fits = number && *number >= first_ && *number - first_ < kNoRow;
+      numbers.push_back(fits ? static_cast<std::uint32_t>(*number - first_) : kNoRow);
+    }
+    return ask_owners(numbers, borders_, owners_, of_number);
   }
-  // As in IdColumn::first_index_in, the rows of a matrix are those of the training matrix.
-  const std::uint64_t first = column.first_index && kind_ == IdKind::kIndex ? first_ : column.first_index.value_or(0);
-  const EntryFile& entries = other.entries;
-  std::vector<std::uint32_t> ids =
-      distinct_ids(side_ == Side::kUsers ? entries.users : entries.items, entries.size, *space_);
-  found.rows.resize(ids.size());
-  std::ranges::transform(ids, found.rows.begin(), [&](std::uint32_t id) { return row_of_number(id + first); });
-  found.ranks = IdRanks::of_ascending(std::move(ids), space_->pool());
+  const auto of_label = [&](const std::string& id) { return of_number(finder.find(id).value_or(kNoRow)); };
+  std::vector<FoundId> found = ask_owners(ids, borders_, owners_, of_label);
+  std::vector<std::string> spellings;
+  std::vector<std::size_t> spelled;
+  for (std::size_t k = 0; k < ids.size(); ++k) {
+    if (found[k].row != kNoRow) continue;
+    (void)data::find_spelling(ids[k], [&](std::string_view spelling) -> std::optional<RowIndex> {
+      if (spelling == ids[k]) return std::nullopt;
+      spellings.emplace_back(spelling);
+      spelled.push_back(k);
+      return std::nullopt;
+    });
+  }
+  const std::vector<FoundId> others = ask_owners(spellings, borders_, owners_, of_label);
+  for (std::size_t k = 0; k < others.size(); ++k) {
+    if (found[spelled[k]].row == kNoRow) found[spelled[k]] = others[k];
+  }
   return found;
 }
 
-IdMatch SpilledIds::match_of(const RowLookup& other) const {
-  const auto is_unknown = [this](RowIndex row) { return row == kNoRow || counts_[row] == 0; };
-  return {other.rows.size(), static_cast<std::uint64_t>(std::ranges::count_if(other.rows, is_unknown))};
+FoundIds SpilledIds::look_up(const SpilledRatings& other) const {
+  const IdColumn& column = other.column(side_);
+  const LabelFile& labels = other.labels(side_);
+  std::vector<std::uint32_t> numbers;
+  if (!column.is_label) {
+    numbers = distinct_ids(side_ == Side::kUsers ? other.entries.users : other.entries.items, other.entries.size,
+                           *space_, space_->sharers(side_));
+  }
+  // As in IdColumn::first_index_in, the rows of a matrix are those of the training matrix.
+  const std::uint64_t first = column.first_index && kind_ == IdKind::kIndex ? first_ : column.first_index.value_or(0);
+  const std::uint64_t count = column.is_label ? labels.size() : numbers.size();
+  const std::uint64_t step = labels.labels_in(2 * space_->batch());
+  LabelFinder finder(file_->labels(side_));
+  RowLookup lookup;
+  lookup.rows.reserve(count);
+  std::uint64_t unknown = 0;
+  for (std::uint64_t left = owners_.most((count + step - 1) / step); left > 0; --left) {
+    space_->end_if_stopped();
+    const std::uint64_t begin = lookup.rows.size();
+    std::vector<std::string> ids(std::min(step, count - begin));
+    const LabelBlock block = column.is_label ? labels.read(begin, begin + ids.size()) : LabelBlock();
+    for (std::size_t k = 0; k < ids.size(); ++k)
+      ids[k] = column.is_label ? std::string(block[k]) : std::to_string(numbers[begin + k] + first);
+    for (const FoundId found : find(ids, finder)) {
+      lookup.rows.push_back(found.row);
+      unknown += 1 - found.is_used;
+    }
+  }
+  lookup.ranks = column.is_label ? IdRanks::all_below(static_cast<RowIndex>(count))
+                                 : IdRanks::of_ascending(std::move(numbers), space_->pool());
+  return {std::move(lookup), {owners_.sum(count), owners_.sum(unknown)}};
 }
 
-void SpilledIds::write_image(const prepared::IdImage::Sink& write) const {
+void SpilledIds::write_section(std::size_t section, const prepared::IdSink& write) const {
   constexpr std::size_t kBufferBytes = std::size_t{256} << 10U;
   std::vector<std::byte> buffer;
   const auto put = [&](auto numbers) {
@@ -100,34 +141,45 @@ void SpilledIds::write_image(const prepared::IdImage::Sink& write) const {
     });
   };
   const id_image::Frame frame = id_image::frame(kind_, size(), kind_ == IdKind::kIndex ? first_ : 0);
-  write(frame.head);
-  write(std::as_bytes(std::span(lookup_.rows)));
-  if (kind_ == IdKind::kInteger) {
+  if (section == 0) {
+    if (owners_.index() == 0) write(frame.head);
+    write(std::as_bytes(std::span(lookup_.rows)));
+  } else if (section == 2) {
+    for_each_label(put);
+    if (owners_.index() + 1 == owners_.size()) put(frame.tail);
+  } else if (kind_ == IdKind::kInteger) {
     for (const std::uint32_t id : lookup_.ranks.ids()) put_word(std::uint64_t{id} + first_);
   } else if (kind_ == IdKind::kLabel) {
     std::uint64_t end = 0;
+    if (owners_.size() > 1) for_each_label([&](std::string_view label) { end += label.size(); });
+    end = owners_.sum_before(end);
     for_each_label([&](std::string_view label) { put_word(end += label.size()); });
-    for_each_label(put);
   }
-  append_array(buffer, frame.tail);
   if (!buffer.empty()) write(buffer);
-}
-
-prepared::IdImage SpilledIds::image() const {
-  return {size(), [this](const prepared::IdImage::Sink& write) { write_image(write); }};
 }
 
 IdMap SpilledIds::id_map() const {
   std::size_t bytes = 0;
-  write_image([&bytes](std::span<const std::byte> piece) { bytes += piece.size(); });
+  for (std::size_t section = 0; section < kSections; ++section)
+    write_section(section, [&bytes](std::span<const std::byte> piece) { bytes += piece.size(); });
   const auto fill = [this](std::span<std::byte> image) {
     auto to = image.begin();
-    write_image([&to](std::span<const std::byte> piece) { to = std::ranges::copy(piece, to).out; });
+    const auto append = [&to](std::span<const std::byte> piece) { to = std::ranges::copy(piece, to).out; };
+    for (std::size_t section = 0; section < kSections; ++section) {
+      const auto own = to;
+      write_section(section, append);
+      if (owners_.size() == 1) continue;
+      const auto pieces = owners_.gather(data::Message(own, to));
+      to = own;
+      std::ranges::for_each(pieces, append);
+    }
   };
-  IdMap map = IdMap::of_image(MappedFile::in_memory(bytes, fill), "the ids of the training data");
+  IdMap map = IdMap::of_image(MappedFile::in_memory(owners_.sum(bytes), fill), "the ids of the training data");
   if (used_ < size()) {
     std::vector<EntryIndex> offsets(std::size_t{size()} + 1);
-    for (RowIndex row = 0; row < size(); ++row) offsets[row + 1] = offsets[row] + counts_[row];
+    for (const std::uint32_t id : used_indices_.value().ids()) offsets[lookup_.row(id) + 1] = 1;
+    owners_.reduce(std::span(offsets));
+    std::inclusive_scan(offsets.begin(), offsets.end(), offsets.begin());
     map.set_used({size(), offsets});
   }
   return map;

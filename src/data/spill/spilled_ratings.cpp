@@ -1,15 +1,20 @@
-// The sink that writes chunks to files and sorts their labels on disk.
+// The sink that writes chunks to files and sorts their labels on disk. In a team, the labels of users are not looked up
+// where they are parsed, but sent to their owners with their lines.
 #include "data/spill/spilled_ratings.hpp"
 
 #include <array>
 #include <map>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <shared_mutex>
 #include <utility>
 
+#include "concerto/base/pages.hpp"
+
 #include "data/parser/entry_sink.hpp"
 #include "data/parser/text_reader.hpp"
+#include "data/spill/buckets.hpp"
 #include "data/spill/census.hpp"
 #include "data/spill/id_survey.hpp"
 #include "data/spill/label_folding.hpp"
@@ -29,8 +34,7 @@ class FileSink final : public data::EntrySink {
         forces_indices_(forces_indices),
         file_(space.place()),
         labels_{LabelFile(space.place()), LabelFile(space.place())},
-        other_tables_(other != nullptr ? other->tables : IdTables{}),
-        other_entries_(other != nullptr ? other->entries.size : 0) {}
+        other_(other) {}
 
   [[nodiscard]] data::Team team() const override { return space_->team(); }
 
@@ -38,6 +42,9 @@ class FileSink final : public data::EntrySink {
     rules_ = rules;
     file_.clear();
     surveys_ = {};
+    parsed_.reset();
+    if (rules.is_label[0] && team().size() > 1)
+      parsed_.emplace(Parsed{EntryFile(space_->place()), LabelFile(space_->place())});
     for (std::size_t side = 0; side < 2; ++side) {
       labels_[side] = LabelFile(space_->place());
       sorters_[side] = std::make_unique<LabelSorter>(*space_);
@@ -47,7 +54,7 @@ class FileSink final : public data::EntrySink {
   void take_ids(data::TextParser& chunk) override {
     std::array<IdSurvey, 2> own;
     std::array<std::size_t, 2> runs{};
-    for (std::size_t side = 0; side < 2; ++side) {
+    for (std::size_t side = parsed_ ? 1 : 0; side < 2; ++side) {
       if (rules_.is_label[side]) {
         const std::shared_lock lock(tables_mutex_);
         chunk.number_labels(side, sorters_[side]->table());
@@ -65,7 +72,9 @@ class FileSink final : public data::EntrySink {
   void append(const data::TextParser& chunk, double /*progress*/) override {
     space_->end_if_stopped();
     const EntryIndex first = std::exchange(file_.size, file_.size + chunk.size());
-    for (std::size_t side = 0; side < 2; ++side) column(side).write(first, {chunk.ids(side), chunk.size()});
+    for (std::size_t side = parsed_ ? 1 : 0; side < 2; ++side)
+      column(side).write(first, {chunk.ids(side), chunk.size()});
+    for (std::size_t entry = 0; parsed_ && entry < chunk.size(); ++entry) parsed_->users.append(chunk.label(0, entry));
     if (rules_.layout.has_values()) file_.values.write(first, {chunk.values(), chunk.size()});
     if (rules_.keep_times) file_.times.write(first, {chunk.times(), chunk.size()});
     const std::lock_guard lock(mutex_);
@@ -74,21 +83,26 @@ class FileSink final : public data::EntrySink {
   }
 
   void end() override {
-    tables_ = {};
-    const EntryIndex entries = team().sum(file_.size);
+    parsed_lines_ = file_.size;
+    entries_ = team().sum(file_.size);
+    std::optional<LabelFile> own_items;
     for (std::size_t side = 0; side < 2; ++side) {
-      if (rules_.is_label[side]) {
+      if (!rules_.is_label[side]) {
+        surveys_[side].add_up(team());
+      } else if (side == 1 || !parsed_) {
         labels_[side] = sorters_[side]->merge();
-        if (team().size() > 1)
-          own_labels_.insert_or_assign(side, std::exchange(labels_[side], unite_labels(labels_[side], *space_)));
-        tables_ = tables_ + IdTables{labels_[side].size(), labels_[side].size() * kBytesOfId};
-      } else {
-        const std::uint64_t declared = rules_.is_declared[side] ? rules_.limit[side] : 0;
-        for (const IdSurvey& survey : team().gather(surveys_[side])) surveys_[side].add(survey);
-        tables_ = tables_ + surveys_[side].tables(declared, entries, forces_indices_);
+        if (team().size() > 1) own_items = std::exchange(labels_[side], unite_labels(labels_[side], *space_));
       }
     }
-    space_->plan(tables_ + other_tables_, entries + team().sum(other_entries_));
+    plan();
+    for (std::size_t side = parsed_ ? 1 : 0; side < 2; ++side) {
+      if (rules_.is_label[side]) std::exchange(sorters_[side], nullptr)->renumber(column(side));
+    }
+    if (own_items) renumber(1, positions_in(labels_[1], *own_items));
+    if (!parsed_) return;
+    parsed_->users.flush();
+    parsed_->entries = std::exchange(file_, EntryFile(space_->place()));
+    send_labelled_lines();
   }
 
   std::string sort_labels(std::size_t side, bool saw_decimal, IdColumn& /*column*/) override {
@@ -100,40 +114,38 @@ class FileSink final : public data::EntrySink {
           needs_folding = true;
           if (cut.empty() && data::is_cut_number(label)) cut = label;
         },
-        team().share());
+        space_->sharers(side_of(side)).share());
     for (const std::string& first : team().gather(cut)) {
       if (!first.empty()) return first;
     }
-    const auto renumber = [&](EntryIndex begin, EntryIndex end, std::span<const std::uint32_t> ranks) {
-      space_->batches_in_lanes(end - begin, [&](EntryIndex first, EntryIndex last) {
-        std::vector<std::uint32_t> ids = column(side).read(begin + first, begin + last);
-        for (std::uint32_t& id : ids) id = ranks[id];
-        column(side).write(begin + first, ids);
-        return Workspace::InTurn();
-      });
-    };
-    std::exchange(sorters_[side], nullptr)->for_each_range(renumber);
-    if (const auto own = own_labels_.extract(side)) renumber(0, file_.size, positions_in(labels_[side], own.mapped()));
-    if (team().any(needs_folding)) renumber(0, file_.size, fold_labels(labels_[side], *space_));
+    if (team().any(needs_folding)) {
+      if (side == 1 || !parsed_) {
+        renumber(side, fold_labels(labels_[side], *space_));
+      } else if (fold_labels_of_lines(parsed_->users, labels_[0], borders_, *space_)) {
+        send_labelled_lines();
+      }
+    }
+    parsed_.reset();
     return {};
   }
 
   std::string busiest_word(std::size_t side, const IdColumn& /*column*/) override {
+    const data::Team owners = space_->owners(side_of(side));
     std::map<RowIndex, std::string> words;
     labels_[side].for_each([&](std::uint32_t rank, std::string_view label) {
       if (data::cell_kind(label) == data::CellKind::kMissingOfNumbers) words.emplace(rank, label);
     });
-    if (words.empty()) return {};
-    const IdRanks all = IdRanks::all_below(static_cast<RowIndex>(labels_[side].size()));
-    const KeyCounts counts = count_ids(column(side), file_.size, all, *space_);
-    RowIndex busiest = 0;
-    bool is_alone = true;
-    for (RowIndex rank = 1; rank < counts.size(); ++rank) {
-      if (counts[rank] < counts[busiest]) continue;
-      is_alone = counts[rank] > counts[busiest];
-      busiest = rank;
+    if (!owners.any(!words.empty())) return {};
+    KeyCounts counts(static_cast<RowIndex>(labels_[side].size()));
+    counts.count(column(side), file_.size, IdRanks::all_below(counts.size()), 0, *space_);
+    counts.add_up(space_->sharers(side_of(side)));
+    const EntryIndex most = owners.most(most_entries(counts.size(), [&](RowIndex rank) { return counts[rank]; }));
+    std::string word;
+    std::uint64_t ties = 0;
+    for (RowIndex rank = 0; rank < counts.size(); ++rank) {
+      if (counts[rank] == most && ties++ == 0) word = words[rank];
     }
-    return is_alone ? words[busiest] : std::string();
+    return owners.sum(ties) == 1 ? owners.most(word) : std::string();
   }
 
   void mirror(int sign, const std::string& file) override {
@@ -151,12 +163,49 @@ class FileSink final : public data::EntrySink {
 
   [[nodiscard]] SpilledRatings finish(RawRatings about, const std::string& file) {
     if (rules_.keep_times) data::settle_times(std::bind_front(&FileSink::rewrite_times, this), file, {}, team());
-    return {std::move(about), std::move(file_), std::move(labels_[0]), std::move(labels_[1]), tables_};
+    if (!rules_.is_label[0]) borders_ = send_to_users(file_, *space_);
+    return {std::move(about), std::move(file_), std::move(labels_[0]), std::move(labels_[1]),
+            tables_,          borders_,         parsed_lines_};
   }
 
  private:
+  /// A member's share of the file, before the lines are sent to the owners of their users.
+  struct Parsed {
+    EntryFile entries;
+    LabelFile users;
+  };
+
+  [[nodiscard]] static Side side_of(std::size_t side) noexcept { return side == 0 ? Side::kUsers : Side::kItems; }
   [[nodiscard]] Column<std::uint32_t>& column(std::size_t side) noexcept {
     return side == 0 ? file_.users : file_.items;
+  }
+
+  void plan() {
+    tables_ = {};
+    for (std::size_t side = 0; side < 2; ++side) {
+      const data::Team owners = space_->owners(side_of(side));
+      const std::uint64_t declared = rules_.is_declared[side] ? rules_.limit[side] : 0;
+      const std::uint64_t most = owners.most(labels_[side].size());
+      tables_ =
+          tables_ + (rules_.is_label[side] ? IdTables::of(most, owners.sum(labels_[side].size()))
+                                           : surveys_[side].tables(declared, entries_, forces_indices_, owners.size()));
+    }
+    plan_beside(tables_, entries_, other_, *space_);
+  }
+
+  void send_labelled_lines() {
+    file_.clear();
+    OwnLines own = send_to_users(parsed_->entries, parsed_->users, *space_);
+    if (team().sum(own.labels.size()) >= kMaxRows) throw data::too_many_labels();
+    file_ = std::move(own.entries);
+    labels_[0] = std::move(own.labels);
+    borders_ = std::move(own.borders);
+    plan();
+  }
+
+  void renumber(std::size_t side, const std::vector<std::uint32_t>& ranks) {
+    change_column(
+        column(side), 0, file_.size, [&ranks](std::uint32_t id) { return ranks[id]; }, *space_);
   }
 
   void rewrite_times(const std::function<void(std::span<std::int64_t>)>& change) {
@@ -183,10 +232,12 @@ class FileSink final : public data::EntrySink {
   data::ParseRules rules_;
   EntryFile file_;
   std::array<LabelFile, 2> labels_;
-  std::map<std::size_t, LabelFile> own_labels_;  // by side: those of this member's share, if there are other members
+  std::optional<Parsed> parsed_;
+  IdBorders borders_;
   IdTables tables_;
-  IdTables other_tables_;
-  EntryIndex other_entries_;
+  EntryIndex parsed_lines_ = 0;
+  EntryIndex entries_ = 0;  // of the team
+  const SpilledRatings* other_;
   std::array<std::unique_ptr<LabelSorter>, 2> sorters_;
   std::shared_mutex tables_mutex_;  // shared to fill the tables of the sorters, and exclusive to end a run
   std::mutex mutex_;                // guards the rest
@@ -198,6 +249,17 @@ class FileSink final : public data::EntrySink {
 
 std::string SpilledRatings::id_text(Side side, std::uint32_t value) const {
   return column(side).is_label ? std::string(labels(side).read(value, value + 1)[0]) : column(side).text(value);
+}
+
+data::ColumnHashes SpilledRatings::hashes(Side side) const {
+  std::vector<std::uint64_t> all = large_array<std::uint64_t>(labels(side).size());
+  labels(side).for_each([&all](std::uint32_t rank, std::string_view id) { all[rank] = data::hash_of_id(id); });
+  return {column(side), std::move(all)};
+}
+
+void plan_beside(const IdTables& tables, EntryIndex entries, const SpilledRatings* other, Workspace& space) {
+  if (other == nullptr) return space.plan(tables, entries);
+  space.plan(tables + other->tables, entries + space.team().sum(other->entries.size));
 }
 
 SpilledRatings read_spilled(const std::filesystem::path& path, ReadOptions options, const SpilledRatings* other,

@@ -4,18 +4,19 @@
 #include <filesystem>
 #include <string>
 
-#include "data/spill/entry_file.hpp"
-#include "data/spill/label_file.hpp"
-#include "data/spill/workspace.hpp"
+#include "data/dataset/pair_hash.hpp"
+#include "data/spill/routing/user_ranges.hpp"
 
 namespace concerto::spill {
 
 struct SpilledRatings {
   RawRatings about;       ///< all but the entries and the labels
-  EntryFile entries;      ///< this member's share, in the numbers of the whole file
-  LabelFile user_labels;  ///< what IdColumn::labels would hold
-  LabelFile item_labels;
-  IdTables tables;
+  EntryFile entries;      ///< All lines of this member's users.
+  LabelFile user_labels;  ///< What IdColumn::labels would hold, but only for these users.
+  LabelFile item_labels;  ///< All members have all items.
+  IdTables tables{};
+  IdBorders borders{};    ///< of the users
+  EntryIndex parsed = 0;  ///< The number of lines in this member's share of the text.
 
   [[nodiscard]] const IdColumn& column(Side side) const noexcept {
     return side == Side::kUsers ? about.users : about.items;
@@ -25,7 +26,11 @@ struct SpilledRatings {
   }
   /// The id that a number in `entries` stands for.
   [[nodiscard]] std::string id_text(Side side, std::uint32_t value) const;
+  [[nodiscard]] data::ColumnHashes hashes(Side side) const;
 };
+
+/// Plans the memory of `space` for a file with these `tables` and `entries`, and for `other`, which may be null.
+void plan_beside(const IdTables& tables, EntryIndex entries, const SpilledRatings* other, Workspace& space);
 
 /// Plans the memory of `space` for this file and for `other`, one that was read before, or null.
 [[nodiscard]] SpilledRatings read_spilled(const std::filesystem::path& path, ReadOptions options,

@@ -40,7 +40,6 @@ Workspace::Workspace(std::filesystem::path folder, SpillOptions options, ThreadP
       options_(std::move(options)),
       pool_(&pool),
       team_(options_.job != nullptr ? options_.job->team : data::Team()),
-      writers_(team_.gather(options_.job == nullptr || options_.job->writes ? 1 : 0)),
       threads_(team_.most(pool.size())),
       chunk_bytes_(std::max<std::size_t>(ReadOptions().chunk_bytes / threads_, std::size_t{1} << 15U)) {
   options_.memory_bytes = team_.least(options_.memory_bytes);
@@ -65,13 +64,14 @@ void Workspace::plan(const IdTables& tables, EntryIndex entries) {
   constexpr double kGoodPiece = 8192;
   constexpr std::uint64_t kBatchesOfMember = 4;
   tables_ = tables;
+  entries /= team_.size();
   const EntryIndex least = std::max(kLeastBatch, batch_for_pieces(entries, kLeastPiece));
   const std::uint64_t needed = bytes_for(tables, least) + least * bytes_in_transit();
   if (needed > options_.memory_bytes) throw IdShortage(tables.ids, needed);
   const std::uint64_t room = options_.memory_bytes - bytes_for(tables, 0);
   const auto batch_for = [&](unsigned lanes) { return room / (lanes * kBytesOfEntry + bytes_in_transit()); };
   EntryIndex best = std::max(kUsualBatch, batch_for_pieces(entries, kGoodPiece));
-  if (team_.size() > 1) best = std::clamp(entries / (kBatchesOfMember * team_.size()), least, best);
+  if (team_.size() > 1) best = std::clamp(entries / kBatchesOfMember, least, best);
   batch_ = options_.batch_entries > 0 ? std::min(batch_for(1), options_.batch_entries)
                                       : std::clamp(batch_for(std::min(threads_, kMostLanes)), least, best);
   most_entries_ = (room - batch_ * bytes_in_transit()) / kBytesOfEntry;
@@ -112,13 +112,16 @@ bool Workspace::in_lanes(std::size_t count, EntryIndex entries,
   return goes_on;
 }
 
-void Workspace::batches_in_lanes(EntryIndex entries, const std::function<InTurn(EntryIndex, EntryIndex)>& work) const {
-  in_lanes((entries + batch_ - 1) / batch_, batch_, [&](std::size_t number, ThreadPool& /*pool*/) {
+void Workspace::batches_in_lanes(EntryIndex entries, const std::function<InTurn(EntryIndex, EntryIndex)>& work,
+                                 const char* name) const {
+  const auto work_on_batch = [&](std::size_t number, ThreadPool& /*pool*/) {
     return work(number * batch_, std::min(entries, (number + 1) * batch_));
-  });
+  };
+  in_lanes((entries + batch_ - 1) / batch_, batch_, work_on_batch, name);
 }
 
 void Workspace::require_user(EntryIndex entries) const {
+  entries = team_.most(entries);
   const std::uint64_t needed = bytes_for(tables_, entries);
   if (needed > options_.memory_bytes) throw MemoryShortage(fmt::format("{} interactions of one user", entries), needed);
 }

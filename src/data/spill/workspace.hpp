@@ -23,6 +23,10 @@ inline constexpr std::uint64_t kBytesOfId = 16;
 struct IdTables {
   std::uint64_t ids = 0;
   std::uint64_t bytes = 0;
+  /// The tables of a member that has `own` of `all` ids. The order of all rows is drawn at once, with 4 bytes for each.
+  [[nodiscard]] static IdTables of(std::uint64_t own, std::uint64_t all) noexcept {
+    return {own, own * kBytesOfId + (all - own) * sizeof(RowIndex)};
+  }
   IdTables operator+(const IdTables& more) const noexcept { return {ids + more.ids, bytes + more.bytes}; }
 };
 
@@ -34,7 +38,9 @@ class Workspace {
   [[nodiscard]] const SharedKey& key() const noexcept { return options_.key; }
   [[nodiscard]] ThreadPool& pool() const noexcept { return *pool_; }
   [[nodiscard]] const data::Team& team() const noexcept { return team_; }
-  [[nodiscard]] bool writes() const noexcept { return writers_[team_.index()] != 0; }
+  /// The members have different users, but the same items. These return the team or a team of one, accordingly.
+  [[nodiscard]] data::Team owners(Side side) const { return side == Side::kUsers ? team_ : data::Team(); }
+  [[nodiscard]] data::Team sharers(Side side) const { return side == Side::kUsers ? data::Team() : team_; }
   /// How much text a thread parses at a time.
   [[nodiscard]] std::size_t chunk_bytes() const noexcept { return chunk_bytes_; }
   /// How many entries are worked on at a time, by the last plan.
@@ -48,10 +54,11 @@ class Workspace {
   /// Whether optional results of this size may be kept in memory.
   [[nodiscard]] bool can_keep(std::uint64_t bytes) const noexcept { return bytes <= options_.memory_bytes / 4; }
 
-  /// Gives batches what the tables leave. IdShortage where that is too little for so many entries. The arguments are
-  /// those of the whole team, and all members get the same plan.
+  /// Gives batches what the tables leave. IdShortage where that is too little for so many entries. The `tables` are
+  /// the largest of any member, the `entries` are those of the team, and all members get the same plan.
   void plan(const IdTables& tables, EntryIndex entries);
-  /// The entries of a user are in one batch, however many they are: MemoryShortage where they are too many.
+  /// The entries of a user are in one batch, however many they are: MemoryShortage on all members where they are too
+  /// many on one.
   void require_user(EntryIndex entries) const;
   void end_if_stopped() const;
 
@@ -72,25 +79,8 @@ class Workspace {
   bool in_lanes(std::size_t count, EntryIndex entries, const std::function<InTurn(std::size_t, ThreadPool&)>& work,
                 const char* name = "preparing the data") const;
   /// The same for the batches of so many entries, with `work(begin, end)`.
-  void batches_in_lanes(EntryIndex entries, const std::function<InTurn(EntryIndex, EntryIndex)>& work) const;
-
-  /// Calls `write` with the piece of each member in turn, on the members that write. `Piece::fields(visit)` passes the
-  /// members of a piece to `visit`.
-  template <class Piece>
-  void deliver(Piece& own, const std::function<void(Piece&)>& write) const {
-    std::vector<data::Message> messages(team_.size());
-    for (std::size_t to = 0; to < team_.size(); ++to) {
-      if (writers_[to] != 0 && to != team_.index())
-        own.fields([&](const auto&... values) { data::pack(messages[to], values...); });
-    }
-    messages = team_.exchange(std::move(messages));
-    for (std::size_t from = 0; writes() && from < team_.size(); ++from) {
-      Piece other;
-      data::MessageReader reader(messages[from]);
-      if (from != team_.index()) other.fields([&](auto&... values) { reader.read(values...); });
-      write(from == team_.index() ? own : other);
-    }
-  }
+  void batches_in_lanes(EntryIndex entries, const std::function<InTurn(EntryIndex, EntryIndex)>& work,
+                        const char* name = "preparing the data") const;
 
  private:
   [[nodiscard]] std::uint64_t bytes_in_transit() const noexcept;
@@ -100,12 +90,23 @@ class Workspace {
   SpillOptions options_;
   ThreadPool* pool_;
   data::Team team_;
-  std::vector<int> writers_;  ///< by member
-  unsigned threads_;          ///< The plan is for the largest pool and the smallest memory of any member.
+  unsigned threads_;  ///< The plan is for the largest pool and the smallest memory of any member.
   std::size_t chunk_bytes_;
   IdTables tables_;
   EntryIndex batch_ = 1;
   EntryIndex most_entries_ = 1;  ///< in all batches at a time
 };
+
+/// Replaces each number of a column from `begin` to `end` with `change(number)`.
+template <class Change>
+void change_column(Column<std::uint32_t>& column, EntryIndex begin, EntryIndex end, const Change& change,
+                   const Workspace& space) {
+  space.batches_in_lanes(end - begin, [&](EntryIndex first, EntryIndex last) {
+    std::vector<std::uint32_t> numbers = column.read(begin + first, begin + last);
+    for (std::uint32_t& number : numbers) number = change(number);
+    column.write(begin + first, numbers);
+    return Workspace::InTurn();
+  });
+}
 
 }  // namespace concerto::spill

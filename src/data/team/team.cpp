@@ -110,4 +110,9 @@ std::uint64_t Team::sum(std::uint64_t own) const {
   return std::reduce(all.begin(), all.end());
 }
 
+std::uint64_t Team::sum_before(std::uint64_t own) const {
+  const std::vector<std::uint64_t> all = gather(own);
+  return std::reduce(all.begin(), all.begin() + static_cast<std::ptrdiff_t>(index()));
+}
+
 }  // namespace concerto::data

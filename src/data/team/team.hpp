@@ -66,6 +66,8 @@ class Team {
     return std::nullopt;
   }
   [[nodiscard]] std::uint64_t sum(std::uint64_t own) const;
+  /// Returns the sum over the members that come before this one.
+  [[nodiscard]] std::uint64_t sum_before(std::uint64_t own) const;
   [[nodiscard]] bool any(bool own) const { return sum(own ? 1 : 0) > 0; }
   template <class T>
   [[nodiscard]] T least(T own) const {

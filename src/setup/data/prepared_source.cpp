@@ -8,10 +8,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/data/partition.hpp"
 
-#include "data/dataset/held_out.hpp"
 #include "data/dataset/repeats.hpp"
-#include "data/prepared/stored_lines.hpp"
-#include "data/text/times.hpp"
 
 namespace concerto {
 namespace {
@@ -95,8 +92,9 @@ void check_lost_lines(const prepared::Header& header, const DataConfig& data, co
 
 }  // namespace
 
-PreparedSource::PreparedSource(const std::filesystem::path& directory, ThreadPool& pool)
-    : files(std::make_shared<const PreparedDirectory>(directory, pool)),
+PreparedSource::PreparedSource(const std::filesystem::path& directory, ThreadPool& pool,
+                               prepared::ReadElsewhere elsewhere)
+    : files(std::make_shared<const PreparedDirectory>(directory, pool, std::move(elsewhere))),
       has_record(files->has_file(prepared::kRecordName)),
       record(has_record ? read_record(*files) : DataRecord()) {}
 
@@ -235,35 +233,6 @@ const char* PreparedSource::why_built_again(const DataConfig& data, const Readin
   if (caps_differently(record, data, rules)) return "data.outliers";
   const bool hides_some = record.counts.held_out > 0 || (record.dropped() > 0 && data.events.empty());
   return rules.keeps_repeats != record.keeps_repeats && hides_some ? "model.repeats" : nullptr;
-}
-
-RawRatings PreparedSource::lines(const ReadOptions& options, bool only_training) const {
-  const bool is_of_matrix = only_training || record.is_lossless();
-  RawRatings raw =
-      is_of_matrix ? prepared::training_lines(*files) : prepared::read_lines(*files, prepared::kSourceLines);
-  const bool skips_undated = record.has_undated_lines && options.keep_times && !options.may_lack_times;
-  const bool skips_unrated = record.has_missing_values && !options.may_lack_values;
-  if (skips_undated || skips_unrated) {
-    std::vector<Part> parts(raw.size(), Part::kTrain);
-    for (std::size_t line = 0; line < parts.size(); ++line) {
-      if ((skips_undated && data::is_missing_time(raw.times[line])) ||
-          (skips_unrated && raw.values[line] == prepared::kMissingValue))
-        parts[line] = Part::kDropped;
-    }
-    keep_training_part(raw, parts);
-    ThreadPool alone(1);
-    drop_unused_labels(raw, alone);
-  }
-  if (!options.keep_times) raw.times = std::vector<std::int64_t>();
-  if (!record.use_values && !record.settings.min_value && !record.settings.max_value &&
-      files->header().merging.events.empty())
-    raw.values = std::vector<float>();
-  raw.format = record.format;
-  raw.read_as = record.read_as;
-  // A matrix that was prepared with labels has them as its file wrote them, so they may exceed its shape.
-  if (has_record && !only_training && !(is_of_matrix && record.settings.ids == "labels"))
-    std::tie(raw.shape_users, raw.shape_items) = std::pair(record.shape_users, record.shape_items);
-  return raw;
 }
 
 RawRatings PreparedSource::lines_for_model(const std::string& name, const FileRules& rules, ThreadPool& pool) const {

@@ -2,6 +2,7 @@
 // same ones from the text. Otherwise the run builds its own from the stored lines.
 #pragma once
 
+#include <algorithm>
 #include <memory>
 #include <string>
 
@@ -13,9 +14,13 @@
 
 namespace concerto {
 
+namespace spill {
+struct StoredSource;
+}
+
 struct PreparedSource {
   /// Reads only the header and the record. `pool` must outlive this.
-  PreparedSource(const std::filesystem::path& directory, ThreadPool& pool);
+  PreparedSource(const std::filesystem::path& directory, ThreadPool& pool, prepared::ReadElsewhere elsewhere = {});
 
   /// Gives the keys of [data] that `config` leaves open the values that the directory was prepared with.
   void complete_settings(Config& config) const;
@@ -28,10 +33,13 @@ struct PreparedSource {
                                             bool only_needs = false) const;
   /// Returns the lines that were read. Without a record, only the training set is left of them.
   [[nodiscard]] RawRatings lines(const ReadOptions& options, bool only_training = false) const;
+  /// Returns a share of the same lines, for workers that build the data together. The result refers to this object.
+  [[nodiscard]] spill::StoredSource share(const ReadOptions& options, data::Share share) const;
   /// Returns the training set for use with a model, as in an update. If the model drops the same lines as `prepare`
   /// did, these are included, so that they count as seen. `name` is the path of the directory.
   [[nodiscard]] RawRatings lines_for_model(const std::string& name, const FileRules& rules, ThreadPool& pool) const;
 
+  [[nodiscard]] EntryIndex line_count() const { return std::max(record.counts.read, files->header().entries); }
   [[nodiscard]] bool has_times() const;
   /// Whether it has other values than the numbers of merged lines.
   [[nodiscard]] bool has_values() const;

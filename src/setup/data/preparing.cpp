@@ -7,18 +7,36 @@
 
 #include "concerto/base/pages.hpp"
 
+#include "data/bytes/file_shares.hpp"
 #include "data/bytes/file_source.hpp"
 #include "data/bytes/part_files.hpp"
 #include "data/prepared/stored_lines.hpp"
 #include "data/spill/id_shortage.hpp"
 #include "data/spill/job_preparation.hpp"
 #include "data/text/times.hpp"
+#include "setup/data/prepared_source.hpp"
 
 namespace concerto {
 namespace {
 
 bool is_text_file(const std::string& file, const Preparation& task) {
   return !file.empty() && !Dataset::is_prepared(file) && can_be_spilled(file, parse_format(task.data.format));
+}
+
+bool has_only_lines_of_file(const Preparation& task) {
+  return task.data.event_store.empty() && !task.joins_validation_file();
+}
+
+bool can_spill(const Preparation& task) {
+  return is_text_file(task.data.train, task) && has_only_lines_of_file(task);
+}
+
+/// Returns the file that has the test set, or nothing if that is split off or there is none.
+std::string test_file_of(const Preparation& task, const PreparedSource* source) {
+  const DataConfig& data = task.data;
+  if (source == nullptr) return data.test;
+  if (source->record.settings.splits_test() && is_same_directory(data.test, data.train)) return "";
+  return data.test.empty() && source->has_separate_test() ? data.train : data.test;
 }
 
 /// The memory of the string ids if each line had a new one, judging by the first line. It is 0 if the ids are numbers.
@@ -50,6 +68,7 @@ void complete_directory(const DataRecord& record, prepared::Writer& writer) {
   if (record.is_lossless()) writer.discard(prepared::kSourceLines);
   const std::string bytes = encode_record(record);
   writer.file(prepared::kRecordName).append(0, std::as_bytes(std::span(bytes)));
+  writer.file(prepared::kPairsName).append(0, std::as_bytes(std::span(record.pairs.lowest)));
 }
 
 DataRecord prepare_in_memory(Preparation task) {
@@ -78,6 +97,7 @@ DataRecord prepare_in_memory(Preparation task) {
   if (!loaded.left_out.empty())
     writer->write_part(prepared::kLeftOutPart,
                        {loaded.untrained(loaded.train.users(), loaded.train.items()).items, {}});
+  loaded.pairs = sample_pairs(loaded.train.by_user(), loaded.train.users(), loaded.train.items(), *task.pool);
   complete_directory(loaded, *writer);
   writer->commit(loaded.merging);
   return static_cast<const DataRecord&>(loaded);
@@ -107,31 +127,37 @@ void require_room_without_spilling(const Preparation& task, const MemoryShortage
 
 }  // namespace
 
-DataRecord prepare_spilled(const Preparation& task, const data::Team& team, bool writes) {
+DataRecord prepare_spilled(const Preparation& task, const data::Team& team, const prepared::PartHomes& homes) {
   constexpr const char* kRemedy =
       "to share this work, use several files, uncompressed CSV in UTF-8, or Parquet with several row groups";
   constexpr double kUnevenShare = 1.8;
   const std::string& file = task.data.train;
-  const std::string& test = task.data.test;
+  const auto source = Dataset::is_prepared(file) ? std::make_unique<PreparedSource>(file, *task.pool) : nullptr;
+  const std::string test = test_file_of(task, source.get());
   DataRecord record;
-  const FileRules how = task.training_rules(record, task.finds_times(), estimate_entries(file), team);
+  const FileRules how = source ? task.rules_for_lines(*source, record, team)
+                               : task.training_rules(record, task.finds_times(), estimate_entries(file), team);
   task.log.info(team.size() > 1
                     ? fmt::format("reading {} with {} workers", file, team.size())
                     : fmt::format("reading {}; the data may not fit in memory, so it is spilled to disk", file));
-  const std::vector<data::PartFile> files = data::files_of(file);
+  const std::vector<data::PartFile> files = source ? std::vector<data::PartFile>() : data::files_of(file);
   const bool is_one_stream = team.size() > 1 && files.size() == 1 && data::is_compressed(files.front().path);
   if (is_one_stream)
     task.log.info(fmt::format("{} is one compressed stream, so one worker parses it; {}", file, kRemedy));
 
-  spill::JobPreparation job{team, writes, how.splits.validation, task.rules.is_for_any_run};
+  spill::JobPreparation job{team, homes, how.splits.validation, task.rules.is_for_any_run};
   job.complete = [&](prepared::Writer& writer) {
     static_cast<prepared::BuildResults&>(record) = job.results;
+    if (source && !source->record.use_values) record.counts.not_positive = source->record.counts.not_positive;
+    if (source && is_same_directory(test, file))
+      record.test_facts.not_positive = source->record.test_facts.not_positive;
     complete_directory(record, writer);
   };
+  if (source) job.stored = [&](const ReadOptions& options) { return source->share(options, team.share()); };
   const std::uint64_t left = memory_left(task.budget);
   SpilledPreparation work(
       task.directory, {left - std::min(left, bytes_of_test(task)), 0, task.stop, task.key, false, &job}, *task.pool);
-  Log of_file = how.log;  // Each file is described once, even if it is read again.
+  Log of_file = source ? Log() : how.log;  // Each file is described once, even if it is read again.
   Log of_test = task.log;
   const auto after_reading = [&](const RawRatings& about, const ReadOptions& options) {
     log_reading(about.read_as, std::exchange(of_file, {}));
@@ -154,8 +180,18 @@ DataRecord prepare_spilled(const Preparation& task, const data::Team& team, bool
   return record;
 }
 
-bool can_spill(const Preparation& task) {
-  return is_text_file(task.data.train, task) && task.data.event_store.empty() && !task.joins_validation_file();
+/// If the workers' files differ, each directory is filled alone, and comparing the results then names the difference.
+bool can_prepare_together(const Preparation& task, const data::Team& team) {
+  const DataConfig& data = task.data;
+  std::optional<PreparedSource> source;
+  if (Dataset::is_prepared(data.train)) source.emplace(data.train, *task.pool);
+  const bool has_two_test_sets =
+      source && source->record.settings.splits_test() && !test_file_of(task, &*source).empty();
+  if (team.any(source ? !source->has_record || has_two_test_sets || !has_only_lines_of_file(task) : !can_spill(task)))
+    return false;
+  const std::uint64_t digest = source ? source->files->digest() : 0;
+  if (team.least(digest) != team.most(digest) || (!source && !data::have_same_files(team, data.train))) return false;
+  return !team.any(!data.test.empty() && !Dataset::is_prepared(data.test)) || data::have_same_files(team, data.test);
 }
 
 DataRecord prepare(const Preparation& task) {

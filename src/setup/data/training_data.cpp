@@ -57,12 +57,6 @@ std::uint64_t combined(std::uint64_t first, std::uint64_t second) {
   return checksum(std::as_bytes(std::span(both)));
 }
 
-bool is_same_directory(const fs::path& one, const fs::path& other) {
-  std::error_code ignored;
-  return Dataset::is_prepared(one) &&
-         (storage::normal(one) == storage::normal(other) || fs::equivalent(one, other, ignored));
-}
-
 LoadedSet set_in_memory(std::optional<HeldOut> entries) {
   return entries ? LoadedSet(std::make_shared<HeldOut>(*std::move(entries))) : LoadedSet();
 }
@@ -216,16 +210,18 @@ void survey_stored(const Loader& loader, LoadedData& loaded) {
 }
 
 /// Maps a directory whose matrices suit the run, or opens it for a worker.
-LoadedData take_stored(const Loader& loader, const PreparedSource& source, const fs::path& directory, bool streams) {
+LoadedData take_stored(const Loader& loader, const PreparedSource& source, bool streams) {
   ThreadPool& pool = *loader.pool;
   const PreparedDirectory& files = *source.files;
   LoadedData loaded;
   static_cast<DataRecord&>(loaded) = source.record;
   loaded.merging = files.header().merging;
   if (loader.role != LoaderRole::kSingleProcess) {
-    loaded.train = Dataset::open(directory, pool).dataset;
+    loaded.train = Dataset::open(source.files).dataset;
     loaded.stored = source.files;
+    loaded.pairs = files.pairs();
   } else {
+    const std::string& directory = loader.data.train;
     loaded.train = (streams ? Dataset::map_streamed(directory, pool) : Dataset::map(directory, pool)).dataset;
   }
   add_stored_times(loader, files, loaded.train);
@@ -319,6 +315,12 @@ void begin_building(const Loader& loader, const PreparedSource* source, bool has
 }
 
 }  // namespace
+
+bool is_same_directory(const fs::path& one, const fs::path& other) {
+  std::error_code ignored;
+  return !one.empty() && Dataset::is_prepared(one) &&
+         (storage::normal(one) == storage::normal(other) || fs::equivalent(one, other, ignored));
+}
 
 bool is_built_again(const PreparedSource& source, const DataConfig& data, const ReadingRules& rules,
                     const MemoryBudget& budget, const Log& log) {
@@ -420,6 +422,15 @@ FileRules Loader::training_rules(DataRecord& record, bool has_times, EntryIndex 
   return how;
 }
 
+FileRules Loader::rules_for_lines(const PreparedSource& source, DataRecord& record, const data::Team& team) const {
+  source.check(data, rules, log);
+  FileRules how = training_rules(record, source.has_times(), source.line_count(), team);
+  if (!source.record.use_values) how.building.use_values = false;
+  how.reading.keep_times = source.has_times() && !source.has_record;  // Such lines are built in one attempt.
+  if (source.record.settings.splits_test()) how.splits.test = held_out_splits(source.record.settings).test;
+  return how;
+}
+
 FileRules Loader::held_out_rules(FileFormat format, const ReadAs& training) const {
   // The settings that a prepared directory supplies were meant for another file.
   const bool is_prepared = Dataset::is_prepared(data.train);
@@ -442,21 +453,13 @@ LoadedData Loader::build(std::optional<RawRatings> lines,
                          const std::function<void(const RawRatings&)>& on_lines) const {
   const auto source =
       !lines && Dataset::is_prepared(data.train) ? std::make_unique<PreparedSource>(data.train, *pool) : nullptr;
-  bool has_times = lines.has_value();
-  EntryIndex entries = 0;
-  if (!lines) {
-    if (source) source->check(data, rules, log);
-    has_times = source ? source->has_times() : finds_times();
-    entries =
-        source ? std::max(source->record.counts.read, source->files->header().entries) : estimate_entries(data.train);
-    begin_building(*this, source.get(), has_times, entries);
-  }
   LoadedData loaded;
-  FileRules how = training_rules(loaded, has_times, entries);
+  const bool has_times = lines || (source ? source->has_times() : finds_times());
+  const EntryIndex entries = lines ? 0 : source ? source->line_count() : estimate_entries(data.train);
+  FileRules how = source ? rules_for_lines(*source, loaded) : training_rules(loaded, has_times, entries);
+  if (!lines) begin_building(*this, source.get(), has_times, entries);
   how.building.keeps_places = on_lines != nullptr;
-  if (source && !source->record.use_values) how.building.use_values = false;
-  how.reading.keep_times = lines || (source && has_times && !source->has_record);  // These are built in one attempt.
-  if (source && source->record.settings.splits_test()) how.splits.test = held_out_splits(source->record.settings).test;
+  if (!source) how.reading.keep_times = lines.has_value();  // These are built in one attempt.
 
   const StoredInteractions events =
       data.event_store.empty() ? StoredInteractions() : stored_interactions(data, rules, log);
@@ -505,16 +508,15 @@ LoadedData Loader::load(std::optional<RawRatings> lines) const {
                            budget, data.train);
   log.info((is_mapped ? "reading " : "opening ") + data.train +
            (streams ? "; it is too large to stay in memory, so it is streamed from disk" : ""));
-  LoadedData loaded = take_stored(*this, source, data.train, streams);
+  LoadedData loaded = take_stored(*this, source, streams);
   add_test_file(*this, loaded);
   const PreparedDirectory& files = *source.files;
   const std::uint64_t of_ids = combined(files.digest_of("users"), files.digest_of("items"));
   return completed_data(*this, std::move(loaded), combined(files.digest_of("by_user"), of_ids));
 }
 
-LoadedData Loader::load_prepared_for_job(const fs::path& directory) const {
-  const PreparedSource source(directory, *pool);
-  return completed_data(*this, take_stored(*this, source, directory, false), source.files->digest_of("by_user"));
+LoadedData Loader::load_prepared_for_job(const PreparedSource& source) const {
+  return completed_data(*this, take_stored(*this, source, false), source.files->digest_of("by_user"));
 }
 
 void note_reading(const RawRatings& about, bool has_times, DataRecord& record) {

@@ -24,6 +24,7 @@
 namespace concerto {
 
 class PreparedDirectory;
+struct PreparedSource;
 
 /// A test or validation set, in memory or in a prepared directory.
 struct LoadedSet : SharedHeldOut {
@@ -82,6 +83,9 @@ struct LoadedData : DataRecord {
 /// Returns EntryTimes::merged for so many first interactions.
 [[nodiscard]] std::vector<MergedEntry> stored_repeats(const PreparedDirectory& stored, EntryIndex entries);
 
+/// Whether both name one prepared directory.
+[[nodiscard]] bool is_same_directory(const std::filesystem::path& one, const std::filesystem::path& other);
+
 /// Workers read only their own rows of a prepared directory. The first one also checks held-out files against all rows.
 enum class LoaderRole : std::uint8_t { kSingleProcess, kFirstWorker, kWorker };
 
@@ -99,7 +103,7 @@ struct Loader {
   /// Takes all three steps. If `lines` are given, data.train is only their name in messages.
   [[nodiscard]] LoadedData load(std::optional<RawRatings> lines = {}) const;
   /// Does the same with the directory in which a job has prepared the data for exactly these settings.
-  [[nodiscard]] LoadedData load_prepared_for_job(const std::filesystem::path& directory) const;
+  [[nodiscard]] LoadedData load_prepared_for_job(const PreparedSource& source) const;
 
   // `prepare` shares the following steps.
 
@@ -111,6 +115,9 @@ struct Loader {
   /// to which it adds its warnings.
   [[nodiscard]] FileRules training_rules(DataRecord& record, bool has_times, EntryIndex entries,
                                          const data::Team& team = {}) const;
+  /// The same for the lines of a prepared directory, which it also checks.
+  [[nodiscard]] FileRules rules_for_lines(const PreparedSource& source, DataRecord& record,
+                                          const data::Team& team = {}) const;
   /// Resolves the settings for a held-out file. The arguments describe the training file.
   [[nodiscard]] FileRules held_out_rules(FileFormat format, const ReadAs& training) const;
   /// Returns whether the run has a use for times, and data.train has them. Throws Error{kBadInput} if it needs them.

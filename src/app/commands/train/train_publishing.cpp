@@ -141,7 +141,8 @@ void RankPublisher::measure(const Roster& roster, Communicator& communicator, Ra
                     "the interactions",
                     lost, spread.blocks.size(), side_name(side), side == Side::kUsers ? "item" : "user"));
   }
-  model_.trained_pairs = sample_pairs_together(steps, data().train, training_.trainer().share(), run_.engine.pool());
+  model_.trained_pairs =
+      sample_pairs_together(steps, data().train, data().pairs, training_.trainer().share(), run_.engine.pool());
   RankSteps counting(communicator, roster.formed, Purpose::kPopularity);
   outcome_.popularity = popularity_together(counting, data().train, training_.trainer(), run_.options);
   training_.release_share();

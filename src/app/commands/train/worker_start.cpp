@@ -10,11 +10,14 @@
 
 #include <fmt/format.h>
 
+#include "concerto/comm/networks.hpp"
+#include "concerto/comm/stores.hpp"
 #include "concerto/config/fit.hpp"
 
 #include "app/commands/train/auto_resume.hpp"
 #include "app/commands/train/train_checks.hpp"
 #include "base/progress/activity.hpp"
+#include "base/storage/storage.hpp"
 #include "cluster/exchange/critical_path.hpp"
 #include "cluster/membership/participation.hpp"
 #include "cluster/run/layout.hpp"
@@ -195,13 +198,37 @@ void WorkerStart::join_training() {
     load_start(settled->was_relaxed && level_follows_layout(run_.config, run_.options));
   }
   require_like_founder(settled->facts, job_.rank, settled_facts());
-  if (!group_) meet(settled_facts(), false);
+  if (!group_) {
+    meet(settled_facts(), false);
+    for (const JobData* data : {data_.get(), refit_data_.get()}) keep_informed(data ? data->directory.parts : nullptr);
+  }
   make_training();
   training_->join();
   if (const std::optional<std::uint64_t> digest = settled->founder.replaced_digest) {
     run_.lineage = Lineage::derived_from(nullptr);
     run_.lineage->note(run_.config.output.model, *digest);
   }
+}
+
+WorkerLinks WorkerStart::links() const {
+  constexpr std::chrono::milliseconds kLeastPatience{10'000};
+  const Identity self{job_.job, Role::kRank, job_.rank, job_.incarnation};
+  const auto make_network = [this, self, is_plain = given_.security.plain_channel] {
+    return is_plain ? make_plain_network(self)
+                    : meeting_place_.make_network({.handshake = store_patience(job_.world_size)});
+  };
+  std::optional<PortRange> ports = parse_port_range(given_.cluster.ports);
+  if (ports) ports->last = static_cast<std::uint16_t>(ports->first + ports->size() / 2);  // The factors take the top.
+  const bool may_listen = group_ && group_->has_spare_ports();
+  return {self, make_network, may_listen ? group_->links(group_->roster()).addresses.at(job_.rank) : "", ports,
+          std::max(kLeastPatience, 2 * std::chrono::milliseconds(given_.cluster.dead_after_ms))};
+}
+
+void WorkerStart::keep_informed(const std::shared_ptr<PartService>& parts) {
+  if (!parts || !group_) return;
+  const auto tell = [parts, group = group_.get()] { parts->follow(group->roster()); };
+  subscriptions_.push_back(group_->on_change(tell));
+  tell();
 }
 
 /// A worker that has the data already helps the others to get theirs, and keeps its own.
@@ -214,8 +241,14 @@ void WorkerStart::load(const data::Team& team, const std::stop_token& stop) {
   }
   const auto load_into = [&](std::unique_ptr<JobData>& data, const ReadingRules& rules, const Log& log) {
     if (!team.any(data == nullptr)) return;
-    JobData loaded = load_job_data({given, rules, run_.budget(sharing_workers()), team, log, stop}, run_.engine.pool());
-    if (!data) data = std::make_unique<JobData>(std::move(loaded));
+    JobData loaded =
+        load_job_data({given, rules, run_.budget(sharing_workers()), team, log, stop, links()}, run_.engine.pool());
+    keep_informed(loaded.directory.parts);
+    if (!data) {
+      data = std::make_unique<JobData>(std::move(loaded));
+    } else {
+      kept_for_others_.push_back(std::move(loaded.directory));
+    }
   };
   const bool had_data = data_ != nullptr;
   load_into(data_, run_.rules, run_.console.log);
@@ -316,7 +349,7 @@ void WorkerStart::load_start(bool is_replicated) {
   const Config config = is_replicated ? with_replicated_layout(run_.config) : run_.config;
   memory_ = std::make_unique<MemoryVerdict>(require_rank_memory(
       config, run_.options, refit_data_ ? refit_data_->data : data, run_.engine, job_, sharing_workers(), gpu_link_));
-  if (is_first_)
+  if (is_first_ && !storage::is_remote(run_.config.output.model))  // The workers upload the large files directly.
     require_disk(predict_model_size(data.train, run_.options, run_.config), disk_of_model(run_.config.output.model),
                  log);
   if (!job_.joins) warm_ = run_.load_start(data, is_first_ ? &log : nullptr);

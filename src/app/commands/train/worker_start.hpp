@@ -44,6 +44,10 @@ class WorkerStart {
   void compare_workers(const data::Team& team);
   void make_training();
 
+  /// Tells the service who is in the job from now on. It does nothing before this worker has met the others.
+  void keep_informed(const std::shared_ptr<PartService>& parts);
+
+  [[nodiscard]] WorkerLinks links() const;
   [[nodiscard]] RankFacts facts_before_loading() const;
   [[nodiscard]] RankFacts settled_facts() const;
   /// The number of workers that share the free memory of this machine. Running ones have already taken theirs.
@@ -60,6 +64,7 @@ class WorkerStart {
   double load_seconds_ = 0.0;
   std::unique_ptr<JobData> data_;
   std::unique_ptr<JobData> refit_data_;
+  std::vector<JobDirectory> kept_for_others_;  ///< This worker had its data already when it helped to prepare these.
   TrainingSetup refit_;
   Config given_ = run_.kept;  ///< before anything was settled
   std::unique_ptr<MemoryVerdict> memory_;
@@ -74,6 +79,7 @@ class WorkerStart {
   // The training shares these two, and must be their last owner.
   std::shared_ptr<Group> group_;
   std::shared_ptr<Assembly> assembly_;
+  std::vector<std::shared_ptr<void>> subscriptions_;  ///< They end before the group.
 };
 
 }  // namespace concerto

@@ -6,29 +6,62 @@
 #include <utility>
 
 #include "concerto/base/pages.hpp"
+#include "concerto/data/partition.hpp"
 
 #include "data/dataset/held_out.hpp"
 #include "data/dataset/repeats.hpp"
-#include "data/dataset/row_assignment.hpp"
 #include "data/dataset/split.hpp"
+#include "data/prepared/parts/part_joining.hpp"
 #include "data/prepared/stored_lines.hpp"
+#include "data/spill/assembly/training_rows.hpp"
 
 namespace concerto::spill {
 namespace {
 
+/// An error about a pair. Its message lacks the user, whose id another member may have.
+class PairError : public Error {
+ public:
+  PairError(const Error& error, RowIndex user) : Error(error), user_(user) {}
+  [[nodiscard]] RowIndex user() const noexcept { return user_; }
+
+ private:
+  RowIndex user_;
+};
+
+/// All members throw the first PairError that `work` throws on any of them, with the id of its user.
+void name_user_in_error(const SpilledIds& users, const data::Team& team, const std::function<void()>& work) {
+  std::optional<RowIndex> own;
+  std::string message;
+  try {
+    work();
+  } catch (const PairError& error) {
+    own = error.user();
+    message = error.message();
+  }
+  const std::optional<RowIndex> user = team.first(own);
+  if (!user) return;
+  message = team.most(own == user ? message : "");
+  throw Error(ErrorCode::kBadInput, "user " + users.text(*user) + message, "data.duplicates");
+}
+
 /// Rows of a bucket, counted from its first one.
 GroupedEntries group_bucket(RowEntries entries, RowRange rows, RowIndex columns, ThreadPool& pool) {
-  if (rows.size() == 0) return {{0, columns, {0}, {}, {}}, {}};
   for (RowIndex& row : entries.rows) row -= rows.begin;
   return group_stably(std::move(entries), rows.size(), columns, pool);
 }
 
-/// The entries of users from row `first` on.
-Buckets::Dealt deal_to_items(CompressedMatrix& by_user, RowIndex first, const Buckets& items) {
+/// Counts the rows of a column from `first`, and returns them.
+std::vector<RowIndex> keys_from(RowIndex first, std::vector<RowIndex>& rows) {
+  for (RowIndex& row : rows) row -= first;
+  return rows;
+}
+
+/// Deals the entries of users from row `first` on. Without `items`, they are just copied.
+DealtEntries deal_to_items(CompressedMatrix& by_user, RowIndex first, const Buckets* items) {
   Triples lent{{}, std::move(by_user.columns), std::move(by_user.values), {}};
   lent.users.reserve(lent.items.size());
   for (RowIndex row = 0; row < by_user.rows; ++row) lent.users.resize(by_user.offsets[row + 1], first + row);
-  Buckets::Dealt dealt = items.deal(lent, lent.items);
+  DealtEntries dealt = items != nullptr ? items->deal(lent, lent.items) : DealtEntries{lent, {}};
   by_user.columns = std::move(lent.items);
   by_user.values = std::move(lent.values);
   return dealt;
@@ -38,32 +71,37 @@ constexpr std::array kTestCounts{&PreparedTestFacts::known, &PreparedTestFacts::
 
 }  // namespace
 
-/// Finished rows on their way to the members that write.
-struct Assembly::RowPiece {
-  RowIndex first = 0;
-  CompressedMatrix matrix;
-  EntryTimes times;
-  void fields(const auto& visit) {
-    visit(first, matrix.rows, matrix.column_count, matrix.offsets, matrix.columns, matrix.values, times.times,
-          times.places, times.merged);
-  }
-};
-
-Assembly::Assembly(prepared::Writer* writer, const SpilledRatings& file, Selection training,
-                   const DatasetOptions& options, prepared::BuildResults& results, const Workspace& space)
+Assembly::Assembly(prepared::Writer& writer, const SpilledRatings& file, Selection training,
+                   const DatasetOptions& options, JobPreparation& job, const Workspace& space)
     : space_(&space),
       options_(options),
-      results_(&results),
+      results_(&job.results),
+      is_home_(job.is_home()),
+      writer_(&writer),
       train_(std::move(training.kept)),
       users_(Side::kUsers, file, train_, options, space),
       items_(Side::kItems, file, train_, options, space),
-      writer_(writer),
-      other_counts_(users_.size()) {
-  if (writer_ != nullptr) writer_->write_ids(users_.image(), items_.image());
-  results.counts = training.counts;
-  results.reference_time = training.reference_time;
-  if (options.keep_times) results.summary.note_times(times_of(train_, space).sample());
+      item_counts_(items_.size()),
+      // The users are in random order, so their chunks have about equally many entries.
+      user_owners_(
+          Side::kUsers, users_.size(), [](RowIndex) { return EntryIndex{2}; }, space),
+      merged_(space.place()) {
   const FileRows rows{&file, &users_.lookup(), &items_.lookup()};
+  results_->pairs = put_into_rows(train_, rows, space);
+  item_counts_.count(train_.items, train_.size, IdRanks::all_below(items_.size()), 0, space);
+  item_counts_.add_up(space.team());
+  const auto entries_of_chunk = [this](RowIndex first) {
+    const RowRange chunk = chunk_range(items_.size(), first / chunk_rows(items_.size()));
+    EntryIndex sum = chunk.size();
+    for (RowIndex item = chunk.begin; item < chunk.end; ++item) sum += item_counts_[item];
+    return sum;
+  };
+  writer.set_rows(user_owners_.written(),
+                  item_owners_.emplace(Side::kItems, items_.size(), entries_of_chunk, space).written());
+  write_ids();
+  results_->counts = training.counts;
+  results_->reference_time = training.reference_time;
+  if (options.keep_times) results_->summary.note_times(times_of(train_, space).sample());
   if (options.names_unknown) results_->counts.filtered_items = filtered_items(training.dropped, file, items_, space);
   if (options.keep_left_out) take_left_out(training, rows);
   if (space.team().any(training.test.size > 0))
@@ -72,9 +110,17 @@ Assembly::Assembly(prepared::Writer* writer, const SpilledRatings& file, Selecti
     take_held_out(prepared::kValidationPart, "data.validation", std::move(training.validation), rows);
 }
 
+void Assembly::write_ids() {
+  for (std::size_t section = 0; section < SpilledIds::kSections; ++section) {
+    const std::string name = is_alone() ? "users.ids" : prepared::kUserIdSection + std::to_string(section);
+    users_.write_section(section, writer_->sink(name));
+    if (is_home_) items_.write_section(section, writer_->sink("items.ids"));
+  }
+}
+
 void Assembly::add_test(SpilledRatings file) {
-  const RowLookup users = users_.look_up(file);
-  const RowLookup items = items_.look_up(file);
+  const FoundIds users = users_.look_up(file);
+  const FoundIds items = items_.look_up(file);
   DatasetOptions options = options_;
   options.min_item_entries = 1;
   options.keep_times = options.keep_left_out = options.names_unknown = false;
@@ -85,38 +131,38 @@ void Assembly::add_test(SpilledRatings file) {
   if (!space_->team().any(selected.kept.size > 0))
     throw all_values_dropped("all interactions in the held-out file", options);
   const EntryIndex lines = space_->team().sum(selected.kept.size) + selected.counts.merged_duplicates;
-  OtherPart& test = take_held_out(prepared::kTestPart, nullptr, std::move(selected.kept), {&file, &users, &items});
-  test.facts = {0, 0, 0, 0, users_.match_of(users), items_.match_of(items), selected.counts.not_positive};
+  OtherPart& test =
+      take_held_out(prepared::kTestPart, nullptr, std::move(selected.kept), {&file, &users.lookup, &items.lookup});
+  test.facts = {0, 0, 0, 0, users.match, items.match, selected.counts.not_positive};
   test.lines = lines;
 }
 
 void Assembly::add_test(const SpilledPreparation::MakeTest& make) {
   HeldOut part = make(users_.id_map(), items_.id_map());
-  if (writer_ != nullptr) writer_->write_part(prepared::kTestPart, part);
   OtherPart& test = others_.emplace_back(
       OtherPart{prepared::kTestPart, nullptr, Duplicates::kKeep, false, false, EntryFile(space_->place())});
   test.facts = {0, 0, 0, 0, part.user_ids, part.item_ids, part.not_positive};
   test.unknown = part.unknown.size();
   test.lines = part.entries() + part.merged;
-  made_test_ = std::move(part.known);
+  made_test_ = is_alone() ? std::move(part.known) : local_rows(part.known.view(), std::array{user_owners_.own()});
+  writer_->part(test.name).known.append(0, made_test_.view());
+  if (space_->team().index() == 0) writer_->part(test.name).append_unknown(part);
 }
 
 /// Known entries wait for their users' training entries; the others are written now.
 Assembly::OtherPart& Assembly::take_held_out(const char* name, const char* key, EntryFile entries,
                                              const FileRows& rows) {
+  const data::Team& team = space_->team();
   const bool drops_trained = key != nullptr && options_.duplicates != Duplicates::kKeep && !options_.keeps_repeats;
   OtherPart& part = others_.emplace_back(
       OtherPart{name, key, options_.duplicates, options_.use_values, drops_trained, EntryFile(space_->place())});
   EntryFile unknown(space_->place());
-  divide_by_rows(entries, rows, part.known, other_counts_, unknown, *space_);
+  divide_by_rows(entries, rows, part.known, unknown, *space_);
   entries.clear();
-  const bool is_test = part.name == prepared::kTestPart;
-  const auto write = [&](HeldOut& piece) {
-    writer_->part(name).append_unknown(piece);
-    if (!is_test) results_->unknown_validation_users += piece.unknown_users;
-  };
-  part.unknown = merge_unknown_entries(unknown, rows, options_, write, *space_);
-  if (key != nullptr) results_->counts.held_out_merged += space_->team().sum(unknown.size) - part.unknown;
+  prepared::PartWriter& files = writer_->part(name);
+  part.unknown = merge_unknown_entries(unknown, rows, options_, files, *space_);
+  if (part.name != prepared::kTestPart) results_->unknown_validation_users = team.sum(files.unknown_users);
+  if (key != nullptr) results_->counts.held_out_merged += team.sum(unknown.size) - part.unknown;
   return part;
 }
 
@@ -130,151 +176,182 @@ void Assembly::take_left_out(const Selection& selection, const FileRows& rows) {
   EntryFile unknown(space_->place());
   for (const EntryFile* entries : {&selection.dropped, &selection.test, &selection.validation}) {
     if (entries == &selection.dropped || !options_.keeps_repeats)
-      divide_by_rows(*entries, rows, part.known, other_counts_, unknown, *space_);
+      divide_by_rows(*entries, rows, part.known, unknown, *space_);
   }
   part.known.values.discard();
   constexpr std::uint64_t kBytesOfPair = 50;
   results_->lacks_unknown_left_out = !space_->can_keep(kBytesOfPair * space_->team().sum(unknown.size));
   const RawRatings pairs =
-      results_->lacks_unknown_left_out ? RawRatings() : collect_pairs(unknown, *rows.file, *space_);
+      results_->lacks_unknown_left_out ? RawRatings() : collect_pairs(unknown, *rows.file, is_home_, *space_);
   if (pairs.size() > 0) prepared::write_lines(pairs, writer_->file(prepared::kLeftOutLines));
-  if (space_->team().any(part.known.size > 0)) others_.push_back(std::move(part));
+  if (!space_->team().any(part.known.size > 0)) return;
+  (void)writer_->part(part.name);  // A member without rows must have its files too.
+  others_.push_back(std::move(part));
 }
 
-Assembly::RowPiece Assembly::merge(const Buckets& users, std::size_t bucket, MergeRule rule, bool needs_values,
-                                   ThreadPool& pool) const {
+Buckets Assembly::group_users() {
+  const RowRange own = user_owners_.own();
+  const auto receive = [&](EntryFile& entries, KeyCounts& counts) {
+    user_owners_.send(entries);
+    counts.count(entries.users, entries.size, IdRanks::all_below(own.size()), own.begin, *space_);
+  };
+  KeyCounts trained(own.size());
+  KeyCounts held_out(own.size());
+  receive(train_, trained);
+  for (OtherPart& part : others_) receive(part.known, held_out);
+  const CountOf in_all = [&](RowIndex user) { return trained[user] + held_out[user]; };
+  space_->require_user(std::max(space_->batch(), most_entries(own.size(), in_all)));
+  const std::vector<RowRange> ranges = cut_keys(own.size(), in_all, space_->batch());
+
+  const auto group = [&](EntryFile& entries, const KeyCounts& counts) {
+    Buckets buckets(
+        ranges, [&counts](RowIndex user) { return counts[user]; }, *space_);
+    buckets.add_all(entries, [own](Triples& batch) { return keys_from(own.begin, batch.users); });
+    entries.clear();
+    return buckets;
+  };
+  Buckets train = group(train_, trained);
+  for (OtherPart& part : others_) {
+    part.buckets = std::make_unique<Buckets>(group(part.known, held_out));
+    part.gains_values = gains_values(*part.buckets, part.rule());
+  }
+  release_freed_memory();
+  return train;
+}
+
+GroupedEntries Assembly::merge(const Buckets& users, std::size_t bucket, MergeRule rule, bool needs_values,
+                               ThreadPool& pool) const {
   const RowRange rows = users.keys(bucket);
   Triples batch = users.read(bucket);
   GroupedEntries grouped =
       group_bucket({std::move(batch.users), std::move(batch.items), std::move(batch.values), std::move(batch.times)},
                    rows, items_.size(), pool);
-  if (options_.keep_times) grouped.times.places.resize(grouped.times.times.size());
+  // The places serve only to build the data again, which a job does not do with its own directory.
+  if (options_.keep_times && is_alone()) grouped.times.places.resize(grouped.times.times.size());
+  RowIndex named_user = kNoRow;
   rule.pair_text = [&](RowIndex user, RowIndex item) {
-    return "user " + users_.text(rows.begin + user) + ", item " + items_.text(item);
+    named_user = user_owners_.own().begin + rows.begin + user;
+    return ", item " + items_.text(item);
   };
-  (void)sort_and_merge(grouped, rule, pool);
+  try {
+    (void)sort_and_merge(grouped, rule, pool);
+  } catch (const Error& error) {
+    if (named_user != kNoRow) throw PairError(error, named_user);
+    throw;
+  }
   if (needs_values) grouped.matrix.values.resize(grouped.matrix.columns.size(), 1.0F);
-  return {rows.begin, std::move(grouped.matrix), options_.keep_times ? std::move(grouped.times) : EntryTimes()};
+  return {std::move(grouped.matrix), options_.keep_times ? std::move(grouped.times) : EntryTimes()};
 }
 
 bool Assembly::gains_values(const Buckets& users, const MergeRule& rule) const {
-  if (!rule.use_values || rule.duplicates != Duplicates::kSum || users.has_values()) return false;
-  for (std::size_t round = 0; round < users.rounds(); ++round) {
-    if (space_->team().any(!merge(users, users.own(round), rule, false, space_->pool()).matrix.values.empty()))
-      return true;
-  }
-  return false;
+  const data::Team& team = space_->team();
+  if (!rule.use_values || rule.duplicates != Duplicates::kSum || team.any(users.has_values())) return false;
+  bool has_sums = false;
+  for (std::size_t bucket = 0; bucket < users.size() && !has_sums; ++bucket)
+    has_sums = !merge(users, bucket, rule, false, space_->pool()).matrix.values.empty();
+  return team.any(has_sums);
 }
 
 Workspace::InTurn Assembly::merge_other(OtherPart& part, std::size_t bucket, const CompressedRows& train,
                                         ThreadPool& pool) {
-  RowPiece piece = merge(*part.buckets, bucket, part.rule(), part.gains_values, pool);
-  HeldOut rows{std::move(piece.matrix), {}};
+  const RowIndex first = part.buckets->keys(bucket).begin;
+  HeldOut rows{merge(*part.buckets, bucket, part.rule(), part.gains_values, pool).matrix, {}};
   const EntryIndex merged = part.buckets->entries(bucket) - rows.entries();
   const EntryIndex dropped = part.drops_trained ? drop_known_pairs(rows, train) : 0;
-  piece.matrix = std::move(rows.known);
   const bool is_made = part.name == prepared::kTestPart && made_test_.rows > 0;
-  CompressedRows counted = is_made ? made_test_.view() : piece.matrix.view();
+  CompressedRows counted = is_made ? made_test_.view() : rows.known.view();
   if (is_made)
-    counted = {train.rows, counted.column_count, counted.offsets.subspan(piece.first), counted.columns, counted.values};
+    counted = {train.rows, counted.column_count, counted.offsets.subspan(first), counted.columns, counted.values};
   PreparedTestFacts facts;
   prepared::count_held_out(counted, part.key == nullptr ? &train : nullptr, facts);
-  return [facts, dropped, merged, is_made, this, &part, piece = std::move(piece)]() mutable {
+  return [facts, dropped, merged, is_made, first, this, &part, known = std::move(rows.known)] {
     for (const auto count : kTestCounts) part.facts.*count += facts.*count;
     if (part.key != nullptr) {
       part.dropped += dropped;
       repeats_.held_out_known += dropped;
       repeats_.held_out_merged += merged;
     }
-    if (!is_made)
-      space_->deliver<RowPiece>(
-          piece, [&](RowPiece& one) { writer_->part(part.name).known.append(one.first, one.matrix.view()); });
+    if (!is_made) writer_->part(part.name).known.append(first, known.view());
     return true;
   };
 }
 
-/// False where it stopped at a repeated pair.
-bool Assembly::write_users(Buckets& items, bool stops_at_repeat) {
-  if (!others_.empty()) other_counts_.add_up(space_->team());
-  const CountOf in_train = [this](RowIndex user) { return users_.counts()[user]; };
-  const CountOf in_others = [this](RowIndex user) { return other_counts_[user]; };
-  const CountOf in_all = [&](RowIndex user) { return in_train(user) + in_others(user); };
-  const EntryIndex most = std::max(space_->batch(), most_entries(users_.size(), in_all));
-  space_->require_user(most);
-  const std::vector<RowRange> ranges = cut_keys(users_.size(), in_all, space_->batch());
-
-  Buckets train(ranges, in_train, *space_);
-  train.add_all(train_, [this](Triples& batch, ThreadPool& pool) {
-    replace_by_rows(batch.users, users_.lookup(), pool);
-    replace_by_rows(batch.items, items_.lookup(), pool);
-    return batch.users;
-  });
-  train_.clear();
-  for (OtherPart& part : others_) {
-    part.buckets = std::make_unique<Buckets>(ranges, in_others, *space_);
-    part.buckets->add_all(part.known, [](const Triples& batch, ThreadPool&) { return batch.users; });
-    part.known.clear();
-    part.gains_values = gains_values(*part.buckets, part.rule());
+void Assembly::append_users(RowIndex first, GroupedEntries& users) {
+  results_->summary.add(user_owners_.own().begin + first, users.matrix.view());
+  if (!is_alone()) {
+    const std::size_t wanted = prepared::TrainingSummary::kSampledValues - first_values_.size();
+    std::copy_n(users.matrix.values.begin(), std::min(wanted, users.matrix.values.size()),
+                std::back_inserter(first_values_));
+    std::vector<MergedEntry> merged = std::exchange(users.times.merged, {});
+    for (MergedEntry& one : merged) one.entry += writer_->by_user().entries();
+    merged_.write(std::exchange(merged_count_, merged_count_ + merged.size()), merged);
   }
-  release_freed_memory();
+  writer_->by_user().append(first, users.matrix.view(), users.times);
+}
 
+/// False where it stopped at a repeated pair.
+bool Assembly::write_users(Buckets& items, EntryFile& for_other_items, bool stops_at_repeat) {
+  const Buckets train = group_users();
   const MergeRule rule = rule_of_training({options_.duplicates, options_.use_values, {}}, options_);
   const bool train_gains = gains_values(train, rule);
-  const auto sort_bucket = [&](std::size_t round, ThreadPool& pool) {
-    const std::size_t bucket = train.own(round);
-    RowPiece merged = merge(train, bucket, rule, train_gains, pool);
+  const auto must_stop = [&] { return stops_at_repeat && (met_repeats(repeats_) || met_repeats(results_->counts)); };
+  const auto sort_bucket = [&](std::size_t bucket, ThreadPool& pool) {
+    GroupedEntries merged = merge(train, bucket, rule, train_gains, pool);
     std::vector<Workspace::InTurn> others;
     others.reserve(others_.size());
     for (OtherPart& part : others_) others.push_back(merge_other(part, bucket, merged.matrix.view(), pool));
-    Buckets::Dealt dealt = deal_to_items(merged.matrix, merged.first, items);
-    return [&, bucket, merged = std::move(merged), others = std::move(others), dealt = std::move(dealt)]() mutable {
-      repeats_.merged_duplicates += train.entries(bucket) - merged.matrix.columns.size();
-      for (const Workspace::InTurn& write_other : others) write_other();
-      space_->deliver<RowPiece>(merged, [this](RowPiece& piece) {
-        results_->summary.add(piece.first, piece.matrix.view());
-        writer_->by_user().append(piece.first, piece.matrix.view(), piece.times);
-      });
-      items.add(dealt);
-      return !stops_at_repeat || !space_->team().any(met_repeats(repeats_) || met_repeats(results_->counts));
-    };
+    const RowIndex first = train.keys(bucket).begin;
+    DealtEntries dealt = deal_to_items(merged.matrix, user_owners_.own().begin + first, is_alone() ? &items : nullptr);
+    return
+        [&, bucket, first, merged = std::move(merged), others = std::move(others), dealt = std::move(dealt)]() mutable {
+          repeats_.merged_duplicates += train.entries(bucket) - merged.matrix.columns.size();
+          for (const Workspace::InTurn& write_other : others) write_other();
+          append_users(first, merged);
+          is_alone() ? items.add(dealt) : for_other_items.append(dealt.entries);
+          return !must_stop();
+        };
   };
-  return space_->in_lanes(train.rounds(), most, sort_bucket, "sorting the interactions by user");
+  EntryIndex most = space_->batch();
+  for (std::size_t bucket = 0; bucket < train.size(); ++bucket) {
+    EntryIndex entries = train.entries(bucket);
+    for (const OtherPart& part : others_) entries += part.buckets->entries(bucket);
+    most = std::max(most, entries);
+  }
+  name_user_in_error(users_, space_->team(),
+                     [&] { space_->in_lanes(train.size(), most, sort_bucket, "sorting the interactions by user"); });
+  return !space_->team().any(must_stop());
+}
+
+void Assembly::write_repeats() {
+  const EntryIndex before = space_->team().sum_before(writer_->by_user().entries());
+  space_->for_each_batch(merged_count_, [&](EntryIndex begin, EntryIndex end) {
+    writer_->by_user().append_merged(merged_.read(begin, end), before);
+  });
 }
 
 void Assembly::write_items(const Buckets& items) {
   struct Batch {
     std::size_t bucket;
-    EntryIndex begin = 0;
-    EntryIndex end = 0;
+    EntryIndex begin;
+    EntryIndex end;
   };
-  const data::Team& team = space_->team();
-  std::vector<EntryIndex> sizes(items.rounds() * team.size());
-  for (std::size_t round = 0; round < items.rounds(); ++round)
-    sizes[items.own(round)] = items.entries(items.own(round));
-  team.reduce(std::span(sizes));
-  // A bucket with several batches is a single item. In each turn, the members have consecutive batches or none.
-  std::vector<std::optional<Batch>> turns;
-  std::size_t last_owner = team.size();
+  std::vector<Batch> batches;  // A bucket with several batches is a single item.
   for (std::size_t bucket = 0; bucket < items.size(); ++bucket) {
-    const std::size_t owner = bucket % team.size();
-    space_->for_each_batch(std::max<EntryIndex>(sizes[bucket], 1), [&](EntryIndex begin, EntryIndex end) {
-      if (std::exchange(last_owner, owner) >= owner) turns.emplace_back();
-      if (owner == team.index()) turns.back() = {bucket, begin, std::min(end, sizes[bucket])};
+    space_->for_each_batch(items.entries(bucket), [&](EntryIndex begin, EntryIndex end) {
+      batches.push_back({bucket, begin, end});
     });
   }
-  const auto sort_batch = [&](std::size_t turn, ThreadPool& pool) {
-    const std::optional<Batch>& batch = turns[turn];
-    const RowRange rows = batch ? items.keys(batch->bucket) : RowRange{};
-    Triples read = batch ? items.read(batch->bucket, batch->begin, batch->end) : Triples();
+  const auto sort_batch = [&](std::size_t number, ThreadPool& pool) {
+    const auto [bucket, begin, end] = batches[number];
+    const RowRange rows = items.keys(bucket);
+    Triples read = items.read(bucket, begin, end);
     RowEntries entries{std::move(read.items), std::move(read.users), std::move(read.values), {}};
-    return [this, own = RowPiece{
-                      rows.begin, group_bucket(std::move(entries), rows, users_.size(), pool).matrix, {}}]() mutable {
-      space_->deliver<RowPiece>(
-          own, [this](RowPiece& piece) { writer_->by_item().append(piece.first, piece.matrix.view()); });
+    return [this, rows, matrix = group_bucket(std::move(entries), rows, users_.size(), pool).matrix] {
+      writer_->by_item().append(rows.begin, matrix.view());
       return true;
     };
   };
-  space_->in_lanes(turns.size(), space_->batch(), sort_batch, "sorting the interactions by item");
+  space_->in_lanes(batches.size(), space_->batch(), sort_batch, "sorting the interactions by item");
 }
 
 void Assembly::add_up() {
@@ -283,6 +360,7 @@ void Assembly::add_up() {
        {&BuildCounts::merged_duplicates, &BuildCounts::held_out_merged, &BuildCounts::held_out_known})
     results_->counts.*count += team.sum(repeats_.*count);
   prepared::TrainingSummary& summary = results_->summary;
+  if (!is_alone()) summary.add_up(first_values_, team);
   summary.items = items_.used();
   if (summary.has_dominant_user()) summary.busiest_user = users_.text(summary.busiest_row);
   for (OtherPart& part : std::exchange(others_, {})) {
@@ -298,10 +376,17 @@ void Assembly::add_up() {
 
 bool Assembly::write(bool stops_at_repeat) {
   release_freed_memory();
-  const CountOf count_of = [this](RowIndex item) { return items_.counts()[item]; };
-  Buckets items(cut_keys(items_.size(), count_of, space_->batch()), count_of, *space_, Buckets::Order::kByCall);
-  if (!write_users(items, stops_at_repeat)) return false;
+  const RowOwners& owners = item_owners_.value();
+  const RowRange own = owners.own();
+  const CountOf count_of = [&](RowIndex item) { return item_counts_[own.begin + item]; };
+  Buckets items(cut_keys(own.size(), count_of, space_->batch()), count_of, *space_);
+  EntryFile for_other_items(space_->place());
+  if (!write_users(items, for_other_items, stops_at_repeat)) return false;
+  write_repeats();
   add_up();
+  owners.send(for_other_items);
+  items.add_all(for_other_items, [own](Triples& batch) { return keys_from(own.begin, batch.items); });
+  for_other_items.clear();
   write_items(items);
   return true;
 }

@@ -1,28 +1,27 @@
 // From selected entries to a prepared directory. Ids get rows; entries are dealt to buckets of users' rows; each bucket
 // is sorted, merged and written, and dealt on to buckets of items' rows, in which users then ascend by themselves. In a
-// team, the owner of a bucket does this, and sends the finished rows to the members that write.
+// team, each member is sent the entries of its own rows, and writes these as a part of the directory.
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "data/dataset/grouping.hpp"
 #include "data/prepared/prepared_writer.hpp"
+#include "data/spill/assembly/row_owners.hpp"
 #include "data/spill/assembly/unknown_entries.hpp"
-#include "data/spill/buckets.hpp"
 #include "data/spill/job_preparation.hpp"
 #include "data/spill/selection.hpp"
-#include "data/spill/spilled_ids.hpp"
 
 namespace concerto::spill {
 
 class Assembly {
  public:
-  /// `training` was selected from `file`. `writer` is null on a member that does not write. The arguments that are not
-  /// copied must outlive this.
-  Assembly(prepared::Writer* writer, const SpilledRatings& file, Selection training, const DatasetOptions& options,
-           prepared::BuildResults& results, const Workspace& space);
+  /// `training` was selected from `file`. The results go to `job`. The arguments that are not copied must outlive this.
+  Assembly(prepared::Writer& writer, const SpilledRatings& file, Selection training, const DatasetOptions& options,
+           JobPreparation& job, const Workspace& space);
 
   /// A test part of another file, or one that is made in memory.
   void add_test(SpilledRatings file);
@@ -48,31 +47,43 @@ class Assembly {
     EntryIndex dropped = 0;
     [[nodiscard]] MergeRule rule() const { return {duplicates, use_values, {}}; }
   };
-  struct RowPiece;
 
+  [[nodiscard]] bool is_alone() const noexcept { return space_->team().size() == 1; }
+  void write_ids();
   OtherPart& take_held_out(const char* name, const char* key, EntryFile entries, const FileRows& rows);
   void take_left_out(const Selection& selection, const FileRows& rows);
-  [[nodiscard]] RowPiece merge(const Buckets& users, std::size_t bucket, MergeRule rule, bool needs_values,
-                               ThreadPool& pool) const;
+  /// From here on, the rows of users and the keys of buckets are counted from the member's first row.
+  [[nodiscard]] Buckets group_users();
+  [[nodiscard]] GroupedEntries merge(const Buckets& users, std::size_t bucket, MergeRule rule, bool needs_values,
+                                     ThreadPool& pool) const;
   /// Returns whether entries without values get some, because repeated pairs are summed.
   [[nodiscard]] bool gains_values(const Buckets& users, const MergeRule& rule) const;
-  [[nodiscard]] bool write_users(Buckets& items, bool stops_at_repeat);
   [[nodiscard]] Workspace::InTurn merge_other(OtherPart& part, std::size_t bucket, const CompressedRows& train,
                                               ThreadPool& pool);
+  void append_users(RowIndex first, GroupedEntries& users);
+  [[nodiscard]] bool write_users(Buckets& items, EntryFile& for_other_items, bool stops_at_repeat);
+  void write_repeats();
   void write_items(const Buckets& items);
   void add_up();
 
   const Workspace* space_;
   DatasetOptions options_;
   prepared::BuildResults* results_;
-  EntryFile train_;  ///< in the ids of the file
+  bool is_home_;
+  prepared::Writer* writer_;
+  EntryFile train_;
   SpilledIds users_;
   SpilledIds items_;
-  prepared::Writer* writer_;
+  KeyCounts item_counts_;  ///< of all members, before duplicates are merged
+  RowOwners user_owners_;
+  std::optional<RowOwners> item_owners_;
   std::vector<OtherPart> others_;
-  KeyCounts other_counts_;      ///< of the known entries of all other parts, by user
-  CompressedMatrix made_test_;  ///< the known entries of a test part that was made in memory
+  CompressedMatrix made_test_;  ///< The own rows of a test part that was made in memory.
   BuildCounts repeats_;         ///< that this member has met
+  /// In a team, these two wait until it is known how many entries the earlier members have.
+  std::vector<float> first_values_;
+  Column<MergedEntry> merged_;
+  EntryIndex merged_count_ = 0;
 };
 
 }  // namespace concerto::spill

@@ -8,6 +8,7 @@
 
 #include "base/storage/storage.hpp"
 #include "data/dataset/split.hpp"
+#include "data/prepared/parts/part_joining.hpp"
 #include "data/prepared/stored_lines.hpp"
 #include "data/spill/assembly/assembly.hpp"
 #include "data/text/times.hpp"
@@ -66,13 +67,14 @@ const RawRatings& SpilledPreparation::read(Input input, const std::filesystem::p
   own.reset();
   release_freed_memory();
   const data::Team& team = state_->space.team();
+  spill::JobPreparation* const job = input == Input::kTraining ? state_->job : nullptr;
   team.together([&] {
-    own = std::make_unique<spill::SpilledRatings>(spill::read_spilled(path, options, other.get(), state_->space));
+    own = std::make_unique<spill::SpilledRatings>(
+        job != nullptr && job->stored ? spill::read_spilled(job->stored(options), other.get(), state_->space)
+                                      : spill::read_spilled(path, options, other.get(), state_->space));
   });
-  if (state_->job != nullptr && input == Input::kTraining) {
-    const auto total = static_cast<double>(team.sum(own->entries.size));
-    state_->job->largest_share = static_cast<double>(team.most(own->entries.size)) / total;
-  }
+  if (job != nullptr)
+    job->largest_share = static_cast<double>(team.most(own->parsed)) / static_cast<double>(team.sum(own->entries.size));
   release_freed_memory();
   if (state_->returns_labels) {
     own->user_labels.for_each([&](std::uint32_t, std::string_view id) { own->about.users.labels.emplace_back(id); });
@@ -85,11 +87,10 @@ bool SpilledPreparation::has_repeats(Input input) {
   const auto& own = input == Input::kTraining ? state_->training : state_->test;
   CONCERTO_CHECK(own != nullptr, "the input was read");
   const spill::Buckets users = spill::gather_users(own->entries, state_->space);
-  for (std::size_t round = 0; round < users.rounds(); ++round) {
-    const RawRatings batch = spill::as_ratings(users.read(users.own(round)));
-    if (state_->space.team().any(batch.size() > 0 && concerto::has_repeats(batch, state_->space.pool()))) return true;
-  }
-  return false;
+  bool has_some = false;
+  for (std::size_t bucket = 0; bucket < users.size() && !has_some; ++bucket)
+    has_some = concerto::has_repeats(spill::as_ratings(users.read(bucket)), state_->space.pool());
+  return state_->space.team().any(has_some);
 }
 
 void SpilledPreparation::take_test_from(MakeTest make) {
@@ -106,16 +107,18 @@ std::optional<PreparedFacts> SpilledPreparation::write(const DatasetOptions& opt
   const data::Team& team = state_->space.team();
   if (!test && state_->make_test) {
     // Its callback needs id maps: a row, a word, an offset and a rank for each id, and the text of the labels.
-    const std::uint64_t text = training->user_labels.text_bytes() + training->item_labels.text_bytes();
-    state_->space.plan(training->tables + spill::IdTables{0, 24 * training->tables.ids + text},
+    const std::uint64_t text = team.sum(training->user_labels.text_bytes()) + training->item_labels.text_bytes();
+    state_->space.plan(training->tables + spill::IdTables{0, 24 * training->tables.ids * team.size() + text},
                        team.sum(training->entries.size));
   }
   spill::JobPreparation alone;
   spill::JobPreparation& job = state_->job != nullptr ? *state_->job : alone;
   job.results = {};
-  const auto writer = job.writes ? std::make_unique<prepared::Writer>(state_->directory, state_->space.key()) : nullptr;
+  const std::filesystem::path& directory = state_->directory;
+  prepared::Writer writer(team.size() > 1 ? prepared::part_folder(directory, team.index()) : directory,
+                          state_->space.key());
   if (job.stores_source) {
-    write_spilled_lines(*training, prepared::LinesWriter(writer->file(prepared::kSourceLines)), state_->space);
+    write_spilled_lines(*training, prepared::LinesWriter(writer.file(prepared::kSourceLines)), state_->space);
     spill::times_of(training->entries, state_->space).for_each([&job](std::span<const std::int64_t> times) {
       job.results.has_undated_lines |= std::ranges::any_of(times, data::is_missing_time);
     });
@@ -138,7 +141,7 @@ std::optional<PreparedFacts> SpilledPreparation::write(const DatasetOptions& opt
   if (split) require_held_out_part(team.sum(selected.test.size), Part::kTest);
   if (job.validation) require_held_out_part(team.sum(selected.validation.size), Part::kValidation);
 
-  spill::Assembly assembly(writer.get(), *training, std::move(selected), building, job.results, state_->space);
+  spill::Assembly assembly(writer, *training, std::move(selected), building, job, state_->space);
   if (test) {
     assembly.add_test(std::move(*test));
   } else if (state_->make_test) {
@@ -146,11 +149,10 @@ std::optional<PreparedFacts> SpilledPreparation::write(const DatasetOptions& opt
   }
   if (!assembly.write(stops_at_repeat)) return std::nullopt;
   const prepared::BuildResults& results = job.results;
-  if (writer) {
-    if (job.complete) job.complete(*writer);
-    writer->commit({options.duplicates, results.counts.merged_duplicates, options.events},
-                   [this] { state_->space.end_if_stopped(); });
-  }
+  if (job.complete && job.is_home()) job.complete(writer);
+  const prepared::Header& header = writer.commit({options.duplicates, results.counts.merged_duplicates, options.events},
+                                                 [this] { state_->space.end_if_stopped(); });
+  if (team.size() > 1) prepared::join_parts(directory, header, job.homes, state_->space.key(), team);
   const prepared::TrainingSummary& summary = results.summary;
   return PreparedFacts{
       summary.users,   summary.items,

@@ -10,18 +10,6 @@
 namespace concerto::spill {
 namespace {
 
-struct UnknownPiece {
-  HeldOut part;
-  data::Message names;
-  void fields(const auto& visit) { visit(part.unknown, part.unknown_users, names); }
-};
-
-struct PairPiece {
-  std::vector<std::uint32_t> users;
-  std::vector<std::uint32_t> items;
-  void fields(const auto& visit) { visit(users, items); }
-};
-
 /// Gives the column just the labels that it uses.
 void attach_labels(IdColumn& column, const LabelFile& labels, ThreadPool& pool) {
   if (!column.is_label || column.values.empty()) return;
@@ -35,8 +23,8 @@ void attach_labels(IdColumn& column, const LabelFile& labels, ThreadPool& pool) 
 
 }  // namespace
 
-void divide_by_rows(const EntryFile& entries, const FileRows& rows, EntryFile& known, KeyCounts& counts,
-                    EntryFile& unknown, const Workspace& space) {
+void divide_by_rows(const EntryFile& entries, const FileRows& rows, EntryFile& known, EntryFile& unknown,
+                    const Workspace& space) {
   space.batches_in_lanes(entries.size, [&](EntryIndex begin, EntryIndex end) {
     const Triples batch = entries.read(begin, end);
     Triples in_rows;
@@ -51,7 +39,6 @@ void divide_by_rows(const EntryFile& entries, const FileRows& rows, EntryFile& k
       if (!batch.values.empty()) target.values.push_back(batch.values[i]);
     }
     return [&, in_rows = std::move(in_rows), in_ids = std::move(in_ids)] {
-      for (const RowIndex user : in_rows.users) counts.add(user);
       known.append(in_rows);
       unknown.append(in_ids);
       return true;
@@ -60,42 +47,47 @@ void divide_by_rows(const EntryFile& entries, const FileRows& rows, EntryFile& k
 }
 
 EntryIndex merge_unknown_entries(const EntryFile& entries, const FileRows& rows, const DatasetOptions& options,
-                                 const std::function<void(HeldOut&)>& write, const Workspace& space) {
+                                 prepared::PartWriter& files, const Workspace& space) {
   const Buckets buckets = gather_users(entries, space);
   const auto id_text = std::bind_front(&SpilledRatings::id_text, rows.file);
   EntryIndex left = 0;
-  for (std::size_t round = 0; round < buckets.rounds(); ++round) {
-    HeldOutSource source{
-        buckets.read(buckets.own(round)), rows.users, rows.items, 0, 0, id_text, options.names_unknown};
-    UnknownPiece own{make_held_out(std::move(source), {options.duplicates, options.use_values, {}}, space.pool()), {}};
-    left += own.part.unknown.size();
-    for (const NamedEntry& entry : std::exchange(own.part.named_unknown, {}))
-      data::pack(own.names, entry.user, entry.item, entry.value);
-    space.deliver<UnknownPiece>(own, [&write](UnknownPiece& piece) {
-      for (data::MessageReader reader(piece.names); !reader.is_at_end();) {
-        NamedEntry& entry = piece.part.named_unknown.emplace_back();
-        reader.read(entry.user, entry.item, entry.value);
-      }
-      write(piece.part);
-    });
+  for (std::size_t bucket = 0; bucket < buckets.size(); ++bucket) {
+    HeldOutSource source{buckets.read(bucket), rows.users, rows.items, 0, 0, id_text, options.names_unknown};
+    const HeldOut piece = make_held_out(std::move(source), {options.duplicates, options.use_values, {}}, space.pool());
+    left += piece.unknown.size();
+    files.append_unknown(piece);
   }
   return space.team().sum(left);
 }
 
-RawRatings collect_pairs(const EntryFile& entries, const SpilledRatings& file, const Workspace& space) {
+RawRatings collect_pairs(const EntryFile& entries, const SpilledRatings& file, bool wants_them,
+                         const Workspace& space) {
+  const data::Team& team = space.team();
   RawRatings pairs;
   pairs.users = file.about.users;
   pairs.items = file.about.items;
-  space.for_each_batch(space.team().most(entries.size), [&](EntryIndex begin, EntryIndex end) {
-    end = std::min(end, entries.size);
-    PairPiece own{entries.users.read(std::min(begin, end), end), entries.items.read(std::min(begin, end), end)};
-    space.deliver<PairPiece>(own, [&pairs](PairPiece& piece) {
-      pairs.users.values.insert(pairs.users.values.end(), piece.users.begin(), piece.users.end());
-      pairs.items.values.insert(pairs.items.values.end(), piece.items.begin(), piece.items.end());
-    });
-  });
+  pairs.users.values = entries.users.read(0, entries.size);
+  pairs.items.values = entries.items.read(0, entries.size);
   sort_distinct_pairs(pairs);
   attach_labels(pairs.users, file.user_labels, space.pool());
+  const auto labels_before = static_cast<std::uint32_t>(team.sum_before(pairs.users.labels.size()));
+  for (std::uint32_t& user : pairs.users.values) user += labels_before;
+
+  data::Message own;
+  data::pack(own, std::exchange(pairs.users.values, {}), std::exchange(pairs.items.values, {}));
+  for (const std::string& label : std::exchange(pairs.users.labels, {})) data::pack(own, label);
+  std::vector<data::Message> messages;
+  for (const int wants : team.gather(wants_them ? 1 : 0)) messages.push_back(wants != 0 ? own : data::Message());
+  for (const data::Message& message : team.exchange(std::move(messages))) {
+    if (message.empty()) continue;
+    data::MessageReader reader(message);
+    for (IdColumn* column : {&pairs.users, &pairs.items}) {
+      std::vector<std::uint32_t> more;
+      reader.read(more);
+      column->values.insert(column->values.end(), more.begin(), more.end());
+    }
+    while (!reader.is_at_end()) reader.read(pairs.users.labels.emplace_back());
+  }
   attach_labels(pairs.items, file.item_labels, space.pool());
   return pairs;
 }
@@ -103,9 +95,8 @@ RawRatings collect_pairs(const EntryFile& entries, const SpilledRatings& file, c
 std::vector<std::string> filtered_items(const EntryFile& dropped, const SpilledRatings& file, const SpilledIds& items,
                                         const Workspace& space) {
   std::vector<std::string> ids;
-  for (const std::uint32_t id : distinct_ids(dropped.items, dropped.size, space)) {
-    const RowIndex row = items.lookup().row(id);
-    if (row == kNoRow || items.counts()[row] == 0) ids.push_back(file.id_text(Side::kItems, id));
+  for (const std::uint32_t id : distinct_ids(dropped.items, dropped.size, space, space.team())) {
+    if (!items.is_used(id)) ids.push_back(file.id_text(Side::kItems, id));
   }
   std::ranges::sort(ids);
   return ids;

@@ -2,7 +2,6 @@
 #pragma once
 
 #include <cstdint>
-#include <functional>
 #include <string>
 #include <vector>
 
@@ -17,17 +16,17 @@ struct FileRows {
   const RowLookup* items;
 };
 
-/// Appends the entries that have rows to `known`, in those rows, and counts them by user. The others go to `unknown`.
-void divide_by_rows(const EntryFile& entries, const FileRows& rows, EntryFile& known, KeyCounts& counts,
-                    EntryFile& unknown, const Workspace& space);
+/// Appends the entries that have rows to `known`, in those rows. The others go to `unknown`.
+void divide_by_rows(const EntryFile& entries, const FileRows& rows, EntryFile& known, EntryFile& unknown,
+                    const Workspace& space);
 
-/// Merges duplicates, a bucket of users at a time. The members that write get all buckets in order. Returns how many
-/// entries the team has left.
+/// Merges duplicates and writes the rest, a bucket of users at a time. Returns how many entries the team has left.
 EntryIndex merge_unknown_entries(const EntryFile& entries, const FileRows& rows, const DatasetOptions& options,
-                                 const std::function<void(HeldOut&)>& write, const Workspace& space);
+                                 prepared::PartWriter& files, const Workspace& space);
 
-/// Returns the pairs of the whole team with their ids, on the members that write.
-[[nodiscard]] RawRatings collect_pairs(const EntryFile& entries, const SpilledRatings& file, const Workspace& space);
+/// Returns the distinct pairs of the whole team with their ids, on the members that want them.
+[[nodiscard]] RawRatings collect_pairs(const EntryFile& entries, const SpilledRatings& file, bool wants_them,
+                                       const Workspace& space);
 
 /// See BuildCounts::filtered_items.
 [[nodiscard]] std::vector<std::string> filtered_items(const EntryFile& dropped, const SpilledRatings& file,

@@ -44,7 +44,7 @@ class SpillTest : public ReaderTest {
     return text;
   }
 
-  [[nodiscard]] std::map<std::string, std::uint64_t> files_of(const char* name) const {
+  [[nodiscard]] std::map<std::string, std::uint64_t> files_of(const std::filesystem::path& name) const {
     std::map<std::string, std::uint64_t> files;
     for (const auto& entry : std::filesystem::directory_iterator(directory_ / name)) {
       files[entry.path().filename()] = checksum(MappedFile(entry.path()).bytes());
@@ -59,38 +59,73 @@ class SpillTest : public ReaderTest {
     return work.write(options_, split_, stops);
   }
 
-  /// Three workers prepare the files of the last spill(). The first and the last write a directory.
-  void spill_as_team(bool has_test) {
-    constexpr std::size_t kWorkers = 3;
-    std::barrier<> meeting(kWorkers);
-    std::array<std::span<const std::byte>, kWorkers> offered;
+  /// Workers prepare the files of the last spill(), each into the directory of its home. Returns how many bytes each
+  /// has received.
+  std::vector<std::size_t> spill_as_team(const prepared::PartHomes& homes, bool has_test) {
+    const std::size_t count = homes.homes.size();
+    std::filesystem::remove_all(directory_ / "team");
+    for (const std::uint64_t home : homes.homes) std::filesystem::create_directories(directory_of(home).parent_path());
+    std::barrier<> meeting(static_cast<std::ptrdiff_t>(count));
+    std::vector<std::span<const std::byte>> offered(count);
+    std::vector<std::size_t> received_bytes(count);
     const auto work = [&](std::size_t own) {
-      const data::Team team({own, kWorkers}, [&](auto given, auto received, auto sizes) {
+      const data::Team team({own, count}, [&](auto given, auto received, auto sizes) {
         offered[own] = given;
+        received_bytes[own] += received.size();
         meeting.arrive_and_wait();
         auto next = received.begin();
-        for (std::size_t from = 0; from < kWorkers; ++from) {
-          const auto before = sizes.subspan(from * kWorkers, own);
-          const auto part =
-              offered[from].subspan(std::reduce(before.begin(), before.end()), sizes[from * kWorkers + own]);
+        for (std::size_t from = 0; from < count; ++from) {
+          const auto before = sizes.subspan(from * count, own);
+          const auto part = offered[from].subspan(std::reduce(before.begin(), before.end()), sizes[from * count + own]);
           next = std::ranges::copy(part, next).out;
         }
         meeting.arrive_and_wait();
       });
-      spill::JobPreparation job{team, own != 1};
+      spill::JobPreparation job{team, homes};
       SpillOptions room = room_;
       room.job = &job;
+      room.returns_labels = false;
       room.memory_bytes += std::uint64_t{4} << 20U;  // for the messages
       ThreadPool pool(own == 0 ? 2 : 1);
-      EXPECT_NO_THROW(team.together([&] {
-        SpilledPreparation preparation(directory_ / fmt::format("worker{}", own), room, pool);
-        preparation.read(Input::kTraining, directory_ / "train.txt", reading_);
-        if (has_test) preparation.read(Input::kTest, directory_ / "test.txt", reading_);
-        (void)preparation.write(options_, split_, false);
-      }));
+      try {
+        team.together([&] {
+          SpilledPreparation preparation(directory_of(homes.homes[own]), room, pool);
+          preparation.read(Input::kTraining, directory_ / "train.txt", reading_);
+          if (has_test) preparation.read(Input::kTest, directory_ / "test.txt", reading_);
+          (void)preparation.write(options_, split_, false);
+        });
+      } catch (const Error& error) {
+        if (own + 1 == count) error_of_team_ = error.what();
+      }
+      if (own + 1 == count) results_of_team_ = job.results;
     };
-    std::array<std::jthread, kWorkers> workers;
-    for (std::size_t own = 0; own < kWorkers; ++own) workers[own] = std::jthread(work, own);
+    error_of_team_.clear();
+    std::vector<std::jthread> workers;
+    for (std::size_t own = 0; own < count; ++own) workers.emplace_back(work, own);
+    workers.clear();
+    return received_bytes;
+  }
+
+  [[nodiscard]] std::filesystem::path directory_of(std::uint64_t home) const {
+    return directory_ / "team" / std::to_string(home) / "prepared";
+  }
+
+  /// A job's directory has the files of "whole" if its parts are put together, except for the places.
+  void expect_whole_in(std::uint64_t home) {
+    const PreparedDirectory files(directory_of(home), pool_);
+    const prepared::PartFiles parts(directory_of(home), files.parts(), {}, {});
+    for (const prepared::FileRecord& file : files.header().files) parts.assemble(file.name);
+    auto joined = files_of(directory_of(home));
+    auto whole = files_of("whole");
+    for (const char* name : {"prepared.bin", "parts", "by_user.places"}) {
+      joined.erase(name);
+      whole.erase(name);
+    }
+    EXPECT_EQ(joined, whole);
+    EXPECT_EQ(Dataset::map(directory_of(home), pool_).dataset.entries(), files.header().entries);  // It verifies them.
+    const PreparedDirectory expected(directory_ / "whole", pool_);
+    EXPECT_EQ(files.merged(files.header().entries).size(), expected.merged(files.header().entries).size());
+    EXPECT_EQ(files.header().test_unknown_users, expected.header().test_unknown_users);
   }
 
   void expect_same(const std::string& text, const std::string& test = "") {
@@ -101,9 +136,19 @@ class SpillTest : public ReaderTest {
     built.train.write(directory_ / "whole", built.test ? &*built.test : nullptr,
                       {options_.duplicates, built.counts.merged_duplicates});
     EXPECT_EQ(files_of("spilled"), files_of("whole"));
-    spill_as_team(!test.empty());
-    EXPECT_EQ(files_of("worker0"), files_of("whole"));
-    EXPECT_EQ(files_of("worker2"), files_of("whole"));
+    spill_as_team({{0, 0, 2}}, !test.empty());
+    ASSERT_EQ(error_of_team_, "");
+    expect_whole_in(0);
+    expect_whole_in(2);
+    EXPECT_EQ(results_of_team_.pairs.lowest,
+              sample_pairs(built.train.by_user(), built.train.users(), built.train.items(), pool_).lowest);
+    prepared::TrainingSummary summary;
+    summary.add(0, built.train.by_user());
+    const auto facts_of = [](const prepared::TrainingSummary& one) {
+      return std::tie(one.users, one.entries, one.has_repeats, one.extremes, one.levels, one.most_of_user,
+                      one.second_most_of_user, one.busiest_row);
+    };
+    EXPECT_EQ(facts_of(results_of_team_.summary), facts_of(summary));
     const auto fields = [](const BuildCounts& counts) {
       const auto& [read, below, merged, held_out, known, held_out_merged, not_positive, rare, above, capped, outliers,
                    only_seen, filtered] = counts;
@@ -116,6 +161,8 @@ class SpillTest : public ReaderTest {
     if (test.empty()) return;
     EXPECT_EQ(facts.test->user_ids.unknown, built.test->user_ids.unknown);
     EXPECT_EQ(facts.test->item_ids.ids, built.test->item_ids.ids);
+    EXPECT_EQ(results_of_team_.test_facts.user_ids.unknown, built.test->user_ids.unknown);
+    EXPECT_EQ(results_of_team_.test_facts.user_ids.ids, built.test->user_ids.ids);
   }
 
   void expect_nothing_left() const {
@@ -125,8 +172,13 @@ class SpillTest : public ReaderTest {
   void expect_refused(const std::string& text, const char* words) {
     EXPECT_THAT([&] { spill(text); }, testing::ThrowsMessage<Error>(testing::HasSubstr(words)));
     expect_nothing_left();
+    spill_as_team({{0, 0, 0}}, false);
+    EXPECT_THAT(error_of_team_, testing::HasSubstr(words));
+    std::filesystem::remove_all(directory_ / "team");
   }
 
+  std::string error_of_team_;
+  prepared::BuildResults results_of_team_;
   ThreadPool pool_{2};
   SpillOptions room_{std::uint64_t{1} << 30U, 150, {}};
   ReadOptions reading_;
@@ -152,6 +204,33 @@ TEST_F(SpillTest, KeepsOptionalResultsOnlyIfTheyFitInMemory) {
     EXPECT_EQ(job.results.lacks_unknown_left_out, is_short);
     EXPECT_EQ(!files.has_file(prepared::kLeftOutLines), is_short);
   }
+}
+
+TEST_F(SpillTest, AWorkerReceivesAndStoresNoMoreIfUsersAndWorkersGrowTogether) {
+  room_.batch_entries = 0;
+  reading_.keep_times = options_.keep_times = true;
+  split_ = SplitOptions{0.1, SplitBy::kLast, 1};
+  std::vector<std::pair<double, double>> most;
+  for (const std::uint64_t workers : {4, 8}) {
+    const std::uint64_t users = 4096 * workers;
+    std::string text = "user,item,rating,timestamp\n";
+    for (std::uint64_t line = 0; line < 20 * users; ++line)
+      text += fmt::format("{:u<40},{},1,{}\n", line * 7919 % users, line * 31 % 4001, 1'000'000'000 + line);
+    (void)write("train.txt", text);
+    prepared::PartHomes homes{std::vector<std::uint64_t>(workers)};
+    std::iota(homes.homes.begin(), homes.homes.end(), 0);
+    const std::size_t received = std::ranges::max(spill_as_team(homes, false));
+    ASSERT_EQ(error_of_team_, "");
+    std::vector<std::uint64_t> stored(workers);
+    for (const std::uint64_t home : homes.homes) {
+      for (const auto& entry : std::filesystem::recursive_directory_iterator(directory_of(home).parent_path()))
+        stored[home] += entry.is_regular_file() ? entry.file_size() : 0;
+    }
+    most.emplace_back(received, std::ranges::max(stored));
+  }
+  // The share of its lines that a worker keeps falls from a quarter to an eighth, and it has all row lengths.
+  EXPECT_LT(most[1].first, 1.25 * most[0].first);
+  EXPECT_LT(most[1].second, 1.15 * most[0].second);
 }
 
 TEST_F(SpillTest, GivesTheSameBytesUnderAllSettings) {

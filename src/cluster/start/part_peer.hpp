@@ -1,0 +1,48 @@
+// The connection over which a worker reads prepared data from another one. A request names a range by its place in the
+// table of parts. The answer has the bytes, or is empty if that worker lacks them.
+#pragma once
+
+#include <atomic>
+#include <chrono>
+#include <cstdint>
+#include <memory>
+#include <mutex>
+#include <span>
+#include <stop_token>
+#include <string>
+#include <utility>
+
+#include "concerto/comm/channel.hpp"
+
+namespace concerto {
+
+struct PartRequest {
+  static constexpr std::uint64_t kMostBytes = std::uint64_t{1} << 20U;
+
+  std::uint64_t range = 0;
+  std::uint64_t offset = 0;
+  std::uint64_t bytes = 0;
+};
+
+class PartPeer {
+ public:
+  PartPeer(Identity identity, std::string address) : identity_(std::move(identity)), address_(std::move(address)) {}
+
+  [[nodiscard]] const Identity& identity() const noexcept { return identity_; }
+  /// Returns false if the worker lacks the bytes or does not answer. Calls from several threads take turns.
+  [[nodiscard]] bool ask(Network& network, const PartRequest& request, std::span<std::byte> bytes,
+                         std::chrono::milliseconds patience, const std::stop_token& stop);
+
+  std::atomic<bool> has_left = false;    ///< Setting it also ends a wait for the worker.
+  std::atomic<bool> has_failed = false;  ///< Whether the last request got no answer.
+
+ private:
+  struct Connection;
+
+  Identity identity_;
+  std::string address_;
+  std::mutex turn_;
+  std::shared_ptr<Connection> connection_;
+};
+
+}  // namespace concerto

@@ -1,0 +1,268 @@
+// The service has a network of its own, so its thread may wait for the disk while it answers.
+#include "cluster/start/part_service.hpp"
+
+#include <algorithm>
+#include <atomic>
+#include <condition_variable>
+#include <deque>
+#include <map>
+#include <mutex>
+#include <thread>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+
+#include "base/storage/storage.hpp"
+#include "cluster/start/part_peer.hpp"
+#include "data/team/record_bytes.hpp"
+
+namespace concerto {
+namespace {
+
+std::filesystem::path file_of_addresses(const std::filesystem::path& directory) {
+  return directory.string() + ".workers";
+}
+
+}  // namespace
+
+class PartService::Impl {
+ public:
+  Impl(std::filesystem::path directory, WorkerLinks links, PrepareAll prepare_all, Log log)
+      : directory_(std::move(directory)),
+        links_(std::move(links)),
+        prepare_all_(std::move(prepare_all)),
+        log_(std::move(log)) {}
+
+  ~Impl() {
+    copier_ = {};
+    listener_.reset();
+    peers_.clear();
+    std::unique_lock lock(mutex_);
+    auto readers = std::exchange(readers_, {});
+    lock.unlock();
+    readers.clear();
+    network_.reset();
+  }
+  Impl(const Impl&) = delete;
+  Impl& operator=(const Impl&) = delete;
+
+  bool listen(const data::Team& team, bool is_home) {
+    try {
+      if (!links_.host.empty()) {
+        network_ = links_.make_network();
+        listener_ = network_->listen(host_and_port(links_.host, port_.emplace(links_.host, links_.ports).number()),
+                                     std::bind_front(&Impl::accept, this));
+      }
+    } catch (const Error& error) {
+      log_.warn(std::string("each machine stores all prepared data, because this worker cannot serve it: ") +
+                error.what());
+    }
+    if (team.any(!listener_)) {
+      listener_.reset();
+      port_.reset();
+      return false;
+    }
+    RecordEncoder own;
+    own(to_uri(links_.self), listener_->address());
+    std::string all;
+    for (const std::string& worker : team.gather(own.bytes())) all += worker;
+    if (is_home) write_file(file_of_addresses(directory_), all);
+    return true;
+  }
+
+  void open(prepared::PartTable table, SharedKey key) {
+    table_ = std::move(table);
+    key_ = std::move(key);
+    is_open_ = true;
+    if (table_.homes.empty() || !needs_workers(directory_)) return;
+    const std::string addresses = read_file(file_of_addresses(directory_));
+    RecordDecoder record(addresses);
+    while (peers_.size() < table_.homes.size()) {
+      std::string uri;
+      std::string address;
+      record(uri, address);
+      peers_.emplace_back(parse_identity(uri).value_or(Identity()), address);
+      if (peers_.back().identity() == links_.self) own_ = peers_.size() - 1;
+    }
+    record.require_whole(file_of_addresses(directory_));
+    if (!network_) network_ = links_.make_network();
+    if (listener_) copier_ = std::jthread(std::bind_front(&Impl::keep_copies, this));
+  }
+
+  void read(const prepared::FileRange& range, std::uint64_t first, std::uint64_t offset, std::span<std::byte> bytes) {
+    if (!has_whole_ && read_from_peers(range, offset, bytes, {})) return;
+    std::call_once(preparing_, [&] {
+      log_.warn("no other worker can supply a part of the prepared data, so this worker prepares all of it again");
+      whole_ = prepare_all_();
+      has_whole_ = true;
+    });
+    StoredInput(whole_ / range.whole).read_at(first + offset, bytes);
+  }
+
+  void follow(const Roster& roster) {
+    const std::scoped_lock lock(mutex_);
+    for (PartPeer& peer : peers_) {
+      const auto is_peer = [&peer](const RosterMember& member) {
+        return member.rank == peer.identity().index && member.incarnation == peer.identity().incarnation;
+      };
+      if (std::ranges::none_of(roster.members, is_peer) && !peer.has_left.exchange(true)) has_lost_peers_ = true;
+    }
+    peers_changed_.notify_all();
+  }
+
+ private:
+  ChannelEvents accept(std::shared_ptr<Channel> channel) {
+    const std::scoped_lock lock(mutex_);
+    const Channel* const address = channel.get();
+    readers_[address] = std::move(channel);
+    return {std::bind_front(&Impl::answer, this), [this](Channel& ended, const Failure&) {
+              const std::scoped_lock erasing(mutex_);
+              readers_.erase(&ended);
+            }};
+  }
+
+  void answer(Channel& channel, const Message& message) const {
+    PartRequest request;
+    RecordDecoder record(message.payload);
+    record(request.range, request.offset, request.bytes);
+    Message reply;
+    try {
+      if (is_open_ && record.is_whole() && request.range < table_.ranges.size() &&
+          request.bytes <= PartRequest::kMostBytes) {
+        reply.payload.resize(request.bytes);
+        if (!prepared::read_local_range(directory_, table_.ranges[request.range], request.offset, reply.payload))
+          reply.payload.clear();
+      }
+    } catch (const Error&) {
+      reply.payload.clear();  // The other copy may be intact.
+    }
+    (void)channel.send(std::move(reply));
+  }
+
+  /// Returns the workers in the order in which they are asked for a part. It spreads the work over a machine's workers.
+  [[nodiscard]] std::vector<std::size_t> peers_for(std::uint64_t part) const {
+    std::vector<std::size_t> order;
+    for (const std::uint64_t home : peers_.empty() ? std::vector<std::uint64_t>() : table_.keepers_of(part)) {
+      for (std::size_t k = 0; k < peers_.size(); ++k) {
+        const std::size_t peer = (part + k) % peers_.size();
+        if (table_.homes[peer] == home && peer != own_) order.push_back(peer);
+      }
+    }
+    std::ranges::stable_partition(order, [this](std::size_t peer) { return !peers_[peer].has_failed; });
+    return order;
+  }
+
+  bool read_from_peers(const prepared::FileRange& range, std::uint64_t offset, std::span<std::byte> bytes,
+                       const std::stop_token& stop) {
+    const auto is_range = [&](const prepared::FileRange& one) {
+      return one.part == range.part && one.name == range.name;
+    };
+    const auto place =
+        static_cast<std::uint64_t>(std::ranges::find_if(table_.ranges, is_range) - table_.ranges.begin());
+    for (std::uint64_t done = 0; done < bytes.size(); done += PartRequest::kMostBytes) {
+      const std::span<std::byte> some = bytes.subspan(done, std::min(PartRequest::kMostBytes, bytes.size() - done));
+      const auto supplies = [&](std::size_t peer) {
+        return peers_[peer].ask(*network_, {place, offset + done, some.size()}, some, links_.patience, stop);
+      };
+      const auto is_supplied = [&] { return std::ranges::any_of(peers_for(range.part), supplies); };
+      if (!is_supplied() && !is_supplied()) return false;  // The second round replaces broken connections.
+    }
+    return true;
+  }
+
+  /// Returns the first worker of a home that is still in the job.
+  [[nodiscard]] std::optional<std::size_t> first_member_of(std::uint64_t home) const {
+    for (std::size_t peer = 0; peer < peers_.size(); ++peer) {
+      if (table_.homes[peer] == home && !peers_[peer].has_left) return peer;
+    }
+    return std::nullopt;
+  }
+
+  [[nodiscard]] bool must_keep(std::uint64_t part) const {
+    std::uint64_t copies = 0;
+    for (const std::uint64_t home : table_.keepers_of(part)) {
+      const std::optional<std::size_t> keeper = first_member_of(home);
+      if (keeper && keeper == own_) return copies < table_.copies;
+      copies += keeper ? 1 : 0;
+    }
+    return false;
+  }
+
+  void keep_copies(const std::stop_token& stop) {
+    std::unique_lock lock(mutex_);
+    while (peers_changed_.wait(lock, stop, [this] { return std::exchange(has_lost_peers_, false); })) {
+      lock.unlock();
+      for (const prepared::FileRange& range : table_.ranges) {
+        if (!stop.stop_requested() && range.bytes > 0 && must_keep(range.part)) copy_if_missing(range, stop);
+      }
+      lock.lock();
+    }
+  }
+
+  void copy_if_missing(const prepared::FileRange& range, const std::stop_token& stop) try {
+    const std::filesystem::path folder = prepared::part_folder(directory_, range.part);
+    if (storage::is_file(folder / range.name)) return;
+    std::filesystem::create_directory(folder);
+    prepared::copy_into_file(folder / range.name, range.bytes, key_, [&](std::uint64_t at, std::span<std::byte> bytes) {
+      if (!read_from_peers(range, at, bytes, stop)) throw Error(ErrorCode::kCancelled, "no worker supplies it");
+    });
+  } catch (const std::exception& failure) {
+    const auto* const error = dynamic_cast<const Error*>(&failure);
+    if (error == nullptr || error->code() != ErrorCode::kCancelled)
+      log_.warn(fmt::format("cannot keep another copy of the prepared data: {}", failure.what()));
+  }
+
+  std::filesystem::path directory_;
+  WorkerLinks links_;
+  PrepareAll prepare_all_;
+  Log log_;
+  prepared::PartTable table_;
+  SharedKey key_;
+  std::atomic<bool> is_open_ = false;
+  std::deque<PartPeer> peers_;      // by part
+  std::optional<std::size_t> own_;  // A worker that joined later has no part.
+
+  std::once_flag preparing_;
+  std::filesystem::path whole_;
+  std::atomic<bool> has_whole_ = false;
+
+  std::mutex mutex_;  // guards the next two
+  std::map<const Channel*, std::shared_ptr<Channel>> readers_;
+  bool has_lost_peers_ = false;
+  std::condition_variable_any peers_changed_;
+
+  std::optional<ReservedPort> port_;
+  std::unique_ptr<Network> network_;
+  std::unique_ptr<Listener> listener_;
+  std::jthread copier_;
+};
+
+PartService::PartService(std::filesystem::path directory, WorkerLinks links, PrepareAll prepare_all, Log log)
+    : impl_(std::make_unique<Impl>(std::move(directory), std::move(links), std::move(prepare_all), std::move(log))) {}
+
+PartService::~PartService() = default;
+
+bool PartService::listen(const data::Team& team, bool is_home) {
+  return impl_->listen(team, is_home);
+}
+
+bool PartService::needs_workers(const std::filesystem::path& directory) {
+  return storage::is_file(file_of_addresses(directory));
+}
+
+void PartService::open(prepared::PartTable table, SharedKey key) {
+  impl_->open(std::move(table), std::move(key));
+}
+
+void PartService::read(const prepared::FileRange& range, std::uint64_t first, std::uint64_t offset,
+                       std::span<std::byte> bytes) {
+  impl_->read(range, first, offset, bytes);
+}
+
+void PartService::follow(const Roster& roster) {
+  impl_->follow(roster);
+}
+
+}  // namespace concerto

@@ -1,0 +1,169 @@
+// Files that every worker reads whole are put together in each home. The others stay in their parts.
+#include "data/prepared/parts/part_joining.hpp"
+
+#include <algorithm>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "data/prepared/prepared_writer.hpp"
+
+namespace concerto::prepared {
+namespace {
+
+enum class Placement : std::uint8_t { kByChunks, kByRanges, kJoined, kOfHome };
+
+Placement placement_of(const std::string& name) {
+  if (name.ends_with(".columns") || name.ends_with(".values") || name.ends_with(".times")) return Placement::kByChunks;
+  if (name == kMergedName || name.starts_with(kUserIdSection)) return Placement::kByRanges;
+  if (name.ends_with(".offsets") || name.ends_with(".unknown") || name.ends_with(".names")) return Placement::kJoined;
+  return Placement::kOfHome;
+}
+
+class PartJoiner {
+ public:
+  PartJoiner(std::filesystem::path directory, const Header& own, const PartHomes& homes, SharedKey key, data::Team team)
+      : directory_(std::move(directory)), table_{homes}, key_(std::move(key)), team_(std::move(team)) {
+    for (const std::vector<std::byte>& image : team_.gather(header_image(own))) {
+      for (const FileRecord& file : parts_.emplace_back(parse_header(image, "the header of a part")).files)
+        names_.insert(file.name);
+    }
+  }
+
+  void copy_to_homes() const {
+    if (table_.keepers_of(0).size() == 1) return;
+    for (const std::string& name : names_) {
+      if (placement_of(name) != Placement::kOfHome) copy_file(name);
+    }
+  }
+
+  void write_directory() {
+    StagedDirectory staged(directory_, kFileNames);
+    Header header = sum_of_parts();
+    for (const std::string& name : names_) {
+      const Placement placement = placement_of(name);
+      if (placement == Placement::kByChunks || placement == Placement::kByRanges) {
+        list_ranges(name, header.files);
+      } else if (placement == Placement::kJoined || find(team_.index(), name) != nullptr) {
+        header.files.push_back(write_joined(staged.path(), name));
+      }
+    }
+    PieceWriter table(staged.path(), kPartsName, key_);
+    const std::string bytes = encode_parts(table_);
+    table.append(0, std::as_bytes(std::span(bytes)));
+    header.files.push_back(table.finish(1));
+    write_header(staged.path(), header, key_);
+    staged.commit();
+  }
+
+ private:
+  [[nodiscard]] const FileRecord* find(std::size_t part, const std::string& name) const {
+    const auto found = std::ranges::find(parts_[part].files, name, &FileRecord::name);
+    return found == parts_[part].files.end() ? nullptr : &*found;
+  }
+  [[nodiscard]] std::uint64_t bytes_of(std::size_t part, const std::string& name) const {
+    const FileRecord* const file = find(part, name);
+    return file != nullptr ? file->bytes : 0;
+  }
+
+  void copy_file(const std::string& name) const {
+    constexpr std::uint64_t kBytesInTransit = std::uint64_t{4} << 20U;
+    const std::size_t own = team_.index();
+    std::vector<std::uint64_t> homes = table_.keepers_of(own);
+    if (placement_of(name) != Placement::kJoined) homes.resize(std::min<std::uint64_t>(homes.size(), table_.copies));
+    std::uint64_t most = 0;
+    for (std::size_t part = 0; part < team_.size(); ++part) most = std::max(most, bytes_of(part, name));
+    const std::uint64_t size = bytes_of(own, name);
+    std::optional<StoredInput> input;
+    if (size > 0) input.emplace(part_folder(directory_, own) / name);
+    std::map<std::size_t, StoredOutput> copies;
+    const std::uint64_t step = kBytesInTransit / team_.size();
+    for (std::uint64_t offset = 0; offset < most; offset += step) {
+      data::Message piece(offset < size ? std::min(step, size - offset) : 0);
+      if (!piece.empty()) input.value().read_at(offset, piece);
+      std::vector<data::Message> messages(team_.size());
+      for (const std::uint64_t home : std::span(homes).subspan(1)) messages[home] = piece;
+      messages = team_.exchange(std::move(messages));
+      for (std::size_t from = 0; from < team_.size(); ++from) {
+        if (messages[from].empty()) continue;
+        if (offset == 0) std::filesystem::create_directory(part_folder(directory_, from));
+        copies.try_emplace(from, part_folder(directory_, from) / name, key_).first->second.write(messages[from]);
+      }
+    }
+    for (auto& [from, copy] : copies) copy.finish();
+  }
+
+  [[nodiscard]] Header sum_of_parts() const {
+    Header sum{.merging = parts_.front().merging, .files = {}};
+    for (const Header& part : parts_) {
+      for (const auto count : {&Header::users, &Header::items}) sum.*count += part.*count;
+      for (const auto count :
+           {&Header::entries, &Header::test_entries, &Header::test_unknown, &Header::test_unknown_users})
+        sum.*count += part.*count;
+      for (const auto flag : {&Header::has_values, &Header::has_times, &Header::has_test, &Header::test_has_values})
+        sum.*flag = sum.*flag || part.*flag;
+    }
+    return sum;
+  }
+
+  void list_ranges(const std::string& name, std::vector<FileRecord>& files) {
+    const std::string whole = name.starts_with(kUserIdSection) ? "users.ids" : name;
+    if (files.empty() || files.back().name != whole) files.push_back({whole, 0, {}});
+    for (std::size_t part = 0; part < parts_.size(); ++part) {
+      const FileRecord* file = find(part, name);
+      // A part without entries has no values or times. Its columns have the checksums of its empty chunks.
+      if (file == nullptr && placement_of(name) == Placement::kByChunks)
+        file = find(part, name.substr(0, name.find('.')) + ".columns");
+      if (file == nullptr) continue;
+      table_.ranges.push_back({whole, part, name, file->bytes});
+      files.back().bytes += file->bytes;
+      std::ranges::copy(file->checksums, std::back_inserter(files.back().checksums));
+    }
+  }
+
+  /// The offsets of a part begin at 0, and end with one that is also the first of the next part.
+  [[nodiscard]] FileRecord write_joined(const std::filesystem::path& folder, const std::string& name) const {
+    constexpr std::uint64_t kCopiedBytes = std::uint64_t{256} << 10U;
+    const bool has_offsets = name.ends_with(".offsets");
+    PieceWriter joined(folder, name, key_);
+    std::vector<EntryIndex> words(kCopiedBytes / sizeof(EntryIndex));
+    EntryIndex entries = 0;
+    for (std::size_t part = 0; part < parts_.size(); ++part) {
+      const std::uint64_t size = bytes_of(part, name);
+      if (size == 0 || (placement_of(name) == Placement::kOfHome && part != team_.index())) continue;
+      const std::filesystem::path path = part_folder(directory_, part) / name;
+      const StoredInput input(path);
+      const EntryIndex before = entries;
+      for (std::uint64_t at = has_offsets && part > 0 ? sizeof(EntryIndex) : 0; at < size; at += kCopiedBytes) {
+        const auto bytes = std::as_writable_bytes(std::span(words)).first(std::min(kCopiedBytes, size - at));
+        input.read_at(at, bytes);
+        for (EntryIndex& offset : std::span(words).first(has_offsets ? bytes.size() / sizeof(EntryIndex) : 0))
+          entries = offset += before;
+        joined.append(0, bytes);
+      }
+      std::filesystem::remove(path);
+    }
+    return joined.finish(1);
+  }
+
+  std::filesystem::path directory_;
+  PartTable table_;
+  SharedKey key_;
+  data::Team team_;
+  std::vector<Header> parts_;
+  std::set<std::string> names_;  ///< of the files of any part
+};
+
+}  // namespace
+
+void join_parts(const std::filesystem::path& directory, const Header& own, const PartHomes& homes, const SharedKey& key,
+                const data::Team& team) {
+  PartJoiner joiner(directory, own, homes, key, team);
+  team.together([&] { joiner.copy_to_homes(); });  // The files that are sent must not be removed before.
+  if (homes.homes[team.index()] == team.index()) joiner.write_directory();
+}
+
+}  // namespace concerto::prepared
