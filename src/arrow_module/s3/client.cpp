@@ -195,6 +195,24 @@ std::string region_in(Response response) {
   return is_host_label(region) ? region : "";
 }
 
+std::string host_of_url(const std::string& url) {
+  const std::unique_ptr<CURLU, decltype(&curl_url_cleanup)> parsed(curl_url(), curl_url_cleanup);
+  char* host = nullptr;
+  if (curl_url_set(parsed.get(), CURLUPART_URL, url.c_str(), 0) != CURLUE_OK ||
+      curl_url_get(parsed.get(), CURLUPART_HOST, &host, 0) != CURLUE_OK)
+    return "";
+  return CurlText(host, curl_free).get();
+}
+
+/// The target of a redirect gets the session token and the data, so it must belong to the same store, and keep TLS.
+bool may_follow(const std::string& url, const std::string& location) {
+  if (!location.starts_with("https://") && !(location.starts_with("http://") && url.starts_with("http:"))) return false;
+  const std::string from = host_of_url(url);
+  const std::string to = host_of_url(location);
+  const auto are_in = [&](const char* domain) { return from.ends_with(domain) && to.ends_with(domain); };
+  return from == to || are_in(".amazonaws.com") || are_in(".amazonaws.com.cn");
+}
+
 }  // namespace
 
 std::string Response::element(const std::string& name) const {
@@ -238,8 +256,6 @@ Response send(const Request& request) {
       region = region_in(perform(question, url_of(question, bucket, settings), "s3", settings, credentials));
     }
     const std::string& location = response.headers["location"];
-    const bool keeps_tls =
-        location.starts_with("https://") || (location.starts_with("http://") && url.starts_with("http:"));
     if (response.has_expired_token() || response.reason().starts_with("InvalidToken") ||
         response.reason() == "InvalidAccessKeyId") {
       if (std::exchange(is_renewed, true)) return response;
@@ -249,7 +265,7 @@ Response send(const Request& request) {
       settings.region = region;
       url = url_of(request, bucket, settings);
       has_moved = true;
-    } else if ((response.status == 307 || response.status == 308) && keeps_tls) {
+    } else if ((response.status == 307 || response.status == 308) && may_follow(url, location)) {
       url = location.substr(0, location.find('?'));
     } else {
       return response;

@@ -16,6 +16,8 @@
 namespace concerto::arrow_module {
 namespace {
 
+constexpr std::time_t kRenewedEarlyBy = 300;
+
 struct Cache {
   std::string name;
   Fields profile{};
@@ -56,7 +58,6 @@ std::string configured_source(const Cache& cache) {
 
 Credentials assume_role(const std::string& name, Cache& cache, int depth) {
   constexpr int kLongestChain = 8;
-  constexpr std::time_t kRenewedEarlyBy = 300;
   Fields profile = read_profile(name);
   Fields form{{"Action", "AssumeRole"},
               {"Version", "2011-06-15"},
@@ -95,7 +96,8 @@ Credentials assume_role(const std::string& name, Cache& cache, int depth) {
 }
 
 void renew(Cache& cache, bool had_credentials) {
-  const bool has_source = cache.profile.contains("source_profile") || cache.profile.contains("credential_source");
+  const bool has_source = cache.profile.contains("source_profile") || cache.profile.contains("credential_source") ||
+                          cache.profile.contains("web_identity_token_file");
   cache.credentials =
       has_source && cache.profile.contains("role_arn") ? assume_role(cache.name, cache, 0) : ask_sdk(cache);
   if (!cache.credentials.id.empty()) return;
@@ -103,6 +105,17 @@ void renew(Cache& cache, bool had_credentials) {
   if (const std::string source = configured_source(cache); !source.empty())
     throw Error(ErrorCode::kBadInput, "no AWS credentials were found; correct this setting, or log in again", source);
   cache.valid_until = std::time(nullptr) + 60;  // A search that finds nothing is slow.
+}
+
+/// A role that has not expired yet stays in use while STS is unavailable.
+void renew_or_keep(Cache& cache, bool had_credentials) {
+  const std::time_t due = cache.valid_until;
+  try {
+    renew(cache, had_credentials);
+  } catch (const storage::RefusedForNow&) {
+    cache.valid_until = due;
+    if (cache.credentials.id.empty() || std::time(nullptr) >= due + kRenewedEarlyBy) throw;
+  }
 }
 
 }  // namespace
@@ -117,7 +130,7 @@ Credentials current_credentials(const Credentials* rejected) {
                     first_variable({"AWS_SESSION_TOKEN"}, "")};
   const auto source = cache.profile.find("credential_source");
   if (found.id.empty() || found.secret.empty() || (source != cache.profile.end() && source->second == "Environment")) {
-    if (std::time(nullptr) >= cache.valid_until) renew(cache, had_credentials);
+    if (std::time(nullptr) >= cache.valid_until) renew_or_keep(cache, had_credentials);
     found = cache.credentials;
   }
   *ProcessWide<Cache>() = cache;

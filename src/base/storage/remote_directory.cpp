@@ -144,15 +144,15 @@ void publish_directory(const Location& source, const Location& directory, const 
       if (check) check();
       if (now() - start > kLongestUpload)
         throw Error(ErrorCode::kIo, "the upload took more than 12 hours, so it was discarded", directory.string());
+      if (has_prefix) remove_tree(source / kReservation);  // From now on, release_prefix must spare it.
       may_be_current = true;
       return Pointer{prefix, before.current}.text();
     });
   } catch (const Error&) {
-    if (has_prefix && may_be_current) remove_tree(source / kReservation);
+    if (has_prefix && !may_be_current) ignoring_errors([&] { write_file(source / kReservation, reserved); });
     if (!has_prefix && !may_be_current) ignoring_errors([&] { remove_tree(directory / prefix); });
     throw;
   }
-  if (has_prefix) remove_tree(source / kReservation);
   files.insert(files.end(), uploaded.begin(), uploaded.end());
   ignoring_errors([&] {  // A later writer removes what is left.
     release_prefix(source);

@@ -70,8 +70,15 @@ void WriteClaim::test_conditions() {
     return is_stored;
   };
   const auto own_tag = [&] { return RemoteObject(own_, 1).entry().tag; };
-  // If an answer is lost, the retry is refused although the first attempt has changed the object.
-  const auto accepts_matching = [&](const std::string& tag) { return is_accepted(tag) || own_tag() != tag; };
+  // If an answer is lost, the retry is refused although the first attempt has changed the object. A single refusal may
+  // also be a passing conflict.
+  const auto accepts_matching = [&](const std::string& tag) {
+    constexpr int kAttempts = 3;
+    for (int attempt = 0; attempt < kAttempts; ++attempt) {
+      if (is_accepted(tag) || own_tag() != tag) return true;
+    }
+    return false;
+  };
   const bool creates = accepts_matching("");
   if (!creates) is_accepted(std::nullopt);
   const std::string tag = own_tag();

@@ -25,11 +25,16 @@ SpreadUpload::SpreadUpload(RankSteps& steps, const std::filesystem::path& staged
   prefix_ = steps.text_of_first(prefix_.string());
   std::uint8_t can_write = 1;
   steps.work_together([&] {
+    if (is_first) return;
+    const std::string probe = storage::address_of(prefix_ / "probe");
+    std::string upload;
     try {
-      if (!is_first) storage::require_writable(prefix_ / "probe", storage::Kind::kFile);
+      upload = storage::begin_parts(probe);
+      (void)storage::put_part(probe, upload, 0, "test");  // Parts may need further permissions.
     } catch (const Error&) {
       can_write = 0;
     }
+    storage::abort_parts(probe, upload);
   });
   const std::vector<std::uint8_t> all = values_of_ranks(steps, can_write);
   for (Rank rank = 0; rank < steps.ranks(); ++rank) {

@@ -68,6 +68,11 @@ class S3SettingsTest(BucketTest):
         target = self.gateway()
         self.publish(self.gateway(lambda request: (307, {"Location": target.url + request.path}, b"")))
         self.assertEqual(self.factors(f"{self.s3}/model"), self.local_factors())
+        target.seen.clear()
+        other_host = target.url.replace("127.0.0.1", "localhost")
+        away = self.gateway(lambda request: (307, {"Location": other_host + request.path}, b""))
+        self.assertIn("status 307", self.publish(away, status=1))
+        self.assertEqual(target.seen, [])
         loop = self.gateway(lambda request: (307, {"Location": request.server.url + request.path}, b""))
         self.assertIn("status 307", self.publish(loop, status=1))
 
@@ -131,6 +136,7 @@ class S3SettingsTest(BucketTest):
                  [("user", "middle", None), ("middle", "last", None)]),
                 (f"{middle}web_identity_token_file = token\n", {},
                  [("web+token", "middle", None), ("middle", "last", None)]),
+                (f"{last}web_identity_token_file = token\n", {}, [("web+token", "last", None)]),
                 (f"{last}credential_source = Environment\n", {**CREDENTIALS, "AWS_ACCESS_KEY_ID": "variable"},
                  [("variable", "last", None)]),
                 (f"{last}credential_source = EcsContainer\n", {"AWS_CONTAINER_CREDENTIALS_FULL_URI": sts.url + "/role"},
@@ -145,6 +151,10 @@ class S3SettingsTest(BucketTest):
         self.call("inspect", f"{self.s3}/data.csv", AWS_ENDPOINT_URL_STS=sts.url,
                   **self.profiles(f"{last}source_profile = work\nduration_seconds = 60\n{user}"))
         self.assertGreater(len(calls), 1)
+        calls.clear()  # If that fails, it is used until it expires.
+        sts.judge = lambda request: refusal(503, "ServiceUnavailable") if calls else play_sts(request)
+        self.call("inspect", f"{self.s3}/data.csv", AWS_ENDPOINT_URL_STS=sts.url,
+                  **self.profiles(f"{last}source_profile = work\nduration_seconds = 290\n{user}"))
 
     def test_only_a_user_without_credentials_sends_unsigned_requests(self) -> None:
         store, sts = self.gateway(), self.gateway(lambda _: refusal(403, "AccessDenied"))
@@ -235,6 +245,21 @@ class S3SettingsTest(BucketTest):
                 self.assertEqual(self.factors(f"{self.s3}/model"), self.local_factors("--set", f"model.seed={seed}"))
                 self.assertTrue(any("list-type" in path and ".claims" in path for _, path, _, _ in gateway.seen))
                 self.assertEqual(self.objects("model/.claims"), {})
+
+    def test_one_conflict_does_not_turn_conditions_off(self) -> None:
+        refused = set()
+
+        def judge(request: Exchange) -> Answer | None:
+            if "If-Match" not in request.headers or ".claims" not in request.path or request.path in refused:
+                return None
+            refused.add(request.path)
+            return refusal(409, "ConditionalRequestConflict")
+
+        gateway = self.gateway(judge)
+        self.publish(gateway)
+        self.publish(gateway)
+        switches = [headers for method, path, headers, _ in gateway.seen if method == "PUT" and "pointer" in path]
+        self.assertIn("if-match", map(str.lower, switches[-1]))
 
     def test_a_denied_condition_is_found_before_the_data_is_read(self) -> None:
         gateway = self.gateway(lambda request: refusal(403, "AccessDenied") if "If-Match" in request.headers else None)
