@@ -27,6 +27,7 @@
 #include "concerto/data/dataset.hpp"
 
 #include "cluster/membership/connections.hpp"
+#include "cluster/run/job_sizes.hpp"
 #include "cluster/run/rank_memory.hpp"
 #include "config/gpu_name.hpp"
 #include "setup/data/reading_rules.hpp"
@@ -128,7 +129,8 @@ void look_for_gpu(const Config& config, Facts& facts) {
 
 /// How many workers are enough if each has `total` bytes, and how much memory jobs of some sizes take. A worker holds
 /// `held` bytes before it trains.
-void describe_sizing(const WorkerMemory& job, std::uint64_t total, std::uint64_t held, bool fits_alone, Facts& facts) {
+void describe_sizing(const WorkerMemory& job, Rank ranks, std::uint64_t total, std::uint64_t held, bool fits_alone,
+                     Facts& facts) {
   const std::uint64_t room = total - std::min(total, limit_that_fits(held, 0));
   const std::optional<Rank> fewest = job.fewest_workers(room);
   facts.enough_workers = fewest.value_or(0);
@@ -145,6 +147,11 @@ void describe_sizing(const WorkerMemory& job, std::uint64_t total, std::uint64_t
                              : fewest   ? fmt::format("{} workers are enough", *fewest)
                                         : "no number of workers is enough";
   facts.sizing = fmt::format("with {} for each worker, {}; {}", bytes_text(total), enough, fmt::join(sizes, ", "));
+  const Rank workers = ranks > 1 ? ranks : fewest.value_or(2);
+  facts.sizing += fmt::format("; each of {} machines stores about {} of prepared data", workers,
+                              bytes_text(predict_stored_bytes(job, workers)));
+  if (const auto sent = predict_sent_bytes(job, job.layout_for(workers, room)))
+    facts.sizing += fmt::format(", and sends {} per epoch", bytes_text(*sent));
 }
 
 void describe_gpu_memory(WorkerMemory job, Rank ranks, Facts& facts) {
@@ -202,7 +209,7 @@ void predict_needs(const Config& config, Rank ranks, Facts& facts, std::optional
   facts.memory_of = fmt::format("training with {} factors", fitted.model.rank);
   if (facts.rank == 0) facts.model_size = predict_model_size(data.train, job.options, fitted);
   // A job prepares text once, so its workers do not hold the whole data set.
-  describe_sizing(job, limit > 0 ? limit : available_memory_bytes() + resident_bytes(),
+  describe_sizing(job, ranks, limit > 0 ? limit : available_memory_bytes() + resident_bytes(),
                   is_prepared ? before + held : before + side_data, ranks == 0 && fits, facts);
 }
 

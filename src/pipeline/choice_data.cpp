@@ -27,11 +27,10 @@ RowRange sample_of_users(const Config& config, const Dataset& data, std::uint64_
   const RowLengths users = data.lengths(Side::kUsers);
   const EntryIndex entries =
       config.model.automatic ? std::clamp(users.entries() / 10, kFewestEntries, kLargestSample) : kLargestSample;
-  const auto bytes_for = [&](RowIndex rows) {
-    const std::uint64_t all_rows = std::uint64_t{rows} + data.lengths(Side::kItems).rows;
-    return kBytesOfEntry * users.offsets[rows] +
-           kCopiesOfFactors * all_rows * FactorTable::bytes({1, config.model.rank, false});
-  };
+  const std::uint64_t row_bytes = kCopiesOfFactors * FactorTable::bytes({1, config.model.rank, false});
+  const auto bytes_for = [&](RowIndex rows) { return kBytesOfEntry * users.offsets[rows] + row_bytes * rows; };
+  // A smaller sample does not save the memory of the items, so they may not leave it too small to choose by.
+  room -= std::min(row_bytes * data.lengths(Side::kItems).rows, room - room / 4);
   RowIndex end = 0;
   for (RowIndex chunk = 0; end < std::min(users.rows, kMostUsers) && users.offsets[end] < entries; ++chunk) {
     const RowIndex next = chunk_range(users.rows, chunk).end;

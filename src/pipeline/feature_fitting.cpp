@@ -43,8 +43,8 @@ void drop_cold_ids(EncodedRows& cold, const std::vector<std::string>& filtered, 
 SideFeatures fit_side(const Model& model, Side side, const LoadedFeatures& loaded, const Dataset& train,
                       const TrainOptions& options, ThreadPool& pool, const data::OwnUsers& own) {
   const FactorTable& table = side == Side::kUsers ? model.users : model.items;
-  Ridge ridge(loaded.trained, regression_weights(train, side, options), table.shape(), options.feature_regularization,
-              pool.size());
+  Ridge ridge(loaded.trained, regression_weights(train, side, *loaded.trained, options), table.shape(),
+              options.feature_regularization, pool.size());
   if (side == Side::kUsers && model.read_users) {
     std::vector<float> sums(ridge.right_side_floats());
     for (const RowRange rows : own_batches(model, own)) ridge.add_right_side(model.read_users(rows), 0, rows, sums);
@@ -148,14 +148,17 @@ HeldOut with_cold_entries(const HeldOut& held_out, const Model& model, const dat
 }
 
 void load_run_features(const Config& config, LoadedData& data, ThreadPool& pool, const Log& log) {
-  data.features = load_features(config, data.train, pool, log, data.read_as.columns);
+  const std::vector<float>& extremes = data.summary.extremes;
+  data.features =
+      load_features(config, data.train, pool, log, data.read_as.columns, !extremes.empty() && extremes.front() > 0.0F);
   for (const Side side : {Side::kUsers, Side::kItems}) {
     std::optional<LoadedFeatures>& loaded = data.features.sides[static_cast<std::size_t>(side)];
     if (!loaded) continue;
     if (side == Side::kItems) drop_cold_ids(loaded->cold, data.counts.filtered_items, log);
-    data.parts.push_back(
-        {side == Side::kUsers ? "data.user_features" : "data.item_features", data.features.digest(side),
-         fmt::format("{} values of {} features", loaded->trained->by_row.columns.size(), loaded->encoding.features())});
+    data.parts.push_back({side == Side::kUsers ? "data.user_features" : "data.item_features",
+                          data.features.digest(side),
+                          fmt::format("{} values of {} features, {} cold ids", loaded->trained->by_row.columns.size(),
+                                      loaded->encoding.features(), loaded->cold.ids.size())});
   }
   if (!is_measured_in_training(data.test, data.train, config.data)) std::swap(data.test, data.cold_test);
   if (is_measured_in_training(data.validation, data.train, config.data)) return;

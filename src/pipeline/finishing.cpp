@@ -24,6 +24,10 @@ bool rewrites_rows(const Config& config, const TrainingFeatures& features) {
   return !features.empty() || config.model.uses_times();
 }
 
+bool rewrites_rows(const Config& config, const LoadedData& data) {
+  return rewrites_rows(config, data.features);
+}
+
 std::shared_ptr<const std::vector<double>> training_times(const Config& config, const Dataset& train,
                                                           const PreparedDirectory* stored, const data::OwnUsers& own) {
   const ReadingRules rules = reading_rules(config);

@@ -11,6 +11,7 @@ namespace concerto {
 
 /// Whether finish_model changes factors.
 [[nodiscard]] bool rewrites_rows(const Config& config, const TrainingFeatures& features);
+[[nodiscard]] bool rewrites_rows(const Config& config, const LoadedData& data);
 
 /// Returns the times of the training interactions in seconds, or null if there are none or they are of no use. Throws
 /// Error{kBadInput} if they do not suit model.trend or model.recency. `stored` is as in LoadedData.

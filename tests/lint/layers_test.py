@@ -123,7 +123,7 @@ FOLDERS = {
     "src/comm/nccl": (["base", "comm"], ["fmt", "loader"], ["src/base", "src/comm", "src/comm/collectives"]),
     "src/comm/tls": (["base", "comm"], ["fmt", "boost", "openssl", "posix"], ["src/comm"]),
     "src/cluster": (ORDER, ["fmt", "nlohmann", "posix"],
-                    ["src/base", "src/comm/nccl", "src/compute", "src/data/bytes",
+                    ["src/base", "src/comm/nccl", "src/compute", "src/data/bytes", "src/data/prepared/parts",
                      "src/model", "src/monitor", "src/setup", "src/train"]),
     "src/legacy": (ORDER, ["fmt"], ["src/cluster", "src/comm/collectives"]),
     "src/monitor": (["base", "comm", "node"], ["fmt", "nlohmann"], ["src/http/access", "src/http"]),

@@ -74,7 +74,8 @@ struct PreparedFacts {
 /// spilled entries, however the process ends.
 class SpilledPreparation {
  public:
-  enum class Input : std::uint8_t { kTraining, kTest };
+  /// Only the directory of a job can have a validation file.
+  enum class Input : std::uint8_t { kTraining, kTest, kValidation };
   using MakeTest = std::function<HeldOut(const IdMap& users, const IdMap& items)>;
 
   /// `pool` outlives this.

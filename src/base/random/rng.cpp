@@ -42,11 +42,11 @@ Random::result_type Random::operator()() noexcept {
 std::uint64_t Random::below(std::uint64_t bound) noexcept {
   CONCERTO_CHECK(bound >= 1, "a bound of zero leaves nothing to draw");
   // Values above the largest multiple of `bound` would favour small results; they are drawn again.
-  const std::uint64_t limit = ~std::uint64_t{0} - (~std::uint64_t{0} % bound + 1) % bound;
+  const auto limit = [bound] { return ~std::uint64_t{0} - (~std::uint64_t{0} % bound + 1) % bound; };
   for (;;) {
     const std::uint64_t high = (*this)();
     const std::uint64_t value = (high << 32) | (*this)();
-    if (value <= limit) return value % bound;
+    if (value <= ~bound || value <= limit()) return value % bound;  // The first test saves two divisions.
   }
 }
 

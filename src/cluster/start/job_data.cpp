@@ -78,7 +78,11 @@ PartService::PrepareAll preparation_of_all(const Preparation& task, const std::f
     const bool has_times = PreparedDirectory(in_parts, pool).header().has_times;
     alone.rules.is_automatic = alone.rules.is_automatic || has_times;
     alone.rules.wants_times = alone.rules.wants_times && has_times;
-    *whole = SharedDirectory::fill_or_await(folder, name, std::bind_front(fill_alone, alone), {});
+    const auto fill = [&alone](const std::filesystem::path& path) {
+      alone.directory = path / kPreparedName;
+      prepare_spilled(alone);
+    };
+    *whole = SharedDirectory::fill_or_await(folder, name + "-whole", fill, {});
     return (*whole)->path() / kPreparedName;
   };
 }

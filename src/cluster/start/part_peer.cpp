@@ -55,13 +55,16 @@ bool PartPeer::ask(Network& network, const PartRequest& request, std::span<std::
   const OpaqueWait waiting;  // If the other worker hangs, this one is not to blame.
   const bool had_failed = has_failed;
   const std::scoped_lock turn(turn_);
-  if (has_left || (has_failed && !had_failed)) return false;
-  if (!connection_) connection_ = Connection::start(network, address_, identity_, patience);
+  const std::uint64_t incarnation = incarnation_;
+  if (incarnation == kAbsent || (has_failed && !had_failed)) return false;
+  Identity current = identity_;
+  current.incarnation = static_cast<decltype(current.incarnation)>(incarnation);
+  if (!connection_) connection_ = Connection::start(network, address_, current, patience);
   const std::shared_ptr<Connection> connection = std::exchange(connection_, nullptr);
   const auto deadline = std::chrono::steady_clock::now() + patience;
   const auto await = [&](const auto& value) {
     std::unique_lock lock(connection->mutex);
-    while (!value && !connection->is_closed && !has_left && !stop.stop_requested() &&
+    while (!value && !connection->is_closed && incarnation_ == incarnation && !stop.stop_requested() &&
            std::chrono::steady_clock::now() < deadline)
       connection->changed.wait_for(lock, kBetweenLooks);
     return static_cast<bool>(value);

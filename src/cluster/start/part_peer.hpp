@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <span>
 #include <stop_token>
 #include <string>
@@ -29,18 +30,22 @@ class PartPeer {
   PartPeer(Identity identity, std::string address) : identity_(std::move(identity)), address_(std::move(address)) {}
 
   [[nodiscard]] const Identity& identity() const noexcept { return identity_; }
+  /// Tells which worker has this rank now, if any. One that was restarted answers at the same address.
+  void follow(std::optional<std::uint64_t> incarnation) noexcept { incarnation_ = incarnation.value_or(kAbsent); }
   /// Returns false if the worker lacks the bytes or does not answer. Calls from several threads take turns.
   [[nodiscard]] bool ask(Network& network, const PartRequest& request, std::span<std::byte> bytes,
                          std::chrono::milliseconds patience, const std::stop_token& stop);
 
-  std::atomic<bool> has_left = false;    ///< Setting it also ends a wait for the worker.
+  std::atomic<bool> has_left = false;    ///< Whether the worker that wrote the part has left the job.
   std::atomic<bool> has_failed = false;  ///< Whether the last request got no answer.
 
  private:
   struct Connection;
+  static constexpr std::uint64_t kAbsent = ~std::uint64_t{0};
 
   Identity identity_;
   std::string address_;
+  std::atomic<std::uint64_t> incarnation_ = identity_.incarnation;  ///< A change ends a wait for the worker.
   std::mutex turn_;
   std::shared_ptr<Connection> connection_;
 };

@@ -79,16 +79,17 @@ class PartService::Impl {
     if (table_.homes.empty() || !needs_workers(directory_)) return;
     const std::string addresses = read_file(file_of_addresses(directory_));
     RecordDecoder record(addresses);
+    if (!network_) network_ = links_.make_network();
     while (peers_.size() < table_.homes.size()) {
       std::string uri;
       std::string address;
       record(uri, address);
       peers_.emplace_back(parse_identity(uri).value_or(Identity()), address);
       if (peers_.back().identity() == links_.self) own_ = peers_.size() - 1;
+      if (peers_.back().identity().index == links_.self.index && !listener_) replace_listener(address);
     }
     record.require_whole(file_of_addresses(directory_));
-    if (!network_) network_ = links_.make_network();
-    if (listener_) copier_ = std::jthread(std::bind_front(&Impl::keep_copies, this));
+    if (own_) copier_ = std::jthread(std::bind_front(&Impl::keep_copies, this));
   }
 
   void read(const prepared::FileRange& range, std::uint64_t first, std::uint64_t offset, std::span<std::byte> bytes) {
@@ -104,15 +105,22 @@ class PartService::Impl {
   void follow(const Roster& roster) {
     const std::scoped_lock lock(mutex_);
     for (PartPeer& peer : peers_) {
-      const auto is_peer = [&peer](const RosterMember& member) {
-        return member.rank == peer.identity().index && member.incarnation == peer.identity().incarnation;
-      };
-      if (std::ranges::none_of(roster.members, is_peer) && !peer.has_left.exchange(true)) has_lost_peers_ = true;
+      const auto member = std::ranges::find(roster.members, peer.identity().index, &RosterMember::rank);
+      const auto incarnation = member != roster.members.end() ? std::optional(member->incarnation) : std::nullopt;
+      peer.follow(incarnation);
+      if (incarnation != peer.identity().incarnation && !peer.has_left.exchange(true)) has_lost_peers_ = true;
     }
     peers_changed_.notify_all();
   }
 
  private:
+  /// A restarted worker serves the parts that its predecessor has left on this machine.
+  void replace_listener(const std::string& address) try {
+    listener_ = network_->listen(address, std::bind_front(&Impl::accept, this));
+  } catch (const Error& error) {
+    log_.info(std::string("this worker does not serve its machine's prepared data: ") + error.what());
+  }
+
   ChannelEvents accept(std::shared_ptr<Channel> channel) {
     const std::scoped_lock lock(mutex_);
     const Channel* const address = channel.get();

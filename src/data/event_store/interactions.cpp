@@ -37,41 +37,6 @@ class EventIds {
   std::vector<std::uint32_t> values_;
 };
 
-/// Returns the value that stands for an id in a column.
-std::optional<std::uint32_t> value_in_column(const IdColumn& column, const std::string& id) {
-  if (column.is_label) {
-    return data::find_spelling(id, [&column](std::string_view label) -> std::optional<RowIndex> {
-      const auto found = std::ranges::lower_bound(column.labels, label);
-      if (found == column.labels.end() || *found != label) return std::nullopt;
-      return static_cast<RowIndex>(found - column.labels.begin());
-    });
-  }
-  if (has_leading_zero(id)) return std::nullopt;
-  const std::uint64_t value = data::number_of_id(id).value_or(EventStore::kEnd) - column.first_index.value_or(0);
-  return value < kNoRow ? std::optional(static_cast<std::uint32_t>(value)) : std::nullopt;
-}
-
-/// Lets integer ids stay integers if the new ones are integers too. Returns the shape that then fits all ids.
-RowIndex number_like(const IdColumn& known, RowIndex shape, IdColumn& added) {
-  if (known.is_label) {  // The server stores an id as the model spells it.
-    std::vector<std::string> names = added.labels;
-    for (std::string& id : names) {
-      if (const auto value = value_in_column(known, id)) id = known.labels[*value];
-    }
-    data::rename_labels(added, std::move(names));
-    return 0;
-  }
-  std::vector<std::uint32_t> numbers;
-  for (const std::string& id : added.labels) {
-    const std::optional<std::uint32_t> number = value_in_column(known, id);
-    if (!number) return 0;
-    numbers.push_back(*number);
-  }
-  for (std::uint32_t& value : added.values) value = numbers[value];
-  added = {std::move(added.values), false, {}, known.first_index};
-  return std::ranges::max(numbers) < shape ? shape : 0;
-}
-
 void drop_erased_users(RawRatings& data, const std::map<std::string, Erasure>& erasures) {
   std::unordered_set<std::uint32_t> erased;
   for (const auto& [user, erasure] : erasures) {
@@ -100,8 +65,42 @@ void drop_erased_users(RawRatings& data, const std::map<std::string, Erasure>& e
   drop(data.users.labels, [&](std::size_t k) { return places[k] == places[k + 1]; });
 }
 
-/// Gives both columns one unit.
-void align_times(std::vector<std::int64_t>& times, std::vector<std::int64_t>& microseconds) {
+}  // namespace
+
+std::optional<std::uint32_t> value_in_column(const IdColumn& column, const std::string& id) {
+  if (column.is_label) {
+    return data::find_spelling(id, [&column](std::string_view label) -> std::optional<RowIndex> {
+      const auto found = std::ranges::lower_bound(column.labels, label);
+      if (found == column.labels.end() || *found != label) return std::nullopt;
+      return static_cast<RowIndex>(found - column.labels.begin());
+    });
+  }
+  if (has_leading_zero(id)) return std::nullopt;
+  const std::uint64_t value = data::number_of_id(id).value_or(EventStore::kEnd) - column.first_index.value_or(0);
+  return value < kNoRow ? std::optional(static_cast<std::uint32_t>(value)) : std::nullopt;
+}
+
+RowIndex number_like(const IdColumn& known, RowIndex shape, IdColumn& added) {
+  if (known.is_label) {  // The server stores an id as the model spells it.
+    std::vector<std::string> names = added.labels;
+    for (std::string& id : names) {
+      if (const auto value = value_in_column(known, id)) id = known.labels[*value];
+    }
+    data::rename_labels(added, std::move(names));
+    return 0;
+  }
+  std::vector<std::uint32_t> numbers;
+  for (const std::string& id : added.labels) {
+    const std::optional<std::uint32_t> number = value_in_column(known, id);
+    if (!number) return 0;
+    numbers.push_back(*number);
+  }
+  for (std::uint32_t& value : added.values) value = numbers[value];
+  added = {std::move(added.values), false, {}, known.first_index};
+  return std::ranges::max(numbers) < shape ? shape : 0;
+}
+
+TimeConversion align_times(std::span<const std::int64_t> times, std::vector<std::int64_t>& microseconds) {
   const data::TimeScale scale(times);
   if (!scale.has_dates())
     throw Error(ErrorCode::kBadInput,
@@ -111,11 +110,11 @@ void align_times(std::vector<std::int64_t>& times, std::vector<std::int64_t>& mi
   const std::int64_t unit =
       scale.is_unix_time() ? std::max<std::int64_t>(data::ticks_of(latest) / latest, 1) : data::kTicksPerSecond;
   for (std::int64_t& time : microseconds) time /= unit;
-  if (scale.is_unix_time()) return;
-  for (std::int64_t& time : times) time = data::is_missing_time(time) ? time : std::llround(scale.seconds(time));
+  if (scale.is_unix_time()) return {};
+  return [scale](std::span<std::int64_t> some) {
+    for (std::int64_t& time : some) time = data::is_missing_time(time) ? time : std::llround(scale.seconds(time));
+  };
 }
-
-}  // namespace
 
 EventValues::EventValues(const DatasetOptions& rules, bool needs_ratings)
     : listed_(rules.events),
@@ -180,7 +179,7 @@ void add_interactions(RawRatings& data, StoredInteractions stored) {
   }
   data.shape_users = number_like(data.users, data.shape_users, added.users);
   data.shape_items = number_like(data.items, data.shape_items, added.items);
-  if (!data.times.empty()) align_times(data.times, added.times);
+  if (const auto convert = data.times.empty() ? nullptr : align_times(data.times, added.times)) convert(data.times);
   if (data.values.empty() && std::ranges::count(added.values, 1.0F) < std::ssize(added.values))
     data.values.assign(data.size(), 1.0F);
   append(data, std::move(added));

@@ -63,7 +63,13 @@ void LargestNumbers::insert(double number) {
 }
 
 void LargestNumbers::unite(const Team& team) {
-  std::vector<std::vector<double>> others = team.gather(kept_);
+  if (team.size() == 1) return;
+  // If each member has its share of the capacity at or above some number, the rest at or below it does not matter.
+  std::vector<double> own = descending();
+  const std::size_t share = capacity_ / team.size() + 1;
+  const double least = team.least(own.size() >= share ? own[share - 1] : -std::numeric_limits<double>::infinity());
+  while (own.size() > share && own.back() <= least) own.pop_back();
+  std::vector<std::vector<double>> others = team.gather(own);
   others[team.index()].clear();
   for (const std::vector<double>& numbers : others) {
     for (const double number : numbers) add(number);

@@ -63,34 +63,40 @@ class PreparedHeldOut : public SharedHeldOut::Source {
         unknown_users_(unknown_users) {}
 
   [[nodiscard]] HeldOutFacts facts() const override {
-    HeldOut without_known;
-    without_known.unknown = unknown_;
-    HeldOutFacts facts = without_known.facts();
+    HeldOutFacts facts{.unknown_entries = unknown_.entries.size()};
+    facts.has_known_user =
+        std::ranges::any_of(unknown_.entries, [](UnknownEntry entry) { return entry.user != kNoRow; });
     facts.users = known_.lengths.rows;
     facts.items = known_.column_count;
     facts.known_entries = known_.lengths.entries();
     facts.unknown_users = unknown_users_;
     facts.has_known_user = facts.has_known_user || facts.known_entries > 0;
     facts.known_users = known_.lengths.rows_with_entries();
-    drop_file_pages(known_.offsets.bytes());
+    drop_pages();
     return facts;
   }
   [[nodiscard]] HeldOut of_users(std::span<const RowRange> users, bool takes_unknown, bool with_values) const override {
-    HeldOut part{directory_->rows(known_, users, with_values), unknown_of_users(unknown_, users, takes_unknown), 0};
-    drop_file_pages(known_.offsets.bytes());
+    HeldOut part{directory_->rows(known_, users, with_values), unknown_of_users(unknown_.entries, users, takes_unknown),
+                 0};
+    drop_pages();
     return part;
   }
   [[nodiscard]] HeldOut local_part(std::span<const RowRange> users, bool takes_unknown,
                                    bool with_values) const override {
-    HeldOut part{directory_->local_rows(known_, users, with_values), unknown_of_users(unknown_, users, takes_unknown)};
-    drop_file_pages(known_.offsets.bytes());
+    HeldOut part{directory_->local_rows(known_, users, with_values),
+                 unknown_of_users(unknown_.entries, users, takes_unknown)};
+    drop_pages();
     return part;
   }
 
  private:
+  void drop_pages() const {
+    for (const MappedFile* file : {&known_.offsets, &unknown_.file}) drop_file_pages(file->bytes());
+  }
+
   std::shared_ptr<const PreparedDirectory> directory_;
   PreparedDirectory::Matrix known_;
-  std::vector<UnknownEntry> unknown_;
+  PreparedDirectory::UnknownEntries unknown_;
   std::uint64_t unknown_users_;
 };
 
@@ -141,7 +147,9 @@ Dataset::Prepared Dataset::map(const fs::path& directory, ThreadPool& pool, bool
   std::optional<HeldOut> held_out;
   if (header.has_test) {
     const std::array all{RowRange{0, header.users}};
-    held_out = HeldOut{files.rows(files.part(prepared::kTestPart), all, true), files.unknown_of(prepared::kTestPart),
+    const auto unknown = files.unknown_of(prepared::kTestPart);
+    held_out = HeldOut{files.rows(files.part(prepared::kTestPart), all, true),
+                       {unknown.entries.begin(), unknown.entries.end()},
                        header.test_unknown_users};
   }
   return {std::move(dataset), std::move(held_out), header.merging};

@@ -328,24 +328,23 @@ std::vector<std::int64_t> PreparedDirectory::times(const RowLengths& by_user, st
   return numbers<std::int64_t>(by_user, "by_user.times", rows);
 }
 
-std::vector<UnknownEntry> PreparedDirectory::unknown_of(const std::string& part) const {
+PreparedDirectory::UnknownEntries PreparedDirectory::unknown_of(const std::string& part) const {
   const std::string name = part + ".unknown";
-  const MappedFile file = map_piece(name);
+  MappedFile file = map_piece(name);
   const std::uint64_t count =
       part == prepared::kTestPart ? header_.test_unknown : file.bytes().size() / sizeof(UnknownEntry);
   if (file.bytes().size() / sizeof(UnknownEntry) != count || file.bytes().size() % sizeof(UnknownEntry) != 0) {
     corrupt(path(name),
             fmt::format("file has {} bytes, but should contain {} interactions", file.bytes().size(), count));
   }
-  std::vector<UnknownEntry> entries(count);
-  std::ranges::copy(file.bytes(), std::as_writable_bytes(std::span(entries)).begin());
+  const std::span entries(reinterpret_cast<const UnknownEntry*>(file.bytes().data()), count);
   for (const UnknownEntry& entry : entries) {
     const bool is_sound = (entry.user == kNoRow || entry.user < header_.users) &&
                           (entry.item == kNoRow || entry.item < header_.items) &&
                           (entry.user == kNoRow || entry.item == kNoRow) && std::isfinite(entry.value);
     if (!is_sound) corrupt(path(name), "an interaction is out of range");
   }
-  return entries;
+  return {std::move(file), entries};
 }
 
 IdMap PreparedDirectory::ids(Side side) const {
@@ -366,7 +365,8 @@ std::vector<NamedEntry> PreparedDirectory::named_unknown_of(const std::string& p
   const MappedFile file = map_piece(name);
   RecordDecoder ids(file.bytes());
   std::vector<NamedEntry> entries;
-  for (const UnknownEntry& unknown : unknown_of(part)) {
+  const UnknownEntries all = unknown_of(part);
+  for (const UnknownEntry& unknown : all.entries) {
     NamedEntry& entry = entries.emplace_back(NamedEntry{{}, {}, unknown.value});
     ids(entry.user, entry.item);
     if (is_wanted && !is_wanted(unknown.user)) entries.pop_back();

@@ -60,7 +60,12 @@ class PreparedDirectory {
   [[nodiscard]] EntryTimes times(const Matrix& by_user, std::optional<RowRange> rows = {}) const;
   /// Returns EntryTimes::times for these whole chunks of users.
   [[nodiscard]] std::vector<std::int64_t> times(const RowLengths& by_user, std::span<const RowRange> rows) const;
-  [[nodiscard]] std::vector<UnknownEntry> unknown_of(const std::string& part) const;
+  /// The held-out entries of unknown users or items. They stay in their file.
+  struct UnknownEntries {
+    MappedFile file;
+    std::span<const UnknownEntry> entries;
+  };
+  [[nodiscard]] UnknownEntries unknown_of(const std::string& part) const;
   /// Returns the same entries with their ids, or none if the ids were not stored. `is_wanted` may choose their users.
   [[nodiscard]] std::vector<NamedEntry> named_unknown_of(const std::string& part,
                                                          const std::function<bool(RowIndex)>& is_wanted = {}) const;

@@ -39,9 +39,14 @@ void TrainingSummary::add_up(std::span<const float> first_values, const data::Te
   const EntryIndex wanted = kSampledValues - std::min(kSampledValues, team.sum_before(entries));
   const std::span<const float> own = first_values.first(std::min<EntryIndex>(wanted, first_values.size()));
   TrainingSummary sample;
-  for (const std::vector<float>& values : team.gather(std::vector(own.begin(), own.end())))
+  std::vector<data::Message> messages(team.size());
+  data::pack(messages.front(), own);
+  for (const data::Message& message : team.exchange(std::move(messages))) {
+    std::vector<float> values;
+    if (!message.empty()) data::MessageReader(message).read(values);
     sample.add(0, {0, 0, {}, {}, values});
-  levels = std::move(sample.levels);
+  }
+  levels = team.gather(sample.levels).front();
   TrainingSummary range;
   for (const std::vector<float>& values : team.gather(extremes)) range.add(0, {0, 0, {}, {}, values});
   extremes = std::move(range.extremes);

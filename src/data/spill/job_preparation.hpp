@@ -10,10 +10,13 @@
 #include "data/prepared/parts/part_table.hpp"
 #include "data/prepared/prepared_writer.hpp"
 #include "data/prepared/summary.hpp"
-#include "data/spill/routing/stored_source.hpp"
 #include "data/team/team.hpp"
 
 namespace concerto::spill {
+
+struct SpilledRatings;
+struct StoredSource;
+class Workspace;
 
 struct JobPreparation {
   data::Team team;
@@ -24,6 +27,8 @@ struct JobPreparation {
   std::function<void(prepared::Writer&)> complete{};
   /// If it is set, it supplies the training lines in place of their file.
   std::function<StoredSource(const ReadOptions&)> stored{};
+  /// May add lines to the training file, or remove some, each time that it has been read.
+  std::function<void(SpilledRatings&, Workspace&)> amend{};
   double largest_share = 1.0;  ///< Becomes the largest fraction of the training file that one member has parsed.
   prepared::BuildResults results{};
 

@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <vector>
 
-#include "data/spill/routing/user_ranges.hpp"
+#include "data/spill/user_ranges.hpp"
 
 namespace concerto::spill {
 

@@ -1,5 +1,5 @@
 // Every exchange begins with the sizes of its messages and a flag. A member that has failed sets the flag and sends its
-// error instead, whatever exchange the others have reached.
+// error instead, whatever exchange the others have reached. A short message for all members travels with the sizes.
 #include "data/team/team.hpp"
 
 #include <exception>
@@ -44,6 +44,37 @@ Error error_in(const Message& message) {
   return Error(code, text, where, cause).because(reason);
 }
 
+/// Returns the rows of all members, which are equally long. Messages cost more than their bytes, so in a large team
+/// each member passes what it has on to three others, in log4(size) rounds (Bruck et al. 1997).
+std::vector<std::size_t> rows_of_all(std::vector<std::size_t> rows, Share share, const Team::AllToAll& all_to_all) {
+  const std::size_t width = rows.size();
+  const std::size_t members = share.count;
+  const std::size_t radix = members > 8 ? 4 : members;
+  rows.resize(members * width);  // Until the end, row k is that of the member k places after this one.
+  for (std::size_t known = 1; known < members; known *= radix) {
+    const auto words = [&](std::size_t from, std::size_t to) {
+      const std::size_t distance = (from + members - to) % members;
+      const bool is_partner = distance > 0 && distance % known == 0 && distance < radix * known;
+      return is_partner ? width * std::min(known, members - distance) : 0;
+    };
+    std::vector<std::size_t> sizes;
+    std::vector<std::size_t> given;
+    for (std::size_t member = 0; member < members; ++member) {
+      for (std::size_t to = 0; to < members; ++to) sizes.push_back(words(member, to) * sizeof(std::size_t));
+      given.insert(given.end(), rows.data(), rows.data() + words(share.index, member));
+    }
+    std::vector<std::size_t> received(given.size());
+    all_to_all(std::as_bytes(std::span(given)), std::as_writable_bytes(std::span(received)), sizes);
+    const std::size_t* next = received.data();
+    for (std::size_t from = 0; from < members; ++from) {
+      const std::size_t count = words(from, share.index);
+      std::copy_n(std::exchange(next, next + count), count, &rows[(from + members - share.index) % members * width]);
+    }
+  }
+  std::ranges::rotate(rows, rows.end() - static_cast<std::ptrdiff_t>(share.index * width));
+  return rows;
+}
+
 }  // namespace
 
 void Team::together(const std::function<void()>& work) const {
@@ -69,37 +100,47 @@ std::vector<Message> Team::exchange(std::vector<Message> messages) const {
 }
 
 std::vector<Message> Team::exchange(std::vector<Message> messages, bool has_failed) const {
-  const std::size_t width = size() + 1;
-  std::vector<std::size_t> own_rows;
-  for (std::size_t to = 0; to < size(); ++to) {
-    for (const Message& message : messages) own_rows.push_back(message.size());
-    own_rows.push_back(has_failed ? 1 : 0);
+  constexpr std::size_t kShortWords = 8;
+  // A member's row has the sizes of its messages, two flags, and perhaps its message for all.
+  const std::size_t width = size() + 2 + kShortWords;
+  std::vector<std::size_t> rows(width);
+  const auto is_short = [&](std::size_t member) { return rows[member * width + size() + 1] != 0; };
+  const auto short_part = [&](std::size_t member) {
+    return std::as_writable_bytes(std::span(rows).subspan(member * width + size() + 2, kShortWords));
+  };
+  for (std::size_t to = 0; to < size(); ++to) rows[to] = messages[to].size();
+  rows[size()] = has_failed ? 1 : 0;
+  if (rows[0] <= short_part(0).size() && std::ranges::count(messages, messages[0]) == std::ssize(messages)) {
+    rows[size() + 1] = 1;
+    std::ranges::copy(messages[0], short_part(0).begin());
   }
-  std::vector<std::size_t> rows(own_rows.size());
-  all_to_all_(std::as_bytes(std::span(own_rows)), std::as_writable_bytes(std::span(rows)),
-              std::vector(size() * size(), width * sizeof(std::size_t)));
+  rows = rows_of_all(std::move(rows), share_, all_to_all_);
   std::vector<std::size_t> sizes(size() * size());
   std::size_t given_bytes = 0;
   std::size_t received_bytes = 0;
   for (std::size_t from = 0; from < size(); ++from) {
-    for (std::size_t to = 0; to < size(); ++to) sizes[from * size() + to] = from == to ? 0 : rows[from * width + to];
+    for (std::size_t to = 0; to < size(); ++to) {
+      if (from != to && !is_short(from)) sizes[from * size() + to] = rows[from * width + to];
+    }
     given_bytes += messages[from].size();
     received_bytes += sizes[from * size() + index()];
   }
   Message given;
   given.reserve(given_bytes);
   for (std::size_t to = 0; to < size(); ++to) {
-    if (to == index()) continue;
+    if (sizes[index() * size() + to] == 0) continue;
     const Message message = std::exchange(messages[to], {});
     given.insert(given.end(), message.begin(), message.end());
   }
   Message received(received_bytes);
   if (std::ranges::max(sizes) > 0) all_to_all_(given, received, sizes);
   given = Message();
-  auto next = received.begin();
+  const std::byte* next = received.data();
   for (std::size_t from = 0; from < size(); ++from) {
-    const auto first = std::exchange(next, next + static_cast<std::ptrdiff_t>(sizes[from * size() + index()]));
-    if (from != index()) messages[from].assign(first, next);
+    if (const std::size_t bytes = rows[from * width + index()]; from != index()) {
+      const std::byte* const first = is_short(from) ? short_part(from).data() : std::exchange(next, next + bytes);
+      messages[from].assign(first, first + bytes);
+    }
     if (rows[from * width + size()] != 0) throw MemberFailure(error_in(messages[from]));
   }
   return messages;

@@ -144,17 +144,18 @@ BuildCounts spill_file(SpilledPreparation& work, const std::filesystem::path& pa
   return facts.value().counts;
 }
 
-void spill_test_file(SpilledPreparation& work, const std::filesystem::path& path, const FileRules& rules) {
+void spill_held_out_file(SpilledPreparation& work, Input input, const std::filesystem::path& path,
+                         const FileRules& rules) {
   FileRules fitted = without_kept_times(rules);
   fitted.reading = rules.layouts.fit(rules.reading, path);
   Log log = rules.log;
   const auto read = [&](const ReadOptions& options) {
-    const ReadAs& read_as = work.read(Input::kTest, path, options).read_as;
+    const ReadAs& read_as = work.read(input, path, options).read_as;
     log_read_as(path, read_as, std::exchange(log, {}));
     return has_dated_values(read_as);
   };
-  const auto has_repeats = [&] { return work.has_repeats(Input::kTest); };
-  // The test set is built later, together with the training set.
+  const auto has_repeats = [&] { return work.has_repeats(input); };
+  // The set is built later, together with the training set.
   read_and_build({read, has_repeats,
                   [&](const DatasetOptions&, bool stops_at_repeat) { return !stops_at_repeat || !has_repeats(); }},
                  fitted);

@@ -36,6 +36,7 @@ BuildCounts spill_file(SpilledPreparation& work, const std::filesystem::path& pa
                        const std::function<void()>& before_building = {});
 
 /// Reads its test file, as load_into_rows does.
-void spill_test_file(SpilledPreparation& work, const std::filesystem::path& path, const FileRules& rules);
+void spill_held_out_file(SpilledPreparation& work, SpilledPreparation::Input input, const std::filesystem::path& path,
+                         const FileRules& rules);
 
 }  // namespace concerto

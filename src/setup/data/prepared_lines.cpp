@@ -8,7 +8,7 @@
 #include "data/dataset/held_out.hpp"
 #include "data/dataset/repeats.hpp"
 #include "data/prepared/stored_lines.hpp"
-#include "data/spill/routing/stored_source.hpp"
+#include "data/spill/sources/stored_source.hpp"
 #include "data/text/times.hpp"
 #include "setup/data/prepared_source.hpp"
 

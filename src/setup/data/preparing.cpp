@@ -13,8 +13,11 @@
 #include "data/prepared/stored_lines.hpp"
 #include "data/spill/id_shortage.hpp"
 #include "data/spill/job_preparation.hpp"
+#include "data/spill/sources/appending.hpp"
+#include "data/spill/sources/stored_source.hpp"
 #include "data/text/times.hpp"
 #include "setup/data/prepared_source.hpp"
+#include "setup/data/spilled_events.hpp"
 
 namespace concerto {
 namespace {
@@ -23,12 +26,34 @@ bool is_text_file(const std::string& file, const Preparation& task) {
   return !file.empty() && !Dataset::is_prepared(file) && can_be_spilled(file, parse_format(task.data.format));
 }
 
-bool has_only_lines_of_file(const Preparation& task) {
-  return task.data.event_store.empty() && !task.joins_validation_file();
+/// A split must spare the lines of a joined validation file, but spilled lines do not remember their file.
+bool can_spill_added_lines(const Preparation& task) {
+  return !task.joins_validation_file() || (is_text_file(task.data.train, task) &&
+                                           is_text_file(task.data.validation_file, task) && !task.data.splits_test());
 }
 
 bool can_spill(const Preparation& task) {
-  return is_text_file(task.data.train, task) && has_only_lines_of_file(task);
+  return is_text_file(task.data.train, task) && can_spill_added_lines(task);
+}
+
+/// Otherwise each worker reads that file, and leaves out the users who have been erased by then.
+bool stores_validation_file(const Preparation& task) {
+  return task.role != LoaderRole::kSingleProcess && !task.rules.trains_on_validation && task.data.event_store.empty() &&
+         is_text_file(task.data.validation_file, task);
+}
+
+/// Appends what Loader::build appends in memory.
+void add_other_lines(const Preparation& task, const StoredInteractions& events, spill::SpilledRatings& file,
+                     spill::Workspace& space) {
+  if (!task.data.event_store.empty()) add_spilled_events(file, events, space);
+  if (!task.joins_validation_file()) return;
+  const bool has_times = space.team().any(file.entries.times.is_there());
+  const bool has_values = space.team().any(file.entries.values.is_there());
+  const FileRules rules = task.validation_rules(has_times, has_values, file.about.format, file.about.read_as);
+  const std::string& path = task.data.validation_file;
+  spill::SpilledRatings more = spill::read_spilled(path, rules.layouts.fit(rules.reading, path), &file, space);
+  drop_erased_lines(more, events.state, space);
+  spill::append_spilled(file, std::move(more), space);
 }
 
 /// Returns the file that has the test set, or nothing if that is split off or there is none.
@@ -154,6 +179,12 @@ DataRecord prepare_spilled(const Preparation& task, const data::Team& team, cons
     complete_directory(record, writer);
   };
   if (source) job.stored = [&](const ReadOptions& options) { return source->share(options, team.share()); };
+  StoredInteractions events;
+  team.together([&] {
+    if (task.joins_validation_file()) require_joinable_validation(task.data, task.rules, "data.validation");
+    if (team.index() == 0) events = task.stored_events();
+  });
+  job.amend = std::bind_front(add_other_lines, std::cref(task), std::cref(events));
   const std::uint64_t left = memory_left(task.budget);
   SpilledPreparation work(
       task.directory, {left - std::min(left, bytes_of_test(task)), 0, task.stop, task.key, false, &job}, *task.pool);
@@ -163,18 +194,20 @@ DataRecord prepare_spilled(const Preparation& task, const data::Team& team, cons
     log_reading(about.read_as, std::exchange(of_file, {}));
     note_reading(about, options.keep_times, record);
   };
-  const auto add_test = [&] {
+  const auto add_held_out = [&] {
     FileRules beside = task.held_out_rules(record.format, record.read_as);
     beside.log = std::exchange(of_test, {});
     if (is_text_file(test, task)) {
-      spill_test_file(work, test, beside);
+      spill_held_out_file(work, SpilledPreparation::Input::kTest, test, beside);
     } else if (!test.empty()) {
       work.take_test_from([&, beside](const IdMap& users, const IdMap& items) {
         return load_into_rows(test, users, items, beside, PreparedPart::kTest, *task.pool);
       });
     }
+    if (stores_validation_file(task))
+      spill_held_out_file(work, SpilledPreparation::Input::kValidation, task.data.validation_file, beside);
   };
-  spill_file(work, file, how, after_reading, add_test);
+  spill_file(work, file, how, after_reading, add_held_out);
   if (!is_one_stream && job.largest_share * static_cast<double>(team.size()) > kUnevenShare)
     task.log.info(fmt::format("one worker parsed {:.0f}% of {}; {}", 100.0 * job.largest_share, file, kRemedy));
   return record;
@@ -187,11 +220,13 @@ bool can_prepare_together(const Preparation& task, const data::Team& team) {
   if (Dataset::is_prepared(data.train)) source.emplace(data.train, *task.pool);
   const bool has_two_test_sets =
       source && source->record.settings.splits_test() && !test_file_of(task, &*source).empty();
-  if (team.any(source ? !source->has_record || has_two_test_sets || !has_only_lines_of_file(task) : !can_spill(task)))
+  if (team.any(source ? !source->has_record || has_two_test_sets || !can_spill_added_lines(task) : !can_spill(task)))
     return false;
   const std::uint64_t digest = source ? source->files->digest() : 0;
   if (team.least(digest) != team.most(digest) || (!source && !data::have_same_files(team, data.train))) return false;
-  return !team.any(!data.test.empty() && !Dataset::is_prepared(data.test)) || data::have_same_files(team, data.test);
+  return std::ranges::all_of(std::array{data.test, data.validation_file}, [&team](const std::string& file) {
+    return !team.any(!file.empty() && !Dataset::is_prepared(file)) || data::have_same_files(team, file);
+  });
 }
 
 DataRecord prepare(const Preparation& task) {

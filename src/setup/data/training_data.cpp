@@ -45,13 +45,6 @@ void end_if_stopped(const std::stop_token& stop) {
   if (stop.stop_requested()) throw Error(ErrorCode::kCancelled, "stopped while loading data; nothing was saved");
 }
 
-StoredInteractions stored_interactions(const DataConfig& data, const ReadingRules& rules, const Log& log) {
-  EventStore store(data.event_store);
-  store.warn_of_gaps({}, log);
-  return read_interactions(store, 0, data.event_position > 0 ? data.event_position : EventStore::kEnd,
-                           {dataset_options(data, rules), !rules.is_implicit}, log);
-}
-
 std::uint64_t combined(std::uint64_t first, std::uint64_t second) {
   const std::array<std::uint64_t, 2> both = {first, second};
   return checksum(std::as_bytes(std::span(both)));
@@ -146,14 +139,7 @@ void add_test_file(const Loader& loader, LoadedData& loaded) {
 /// Reads the lines of the validation file, without those of erased users. They get the columns that `like` has.
 RawRatings validation_lines(const Loader& loader, const RawRatings& like, FileFormat format, const ReadAs& training) {
   const std::string& file = loader.data.validation_file;
-  FileRules rules = loader.held_out_rules(format, training);
-  rules.log = {};
-  const bool needs_times = loader.rules.key_of_times != nullptr;
-  rules.reading.keep_times =
-      !like.times.empty() &&
-      (needs_times || !recognize(file, rules.layouts.fit(rules.reading, file)).columns.time.empty());
-  rules.reading.may_lack_times = !needs_times;
-  rules.reading.need_values = loader.rules.use_values && !like.values.empty();
+  const FileRules rules = loader.validation_rules(!like.times.empty(), !like.values.empty(), format, training);
   RawRatings lines = read_entries(file, rules, *loader.pool);
   // The stored filters and the stored split by time are applied again, and must leave these lines in the training set.
   if (Dataset::is_prepared(loader.data.train)) {
@@ -277,7 +263,7 @@ void check_held_out_ratings(const Loader& loader, const std::string& file, const
 /// Adds the validation file and checks everything. A training set that is not in memory comes with its `digest`.
 LoadedData completed_data(const Loader& loader, LoadedData loaded, std::optional<std::uint64_t> digest = {}) {
   const DataConfig& data = loader.data;
-  if (!data.validation_file.empty() && !loader.rules.trains_on_validation) {
+  if (!data.validation_file.empty() && !loader.rules.trains_on_validation && !loaded.validation.is_there()) {
     loaded.validation = read_held_out_file(loader, data.validation_file, loaded, loaded.validation_facts);
     if (loader.rules.hides_held_out()) loaded.left_out.push_back(loaded.validation);
     if (loader.rules.hides_held_out() && !Dataset::is_prepared(data.validation_file))
@@ -449,6 +435,26 @@ FileRules Loader::held_out_rules(FileFormat format, const ReadAs& training) cons
   return beside;
 }
 
+FileRules Loader::validation_rules(bool has_times, bool has_values, FileFormat format, const ReadAs& training) const {
+  const std::string& file = data.validation_file;
+  FileRules how = held_out_rules(format, training);
+  how.log = {};
+  const bool needs_times = rules.key_of_times != nullptr;
+  how.reading.keep_times =
+      has_times && (needs_times || !recognize(file, how.layouts.fit(how.reading, file)).columns.time.empty());
+  how.reading.may_lack_times = !needs_times;
+  how.reading.need_values = rules.use_values && has_values;
+  return how;
+}
+
+StoredInteractions Loader::stored_events() const {
+  if (data.event_store.empty()) return {};
+  EventStore store(data.event_store);
+  store.warn_of_gaps({}, log);
+  return read_interactions(store, 0, data.event_position > 0 ? data.event_position : EventStore::kEnd,
+                           {dataset_options(data, rules), !rules.is_implicit}, log);
+}
+
 LoadedData Loader::build(std::optional<RawRatings> lines,
                          const std::function<void(const RawRatings&)>& on_lines) const {
   const auto source =
@@ -461,8 +467,7 @@ LoadedData Loader::build(std::optional<RawRatings> lines,
   how.building.keeps_places = on_lines != nullptr;
   if (!source) how.reading.keep_times = lines.has_value();  // These are built in one attempt.
 
-  const StoredInteractions events =
-      data.event_store.empty() ? StoredInteractions() : stored_interactions(data, rules, log);
+  const StoredInteractions events = stored_events();
   Log once = source ? Log() : how.log;
   const auto read = [&](const ReadOptions& options) {
     RawRatings raw = lines    ? *std::move(lines)

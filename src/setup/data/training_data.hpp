@@ -25,6 +25,7 @@ namespace concerto {
 
 class PreparedDirectory;
 struct PreparedSource;
+struct StoredInteractions;
 
 /// A test or validation set, in memory or in a prepared directory.
 struct LoadedSet : SharedHeldOut {
@@ -120,6 +121,11 @@ struct Loader {
                                           const data::Team& team = {}) const;
   /// Resolves the settings for a held-out file. The arguments describe the training file.
   [[nodiscard]] FileRules held_out_rules(FileFormat format, const ReadAs& training) const;
+  /// The same for a validation file that is appended to lines with or without times and values.
+  [[nodiscard]] FileRules validation_rules(bool has_times, bool has_values, FileFormat format,
+                                           const ReadAs& training) const;
+  /// Reads data.event_store, if it is set.
+  [[nodiscard]] StoredInteractions stored_events() const;
   /// Returns whether the run has a use for times, and data.train has them. Throws Error{kBadInput} if it needs them.
   [[nodiscard]] bool finds_times() const;
   /// Whether the validation file is added to the training set.

@@ -22,7 +22,7 @@ namespace {
 constexpr const char* kSmallerFeatures = "remove rows or columns from the file";
 
 LoadedFeatures load_side(const Config& config, Side side, const Dataset& train, ThreadPool& pool, const Log& log,
-                         const ColumnNames& detected) {
+                         const ColumnNames& detected, bool has_only_likes) {
   const bool of_users = side == Side::kUsers;
   const DataConfig& data = config.data;
   const char* const noun = of_users ? "user" : "item";
@@ -43,8 +43,11 @@ LoadedFeatures load_side(const Config& config, Side side, const Dataset& train, 
   std::vector<RowIndex> cold;
   Vocabulary erased_keys;
   std::string scratch;
-  for (const auto& [user, erasure] : read_erasures(of_users ? data.event_store : "").state.erasures)
-    erased_keys.add(feature_token(user, scratch));
+  for (const auto& [user, erasure] : read_erasures(of_users ? data.event_store : "").state.erasures) {
+    // All workers must get the same users, whenever they read the store.
+    if (data.event_position == 0 || erasure.position <= data.event_position)
+      erased_keys.add(feature_token(user, scratch));
+  }
   std::vector<bool> is_trained(table.ids.size());
   for (RowIndex row = 0; row < table.ids.size(); ++row) {
     const std::optional<RowIndex> known = ids.find(table.spelled_id(row));
@@ -73,7 +76,7 @@ LoadedFeatures load_side(const Config& config, Side side, const Dataset& train, 
   loaded.encoding = learn_encoding(table, is_trained, options.roles, of_users || config.model.objective == "explicit");
   log_warnings(table, log);
   loaded.cold.features = encode_rows(table, loaded.encoding, cold);
-  RowFeatures features{encode_rows(table, loaded.encoding, trained), {}};
+  RowFeatures features{encode_rows(table, loaded.encoding, trained), {}, has_only_likes};
   table = {};
   release_freed_memory();
   features.by_feature = transpose(features.by_row.view(), pool);
@@ -110,8 +113,13 @@ std::uint64_t TrainingFeatures::fitting_bytes(const TrainOptions& options) const
 std::uint64_t TrainingFeatures::digest(Side side) const {
   const std::optional<LoadedFeatures>& loaded = of(side);
   if (!loaded) return 0;
-  const CompressedMatrix& rows = loaded->trained->by_row;  // The last bits of the values may depend on the machine.
-  return checksum(std::as_bytes(std::span(rows.offsets))) ^ checksum(std::as_bytes(std::span(rows.columns)));
+  ChecksumStream sum;  // It leaves out the values, whose last bits may depend on the machine.
+  for (const CompressedMatrix* rows : {&loaded->trained->by_row, &loaded->cold.features}) {
+    sum.update(std::as_bytes(std::span(rows->offsets)));
+    sum.update(std::as_bytes(std::span(rows->columns)));
+  }
+  for (const std::string& id : loaded->cold.ids) sum.update(std::as_bytes(std::span(id.c_str(), id.size() + 1)));
+  return sum.digest();
 }
 
 std::function<void(std::uint64_t)> feature_memory_check(const std::string& path, std::uint64_t limit_bytes) {
@@ -121,7 +129,7 @@ std::function<void(std::uint64_t)> feature_memory_check(const std::string& path,
 }
 
 TrainingFeatures load_features(const Config& config, const Dataset& train, ThreadPool& pool, const Log& log,
-                               const ColumnNames& detected) {
+                               const ColumnNames& detected, bool has_only_likes) {
   TrainingFeatures features;
   for (const Side side : {Side::kUsers, Side::kItems}) {
     const char* const noun = side == Side::kUsers ? "user" : "item";
@@ -133,7 +141,8 @@ TrainingFeatures load_features(const Config& config, const Dataset& train, Threa
       continue;
     }
     try {
-      features.sides[static_cast<std::size_t>(side)] = load_side(config, side, train, pool, log, detected);
+      features.sides[static_cast<std::size_t>(side)] =
+          load_side(config, side, train, pool, log, detected, has_only_likes);
     } catch (const std::bad_alloc&) {
       throw Error(ErrorCode::kOutOfMemory, fmt::format("the features do not fit in memory; {}", kSmallerFeatures),
                   path);

@@ -36,7 +36,7 @@ struct TrainingFeatures {
   void give_to(TrainOptions& options) const;
   /// The most memory that fitting the maps takes.
   [[nodiscard]] std::uint64_t fitting_bytes(const TrainOptions& options) const;
-  /// Equal on workers whose files give the trained rows the same features.
+  /// Equal on workers whose files give the same rows the same features.
   [[nodiscard]] std::uint64_t digest(Side side) const;
 };
 
@@ -46,8 +46,10 @@ struct TrainingFeatures {
 
 /// Reads data.user_features and data.item_features, if they are set, and logs a line for each. Throws Error{kBadInput}
 /// if a file cannot be used, or has none of the ids of the training data, and Error{kOutOfMemory} if it is too large.
-/// `detected` are the names of the columns of the interactions, if they are known.
+/// `detected` are the names of the columns of the interactions, if they are known. See RowFeatures for the last
+/// argument.
 [[nodiscard]] TrainingFeatures load_features(const Config& config, const Dataset& train, ThreadPool& pool,
-                                             const Log& log, const ColumnNames& detected = {});
+                                             const Log& log, const ColumnNames& detected = {},
+                                             bool has_only_likes = false);
 
 }  // namespace concerto

@@ -24,6 +24,7 @@ namespace concerto {
 struct RowFeatures {
   CompressedMatrix by_row;
   CompressedMatrix by_feature;
+  bool has_only_likes = false;  ///< All interactions are known to be positive, so the lengths of the rows count them.
 };
 
 class Ridge {

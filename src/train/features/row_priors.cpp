@@ -22,13 +22,14 @@ constexpr std::uint64_t kLargePriorBytes = std::uint64_t{64} << 20U;
 
 }  // namespace
 
-std::vector<float> regression_weights(const Dataset& data, Side side, const TrainOptions& options) {
-  const RowRange all{0, data.lengths(side).rows};
+std::vector<float> regression_weights(const Dataset& data, Side side, const RowFeatures& features,
+                                      const TrainOptions& options) {
+  const RowRange read{0, features.has_only_likes ? 0 : data.lengths(side).rows};
   const RowIndex others = data.lengths(side == Side::kUsers ? Side::kItems : Side::kUsers).rows;
   Objective unit = options.objective;
   unit.regularization = 1.0;
   std::vector<float> weights;
-  for (const EntryIndex count : counted_entries(data, options.objective, {&all, 1}, side)) {
+  for (const EntryIndex count : counted_entries(data, options.objective, {&read, 1}, side)) {
     const auto n = static_cast<double>(count);
     const bool has_penalty = options.solver == SolverKind::kAls || options.solver == SolverKind::kSubspace;
     weights.push_back(count == 0 ? 0.0F : static_cast<float>(has_penalty ? unit.penalty(n, others) : std::sqrt(n)));
@@ -59,7 +60,7 @@ RowPriors::RowPriors(const Dataset& data, Side side, const TrainOptions& options
       rows_(std::move(rows)) {
   const auto& features = options.features[static_cast<std::size_t>(side)];
   if (!features || !takes_priors(options.solver)) return;
-  std::vector<float> weights = regression_weights(data, side, options);
+  std::vector<float> weights = regression_weights(data, side, *features, options);
   for (const RowRange range : lost) std::ranges::fill(std::span(weights).subspan(range.begin, range.size()), 0.0F);
   ridge_ = std::make_unique<Ridge>(features, std::move(weights), shape_, options.feature_regularization,
                                    options.threads > 0 ? options.threads : default_threads(), std::move(on_pass));

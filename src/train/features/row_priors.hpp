@@ -19,7 +19,8 @@
 namespace concerto {
 
 /// The weight of each row of a side in the regression. For ALS it is proportional to the row's penalty.
-[[nodiscard]] std::vector<float> regression_weights(const Dataset& data, Side side, const TrainOptions& options);
+[[nodiscard]] std::vector<float> regression_weights(const Dataset& data, Side side, const RowFeatures& features,
+                                                    const TrainOptions& options);
 
 /// The GPU memory that the priors of a run take, if the backend has so many rows of each side. It is 0 without priors.
 [[nodiscard]] std::uint64_t priors_device_bytes(const TrainOptions& options, RowIndex users, RowIndex items);

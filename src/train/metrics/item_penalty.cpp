@@ -13,7 +13,11 @@ std::vector<EntryIndex> counted_entries(const Dataset& data, const Objective& ob
   std::vector<EntryIndex> counts(lengths.rows);
   for (RowIndex r = 0; r < lengths.rows; ++r) counts[r] = lengths.count(r);
   if (objective.counts(0.0F) || !data.has_values()) return counts;
-  for (const RowRange range : whole_chunks(rows, lengths.rows)) {
+  const std::vector<RowRange> chunks = whole_chunks(rows, lengths.rows);
+  std::vector<RowRange> batches;
+  for (const RowRange batch : cut_batches(lengths.rows, 8 * (1 + lengths.entries() / lengths.rows)))
+    std::ranges::copy(rows_within(chunks, batch), std::back_inserter(batches));
+  for (const RowRange range : batches) {
     const CompressedMatrix read = data.local_rows(side, std::span(&range, 1));
     for (RowIndex r = 0; r < range.size(); ++r) {
       counts[range.begin + r] = static_cast<EntryIndex>(

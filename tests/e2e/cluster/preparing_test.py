@@ -8,6 +8,8 @@ import unittest
 from elastic_jobs import ElasticJobsTest
 from launching import PROGRAM
 from long_runs import long_only, variants
+from serving import Server
+from spill_test import unsanitized
 
 CONFIG = """
 data = {train = "train.csv"}
@@ -64,9 +66,56 @@ class PreparingTest(ElasticJobsTest):
                       [IMPLICIT, "data.split.test=0.2", "data.split.by=time", "model.half_life=30d"],
                       [IMPLICIT, "model.values=weight", "data.max_value=4", "data.item_features=items.csv",
                        "data.split.test=0.1", "data.validation=0.1"],
+                      ["data.validation=validation.csv", "data.split.test=0.1", "output.keep_seen=true"],
+                      [IMPLICIT, "data.validation=validation.csv", "data.item_features=items.csv", "model.repeats=true"],
                       [IMPLICIT, "model.auto=true"]]):
             with self.subTest(settings):
                 self.expect_same(*settings)
+
+    def test_a_refit_adds_the_validation_file(self):
+        for trained, added in variants(("{}000", "customer-{}"), long=[("customer-{}",) * 2, ("{}000",) * 2]):
+            with self.subTest(trained=trained, added=added):
+                self.write("train.csv", interactions(45_000, 1, trained))
+                self.write("validation.csv", interactions(1000, 2, trained) + interactions(2000, 3, added))
+                self.expect_same("data.validation=validation.csv", "solver.refit=true")
+
+    def test_stored_events_and_erasures(self):
+        cases = variants(("{}000", "article-", "visitor"),
+                         long=[("customer-{}", "", "visitor"), ("{}000", "", "17"), ("{}000.0", "article-", "17")])
+        for number, (user, item, stranger) in enumerate(cases):
+            with self.subTest(user=user, item=item, stranger=stranger):
+                self.write("train.csv", [line.replace("article-", item) for line in interactions(60_000, 1, user)[1:]
+                                         if not line.startswith("0")])
+                self.train(0, IMPLICIT)
+                server = Server(self, "out/model", "--events", f"{number}.db")
+                for erased in (3, 900):
+                    server.answer(f"/users/{user.format(erased)}", method="DELETE")
+                server.answer("/interactions", [{"user": who, "item": what, "value": 2, "time": "2001-12-01"}
+                                                for who in (user.format(3), user.format(5), user.format(800), stranger)
+                                                for what in (f"{item}1", f"{item}70", f"{stranger}000")])
+                server.stop()
+                self.expect_same(f"data.event_store={number}.db", "data.split.test=0.1")
+                self.expect_same(f"data.event_store={number}.db", IMPLICIT, "model.recency=1", "model.values=weight")
+
+    def test_workers_with_other_files_are_rejected_before_they_compare_settings(self):
+        catalog = "item,kind\n" + "".join(f"article-{k},k{k % 7}\n" for k in range(900))
+        (self.scratch / "items.csv").write_text(catalog + "new,k1\n")
+        (self.scratch / "other/out").mkdir(parents=True)
+        (self.scratch / "other/run.toml").write_text(CONFIG)
+        for key, lines, cold in (("data.train", self.lines[900:], "new"), ("data.item_features", self.lines, "newer")):
+            self.write("other/train.csv", lines)
+            (self.scratch / "other/items.csv").write_text(f"{catalog}{cold},k1\n")
+            said = self.train(2, IMPLICIT, "model.auto=true", "data.item_features=items.csv", status=2,
+                              script='[ $CONCERTO_RANK = 0 ] || cd other; exec "$@"')
+            self.assertRegex(said, f"error: .*{key}")
+
+    @unsanitized
+    @long_only
+    def test_auto_chooses_as_one_process_does_under_a_limit(self):
+        self.write("train.csv", [f"u{k % 30_000}-{line}" for k, line in enumerate(interactions(200_000, 1, "a"))])
+        log = self.expect_same(IMPLICIT, "model.auto=true", "model.loss=squared", "model.rank=128", "solver.epochs=1",
+                               "model.regularization=0.1", "compute.memory_limit_bytes=160000000")
+        self.assertIn("the memory limit reduces the sample", log)
 
     def test_ids_are_text_if_any_worker_finds_text(self):
         numbered = interactions(45_000, 1, "{}000")

@@ -110,6 +110,7 @@ class DoctorTest(LaunchingTest):
                            "--set", "model.rank=1024", "--set", "compute.memory_limit_bytes=1000000000", status=1)
         workers = re.search(r"with 953.7 MiB for each worker, (\d+) workers are enough", page)[1]
         self.assert_problem(page, "memory", "exceeds", f"use {workers} workers")
+        self.assertRegex(page, rf"each of {workers} machines stores about \d\.\d MiB of prepared data, and sends \d")
 
     def test_data_that_is_not_there(self):
         page = self.doctor("--set", "data.train=nothing", status=1)

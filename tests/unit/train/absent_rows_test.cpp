@@ -32,7 +32,8 @@ void expect_same_items_without_most_users(const Objective& objective, SolverKind
   for (RowIndex item = 0; item < kItemsOfSweep; ++item) {
     for (RowIndex user = item; user < kUsersOfSweep; user += 1 + 97 * item * item) {
       entries.columns.push_back(user);
-      entries.values.push_back(objective.is_softmax() ? 1.0F + user % 3 : user % 3);
+      entries.values.push_back(objective.is_softmax() ? 1.0F + static_cast<float>(user % 3)
+                                                      : static_cast<float>(user % 3));
     }
     entries.offsets.push_back(entries.columns.size());
   }
@@ -63,7 +64,7 @@ void expect_same_items_without_most_users(const Objective& objective, SolverKind
   std::vector<RowIndex> held;
   for (RowIndex user = 0; user < kUsersOfSweep; ++user) {
     if (places[user] == kNoRow && user % 10 != 0) continue;
-    places[user] = held.size();
+    places[user] = static_cast<RowIndex>(held.size());
     held.push_back(user);
   }
   ASSERT_LT(held.size(), kUsersOfSweep / 2);
@@ -79,8 +80,8 @@ void expect_same_items_without_most_users(const Objective& objective, SolverKind
     solver->add_absent(*backend, batch, select_columns(entries.view(), columns, rows.size()).view(), absent);
   }
   fixed.places = places;
-  const FactorTable found =
-      solve(gather_factors(users, held), select_columns(entries.view(), places, held.size()), &absent);
+  const FactorTable found = solve(gather_factors(users, held),
+                                  select_columns(entries.view(), places, static_cast<RowIndex>(held.size())), &absent);
   for (RowIndex item = 0; item < kItemsOfSweep; ++item) {
     const float largest = std::fabs(std::ranges::max(expected.row(item), {}, [](float x) { return std::fabs(x); }));
     ASSERT_GT(largest, 0.0F);

@@ -111,7 +111,7 @@ void LastEpochKeeper::write_in_turn(RankAchievement achieved, bool may_go_on) {
   Model model = achieved.model ? std::move(*achieved.model) : salvaged_model();
   const LoadedData& data = training_.inputs().data;
   add_run_facts(run_, data, training_.kept_epoch(), model);
-  if (rewrites_rows(run_.config, data.features)) load_items(model);
+  if (rewrites_rows(run_.config, data)) load_items(model);
   TrainingOutcome unmeasured;
   unmeasured.result.was_stopped = true;
   finish_model(model, run_, data, output.keep_seen, unmeasured, run_.engine, Log());

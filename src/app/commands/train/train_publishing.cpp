@@ -122,7 +122,7 @@ void RankPublisher::measure(const Roster& roster, Communicator& communicator, Ra
     model_ = trained_model(training_.result(), run_.options, data().train, run_.kept);
     outcome_.result = training_.result();
     if (training_.is_refitting()) outcome_.follow(training_.first_result(), data().train.entries());
-    if (training_.is_refitting() && rewrites_rows(run_.config, data().features)) {
+    if (training_.is_refitting() && rewrites_rows(run_.config, data())) {
       outcome_.result.final_validation.reset();
       if (is_first_)
         run_.console.log.info(
@@ -158,7 +158,7 @@ void RankPublisher::finish_together(const data::Team& team, const ModelWriting& 
   add_run_facts(run_, data(), result.kept_epoch, model_,
                 is_first_ || has_conditions || data().features.of(Side::kUsers));
   changed_.reset();
-  if (rewrites_rows(run_.config, data().features) || (model_.read_items && has_conditions)) changed_ = model_;
+  if (rewrites_rows(run_.config, data()) || (model_.read_items && has_conditions)) changed_ = model_;
   Model& model = finished();
   if (needs_all_items(run_.config, data())) gather_items(model, plan_.items, team);
   outcome_.test.reset();

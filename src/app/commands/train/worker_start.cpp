@@ -75,6 +75,14 @@ ChoiceReport decode_choices(const std::string& bytes) {
   return report;
 }
 
+/// Returns the facts of all members, or throws the errors of require_alike.
+std::vector<RankFacts> gather_alike(const RankFacts& own, const data::Team& team) {
+  std::vector<RankFacts> all;
+  for (const std::string& facts : team.gather(facts_to_json(own))) all.push_back(parse_facts(facts));
+  require_alike(all);
+  return all;
+}
+
 }  // namespace
 
 WorkerStart::WorkerStart(TrainRun& run, const JobEnvironment& job)
@@ -156,6 +164,9 @@ void WorkerStart::found_under(const Roster& roster) {
     steps.work_as_team([&](const data::Team& team) {
       load(team, interruption.get_token());
       enter_phase(JobPhase::kStarting);
+      RankFacts loaded = facts_before_loading();
+      loaded.data = data_->data.parts;
+      gather_alike(loaded, team);  // The next steps exchange arrays whose sizes depend on the data.
       run_.check_times(data_->data, team);
       agree_on_settings(steps, team, interruption.get_token());
       // The memory was checked for the layout of the first links, so a later formation keeps their speed.
@@ -302,7 +313,7 @@ void WorkerStart::choose_together(RankSteps& steps, const data::Team& team, cons
   Config& config = trial.config;
   const auto fields = [&config](auto& record) {
     for (auto* keys : {&config.named, &config.unnamed}) record.each(*keys, [&record](auto& key) { record(key); });
-    record(config.model.warm_start, config.replication.leases_between_epochs, config.compute.memory_limit_bytes);
+    record(config.model.warm_start, config.replication.leases_between_epochs);
   };
   RecordEncoder own;
   fields(own);
@@ -366,9 +377,7 @@ void WorkerStart::load_start(bool is_replicated) {
 
 void WorkerStart::compare_workers(const data::Team& team) {
   const RankFacts own = settled_facts();
-  std::vector<RankFacts> all;
-  for (const std::string& facts : team.gather(facts_to_json(own))) all.push_back(parse_facts(facts));
-  require_alike(all);
+  const std::vector<RankFacts> all = gather_alike(own, team);
   has_left_gpu_ = team.any(own.place.uses_gpu != group_->setup().facts.place.uses_gpu);
   if (!has_left_gpu_) return;
   gpu_link_ = 0.0;

@@ -11,7 +11,7 @@
 #include "data/dataset/held_out.hpp"
 #include "data/dataset/repeats.hpp"
 #include "data/dataset/split.hpp"
-#include "data/prepared/parts/part_joining.hpp"
+#include "data/prepared/part_joining.hpp"
 #include "data/prepared/stored_lines.hpp"
 #include "data/spill/assembly/training_rows.hpp"
 
@@ -71,7 +71,7 @@ constexpr std::array kTestCounts{&PreparedTestFacts::known, &PreparedTestFacts::
 
 }  // namespace
 
-Assembly::Assembly(prepared::Writer& writer, const SpilledRatings& file, Selection training,
+Assembly::Assembly(prepared::Writer& writer, const SpilledRatings& file, Selection training, SpilledRatings* validation,
                    const DatasetOptions& options, JobPreparation& job, const Workspace& space)
     : space_(&space),
       options_(options),
@@ -103,7 +103,10 @@ Assembly::Assembly(prepared::Writer& writer, const SpilledRatings& file, Selecti
   results_->reference_time = training.reference_time;
   if (options.keep_times) results_->summary.note_times(times_of(train_, space).sample());
   if (options.names_unknown) results_->counts.filtered_items = filtered_items(training.dropped, file, items_, space);
-  if (options.keep_left_out) take_left_out(training, rows);
+  const FoundIds users = validation != nullptr ? users_.look_up(*validation) : FoundIds();
+  const FoundIds items = validation != nullptr ? items_.look_up(*validation) : FoundIds();
+  if (options.keep_left_out) take_left_out(training, rows, {validation, &users.lookup, &items.lookup});
+  if (validation != nullptr) take_file(prepared::kValidationPart, *validation, users, items);
   if (space.team().any(training.test.size > 0))
     take_held_out(prepared::kTestPart, "data.split", std::move(training.test), rows);
   if (space.team().any(training.validation.size > 0))
@@ -121,6 +124,10 @@ void Assembly::write_ids() {
 void Assembly::add_test(SpilledRatings file) {
   const FoundIds users = users_.look_up(file);
   const FoundIds items = items_.look_up(file);
+  take_file(prepared::kTestPart, file, users, items);
+}
+
+void Assembly::take_file(const char* name, SpilledRatings& file, const FoundIds& users, const FoundIds& items) {
   DatasetOptions options = options_;
   options.min_item_entries = 1;
   options.keep_times = options.keep_left_out = options.names_unknown = false;
@@ -131,10 +138,9 @@ void Assembly::add_test(SpilledRatings file) {
   if (!space_->team().any(selected.kept.size > 0))
     throw all_values_dropped("all interactions in the held-out file", options);
   const EntryIndex lines = space_->team().sum(selected.kept.size) + selected.counts.merged_duplicates;
-  OtherPart& test =
-      take_held_out(prepared::kTestPart, nullptr, std::move(selected.kept), {&file, &users.lookup, &items.lookup});
-  test.facts = {0, 0, 0, 0, users.match, items.match, selected.counts.not_positive};
-  test.lines = lines;
+  OtherPart& part = take_held_out(name, nullptr, std::move(selected.kept), {&file, &users.lookup, &items.lookup});
+  part.facts = {0, 0, 0, 0, users.match, items.match, selected.counts.not_positive};
+  part.lines = lines;
 }
 
 void Assembly::add_test(const SpilledPreparation::MakeTest& make) {
@@ -166,7 +172,7 @@ Assembly::OtherPart& Assembly::take_held_out(const char* name, const char* key, 
   return part;
 }
 
-void Assembly::take_left_out(const Selection& selection, const FileRows& rows) {
+void Assembly::take_left_out(const Selection& selection, const FileRows& rows, const FileRows& validation) {
   OtherPart part{prepared::kLeftOutPart,
                  nullptr,
                  Duplicates::kLast,
@@ -178,11 +184,20 @@ void Assembly::take_left_out(const Selection& selection, const FileRows& rows) {
     if (entries == &selection.dropped || !options_.keeps_repeats)
       divide_by_rows(*entries, rows, part.known, unknown, *space_);
   }
+  EntryFile unknown_of_file(space_->place());
+  const bool hides_file = validation.file != nullptr && !options_.keeps_repeats;
+  if (hides_file) divide_by_rows(validation.file->entries, validation, part.known, unknown_of_file, *space_);
   part.known.values.discard();
   constexpr std::uint64_t kBytesOfPair = 50;
-  results_->lacks_unknown_left_out = !space_->can_keep(kBytesOfPair * space_->team().sum(unknown.size));
-  const RawRatings pairs =
+  results_->lacks_unknown_left_out =
+      !space_->can_keep(kBytesOfPair * space_->team().sum(unknown.size + unknown_of_file.size));
+  RawRatings pairs =
       results_->lacks_unknown_left_out ? RawRatings() : collect_pairs(unknown, *rows.file, is_home_, *space_);
+  if (hides_file && !results_->lacks_unknown_left_out) {
+    RawRatings more = collect_pairs(unknown_of_file, *validation.file, is_home_, *space_);
+    if (pairs.size() == 0) std::swap(pairs, more);
+    if (more.size() > 0) append(pairs, std::move(more));
+  }
   if (pairs.size() > 0) prepared::write_lines(pairs, writer_->file(prepared::kLeftOutLines));
   if (!space_->team().any(part.known.size > 0)) return;
   (void)writer_->part(part.name);  // A member without rows must have its files too.

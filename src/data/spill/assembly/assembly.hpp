@@ -19,9 +19,10 @@ namespace concerto::spill {
 
 class Assembly {
  public:
-  /// `training` was selected from `file`. The results go to `job`. The arguments that are not copied must outlive this.
-  Assembly(prepared::Writer& writer, const SpilledRatings& file, Selection training, const DatasetOptions& options,
-           JobPreparation& job, const Workspace& space);
+  /// `training` was selected from `file`. `validation` may be null. The results go to `job`. The arguments that are not
+  /// copied must outlive this.
+  Assembly(prepared::Writer& writer, const SpilledRatings& file, Selection training, SpilledRatings* validation,
+           const DatasetOptions& options, JobPreparation& job, const Workspace& space);
 
   /// A test part of another file, or one that is made in memory.
   void add_test(SpilledRatings file);
@@ -51,7 +52,9 @@ class Assembly {
   [[nodiscard]] bool is_alone() const noexcept { return space_->team().size() == 1; }
   void write_ids();
   OtherPart& take_held_out(const char* name, const char* key, EntryFile entries, const FileRows& rows);
-  void take_left_out(const Selection& selection, const FileRows& rows);
+  void take_file(const char* name, SpilledRatings& file, const FoundIds& users, const FoundIds& items);
+  /// All lines of a `validation` file are left out too, unless its `file` is null.
+  void take_left_out(const Selection& selection, const FileRows& rows, const FileRows& validation);
   /// From here on, the rows of users and the keys of buckets are counted from the member's first row.
   [[nodiscard]] Buckets group_users();
   [[nodiscard]] GroupedEntries merge(const Buckets& users, std::size_t bucket, MergeRule rule, bool needs_values,

@@ -8,9 +8,10 @@
 
 #include "base/storage/storage.hpp"
 #include "data/dataset/split.hpp"
-#include "data/prepared/parts/part_joining.hpp"
+#include "data/prepared/part_joining.hpp"
 #include "data/prepared/stored_lines.hpp"
 #include "data/spill/assembly/assembly.hpp"
+#include "data/spill/sources/stored_source.hpp"
 #include "data/text/times.hpp"
 
 namespace concerto {
@@ -50,6 +51,12 @@ struct SpilledPreparation::State {
   MakeTest make_test;
   bool returns_labels;
   spill::JobPreparation* job;
+  std::unique_ptr<spill::SpilledRatings> validation{};
+
+  std::unique_ptr<spill::SpilledRatings>& file(Input input) {
+    if (input == Input::kValidation) return validation;
+    return input == Input::kTraining ? training : test;
+  }
 };
 
 SpilledPreparation::SpilledPreparation(const std::filesystem::path& directory, const SpillOptions& options,
@@ -62,7 +69,7 @@ SpilledPreparation::SpilledPreparation(const std::filesystem::path& directory, c
 SpilledPreparation::~SpilledPreparation() = default;
 
 const RawRatings& SpilledPreparation::read(Input input, const std::filesystem::path& path, const ReadOptions& options) {
-  auto& own = input == Input::kTraining ? state_->training : state_->test;
+  auto& own = state_->file(input);
   const auto& other = input == Input::kTraining ? state_->test : state_->training;
   own.reset();
   release_freed_memory();
@@ -75,6 +82,7 @@ const RawRatings& SpilledPreparation::read(Input input, const std::filesystem::p
   });
   if (job != nullptr)
     job->largest_share = static_cast<double>(team.most(own->parsed)) / static_cast<double>(team.sum(own->entries.size));
+  if (job != nullptr && job->amend) team.together([&] { job->amend(*own, state_->space); });
   release_freed_memory();
   if (state_->returns_labels) {
     own->user_labels.for_each([&](std::uint32_t, std::string_view id) { own->about.users.labels.emplace_back(id); });
@@ -84,7 +92,7 @@ const RawRatings& SpilledPreparation::read(Input input, const std::filesystem::p
 }
 
 bool SpilledPreparation::has_repeats(Input input) {
-  const auto& own = input == Input::kTraining ? state_->training : state_->test;
+  const auto& own = state_->file(input);
   CONCERTO_CHECK(own != nullptr, "the input was read");
   const spill::Buckets users = spill::gather_users(own->entries, state_->space);
   bool has_some = false;
@@ -101,6 +109,7 @@ std::optional<PreparedFacts> SpilledPreparation::write(const DatasetOptions& opt
                                                        const std::optional<SplitOptions>& split, bool stops_at_repeat) {
   const auto training = std::move(state_->training);
   const auto test = std::move(state_->test);
+  const auto validation = std::move(state_->validation);
   CONCERTO_CHECK(training != nullptr, "the input was read");
   CONCERTO_CHECK(options.half_life_seconds == 0.0 || state_->job != nullptr, "weights of age are not prepared");
   CONCERTO_CHECK(!split || (!test && !state_->make_test), "one test part");
@@ -141,7 +150,7 @@ std::optional<PreparedFacts> SpilledPreparation::write(const DatasetOptions& opt
   if (split) require_held_out_part(team.sum(selected.test.size), Part::kTest);
   if (job.validation) require_held_out_part(team.sum(selected.validation.size), Part::kValidation);
 
-  spill::Assembly assembly(writer, *training, std::move(selected), building, job, state_->space);
+  spill::Assembly assembly(writer, *training, std::move(selected), validation.get(), building, job, state_->space);
   if (test) {
     assembly.add_test(std::move(*test));
   } else if (state_->make_test) {

@@ -6,7 +6,7 @@
 
 #include "concerto/data/partition.hpp"
 
-#include "data/spill/routing/delivery.hpp"
+#include "data/spill/delivery.hpp"
 
 namespace concerto::spill {
 

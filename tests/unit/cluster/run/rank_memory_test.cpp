@@ -8,7 +8,9 @@
 
 #include "concerto/base/error.hpp"
 
+#include "cluster/run/job_sizes.hpp"
 #include "cluster/run/layout.hpp"
+#include "cluster/sync/sharded_way.hpp"
 #include "setup/machine.hpp"
 #include "unit/train/small_data.hpp"
 
@@ -159,6 +161,31 @@ TEST(RankMemory, PartitionsIfTheReplicatedLayoutWouldNotFitAtMinRanks) {
   EXPECT_FALSE(memory.layout_for(4, room).is_partitioned);
   memory.min_workers = 3;
   EXPECT_TRUE(memory.layout_for(4, room).is_partitioned);
+}
+
+TEST(RankMemory, GivesTheFiguresOfTheSizingGuide) {
+  JobOfShape small(50'000, 1'000, 64);
+  small.job.world_size = 64;
+  small.options.objective.kind = ObjectiveKind::kImplicitUnobserved;
+  small.options.cg_steps = 2;  // as with the preconditioner
+  WorkerMemory job(small.config, small.options, small.data, 16);
+  job.shape.users = 500'000'000;
+  job.shape.items = 10'000'000;
+  job.shape.entries = 10'000'000'000;
+  job.shape.values = false;
+  ShardedOptions layout = small.layout();
+  ASSERT_EQ(layout.collective, Collective::kProducts);
+  layout.item_tiles = item_tiles(job.shape.items, job.options, layout.collective, 1, 64);
+  const auto gigabytes = [](std::uint64_t bytes) { return static_cast<double>(bytes) / 1e9; };
+  EXPECT_NEAR(gigabytes(job.bytes(layout, 64)), 0.0, 0.05);
+  EXPECT_NEAR(gigabytes(job.bytes(layout, 63)), 0.0, 0.05);
+  EXPECT_NEAR(gigabytes(predict_stored_bytes(job, 64)), 6.6, 0.05);
+  EXPECT_NEAR(gigabytes(predict_sent_bytes(job, layout).value_or(0)), 10.3, 0.05);
+  small.data.has_read_times = true;
+  job.config.model.recency = 1.0;
+  EXPECT_NEAR(gigabytes(job.bytes(layout, 64)), 0.0, 0.05);
+  EXPECT_NEAR(gigabytes(job.bytes(layout, 63)), 0.0, 0.05);
+  EXPECT_NEAR(gigabytes(predict_stored_bytes(job, 64)), 9.1, 0.05);
 }
 
 }  // namespace

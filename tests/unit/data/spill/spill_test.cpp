@@ -206,6 +206,18 @@ TEST_F(SpillTest, KeepsOptionalResultsOnlyIfTheyFitInMemory) {
   }
 }
 
+TEST_F(SpillTest, LargeTeamsGiveTheSameBytes) {
+  std::string text = "user,item,rating\n";
+  for (int line = 0; line < 3000; ++line)  // Many ids differ only after a long prefix, or in their length.
+    text += fmt::format("u{}-with-a-long-prefix-{},i{},{}\n", line % 3, line % 700, line % 91, line % 5);
+  expect_same(text);
+  for (const std::size_t workers : {9, 16, 19}) {
+    spill_as_team({std::vector<std::uint64_t>(workers)}, false);
+    ASSERT_EQ(error_of_team_, "");
+    expect_whole_in(0);
+  }
+}
+
 TEST_F(SpillTest, AWorkerReceivesAndStoresNoMoreIfUsersAndWorkersGrowTogether) {
   room_.batch_entries = 0;
   reading_.keep_times = options_.keep_times = true;

@@ -35,8 +35,9 @@ struct IdBorders {
   }
 };
 
-/// Replaces the entries of each member with those of its own users, which are numbers.
-[[nodiscard]] IdBorders send_to_users(EntryFile& entries, const Workspace& space);
+/// Replaces the entries of each member with those of its own users, which are numbers. It draws new borders unless they
+/// are `given`.
+IdBorders send_to_users(EntryFile& entries, const Workspace& space, const IdBorders* given = nullptr);
 
 /// The lines of a member's own users, who are numbered by their places in `labels`.
 struct OwnLines {
@@ -45,7 +46,8 @@ struct OwnLines {
   IdBorders borders;
 };
 /// The same for `users` that are text, one for each entry. It overwrites `entries.users`.
-[[nodiscard]] OwnLines send_to_users(EntryFile& entries, const LabelFile& users, const Workspace& space);
+[[nodiscard]] OwnLines send_to_users(EntryFile& entries, const LabelFile& users, const Workspace& space,
+                                     const IdBorders* given = nullptr);
 
 /// All members call this together. Returns `answer(id)` of the owner of each id.
 template <class Id, class Answer>

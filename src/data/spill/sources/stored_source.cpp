@@ -1,5 +1,5 @@
 // The places of labels ascend as the labels do, so the lines are sent to their owners by these numbers.
-#include "data/spill/routing/stored_source.hpp"
+#include "data/spill/sources/stored_source.hpp"
 
 #include <array>
 #include <utility>

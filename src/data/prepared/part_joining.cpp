@@ -1,5 +1,5 @@
 // Files that every worker reads whole are put together in each home. The others stay in their parts.
-#include "data/prepared/parts/part_joining.hpp"
+#include "data/prepared/part_joining.hpp"
 
 #include <algorithm>
 #include <map>

@@ -1,8 +1,8 @@
 // The borders come from a sample of the lines.
-#include "data/spill/routing/user_ranges.hpp"
+#include "data/spill/user_ranges.hpp"
 
+#include "data/spill/delivery.hpp"
 #include "data/spill/label_sorter.hpp"
-#include "data/spill/routing/delivery.hpp"
 
 namespace concerto::spill {
 namespace {
@@ -24,12 +24,45 @@ std::vector<Id> draw_borders(EntryIndex lines, const std::function<Id(EntryIndex
   return borders;
 }
 
+/// Does what IdBorders::owner does for the label of each line, mostly without comparing strings or branching.
+class LabelOwners {
+ public:
+  explicit LabelOwners(const IdBorders& borders) : borders_(&borders) {
+    if (borders.labels.empty()) return;
+    const std::string& first = borders.labels.front();
+    prefix_.assign(first.begin(), std::ranges::mismatch(first, borders.labels.back()).in1);
+    for (const std::string& label : borders.labels) keys_.push_back(key_of(label));
+  }
+
+  [[nodiscard]] std::uint32_t of(std::string_view label) const {
+    if (!label.starts_with(prefix_)) return borders_->owner(label);
+    const std::uint64_t key = key_of(label);
+    std::uint32_t owner = 0;
+    for (const std::uint64_t border : keys_) owner += border < key ? 1 : 0;
+    return owner < keys_.size() && keys_[owner] == key ? borders_->owner(label) : owner;
+  }
+
+ private:
+  /// Returns the eight bytes after the prefix as a number that sorts like them.
+  [[nodiscard]] std::uint64_t key_of(std::string_view label) const {
+    std::uint64_t key = 0;
+    for (std::size_t k = prefix_.size(); k < prefix_.size() + sizeof(key); ++k)
+      key = key << 8U | (k < label.size() ? static_cast<unsigned char>(label[k]) : 0U);
+    return key;
+  }
+
+  const IdBorders* borders_;
+  std::string prefix_;  ///< All borders begin with it.
+  std::vector<std::uint64_t> keys_;
+};
+
 }  // namespace
 
-IdBorders send_to_users(EntryFile& entries, const Workspace& space) {
+IdBorders send_to_users(EntryFile& entries, const Workspace& space, const IdBorders* given) {
   if (space.team().size() == 1) return {};
   const auto id_of = [&entries](EntryIndex line) { return entries.users.read(line, line + 1).front(); };
-  IdBorders borders{{}, draw_borders<std::uint32_t>(entries.size, id_of, space.team())};
+  IdBorders borders =
+      given != nullptr ? *given : IdBorders{{}, draw_borders<std::uint32_t>(entries.size, id_of, space.team())};
   const auto owners_of = [&](EntryIndex begin, EntryIndex end) {
     std::vector<std::uint32_t> owners = entries.users.read(begin, end);
     for (std::uint32_t& user : owners) user = borders.owner(user);
@@ -39,12 +72,14 @@ IdBorders send_to_users(EntryFile& entries, const Workspace& space) {
   return borders;
 }
 
-OwnLines send_to_users(EntryFile& entries, const LabelFile& users, const Workspace& space) {
+OwnLines send_to_users(EntryFile& entries, const LabelFile& users, const Workspace& space, const IdBorders* given) {
   const auto id_of = [&users](EntryIndex line) { return std::string(users.read(line, line + 1)[0]); };
-  IdBorders borders{draw_borders<std::string>(entries.size, id_of, space.team()), {}};
+  IdBorders borders =
+      given != nullptr ? *given : IdBorders{draw_borders<std::string>(entries.size, id_of, space.team()), {}};
+  const LabelOwners label_owners(borders);
   users.for_each_block([&](std::uint64_t first, const LabelBlock& block) {
     std::vector<std::uint32_t> owners(block.size());
-    for (std::size_t k = 0; k < block.size(); ++k) owners[k] = borders.owner(block[k]);
+    for (std::size_t k = 0; k < block.size(); ++k) owners[k] = label_owners.of(block[k]);
     entries.users.write(first, owners);
   });
 

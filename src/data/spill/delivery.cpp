@@ -1,5 +1,5 @@
 // The entries are counted first, so that each one can be written to its final place when it arrives.
-#include "data/spill/routing/delivery.hpp"
+#include "data/spill/delivery.hpp"
 
 #include <algorithm>
 #include <utility>
@@ -66,7 +66,6 @@ std::vector<EntryIndex> places_of_senders(EntryIndex entries, const OwnersOf& ow
 
 EntryFile send_to_owners(const EntryFile& entries, const OwnersOf& owners_of, const Workspace& space,
                          const LabelledUsers* users) {
-  constexpr EntryIndex kEntriesOfMessage = 8192;  // Larger messages would leave the cache.
   const data::Team& team = space.team();
   std::vector<EntryIndex> next = places_of_senders(entries.size, owners_of, space);
   EntryFile own(space.place());
@@ -81,7 +80,7 @@ EntryFile send_to_owners(const EntryFile& entries, const OwnersOf& owners_of, co
     first += piece.size();
   };
 
-  EntryIndex step = std::min(space.batch(), kEntriesOfMessage * team.size());
+  EntryIndex step = space.batch();
   if (users != nullptr && entries.size > 0) step = std::min(step, users->labels->labels_in(32 * step));
   const auto send = [&](std::size_t number, ThreadPool& /*pool*/) -> Workspace::InTurn {
     const EntryIndex begin = std::min(entries.size, number * step);

@@ -1,0 +1,96 @@
+// The added lines go to the owners of their users in the first file, who append them to their own.
+#include "data/spill/sources/appending.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "data/spill/census.hpp"
+#include "data/spill/label_sorter.hpp"
+#include "data/spill/label_union.hpp"
+
+namespace concerto::spill {
+namespace {
+
+/// Makes the users labels if they are numbers, and sends the lines to their owners.
+void send_as_labels(SpilledRatings& file, const IdBorders* borders, const Workspace& space) {
+  IdColumn& users = file.about.users;
+  const LabelBlock labels = users.is_label ? file.user_labels.read(0, file.user_labels.size()) : LabelBlock();
+  LabelFile of_lines(space.place());
+  space.for_each_batch(file.entries.size, [&](EntryIndex begin, EntryIndex end) {
+    for (const std::uint32_t user : file.entries.users.read(begin, end))
+      users.is_label ? of_lines.append(labels[user]) : of_lines.append(users.text(user));
+  });
+  of_lines.flush();
+  OwnLines own = send_to_users(file.entries, of_lines, space, borders);
+  file.entries = std::move(own.entries);
+  file.user_labels = std::move(own.labels);
+  file.borders = std::move(own.borders);
+  users = {{}, true, {}, std::nullopt};
+}
+
+void make_item_labels(SpilledRatings& file, const Workspace& space) {
+  IdColumn& items = file.about.items;
+  if (items.is_label) return;
+  const IdRanks ranks =
+      IdRanks::of_ascending(distinct_ids(file.entries.items, file.entries.size, space, space.team()), space.pool());
+  std::vector<std::pair<std::string, RowIndex>> texts;
+  for (const std::uint32_t item : ranks.ids()) texts.emplace_back(items.text(item), ranks.rank(item));
+  std::ranges::sort(texts);
+  std::vector<std::uint32_t> places(texts.size());
+  for (std::uint32_t place = 0; place < texts.size(); ++place) {
+    places[texts[place].second] = place;
+    file.item_labels.append(texts[place].first);
+  }
+  file.item_labels.flush();
+  const auto place_of = [&](std::uint32_t item) { return places[ranks.rank(item)]; };
+  change_column(file.entries.items, 0, file.entries.size, place_of, space);
+  items = {{}, true, {}, std::nullopt};
+}
+
+/// Returns the labels that this member has in either file, and numbers the entries of both by them.
+LabelFile number_alike(Side side, SpilledRatings& file, SpilledRatings& more, const Workspace& space) {
+  LabelSorter sorter(space);
+  for (const SpilledRatings* one : {&file, &more})
+    one->labels(side).for_each_block([&sorter](std::uint64_t, const LabelBlock& block) { sorter.add_run(block); });
+  LabelFile all = sorter.merge();
+  for (SpilledRatings* one : {&file, &more}) {
+    const std::vector<std::uint32_t> places = positions_in(all, one->labels(side));
+    const auto place_of = [&places](std::uint32_t id) { return places[id]; };
+    change_column(side == Side::kUsers ? one->entries.users : one->entries.items, 0, one->entries.size, place_of,
+                  space);
+  }
+  return all;
+}
+
+}  // namespace
+
+void append_spilled(SpilledRatings& file, SpilledRatings more, Workspace& space) {
+  const data::Team& team = space.team();
+  const auto needs_labels = [&](Side side) {
+    const IdColumn& first = file.column(side);
+    return first.is_label || more.column(side).is_label || first.first_index != more.column(side).first_index;
+  };
+  if (needs_labels(Side::kItems)) {
+    for (SpilledRatings* one : {&file, &more}) make_item_labels(*one, space);
+    file.item_labels = number_alike(Side::kItems, file, more, space);
+  }
+  if (needs_labels(Side::kUsers)) {
+    if (!file.about.users.is_label) send_as_labels(file, nullptr, space);
+    send_as_labels(more, &file.borders, space);
+    file.user_labels = number_alike(Side::kUsers, file, more, space);
+  } else {
+    send_to_users(more.entries, space, &file.borders);
+  }
+  const bool has_values = team.any(file.entries.values.is_there()) && team.any(more.entries.values.is_there());
+  const bool has_times = team.any(file.entries.times.is_there()) && team.any(more.entries.times.is_there());
+  space.for_each_batch(more.entries.size,
+                       [&](EntryIndex begin, EntryIndex end) { file.entries.append(more.entries.read(begin, end)); });
+  if (!has_values) file.entries.values.discard();
+  if (!has_times) file.entries.times.discard();
+  file.about.shape_users = std::max(file.about.shape_users, more.about.shape_users);
+  file.about.shape_items = std::max(file.about.shape_items, more.about.shape_items);
+  file.tables = file.tables + more.tables;
+  space.plan(file.tables, team.sum(file.entries.size));
+}
+
+}  // namespace concerto::spill
