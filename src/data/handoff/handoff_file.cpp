@@ -75,10 +75,11 @@ ReadAs recognize_handoff_file(std::string_view head) {
 }
 
 RawRatings read_handoff_file(const std::filesystem::path& path, const ReadOptions& options) {
-  const MappedFile file(path);
-  LittleEndianReader in(file.bytes());
+  const auto file = std::make_shared<const MappedFile>(path);
+  LittleEndianReader in(file->bytes());
   const HandoffHead head = read_handoff_head(in);
-  RawRatings ratings = prepared::read_lines(file, file.bytes().size() - in.rest().size(), path.string());
+  RawRatings ratings = prepared::read_lines(prepared::StoredLines(
+      PreparedDirectory::BlockReader::of(file), file->bytes().size() - in.rest().size(), path.string()));
   ratings.shape_users = head.users;
   ratings.shape_items = head.items;
   if (!fits_shape(ratings.users, head.users) || !fits_shape(ratings.items, head.items)) {
@@ -92,7 +93,7 @@ RawRatings read_handoff_file(const std::filesystem::path& path, const ReadOption
   }
   if (!options.keep_times) ratings.times = {};
   ratings.lines = ratings.size();
-  ratings.bytes = file.bytes().size();
+  ratings.bytes = file->bytes().size();
   return ratings;
 }
 

@@ -145,6 +145,43 @@ MappedFile PreparedDirectory::map_piece(const std::string& name) const {
   return file;
 }
 
+PreparedDirectory::BlockReader PreparedDirectory::BlockReader::of(std::shared_ptr<const MappedFile> file) {
+  const std::uint64_t size = file->bytes().size();
+  return {size, [file = std::move(file)](std::uint64_t offset, std::span<std::byte> bytes) {
+            std::ranges::copy(file->bytes().subspan(offset, bytes.size()), bytes.begin());
+            drop_file_pages(file->bytes());
+          }};
+}
+
+PreparedDirectory::BlockReader PreparedDirectory::blocks(const std::string& name) const {
+  using prepared::kBlockBytes;
+  const prepared::FileRecord& listed = record(name);
+  if (listed.checksums.size() == 1) return BlockReader::of(std::make_shared<const MappedFile>(map_piece(name)));
+  if (listed.checksums.size() != (listed.bytes + kBlockBytes - 1) / kBlockBytes) corrupt(path(name), kWrongChecksum);
+  const auto read_at = [listed, where = path(name), file = std::make_shared<const StoredInput>(path(name))](
+                           std::uint64_t offset, std::span<std::byte> bytes) {
+    constexpr std::uint64_t kBlocksOfRead = 32;
+    std::vector<std::byte> buffer;
+    while (!bytes.empty()) {
+      const std::uint64_t first = offset / kBlockBytes;
+      const std::uint64_t skipped = offset % kBlockBytes;
+      const std::uint64_t count = std::min(kBlocksOfRead, (skipped + bytes.size() + kBlockBytes - 1) / kBlockBytes);
+      buffer.resize(std::min(count * kBlockBytes, listed.bytes - first * kBlockBytes));
+      file->read_at(first * kBlockBytes, buffer);
+      for (std::uint64_t k = 0; k < count; ++k) {
+        const std::span<const std::byte> rest = std::span(buffer).subspan(k * kBlockBytes);
+        if (checksum(rest.first(std::min(kBlockBytes, rest.size()))) != listed.checksums[first + k])
+          corrupt(where, kWrongChecksum);
+      }
+      const std::size_t taken = std::min(bytes.size(), buffer.size() - skipped);
+      std::ranges::copy(std::span(buffer).subspan(skipped, taken), bytes.begin());
+      bytes = bytes.subspan(taken);
+      offset += taken;
+    }
+  };
+  return {listed.bytes, read_at};
+}
+
 PreparedDirectory::Matrix PreparedDirectory::by_user() const {
   return open_matrix("by_user", Side::kUsers, header_.entries, header_.has_values);
 }
@@ -366,10 +403,11 @@ std::vector<NamedEntry> PreparedDirectory::named_unknown_of(const std::string& p
   RecordDecoder ids(file.bytes());
   std::vector<NamedEntry> entries;
   const UnknownEntries all = unknown_of(part);
+  NamedEntry entry{};
   for (const UnknownEntry& unknown : all.entries) {
-    NamedEntry& entry = entries.emplace_back(NamedEntry{{}, {}, unknown.value});
     ids(entry.user, entry.item);
-    if (is_wanted && !is_wanted(unknown.user)) entries.pop_back();
+    entry.value = unknown.value;
+    if (!is_wanted || is_wanted(unknown.user)) entries.push_back(entry);
   }
   ids.require_whole(path(name));
   return entries;

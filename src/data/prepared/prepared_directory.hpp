@@ -77,6 +77,15 @@ class PreparedDirectory {
   [[nodiscard]] const prepared::PartTable& parts() const noexcept { return parts_.table(); }
   /// Returns a whole file that is one piece.
   [[nodiscard]] MappedFile map_piece(const std::string& name) const;
+  /// Reads and verifies any bytes of a file that has a checksum for each block. It may outlive the directory.
+  struct BlockReader {
+    std::uint64_t size = 0;
+    std::function<void(std::uint64_t offset, std::span<std::byte> bytes)> read_at;
+
+    /// Copies from a file that needs no verification.
+    [[nodiscard]] static BlockReader of(std::shared_ptr<const MappedFile> file);
+  };
+  [[nodiscard]] BlockReader blocks(const std::string& name) const;
   [[nodiscard]] std::string path(const std::string& name) const { return (folder_ / name).string(); }
   /// Returns the digest of a matrix, or of the ids of "users" or "items", from the checksums in the header.
   [[nodiscard]] std::uint64_t digest_of(const std::string& name) const;

@@ -20,6 +20,8 @@ inline constexpr const char* kValidationPart = "validation";
 inline constexpr const char* kLeftOutPart = "left_out";
 inline constexpr const char* kLeftOutLines = "left_out.lines";
 inline constexpr const char* kSourceLines = "source.lines";
+/// A file of lines has a checksum for each block of this size, or one for all.
+inline constexpr std::uint64_t kBlockBytes = std::uint64_t{128} << 10U;
 inline constexpr const char* kMergedName = "by_user.merged";
 inline constexpr const char* kRecordName = "record";
 inline constexpr const char* kPairsName = "pairs";

@@ -35,6 +35,14 @@ void PieceWriter::append(std::size_t piece, std::span<const std::byte> bytes) {
   record_.bytes += bytes.size();
 }
 
+void PieceWriter::append_to_blocks(std::span<const std::byte> bytes) {
+  while (!bytes.empty()) {
+    const std::size_t count = std::min<std::uint64_t>(bytes.size(), kBlockBytes - record_.bytes % kBlockBytes);
+    append(record_.bytes / kBlockBytes, bytes.first(count));
+    bytes = bytes.subspan(count);
+  }
+}
+
 void PieceWriter::begin_storing() {
   constexpr std::uint64_t kStep = std::uint64_t{1} << 21U;  // a page that still grows would be stored twice
   const std::uint64_t length = record_.bytes / kStep * kStep;
@@ -53,7 +61,7 @@ void PieceWriter::begin_storing() {
 FileRecord PieceWriter::finish(std::size_t pieces) {
   if (!file_) file_.emplace(path_, key_);
   file_->finish();
-  end_pieces_before(pieces);
+  end_pieces_before(std::max(pieces, record_.bytes > 0 ? record_.checksums.size() + 1 : 0));
   return record_;
 }
 

@@ -7,7 +7,6 @@
 
 #include "concerto/base/error.hpp"
 #include "concerto/base/little_endian.hpp"
-#include "concerto/base/pages.hpp"
 
 namespace concerto::prepared {
 
@@ -39,42 +38,80 @@ void write_lines(const RawRatings& lines, LinesWriter out) {
 }
 
 RawRatings read_lines(const PreparedDirectory& files, const std::string& name) {
-  return read_lines(files.map_piece(name), 0, files.path(name));
+  return read_lines(StoredLines(files.blocks(name), 0, files.path(name)));
 }
 
-RawRatings read_lines(const MappedFile& file, std::size_t offset, const std::string& where) {
-  const StoredLines stored(file, offset, where);
+RawRatings read_lines(const StoredLines& stored) {
   RawRatings lines = stored.read(0, stored.size());
   stored.for_each_label(Side::kUsers, {0, kNoRow}, [&](std::string_view id) { lines.users.labels.emplace_back(id); });
   stored.for_each_label(Side::kItems, {0, kNoRow}, [&](std::string_view id) { lines.items.labels.emplace_back(id); });
   return lines;
 }
 
-StoredLines::StoredLines(const MappedFile& file, std::size_t offset, std::string where)
-    : file_(file.bytes()), where_(std::move(where)) {
-  LittleEndianReader in(file_);
-  in.skip(offset);
+/// Reads small fields in order, through a buffer.
+class StoredLines::Cursor {
+ public:
+  Cursor(const StoredLines& lines, std::uint64_t offset) : lines_(&lines), offset_(offset) {}
+
+  [[nodiscard]] std::uint64_t offset() const noexcept { return offset_; }
+  [[nodiscard]] std::uint64_t left() const noexcept { return lines_->file_.size - offset_; }
+  void skip(std::uint64_t count) noexcept { offset_ += count; }
+
+  template <class T>
+  [[nodiscard]] T number() {
+    return LittleEndianReader(take(sizeof(T))).number<T>();
+  }
+  /// The result is valid until the next call.
+  [[nodiscard]] std::string_view label() {
+    const auto length = number<std::uint32_t>();
+    return LittleEndianReader(take(length)).text(length);
+  }
+
+ private:
+  std::span<const std::byte> take(std::uint64_t count) {
+    if (count > left()) lines_->refuse();
+    if (offset_ + count > buffer_end_) {
+      buffer_end_ = std::min(lines_->file_.size, ((offset_ + count) / kBlockBytes + 1) * kBlockBytes);
+      buffer_.resize(buffer_end_ - offset_);
+      lines_->file_.read_at(offset_, buffer_);
+    }
+    const std::span<const std::byte> taken = std::span(buffer_).last(buffer_end_ - offset_).first(count);
+    offset_ += count;
+    return taken;
+  }
+
+  const StoredLines* lines_;
+  std::uint64_t offset_;
+  std::vector<std::byte> buffer_;
+  std::uint64_t buffer_end_ = 0;
+};
+
+StoredLines::StoredLines(PreparedDirectory::BlockReader file, std::uint64_t offset, std::string where)
+    : file_(std::move(file)), where_(std::move(where)) {
+  Cursor in(*this, offset);
   for (Ids& column : columns_) {
-    in.read(column.first_index, column.label_count);
-    column.labels = in.rest();
-    std::string_view last;
-    for (std::uint64_t k = 0; k < column.label_count && in.ok(); ++k) {
-      const std::string_view label = in.text(in.number<std::uint32_t>());
-      if (std::exchange(last, label) >= label && k > 0) in.fail();
+    column.first_index = in.number<std::uint32_t>();
+    column.labels.count = in.number<std::uint64_t>();
+    column.labels.offset = in.offset();
+    std::string last;
+    for (std::uint64_t k = 0; k < column.labels.count; ++k) {
+      const std::string_view label = in.label();
+      if (last >= label && k > 0) refuse();
+      last = label;
     }
   }
   const auto take_array = [&](std::size_t bytes_of_number, bool is_optional) {
     const auto count = in.number<std::uint64_t>();
     const bool has_right_size = count == 0 ? is_optional : size() == 0 || count == size();
-    if (!in.ok() || !has_right_size || count > in.rest().size() / bytes_of_number) refuse();
-    const std::span<const std::byte> array = in.rest().first(count * bytes_of_number);
-    in.skip(array.size());
+    if (!has_right_size || count > in.left() / bytes_of_number) refuse();
+    const Array array{in.offset(), count};
+    in.skip(count * bytes_of_number);
     return array;
   };
   for (Ids& column : columns_) column.values = take_array(sizeof(std::uint32_t), false);
   values_ = take_array(sizeof(float), true);
   times_ = take_array(sizeof(std::int64_t), true);
-  if (!in.rest().empty()) refuse();
+  if (in.left() > 0) refuse();
 }
 
 void StoredLines::refuse() const {
@@ -82,16 +119,16 @@ void StoredLines::refuse() const {
 }
 
 RawRatings StoredLines::read(EntryIndex begin, EntryIndex end) const {
-  const auto copy = [&]<class T>(std::span<const std::byte> array, std::vector<T>& numbers) {
-    if (!array.empty()) numbers = LittleEndianReader(array.subspan(begin * sizeof(T))).array<T>(end - begin);
-    drop_file_pages(file_);
+  const auto copy = [&]<class T>(const Array& array, std::vector<T>& numbers) {
+    numbers.resize(array.count > 0 ? end - begin : 0);
+    if (!numbers.empty()) file_.read_at(array.offset + begin * sizeof(T), std::as_writable_bytes(std::span(numbers)));
   };
   RawRatings lines;
   for (const auto& [stored, column] : {std::pair(&columns_[0], &lines.users), {&columns_[1], &lines.items}}) {
     if (stored->first_index != kNoRow) column->first_index = stored->first_index;
-    column->is_label = stored->label_count > 0;
+    column->is_label = stored->labels.count > 0;
     copy(stored->values, column->values);
-    if (begin < end && std::ranges::max(column->values) >= (column->is_label ? stored->label_count : kNoRow)) refuse();
+    if (begin < end && std::ranges::max(column->values) >= (column->is_label ? stored->labels.count : kNoRow)) refuse();
   }
   copy(values_, lines.values);
   copy(times_, lines.times);
@@ -100,13 +137,12 @@ RawRatings StoredLines::read(EntryIndex begin, EntryIndex end) const {
 }
 
 void StoredLines::for_each_label(Side side, RowRange places, const VisitLabel& visit) const {
-  const Ids& column = columns_[side == Side::kUsers ? 0 : 1];
-  LittleEndianReader in(column.labels);
-  for (std::uint64_t k = 0; k < std::min<std::uint64_t>(column.label_count, places.end); ++k) {
-    const std::string_view label = in.text(in.number<std::uint32_t>());
+  const Array& labels = columns_[side == Side::kUsers ? 0 : 1].labels;
+  Cursor in(*this, labels.offset);
+  for (std::uint64_t k = 0; k < std::min<std::uint64_t>(labels.count, places.end); ++k) {
+    const std::string_view label = in.label();
     if (k >= places.begin) visit(label);
   }
-  drop_file_pages(file_);
 }
 
 }  // namespace concerto::prepared

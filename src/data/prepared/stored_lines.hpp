@@ -19,8 +19,8 @@ class LinesWriter {
   using Sink = std::function<void(std::span<const std::byte>)>;
 
   explicit LinesWriter(Sink sink) : sink_(std::move(sink)) {}
-  LinesWriter(PieceWriter& file)
-      : sink_([&file](std::span<const std::byte> bytes) { file.append(0, bytes); }) {}  // NOLINT: implicit by design
+  LinesWriter(PieceWriter& file)  // NOLINT: implicit by design
+      : sink_([&file](std::span<const std::byte> bytes) { file.append_to_blocks(bytes); }) {}
 
   void begin_labels(const IdColumn& column, std::uint64_t count);
   void add_label(std::string_view label);
@@ -34,37 +34,40 @@ class LinesWriter {
 
 void write_lines(const RawRatings& lines, LinesWriter out);
 
-/// Reads what a LinesWriter has written from `offset` on, in any batches. `file` must outlive this. It throws
-/// Error{kCorrupt} naming `where`.
+/// Reads what a LinesWriter has written from `offset` on, in any batches. It throws Error{kCorrupt} naming `where`.
 class StoredLines {
  public:
-  StoredLines(const MappedFile& file, std::size_t offset, std::string where);
+  StoredLines(PreparedDirectory::BlockReader file, std::uint64_t offset, std::string where);
 
-  [[nodiscard]] EntryIndex size() const noexcept { return columns_[0].values.size() / sizeof(std::uint32_t); }
+  [[nodiscard]] EntryIndex size() const noexcept { return columns_[0].values.count; }
   /// The result lacks the text of the labels.
   [[nodiscard]] RawRatings read(EntryIndex begin, EntryIndex end) const;
   /// Passes the labels at these places in order. The range may go beyond the last label.
   void for_each_label(Side side, RowRange places, const VisitLabel& visit) const;
 
  private:
+  struct Array {
+    std::uint64_t offset = 0;
+    std::uint64_t count = 0;
+  };
   struct Ids {
     std::uint32_t first_index = kNoRow;
-    std::uint64_t label_count = 0;
-    std::span<const std::byte> labels;
-    std::span<const std::byte> values;
+    Array labels;
+    Array values;
   };
+  class Cursor;
   [[noreturn]] void refuse() const;
 
-  std::span<const std::byte> file_;
+  PreparedDirectory::BlockReader file_;
   std::string where_;
   std::array<Ids, 2> columns_;
-  std::span<const std::byte> values_;
-  std::span<const std::byte> times_;
+  Array values_;
+  Array times_;
 };
 
 /// Returns only the ids, values and times. Throws Error{kCorrupt}.
 [[nodiscard]] RawRatings read_lines(const PreparedDirectory& files, const std::string& name);
-/// The same for the rest of a file from `offset` on, which errors call `where`.
-[[nodiscard]] RawRatings read_lines(const MappedFile& file, std::size_t offset, const std::string& where);
+/// The same for all lines of a file.
+[[nodiscard]] RawRatings read_lines(const StoredLines& stored);
 
 }  // namespace concerto::prepared

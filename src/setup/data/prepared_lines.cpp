@@ -65,17 +65,14 @@ spill::StoredSource share_of_matrix(const std::shared_ptr<const PreparedDirector
 }
 
 spill::StoredSource share_of_lines(const PreparedDirectory& files, data::Share share) {
-  const auto file = std::make_shared<const MappedFile>(files.map_piece(prepared::kSourceLines));
-  const auto lines = std::make_shared<const prepared::StoredLines>(*file, 0, files.path(prepared::kSourceLines));
+  const auto lines = std::make_shared<const prepared::StoredLines>(files.blocks(prepared::kSourceLines), 0,
+                                                                   files.path(prepared::kSourceLines));
   const auto for_each_batch = [=](const spill::StoredSource::VisitBatch& visit) {
     const EntryIndex end = share.end(lines->size());
     for (EntryIndex begin = share.begin(lines->size()); begin < end; begin += kLinesOfBatch)
       visit(lines->read(begin, std::min(end, begin + kLinesOfBatch)));
   };
-  const auto for_each_label = [file, lines](Side side, RowRange places, const prepared::VisitLabel& visit) {
-    lines->for_each_label(side, places, visit);
-  };
-  return {lines->read(0, 0), for_each_batch, for_each_label};
+  return {lines->read(0, 0), for_each_batch, std::bind_front(&prepared::StoredLines::for_each_label, lines)};
 }
 
 }  // namespace

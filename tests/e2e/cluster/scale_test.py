@@ -4,7 +4,6 @@ The kernel counts the bytes that each worker reads and writes, and its peak memo
 interactions of all users would need twice as much.
 """
 import functools
-import json
 import random
 import shutil
 import sys
@@ -69,7 +68,6 @@ class ScaleTest(TrainingJobsTest):
 
     def expect_no_growth(self, *settings, before=lambda: None):
         few, many = (self.largest_counts(workers, settings, before) for workers in (4, 8))
-        print(json.dumps([settings, few, {k: round(many[k] / few[k], 2) for k in few}, (many["memory"] - few["memory"]) / 1e6]))
         for name in ("read", "written"):
             self.assertLess(many[name], 1.2 * few[name], name)
         # Most of the memory is the program's own, so this limit is less than one timestamp for each added interaction.
@@ -99,6 +97,9 @@ class ScaleTest(TrainingJobsTest):
         for settings in ([*SHOP, "model.alpha=2"], ["data.validation=0.1"]):
             with self.subTest(settings):
                 self.expect_no_growth("data.train=prepared", *settings, before=prepare)
+        # The counters miss mapped files, but an encrypted file cannot be mapped.
+        self.expect_no_growth("data.train=prepared", "data.validation=0.1", "security.at_rest_key=key",
+                              before=functools.partial(prepare, "--at-rest-key", "key"))
 
     @unsanitized
     @long_only

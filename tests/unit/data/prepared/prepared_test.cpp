@@ -13,6 +13,7 @@
 #include "concerto/base/file.hpp"
 #include "concerto/data/dataset.hpp"
 
+#include "data/prepared/stored_lines.hpp"
 #include "unit/data/raw_ratings.hpp"
 
 namespace concerto {
@@ -49,6 +50,33 @@ void expect_equal(const CompressedRows& a, const CompressedRows& b) {
   EXPECT_TRUE(std::ranges::equal(a.offsets, b.offsets));
   EXPECT_TRUE(std::ranges::equal(a.columns, b.columns));
   EXPECT_TRUE(std::ranges::equal(a.values, b.values));
+}
+
+TEST_F(PreparedTest, SomeStoredLinesAreReadAndVerifiedWithoutTheOthers) {
+  constexpr std::uint32_t kLines = 200'000;
+  RawRatings lines;
+  lines.users.is_label = true;
+  for (std::uint32_t line = 0; line < kLines; ++line) {
+    if (line % 5 == 0) lines.users.labels.push_back("user-" + std::to_string(1'000'000 + line));
+    lines.users.values.push_back(line / 5);
+    lines.items.values.push_back(line % 977);
+    lines.times.push_back(line);
+  }
+  prepared::Writer writer(directory(), {});
+  write_lines(lines, writer.file(prepared::kSourceLines));
+  writer.write_training(built().train);
+  writer.commit({});
+  const PreparedDirectory files(directory(), pool_);
+  const RawRatings all = prepared::read_lines(files, prepared::kSourceLines);
+  EXPECT_EQ(all.users.labels, lines.users.labels);
+  EXPECT_EQ(all.users.values, lines.users.values);
+  EXPECT_EQ(all.items.values, lines.items.values);
+  EXPECT_EQ(all.times, lines.times);
+
+  std::fstream(directory() / prepared::kSourceLines).seekp(-3, std::ios::end).put('x').flush();
+  const prepared::StoredLines damaged(files.blocks(prepared::kSourceLines), 0, "lines");
+  EXPECT_EQ(damaged.read(70'001, 70'003).times, (std::vector<std::int64_t>{70'001, 70'002}));
+  EXPECT_THROW((void)damaged.read(kLines - 1, kLines), Error);
 }
 
 TEST_F(PreparedTest, GivesBackWhatWasWritten) {
