@@ -1,6 +1,7 @@
 // See job_data.hpp.
 #include "cluster/start/job_data.hpp"
 
+#include <atomic>
 #include <filesystem>
 #include <optional>
 #include <string>
@@ -65,11 +66,17 @@ void fill_alone(Preparation task, const std::filesystem::path& path) {
   prepare(task);
 }
 
+/// While a team is still loading, a missing part means that a member has failed, and the others begin again.
+using TeamIsLoading = std::shared_ptr<std::atomic<bool>>;
+
 /// The result is for a worker in the middle of a job. It finds the times in the text only if the team has done so.
 PartService::PrepareAll preparation_of_all(const Preparation& task, const std::filesystem::path& folder,
-                                           const std::string& name, const std::filesystem::path& in_parts) {
+                                           const std::string& name, const std::filesystem::path& in_parts,
+                                           const TeamIsLoading& is_loading) {
   const auto whole = std::make_shared<std::unique_ptr<SharedDirectory>>();
   return [=, threads = task.pool->size()] {
+    if (*is_loading) throw Error(ErrorCode::kIo, "no worker supplies a part of the prepared data", in_parts.string());
+    task.log.warn("no other worker can supply a part of the prepared data, so this worker prepares all of it again");
     ThreadPool pool(threads);  // The other one is reading the rows.
     Preparation alone = task;
     alone.pool = &pool;
@@ -110,7 +117,8 @@ bool prepare_in_parts(const Preparation& task, const JobLoading& job, std::size_
   return false;
 }
 
-JobDirectory filled_directory(const std::filesystem::path& folder, const JobLoading& job, const Preparation& task) {
+JobDirectory filled_directory(const std::filesystem::path& folder, const JobLoading& job, const Preparation& task,
+                              const TeamIsLoading& is_loading) {
   const data::Team& team = job.team;
   const std::string name = key_of_text(job.config, job.rules, task.key);
   Preparation alone = task;
@@ -123,8 +131,8 @@ JobDirectory filled_directory(const std::filesystem::path& folder, const JobLoad
   if (!files) files = SharedDirectory::fill_or_await(folder, name, std::bind_front(fill_alone, alone), job.stop);
   Preparation shared = task;
   shared.directory = files->path() / kPreparedName;
-  auto service = std::make_shared<PartService>(shared.directory, job.links,
-                                               preparation_of_all(task, folder, name, shared.directory), job.log);
+  auto service = std::make_shared<PartService>(
+      shared.directory, job.links, preparation_of_all(alone, folder, name, shared.directory, is_loading), job.log);
   const bool is_in_parts = !is_filled && prepare_in_parts(shared, job, files->maker(), *service);
   if (!is_filled && files->maker() == team.index()) {
     if (!is_in_parts) fill_alone(alone, files->path());
@@ -152,10 +160,11 @@ JobData load_job_data(const JobLoading& job, ThreadPool& pool) {
     if (is_any_without_place) loading.team = {};
     try {
       const Preparation task{loader, {}, AtRestKey::held_or_read(job.config.security.at_rest_key)};
+      const auto is_loading = std::make_shared<std::atomic<bool>>(loading.team.size() > 1);
       JobDirectory directory;
       std::optional<PreparedSource> source;
       std::optional<LoadedData> data;
-      loading.team.together([&] { directory = filled_directory(*folder, loading, task); });
+      loading.team.together([&] { directory = filled_directory(*folder, loading, task, is_loading); });
       release_freed_memory();
       loading.team.together([&] {
         source.emplace(directory.files->path() / kPreparedName, pool,
@@ -163,6 +172,7 @@ JobData load_job_data(const JobLoading& job, ThreadPool& pool) {
         directory.parts->open(source->files->parts(), task.key);
       });
       loading.team.together([&] { data = loader.load_prepared_for_job(source.value()); });
+      *is_loading = false;
       if (data) return {std::move(directory), *std::move(data)};
     } catch (const Error& error) {
       if (error.code() != ErrorCode::kIo) throw;

@@ -2,6 +2,7 @@
 #include "cluster/start/part_service.hpp"
 
 #include <algorithm>
+#include <array>
 #include <atomic>
 #include <condition_variable>
 #include <deque>
@@ -85,17 +86,17 @@ class PartService::Impl {
       std::string address;
       record(uri, address);
       peers_.emplace_back(parse_identity(uri).value_or(Identity()), address);
-      if (peers_.back().identity() == links_.self) own_ = peers_.size() - 1;
-      if (peers_.back().identity().index == links_.self.index && !listener_) replace_listener(address);
+      if (peers_.back().identity().index != links_.self.index) continue;
+      if (!listener_) replace_listener(address);
+      if (listener_) own_ = peers_.size() - 1;
     }
     record.require_whole(file_of_addresses(directory_));
-    if (own_) copier_ = std::jthread(std::bind_front(&Impl::keep_copies, this));
+    if (own_) copier_ = std::jthread(std::bind_front(&Impl::keep_copies, this, *own_));
   }
 
   void read(const prepared::FileRange& range, std::uint64_t first, std::uint64_t offset, std::span<std::byte> bytes) {
     if (!has_whole_ && read_from_peers(range, offset, bytes, {})) return;
     std::call_once(preparing_, [&] {
-      log_.warn("no other worker can supply a part of the prepared data, so this worker prepares all of it again");
       whole_ = prepare_all_();
       has_whole_ = true;
     });
@@ -162,13 +163,16 @@ class PartService::Impl {
     return order;
   }
 
-  bool read_from_peers(const prepared::FileRange& range, std::uint64_t offset, std::span<std::byte> bytes,
-                       const std::stop_token& stop) {
+  [[nodiscard]] std::uint64_t place_of(const prepared::FileRange& range) const {
     const auto is_range = [&](const prepared::FileRange& one) {
       return one.part == range.part && one.name == range.name;
     };
-    const auto place =
-        static_cast<std::uint64_t>(std::ranges::find_if(table_.ranges, is_range) - table_.ranges.begin());
+    return static_cast<std::uint64_t>(std::ranges::find_if(table_.ranges, is_range) - table_.ranges.begin());
+  }
+
+  bool read_from_peers(const prepared::FileRange& range, std::uint64_t offset, std::span<std::byte> bytes,
+                       const std::stop_token& stop) {
+    const std::uint64_t place = place_of(range);
     for (std::uint64_t done = 0; done < bytes.size(); done += PartRequest::kMostBytes) {
       const std::span<std::byte> some = bytes.subspan(done, std::min(PartRequest::kMostBytes, bytes.size() - done));
       const auto supplies = [&](std::size_t peer) {
@@ -188,30 +192,37 @@ class PartService::Impl {
     return std::nullopt;
   }
 
-  [[nodiscard]] bool must_keep(std::uint64_t part) const {
+  /// A home whose workers were restarted counts only if it still has the range, because it may have a new disk.
+  [[nodiscard]] bool must_keep(const prepared::FileRange& range, std::size_t own, const std::stop_token& stop) {
     std::uint64_t copies = 0;
-    for (const std::uint64_t home : table_.keepers_of(part)) {
+    for (const std::uint64_t home : table_.keepers_of(range.part)) {
       const std::optional<std::size_t> keeper = first_member_of(home);
-      if (keeper && keeper == own_) return copies < table_.copies;
-      copies += keeper ? 1 : 0;
+      if (home == table_.homes[own]) return keeper.value_or(own) == own;
+      std::array<std::byte, 1> first{};
+      const auto has_range = [&](std::size_t peer) {
+        return table_.homes[peer] == home &&
+               peers_[peer].ask(*network_, {place_of(range), 0, first.size()}, first, links_.patience, stop);
+      };
+      if (keeper || std::ranges::any_of(peers_for(range.part), has_range)) ++copies;
+      if (copies >= table_.copies) break;
     }
     return false;
   }
 
-  void keep_copies(const std::stop_token& stop) {
+  void keep_copies(std::size_t own, const std::stop_token& stop) {
     std::unique_lock lock(mutex_);
     while (peers_changed_.wait(lock, stop, [this] { return std::exchange(has_lost_peers_, false); })) {
       lock.unlock();
       for (const prepared::FileRange& range : table_.ranges) {
-        if (!stop.stop_requested() && range.bytes > 0 && must_keep(range.part)) copy_if_missing(range, stop);
+        const bool is_missing = !storage::is_file(prepared::part_folder(directory_, range.part) / range.name);
+        if (!stop.stop_requested() && range.bytes > 0 && is_missing && must_keep(range, own, stop)) copy(range, stop);
       }
       lock.lock();
     }
   }
 
-  void copy_if_missing(const prepared::FileRange& range, const std::stop_token& stop) try {
+  void copy(const prepared::FileRange& range, const std::stop_token& stop) try {
     const std::filesystem::path folder = prepared::part_folder(directory_, range.part);
-    if (storage::is_file(folder / range.name)) return;
     std::filesystem::create_directory(folder);
     prepared::copy_into_file(folder / range.name, range.bytes, key_, [&](std::uint64_t at, std::span<std::byte> bytes) {
       if (!read_from_peers(range, at, bytes, stop)) throw Error(ErrorCode::kCancelled, "no worker supplies it");

@@ -93,6 +93,7 @@ class SeparateDisksTest(ElasticJobsTest):
             self.signal_rank(rank)
             job.await_line(f"rank {rank} has joined")
             job.await_epoch()
+        self.assertLess(max(len(self.parts_of(rank)) for rank in range(4)), 4)
         self.assertNotIn(AGAIN, self.finish(job))
 
     @long_only

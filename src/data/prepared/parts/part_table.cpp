@@ -24,11 +24,6 @@ std::vector<std::uint64_t> PartHomes::keepers_of(std::uint64_t part) const {
   return keepers;
 }
 
-bool PartHomes::keeps(std::uint64_t home, std::uint64_t part) const {
-  const std::vector<std::uint64_t> keepers = keepers_of(part);
-  return static_cast<std::uint64_t>(std::ranges::find(keepers, home) - keepers.begin()) < copies;
-}
-
 std::string encode_parts(const PartTable& table) {
   RecordEncoder record;
   part_table_fields(record, table);

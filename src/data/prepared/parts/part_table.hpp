@@ -26,7 +26,6 @@ struct PartHomes {
 
   /// Returns all homes in the order in which they keep copies of a part. The part's own home comes first.
   [[nodiscard]] std::vector<std::uint64_t> keepers_of(std::uint64_t part) const;
-  [[nodiscard]] bool keeps(std::uint64_t home, std::uint64_t part) const;
 };
 
 struct PartTable : PartHomes {
