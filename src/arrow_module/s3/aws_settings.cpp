@@ -70,6 +70,14 @@ Fields read_profile(const std::string& name) {
   return profile;
 }
 
+std::string unreadable_credentials_file() {
+  const std::string path = aws_file("AWS_SHARED_CREDENTIALS_FILE", "credentials");
+  std::ifstream file(path);
+  (void)file.peek();  // A container gets a directory in place of a missing file, and only reading that fails.
+  std::error_code unknown;
+  return std::filesystem::exists(path, unknown) && (!file.is_open() || file.bad()) ? path : "";
+}
+
 AwsSettings read_aws_settings(const std::string& service) {
   Fields profile = read_profile(name_of_profile());
   std::string endpoint =

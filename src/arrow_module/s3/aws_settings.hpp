@@ -20,6 +20,8 @@ struct AwsSettings {
 [[nodiscard]] std::string name_of_profile();
 /// The keys of a profile in both the credentials file and the configuration file.
 [[nodiscard]] Fields read_profile(const std::string& name);
+/// Returns the path of the credentials file if that exists but cannot be read, or else nothing.
+[[nodiscard]] std::string unreadable_credentials_file();
 
 /// `service` is "s3" or "sts". Variables take precedence over the profile.
 [[nodiscard]] AwsSettings read_aws_settings(const std::string& service);

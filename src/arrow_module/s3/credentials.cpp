@@ -102,6 +102,8 @@ void renew(Cache& cache, bool had_credentials) {
       has_source && cache.profile.contains("role_arn") ? assume_role(cache.name, cache, 0) : ask_sdk(cache);
   if (!cache.credentials.id.empty()) return;
   if (had_credentials) throw storage::RefusedForNow(ErrorCode::kIo, "cannot renew the AWS credentials", "S3");
+  if (const std::string file = unreadable_credentials_file(); !file.empty())
+    throw Error(ErrorCode::kBadInput, "cannot read the AWS credentials; make this a readable file, or remove it", file);
   if (const std::string source = configured_source(cache); !source.empty())
     throw Error(ErrorCode::kBadInput, "no AWS credentials were found; correct this setting, or log in again", source);
   cache.valid_until = std::time(nullptr) + 60;  // A search that finds nothing is slow.

@@ -163,6 +163,7 @@ class S3SettingsTest(BucketTest):
                 ("", {}, "AWS_PROFILE"),
                 ("", {"AWS_PROFILE": None, "AWS_ACCESS_KEY_ID": KEY_ID}, "AWS_ACCESS_KEY_ID"),
                 ("", {"AWS_PROFILE": None, "AWS_CONTAINER_CREDENTIALS_FULL_URI": sts.url}, "AWS_CONTAINER"),
+                ("", {"AWS_PROFILE": None, "AWS_SHARED_CREDENTIALS_FILE": "."}, "make this a readable file"),
                 (f"{work}credential_process = false\n", {}, "credential_process in the profile work"),
                 (f"{work}{ROLE}a\nsource_profile = missing\n", {}, "source_profile"),
                 (f"{work}{ROLE}a\nsource_profile = work\n", {}, "source_profile"),
