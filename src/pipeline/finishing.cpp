@@ -32,8 +32,9 @@ std::shared_ptr<const std::vector<double>> training_times(const Config& config, 
                                                           const PreparedDirectory* stored, const data::OwnUsers& own) {
   const ReadingRules rules = reading_rules(config);
   const data::Team& team = own.team;
-  const bool are_wanted = rules.is_implicit && rules.wants_times &&
-                          do_times_fit(train.entries() / team.size(), {config.compute.memory_limit_bytes});
+  // A job decides as one process does, so that their models agree.
+  const bool are_wanted =
+      rules.is_implicit && rules.wants_times && do_times_fit(train.entries(), {config.compute.memory_limit_bytes});
   if (!rules.keep_times && team.any(!are_wanted)) return nullptr;
   const std::vector<RowRange> users = own.rows(train.lengths(Side::kUsers).rows);
   const bool are_at_hand = own.has_all() && stored == nullptr;
@@ -89,7 +90,7 @@ void measure_finished(Model& model, const TrainingSetup& setup, const LoadedData
   if (outcome.test && (may_be_later || setup.rules.keep_times))
     outcome.recent_popularity = evaluate_recent_popularity(model, *outcome.test, seen, options.metrics, own);
   // Nobody is kept waiting for metrics after a stop.
-  if (!rewrites_rows(setup.config, data.features) || own.team.any(result.was_stopped)) return;
+  if (!rewrites_rows(setup.config, data) || own.team.any(result.was_stopped)) return;
   const auto measure = [&](const HeldOut& part) -> std::optional<MetricValues> {
     if (has_ranking(options.metrics) && !own.team.any(part.facts().has_known_user)) return std::nullopt;
     return measure_model(model, part, seen, options.metrics, options.clip_to_range, engine.backend(), own);
@@ -121,14 +122,17 @@ void complete_rows(Model& model, const Config& config, const Dataset& train, con
 }
 
 void finish_model(Model& model, const TrainingSetup& setup, const LoadedData& data, bool keeps_seen,
-                  TrainingOutcome& outcome, Engine& engine, const Log& log, const data::OwnUsers& own) {
+                  TrainingOutcome* outcome, Engine& engine, const Log& log, const data::OwnUsers& own) {
   model.seen = nullptr;
-  DatedRows trained{{}, training_times(setup.config, data.train, data.stored.get(), own), own};
-  if (trained.seconds || rewrites_rows(setup.config, data.features)) {
+  const bool is_rewritten = rewrites_rows(setup.config, data);
+  DatedRows trained{{}, nullptr, own};
+  if (outcome != nullptr || is_rewritten)
+    trained.seconds = training_times(setup.config, data.train, data.stored.get(), own);
+  if (trained.seconds || is_rewritten) {
     complete_rows(model, setup.config, data.train, data.features, trained, engine.pool(), log);
     trained.seconds = nullptr;
     if (!data.counts.filtered_items.empty()) change_adjustments(model).filtered_items = data.counts.filtered_items;
-    measure_finished(model, setup, data, trained, outcome, engine, log);
+    if (outcome != nullptr) measure_finished(model, setup, data, trained, *outcome, engine, log);
   } else if (keeps_seen) {
     trained.by_user = trained_rows(model, data.train, own);
   }

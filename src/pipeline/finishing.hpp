@@ -26,7 +26,8 @@ void complete_rows(Model& model, const Config& config, const Dataset& train, con
 
 /// Completes the rows, measures the held-out sets again if that has changed any, and measures recent popularity. With
 /// `keeps_seen`, it sets Model::seen, which may refer to `data`. The seen items and `outcome.test` are those of `own`.
+/// Without an `outcome`, it measures nothing and reads only the data that the model needs.
 void finish_model(Model& model, const TrainingSetup& setup, const LoadedData& data, bool keeps_seen,
-                  TrainingOutcome& outcome, Engine& engine, const Log& log, const data::OwnUsers& own = {});
+                  TrainingOutcome* outcome, Engine& engine, const Log& log, const data::OwnUsers& own = {});
 
 }  // namespace concerto

@@ -63,7 +63,7 @@ Trained train_once(TrainingSetup& setup, LoadedData data, const TrainingHooks& h
         fmt::format(R"({{"users":{},"items":{},"entries":{}}})", train.users().used(), train.items().used(),
                     train.entries() + (validation != nullptr ? validation->entries() : 0));
   }
-  finish_model(model, setup, data, needs_seen, outcome, engine, log);
+  finish_model(model, setup, data, needs_seen, &outcome, engine, log);
   if (test != nullptr) outcome.popularity = outcome.popularity.value_or(popularity.get());
   if (!outcome.test && test != nullptr) outcome.test = std::move(*data.test.whole);
   setup.options.features = {};

@@ -112,9 +112,7 @@ void LastEpochKeeper::write_in_turn(RankAchievement achieved, bool may_go_on) {
   const LoadedData& data = training_.inputs().data;
   add_run_facts(run_, data, training_.kept_epoch(), model);
   if (rewrites_rows(run_.config, data)) load_items(model);
-  TrainingOutcome unmeasured;
-  unmeasured.result.was_stopped = true;
-  finish_model(model, run_, data, output.keep_seen, unmeasured, run_.engine, Log());
+  finish_model(model, run_, data, output.keep_seen, nullptr, run_.engine, Log());
   mark_as_salvaged(model, mark);
   const bool is_unjudged = !output.publish_if.empty() && achieved.fate != Fate::kPublished;
   std::string beside;

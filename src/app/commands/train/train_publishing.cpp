@@ -162,7 +162,7 @@ void RankPublisher::finish_together(const data::Team& team, const ModelWriting& 
   Model& model = finished();
   if (needs_all_items(run_.config, data())) gather_items(model, plan_.items, team);
   outcome_.test.reset();
-  finish_model(model, run_, data(), output.keep_seen || has_conditions, outcome_, run_.engine, log, own);
+  finish_model(model, run_, data(), output.keep_seen || has_conditions, &outcome_, run_.engine, log, own);
   if (has_conditions && !outcome_.test && data().test.is_there()) outcome_.test = data().test.read(own);
 
   // An unfinished refit replaces no model, because it is worse than the epochs that the user has watched.
