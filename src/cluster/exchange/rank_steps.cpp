@@ -66,12 +66,6 @@ void RankSteps::broadcast(Rank root, std::span<std::byte> buffer) {
   if (ranks() > 1) wait(communicator_.broadcast(next_tag(), root, buffer));
 }
 
-void RankSteps::gather(std::span<const std::byte> mine, std::span<std::byte> received,
-                       std::span<const std::size_t> sizes) {
-  if (ranks() > 1) return wait(communicator_.gather(next_tag(), 0, mine, received, sizes));
-  std::ranges::copy(mine, received.begin());
-}
-
 void RankSteps::all_to_all(std::span<const std::byte> given, std::span<std::byte> received,
                            std::span<const std::size_t> sizes) {
   if (ranks() > 1) return wait(communicator_.all_to_all(next_tag(), given, received, sizes));

@@ -49,8 +49,6 @@ class RankSteps {
   /// one that was lost, and possibly those that gave up before for the same reason.
   void all_gather(std::span<std::byte> buffer, std::span<const GatherBlock> blocks);
   void broadcast(Rank root, std::span<std::byte> buffer);
-  /// As Communicator::gather, to the first. With one rank, `received` becomes `mine`.
-  void gather(std::span<const std::byte> mine, std::span<std::byte> received, std::span<const std::size_t> sizes);
   /// As Communicator::all_to_all.
   void all_to_all(std::span<const std::byte> given, std::span<std::byte> received, std::span<const std::size_t> sizes);
   /// All get what the first gives.

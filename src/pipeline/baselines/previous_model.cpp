@@ -14,14 +14,13 @@
 namespace concerto {
 namespace {
 
-/// For each of these rows of `from`, the row of the same id in `to`. It is kNoRow if that has no entries.
-std::vector<RowIndex> rows_in(const IdMap& to, const IdMap& from, const LocalRows& rows) {
-  std::vector<RowIndex> found(rows.count(from.size()), kNoRow);
-  from.stream([&](RowRange ranks) {
-    for (RowIndex rank = ranks.begin; rank < ranks.end; ++rank) {
-      const RowIndex place = rows.local(from.row_order()[rank]);
-      if (place == kNoRow) continue;
-      if (const auto there = to.find_at(from, rank); there && to.is_used(*there)) found[place] = *there;
+/// Returns the row in `to` of the ids that have these ascending ranks in `from`. It is kNoRow if that has no entries.
+std::vector<RowIndex> find_ranks(const IdMap& to, const IdMap& from, std::span<const RowIndex> ranks) {
+  std::vector<RowIndex> found;
+  from.stream([&](RowRange some) {
+    while (found.size() < ranks.size() && ranks[found.size()] < some.end) {
+      const auto there = to.find_at(from, ranks[found.size()]);
+      found.push_back(there && to.is_used(*there) ? *there : kNoRow);
     }
     to.stream([](RowRange) {});  // drops its pages
   });
@@ -49,6 +48,25 @@ auto ask_first(const data::Team& team, const Question& own, const Answer& answer
   return result;
 }
 
+/// Does what find_ranks does for these rows of `from`. Only the first member needs `to`.
+std::vector<RowIndex> rows_in(const IdMap& to, const IdMap& from, const LocalRows& rows, const data::Team& team) {
+  std::vector<RowIndex> ranks;
+  std::vector<RowIndex> places;
+  from.stream([&](RowRange some) {
+    for (RowIndex rank = some.begin; rank < some.end; ++rank) {
+      const RowIndex place = rows.local(from.row_order()[rank]);
+      if (place == kNoRow) continue;
+      ranks.push_back(rank);
+      places.push_back(place);
+    }
+  });
+  const std::vector<RowIndex> by_rank =
+      ask_first(team, ranks, [&](const std::vector<RowIndex>& asked) { return find_ranks(to, from, asked); });
+  std::vector<RowIndex> found(by_rank.size());
+  for (std::size_t k = 0; k < by_rank.size(); ++k) found[places[k]] = by_rank[k];
+  return found;
+}
+
 bool count_otherwise(const IdMap& one, const IdMap& other) {
   return one.kind() == IdKind::kIndex && other.kind() == IdKind::kIndex && one.base() != other.base();
 }
@@ -64,10 +82,8 @@ StoredPrevious::StoredPrevious(const std::filesystem::path& path, const Model& m
               count_otherwise(old_.user_ids, model.user_ids) || count_otherwise(old_.item_ids, model.item_ids)};
   }
   if (team_.size() > 1) share_items();
-  item_rows_ = rows_in(old_.item_ids, model.item_ids, {});
-  user_rows_ = ask_first(team_, own.numbers.ranges(), [&](const std::vector<RowRange>& rows) {
-    return rows_in(old_.user_ids, model.user_ids, LocalRows(rows));
-  });
+  item_rows_ = rows_in(old_.item_ids, model.item_ids, {}, {});
+  user_rows_ = rows_in(old_.user_ids, model.user_ids, own.numbers, team_);
 }
 
 void StoredPrevious::share_items() {

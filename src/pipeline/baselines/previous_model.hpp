@@ -14,7 +14,7 @@ namespace concerto {
 
 class StoredPrevious {
  public:
-  /// Matches the ids with those of `model`, whose users only the first member needs. Throws the errors of load_model.
+  /// Matches the ids with those of `model`. Throws the errors of load_model.
   StoredPrevious(const std::filesystem::path& path, const Model& model, const data::OwnUsers& own);
 
   /// Has the items, the objective and the sample of pairs. Only on the first member does it have the users.
