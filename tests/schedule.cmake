@@ -14,7 +14,7 @@ endfunction()
 # hold workers to limits of a second.
 set(emulation conformance_cuda_on_host conformance_cuda_on_host_more kernels_cuda_solvers)
 set_tests_properties(${emulation} conformance sim sim_more cluster_async cluster_sync configs_test container_test
-  firewall_test joining_test outages_test simulated_gpu_test gpu_defaults_test PROPERTIES PROCESSORS 2)
+  firewall_test joining_test outages_test scale_test simulated_gpu_test gpu_defaults_test PROPERTIES PROCESSORS 2)
 # A new build knows no times. This order alternates between tests that compute and tests that wait, so that the
 # processors stay busy, and it leaves the short tests for the end.
 set(cost 1000)

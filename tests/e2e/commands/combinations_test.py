@@ -208,6 +208,23 @@ class CombinationsTest(ProgramTest):
                 self.assertEqual(self.call("recommend", "m", "--users", "u1").returncode, 2)
                 server.stop()
 
+    def test_owners_finish_every_kind_as_one_process_does(self):
+        def outcome():
+            final = self.report()["final"]
+            files = {path.name: hash(path.read_bytes()) for pattern in ("seen*", "*_ids*")
+                     for path in self.scratch.glob(f"m/{pattern}")}
+            return files, final["metrics"]
+
+        for name in variants("ALS with time", long=["ALS", "ALS with features", "ratings with features"]):
+            self.train(*KINDS[name], "data.split.test=0.2")
+            files, metrics = outcome()
+            for job in ("replicated", "partitioned"):
+                with self.subTest(kind=name, job=job):
+                    self.train(*KINDS[name], "data.split.test=0.2", *JOBS[job])
+                    self.assertEqual(outcome()[0], files)
+                    for metric, value in outcome()[1].items():
+                        self.assertAlmostEqual(value, metrics[metric], delta=0.005)
+
     def test_an_untidy_export_is_read_alike_in_every_job(self):
         rows = [line.split(",") for line in (self.scratch / "ratings.csv").read_text().splitlines()[1:]]
         lines = [f"{k},{item} ,{user},24/03/{1 + k % 28:02}\n" for k, (user, item, *_) in enumerate(rows)]

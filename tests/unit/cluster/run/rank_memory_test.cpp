@@ -177,14 +177,14 @@ TEST(RankMemory, GivesTheFiguresOfTheSizingGuide) {
   ASSERT_EQ(layout.collective, Collective::kProducts);
   layout.item_tiles = item_tiles(job.shape.items, job.options, layout.collective, 1, 64);
   const auto gigabytes = [](std::uint64_t bytes) { return static_cast<double>(bytes) / 1e9; };
-  EXPECT_NEAR(gigabytes(job.bytes(layout, 64)), 0.0, 0.05);
-  EXPECT_NEAR(gigabytes(job.bytes(layout, 63)), 0.0, 0.05);
+  EXPECT_NEAR(gigabytes(job.bytes(layout, 64)), 13.3, 0.05);
+  EXPECT_NEAR(gigabytes(job.bytes(layout, 63)), 18.0, 0.05);
   EXPECT_NEAR(gigabytes(predict_stored_bytes(job, 64)), 6.6, 0.05);
   EXPECT_NEAR(gigabytes(predict_sent_bytes(job, layout).value_or(0)), 10.3, 0.05);
   small.data.has_read_times = true;
   job.config.model.recency = 1.0;
-  EXPECT_NEAR(gigabytes(job.bytes(layout, 64)), 0.0, 0.05);
-  EXPECT_NEAR(gigabytes(job.bytes(layout, 63)), 0.0, 0.05);
+  EXPECT_NEAR(gigabytes(job.bytes(layout, 64)), 20.1, 0.05);
+  EXPECT_NEAR(gigabytes(job.bytes(layout, 63)), 20.2, 0.05);
   EXPECT_NEAR(gigabytes(predict_stored_bytes(job, 64)), 9.1, 0.05);
 }
 
