@@ -210,6 +210,11 @@ void PreparedSource::check(const DataConfig& data, const ReadingRules& rules, co
   }
 }
 
+std::string PreparedSource::name_with_reason(const DataConfig& data, const ReadingRules& rules) const {
+  const char* const key = why_built_again(data, rules);
+  return key == nullptr ? data.train : fmt::format("{} (which is built again because of {})", data.train, key);
+}
+
 const char* PreparedSource::why_built_again(const DataConfig& data, const ReadingRules& rules, bool only_needs) const {
   const prepared::Header& header = files->header();
   if (data.splits_test() && !header.has_test) return "data.split";

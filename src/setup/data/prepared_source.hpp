@@ -31,6 +31,8 @@ struct PreparedSource {
   /// can do without are left out.
   [[nodiscard]] const char* why_built_again(const DataConfig& data, const ReadingRules& rules,
                                             bool only_needs = false) const;
+  /// Returns data.train for a message, with that key if there is one.
+  [[nodiscard]] std::string name_with_reason(const DataConfig& data, const ReadingRules& rules) const;
   /// Returns the lines that were read. Without a record, only the training set is left of them.
   [[nodiscard]] RawRatings lines(const ReadOptions& options, bool only_training = false) const;
   /// Returns a share of the same lines, for workers that build the data together. The result refers to this object.

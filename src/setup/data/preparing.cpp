@@ -163,7 +163,8 @@ DataRecord prepare_spilled(const Preparation& task, const data::Team& team, cons
   const FileRules how = source ? task.rules_for_lines(*source, record, team)
                                : task.training_rules(record, task.finds_times(), estimate_entries(file), team);
   task.log.info(team.size() > 1
-                    ? fmt::format("reading {} with {} workers", file, team.size())
+                    ? fmt::format("reading {} with {} workers",
+                                  source ? source->name_with_reason(task.data, task.rules) : file, team.size())
                     : fmt::format("reading {}; the data may not fit in memory, so it is spilled to disk", file));
   const std::vector<data::PartFile> files = source ? std::vector<data::PartFile>() : data::files_of(file);
   const bool is_one_stream = team.size() > 1 && files.size() == 1 && data::is_compressed(files.front().path);

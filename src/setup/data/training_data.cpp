@@ -202,10 +202,10 @@ LoadedData take_stored(const Loader& loader, const PreparedSource& source, bool 
   LoadedData loaded;
   static_cast<DataRecord&>(loaded) = source.record;
   loaded.merging = files.header().merging;
+  loaded.pairs = files.pairs();
   if (loader.role != LoaderRole::kSingleProcess) {
     loaded.train = Dataset::open(source.files).dataset;
     loaded.stored = source.files;
-    loaded.pairs = files.pairs();
   } else {
     const std::string& directory = loader.data.train;
     loaded.train = (streams ? Dataset::map_streamed(directory, pool) : Dataset::map(directory, pool)).dataset;
@@ -293,9 +293,7 @@ void begin_building(const Loader& loader, const PreparedSource* source, bool has
     require_joinable_validation(data, rules, "data.validation");
     bytes += predict_loading_bytes(data.validation_file, rules.use_values, 0);
   }
-  const char* const key = source != nullptr ? source->why_built_again(data, rules) : nullptr;
-  const std::string name =
-      key == nullptr ? data.train : fmt::format("{} (which is built again because of {})", data.train, key);
+  const std::string name = source != nullptr ? source->name_with_reason(data, rules) : data.train;
   require_loading_memory(bytes, loader.budget, name);
   loader.log.info("reading " + name);
 }

@@ -40,7 +40,7 @@ class S3JobsTest(BucketTest):
         parts = self.parts_by_worker()
         self.assertLessEqual(max(map(len, parts)), sum(map(len, parts)) / 2, parts)
         self.assertEqual(len(set(sorted(size for some in parts for size in some)[1:])), 1, parts)
-        self.assertEqual(hash(self.factors(f"{self.model}@v1", "--key", "key")), self.expected)
+        self.assertEqual(hash(self.factors(f"{self.model}@v1", "--at-rest-key", "key")), self.expected)
 
     @long_only
     def test_a_worker_that_may_not_upload_sends_its_rows_to_the_others(self):
