@@ -8,6 +8,7 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
+#include "concerto/base/pages.hpp"
 #include "concerto/config/condition.hpp"
 
 #include "config/losses.hpp"
@@ -157,8 +158,9 @@ TrainingSetup TrainingSetup::for_refit(std::uint32_t epochs) const {
 void TrainingSetup::choose(const LoadedData& data, Engine& engine, const Log& log, const std::stop_token& stop,
                            ChoiceTeam workers) {
   workers.stored = data.stored.get();
-  if (std::exchange(is_choice_open, false))
-    choices = choose_settings(config, data.train, data.validation, data.features, engine, log, stop, workers);
+  if (!std::exchange(is_choice_open, false)) return;
+  choices = choose_settings(config, data.train, data.validation, data.features, engine, log, stop, workers);
+  release_freed_memory();  // The check of the memory for training must not count the sample.
 }
 
 void TrainingSetup::settle(const Dataset& train, const Log& log, std::span<const float> values) {

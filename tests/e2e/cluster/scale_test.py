@@ -27,6 +27,7 @@ output = {model = "out/model", report = "report.json", keep_seen = true}
 """
 COUNTER = """
 import json, os, sys
+os.environ.update(MALLOC_ARENA_MAX="1", MALLOC_MMAP_THRESHOLD_="65536")  # Freed memory then does not count.
 _, status, usage = os.wait4(os.spawnv(os.P_NOWAIT, sys.argv[1], sys.argv[1:]), 0)
 moved = dict(line.split(": ") for line in open("/proc/self/io"))
 with open("counts." + os.environ["CONCERTO_RANK"], "w") as file:
