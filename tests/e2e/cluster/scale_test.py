@@ -15,7 +15,8 @@ from serving import Server
 from spill_test import unsanitized
 from training_jobs import TrainingJobsTest
 
-USERS_OF_WORKER, ITEMS_OF_USER, ITEMS = 8192, 30, 300
+USERS_OF_WORKER, ITEMS_OF_USER = 8192, 30
+ITEMS = 1024  # Workers read items in chunks of 64, and there must be enough of these to divide.
 CONFIG = """
 data = {train = "train.csv"}
 model = {rank = 32, objective = "implicit"}
