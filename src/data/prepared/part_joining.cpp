@@ -6,6 +6,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -14,19 +15,27 @@
 namespace concerto::prepared {
 namespace {
 
+constexpr std::string_view kOffsets = ".offsets";
+constexpr std::uint64_t kCopiedBytes = std::uint64_t{256} << 10U;
+
 enum class Placement : std::uint8_t { kByChunks, kByRanges, kJoined, kOfHome };
 
 Placement placement_of(const std::string& name) {
   if (name.ends_with(".columns") || name.ends_with(".values") || name.ends_with(".times")) return Placement::kByChunks;
-  if (name == kMergedName || name.starts_with(kUserIdSection)) return Placement::kByRanges;
-  if (name.ends_with(".offsets") || name.ends_with(".unknown") || name.ends_with(".names")) return Placement::kJoined;
+  const bool has_held_out_offsets = name.ends_with(kOffsets) && !name.starts_with("by_");
+  if (name == kMergedName || name.starts_with(kUserIdSection) || has_held_out_offsets) return Placement::kByRanges;
+  if (name.ends_with(kOffsets) || name.ends_with(".unknown") || name.ends_with(".names")) return Placement::kJoined;
   return Placement::kOfHome;
 }
 
 class PartJoiner {
  public:
-  PartJoiner(std::filesystem::path directory, const Header& own, const PartHomes& homes, SharedKey key, data::Team team)
+  PartJoiner(std::filesystem::path directory, Header own, const PartHomes& homes, SharedKey key, data::Team team)
       : directory_(std::move(directory)), table_{homes}, key_(std::move(key)), team_(std::move(team)) {
+    // All members have the same matrices, in the same order.
+    for (FileRecord& file : own.files) {
+      if (file.name.ends_with(kOffsets)) make_offsets_global(file);
+    }
     for (const std::vector<std::byte>& image : team_.gather(header_image(own))) {
       for (const FileRecord& file : parts_.emplace_back(parse_header(image, "the header of a part")).files)
         names_.insert(file.name);
@@ -60,6 +69,33 @@ class PartJoiner {
   }
 
  private:
+  /// The offsets of a part begin at 0, and end with one that is also the first of the next part. This rewrites them as
+  /// a range of the whole file.
+  void make_offsets_global(FileRecord& file) {
+    const std::filesystem::path folder = part_folder(directory_, team_.index());
+    const std::filesystem::path local = folder / (file.name + ".local");
+    std::filesystem::rename(folder / file.name, local);
+    const StoredInput input(local);
+    std::vector<EntryIndex> offsets(1);
+    input.read_at(file.bytes - sizeof(EntryIndex), std::as_writable_bytes(std::span(offsets)));
+    const EntryIndex before = team_.sum_before(offsets.front());
+    PieceWriter output(folder, file.name, key_);
+    EntryIndex last = before;
+    std::uint64_t used_rows = 0;
+    for (std::uint64_t at = team_.index() > 0 ? sizeof(EntryIndex) : 0; at < file.bytes; at += kCopiedBytes) {
+      offsets.resize(std::min(kCopiedBytes, file.bytes - at) / sizeof(EntryIndex));
+      input.read_at(at, std::as_writable_bytes(std::span(offsets)));
+      for (EntryIndex& offset : offsets) {
+        offset += before;
+        used_rows += std::exchange(last, offset) < offset ? 1 : 0;
+      }
+      output.append(0, std::as_bytes(std::span(offsets)));
+    }
+    file = output.finish(1);
+    std::filesystem::remove(local);
+    table_.used_rows.emplace_back(file.name, team_.sum(used_rows));
+  }
+
   [[nodiscard]] const FileRecord* find(std::size_t part, const std::string& name) const {
     const auto found = std::ranges::find(parts_[part].files, name, &FileRecord::name);
     return found == parts_[part].files.end() ? nullptr : &*found;
@@ -124,24 +160,17 @@ class PartJoiner {
     }
   }
 
-  /// The offsets of a part begin at 0, and end with one that is also the first of the next part.
   [[nodiscard]] FileRecord write_joined(const std::filesystem::path& folder, const std::string& name) const {
-    constexpr std::uint64_t kCopiedBytes = std::uint64_t{256} << 10U;
-    const bool has_offsets = name.ends_with(".offsets");
     PieceWriter joined(folder, name, key_);
-    std::vector<EntryIndex> words(kCopiedBytes / sizeof(EntryIndex));
-    EntryIndex entries = 0;
+    std::vector<std::byte> bytes;
     for (std::size_t part = 0; part < parts_.size(); ++part) {
       const std::uint64_t size = bytes_of(part, name);
       if (size == 0 || (placement_of(name) == Placement::kOfHome && part != team_.index())) continue;
       const std::filesystem::path path = part_folder(directory_, part) / name;
       const StoredInput input(path);
-      const EntryIndex before = entries;
-      for (std::uint64_t at = has_offsets && part > 0 ? sizeof(EntryIndex) : 0; at < size; at += kCopiedBytes) {
-        const auto bytes = std::as_writable_bytes(std::span(words)).first(std::min(kCopiedBytes, size - at));
+      for (std::uint64_t at = 0; at < size; at += kCopiedBytes) {
+        bytes.resize(std::min(kCopiedBytes, size - at));
         input.read_at(at, bytes);
-        for (EntryIndex& offset : std::span(words).first(has_offsets ? bytes.size() / sizeof(EntryIndex) : 0))
-          entries = offset += before;
         joined.append(0, bytes);
       }
       std::filesystem::remove(path);

@@ -71,7 +71,7 @@ class PreparedHeldOut : public SharedHeldOut::Source {
     facts.known_entries = known_.lengths.entries();
     facts.unknown_users = unknown_users_;
     facts.has_known_user = facts.has_known_user || facts.known_entries > 0;
-    facts.known_users = known_.lengths.rows_with_entries();
+    facts.known_users = directory_->rows_with_entries(known_);
     drop_pages();
     return facts;
   }

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <array>
 #include <cmath>
+#include <mutex>
 #include <numeric>
 
 #include <fmt/format.h>
@@ -25,6 +26,7 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr const char* kWrongChecksum = "file is corrupt: its checksum does not match";
+constexpr const char* kWrongOffsets = "the offsets do not ascend from 0 to the number of interactions";
 
 [[noreturn]] void corrupt(const std::string& path, std::string message) {
   throw Error(ErrorCode::kCorrupt, std::move(message), path);
@@ -79,6 +81,20 @@ bool are_rows_sound(const RowLengths& lengths, RowRange rows, std::span<const Ro
 }
 
 }  // namespace
+
+/// Room for all offsets of a matrix, which takes memory only for the pieces that have been read.
+class PreparedDirectory::PartialOffsets {
+ public:
+  PartialOffsets(std::size_t count, std::size_t pieces)
+      : all(static_cast<EntryIndex*>(reserve_pages(count * sizeof(EntryIndex))), count), has_piece(pieces) {}
+  ~PartialOffsets() { free_pages(all.data(), all.size_bytes()); }
+  PartialOffsets(const PartialOffsets&) = delete;
+  PartialOffsets& operator=(const PartialOffsets&) = delete;
+
+  std::span<EntryIndex> all;
+  std::vector<bool> has_piece;
+  std::mutex reading;
+};
 
 PreparedDirectory::PreparedDirectory(const fs::path& folder, ThreadPool& pool, prepared::ReadElsewhere elsewhere)
     : folder_(storage::contents_of(folder)), pool_(pool) {
@@ -207,22 +223,56 @@ PreparedDirectory::Matrix PreparedDirectory::open_matrix(const std::string& name
   matrix.name = name;
   matrix.column_count = side == Side::kUsers ? header_.items : header_.users;
   matrix.has_values = has_values;
-  matrix.offsets = map_piece(offsets);
-  const std::span<const std::byte> raw = matrix.offsets.bytes();
-  if (raw.size() != (std::uint64_t{rows} + 1) * sizeof(EntryIndex)) {
-    corrupt(path(offsets),
-            fmt::format("file has {} bytes, but should contain {} offsets", raw.size(), std::uint64_t{rows} + 1));
-  }
-  matrix.lengths = {rows, {reinterpret_cast<const EntryIndex*>(raw.data()), std::size_t{rows} + 1}};
-  if (matrix.lengths.offsets.front() != 0 || matrix.lengths.offsets.back() != entries ||
-      !std::ranges::is_sorted(matrix.lengths.offsets)) {
-    corrupt(path(offsets), "the offsets do not ascend from 0 to the number of interactions");
+  const std::size_t count = std::size_t{rows} + 1;
+  if (const std::uint64_t bytes = record(offsets).bytes; bytes != count * sizeof(EntryIndex))
+    corrupt(path(offsets), fmt::format("file has {} bytes, but should contain {} offsets", bytes, count));
+  if (const std::size_t pieces = parts_.lengths(offsets).size(); pieces > 0) {
+    matrix.partial = std::make_shared<PartialOffsets>(count, pieces);
+    matrix.partial->all.back() = entries;
+    matrix.lengths = {rows, matrix.partial->all};
+  } else {
+    matrix.offsets = map_piece(offsets);
+    matrix.lengths = {rows, {reinterpret_cast<const EntryIndex*>(matrix.offsets.bytes().data()), count}};
+    if (matrix.lengths.offsets.front() != 0 || matrix.lengths.offsets.back() != entries ||
+        !std::ranges::is_sorted(matrix.lengths.offsets)) {
+      corrupt(path(offsets), kWrongOffsets);
+    }
   }
   require_pieces(matrix.lengths, name + ".columns", sizeof(RowIndex));
   if (has_values) require_pieces(matrix.lengths, name + ".values", sizeof(float));
   matrix.columns = open_file(name + ".columns");
   if (has_values) matrix.values = open_file(name + ".values");
   return matrix;
+}
+
+void PreparedDirectory::fetch_offsets(const Matrix& matrix, std::span<const RowRange> rows) const {
+  if (!matrix.partial) return;
+  PartialOffsets& offsets = *matrix.partial;
+  const std::scoped_lock lock(offsets.reading);
+  const std::string name = matrix.name + ".offsets";
+  const std::vector<std::uint64_t> lengths = piece_lengths(name);
+  for (std::uint64_t piece = 0, end = 0; piece < lengths.size(); ++piece) {
+    const std::uint64_t first = std::exchange(end, end + lengths[piece] / sizeof(EntryIndex));
+    const auto is_in_piece = [&](RowRange range) { return range.begin < end && range.end >= first; };
+    if (offsets.has_piece[piece] || std::ranges::none_of(rows, is_in_piece)) continue;
+    std::vector<EntryIndex> read(end - first);
+    parts_.read_at(name, first * sizeof(EntryIndex), std::as_writable_bytes(std::span(read)));
+    if (checksum(std::as_bytes(std::span(read))) != record(name).checksums[piece]) corrupt(path(name), kWrongChecksum);
+    if (end == offsets.all.size() && !read.empty()) read.pop_back();  // Other threads may be reading the total.
+    std::ranges::copy(read, offsets.all.subspan(first).begin());
+    offsets.has_piece[piece] = true;
+  }
+  for (const RowRange range : rows) {
+    const std::span<const EntryIndex> own = offsets.all.subspan(range.begin, range.size() + std::size_t{1});
+    if (!std::ranges::is_sorted(own) || own.back() > matrix.lengths.entries()) corrupt(path(name), kWrongOffsets);
+  }
+}
+
+RowIndex PreparedDirectory::rows_with_entries(const Matrix& matrix) const {
+  for (const auto& [name, rows] : parts().used_rows) {
+    if (name == matrix.name + ".offsets") return static_cast<RowIndex>(rows);
+  }
+  return matrix.lengths.rows_with_entries();
 }
 
 /// As many bytes as entries need, and a checksum a chunk.
@@ -270,11 +320,13 @@ void PreparedDirectory::verify_chunk(const Matrix& matrix, RowIndex chunk, std::
 }
 
 CompressedMatrix PreparedDirectory::rows(const Matrix& matrix, std::span<const RowRange> rows, bool with_values) const {
+  fetch_offsets(matrix, rows);
   return read_rows(matrix, rows, with_values, kept_offsets(matrix.lengths, rows));
 }
 
 CompressedMatrix PreparedDirectory::local_rows(const Matrix& matrix, std::span<const RowRange> rows,
                                                bool with_values) const {
+  fetch_offsets(matrix, rows);
   return read_rows(matrix, rows, with_values, local_offsets(matrix.lengths, rows));
 }
 
@@ -443,16 +495,18 @@ std::vector<MergedEntry> PreparedDirectory::merged(EntryIndex end) const {
   return entries;
 }
 
-std::uint64_t PreparedDirectory::digest_of(const std::string& name) const {
+std::uint64_t PreparedDirectory::digest_of(const std::string& name, bool with_offsets) const {
   ChecksumStream all;
-  for (const char* ending : {".offsets", ".columns", ".values", ".ids"}) {
-    if (has_file(name + ending)) all.update(std::as_bytes(std::span(record(name + ending).checksums)));
+  for (const std::string ending : {".offsets", ".columns", ".values", ".ids"}) {
+    if (has_file(name + ending) && (with_offsets || ending != ".offsets"))
+      all.update(std::as_bytes(std::span(record(name + ending).checksums)));
   }
   return all.digest();
 }
 
-std::uint64_t prepared::digest_of(const CompressedRows& matrix) {
-  std::vector<std::uint64_t> sums{checksum(std::as_bytes(matrix.offsets))};
+std::uint64_t prepared::digest_of(const CompressedRows& matrix, bool with_offsets) {
+  std::vector<std::uint64_t> sums;
+  if (with_offsets) sums.push_back(checksum(std::as_bytes(matrix.offsets)));
   const auto add_chunks = [&](auto numbers) {
     for (RowIndex chunk = 0; chunk < chunk_count(matrix.rows); ++chunk) {
       const RowRange rows = chunk_range(matrix.rows, chunk);

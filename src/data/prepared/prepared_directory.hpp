@@ -30,6 +30,7 @@ class PreparedDirectory {
   /// The checksum of the header's bytes.
   [[nodiscard]] std::uint64_t digest() const noexcept { return digest_; }
 
+  class PartialOffsets;
   /// One orientation of training ("by_user", "by_item") or the known entries of the held-out part ("test").
   struct Matrix {
     std::string name;
@@ -41,11 +42,14 @@ class PreparedDirectory {
     /// are null if the files are in parts.
     std::unique_ptr<StoredInput> columns;
     std::unique_ptr<StoredInput> values;
+    /// It replaces `offsets` if these are in parts. `lengths` then has only the total and the rows that have been read.
+    std::shared_ptr<PartialOffsets> partial;
   };
   /// Its row lengths, verified: they ascend from 0 to the number of entries.
   [[nodiscard]] Matrix by_user() const;
   [[nodiscard]] Matrix by_item() const;
   [[nodiscard]] Matrix part(const std::string& name) const;
+  [[nodiscard]] RowIndex rows_with_entries(const Matrix& matrix) const;
   [[nodiscard]] bool has_file(const std::string& name) const;
 
   /// Entries of these rows, ascending ranges of whole chunks; the other rows are empty, and nothing is read of them.
@@ -87,8 +91,9 @@ class PreparedDirectory {
   };
   [[nodiscard]] BlockReader blocks(const std::string& name) const;
   [[nodiscard]] std::string path(const std::string& name) const { return (folder_ / name).string(); }
-  /// Returns the digest of a matrix, or of the ids of "users" or "items", from the checksums in the header.
-  [[nodiscard]] std::uint64_t digest_of(const std::string& name) const;
+  /// Returns the digest of a matrix, or of the ids of "users" or "items", from the checksums in the header. Those
+  /// of a held-out set's offsets depend on its parts, so they must be left out.
+  [[nodiscard]] std::uint64_t digest_of(const std::string& name, bool with_offsets = true) const;
 
  private:
   [[nodiscard]] const prepared::FileRecord& record(const std::string& name) const;
@@ -102,6 +107,7 @@ class PreparedDirectory {
   [[nodiscard]] std::vector<std::uint64_t> piece_lengths(const std::string& name) const;
   void verify_piece(const std::string& name, std::span<const std::byte> bytes) const;
   [[nodiscard]] Matrix open_matrix(const std::string& name, Side rows, EntryIndex entries, bool has_values) const;
+  void fetch_offsets(const Matrix& matrix, std::span<const RowRange> rows) const;
   void require_pieces(const RowLengths& lengths, const std::string& name, std::size_t bytes_per_entry) const;
   template <class T>
   [[nodiscard]] std::vector<T> numbers(const RowLengths& lengths, const std::string& name,
@@ -123,7 +129,7 @@ class PreparedDirectory {
 namespace prepared {
 
 /// Returns what PreparedDirectory::digest_of would, if the matrix were stored.
-[[nodiscard]] std::uint64_t digest_of(const CompressedRows& matrix);
+[[nodiscard]] std::uint64_t digest_of(const CompressedRows& matrix, bool with_offsets = true);
 
 /// The result is not there if the directory has no such part.
 [[nodiscard]] SharedHeldOut open_part(const std::shared_ptr<const PreparedDirectory>& files, const std::string& name,

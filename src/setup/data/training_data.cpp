@@ -62,7 +62,7 @@ LoadedSet stored_set(const Loader& loader, const PreparedSource& source, const s
   if (!loader.rules.use_values) set.ignore_values();
   if (expects_cold_ids(loader.data))
     set.read_names = std::bind_front(&PreparedDirectory::named_unknown_of, source.files, name);
-  set.digest = source.files->digest_of(name);
+  set.digest = source.files->digest_of(name, /*with_offsets=*/false);
   return loader.role == LoaderRole::kSingleProcess ? set_in_memory(set.read()) : set;
 }
 
@@ -238,7 +238,9 @@ std::vector<DataPart> data_parts(const LoadedData& loaded, const DataConfig& dat
   const auto add = [&](const char* key, const std::string& file, const LoadedSet& set) {
     if (!set.is_there()) return;
     const EntryIndex entries = set.facts().entries();
-    const std::uint64_t own = combined(set.whole ? prepared::digest_of(set.whole->known.view()) : set.digest, entries);
+    const std::uint64_t of_pairs =
+        set.whole ? prepared::digest_of(set.whole->known.view(), /*with_offsets=*/false) : set.digest;
+    const std::uint64_t own = combined(of_pairs, entries);
     if (file.empty()) {
       parts.front().digest = combined(parts.front().digest, own);
     } else {

@@ -96,7 +96,7 @@ class ScaleTest(TrainingJobsTest):
     def test_prepared_data(self):
         prepare = functools.partial(self.call, PROGRAM, "prepare", "train.csv", "--implicit", "--keep-times", "--split",
                                     0.1, "--out", "prepared")
-        for settings in ([*SHOP, "model.alpha=2"], ["data.validation=0.1"]):
+        for settings in ([*SHOP, "model.alpha=2", "model.rank=96"], ["data.validation=0.1"]):
             with self.subTest(settings):
                 self.expect_no_growth("data.train=prepared", *settings, before=prepare)
         # The counters miss mapped files, but an encrypted file cannot be mapped.

@@ -13,6 +13,7 @@ void part_table_fields(auto& record, auto& table) {
   record(table.copies);
   record.each(table.homes, [&record](auto& home) { record(home); });
   record.each(table.ranges, [&record](auto& range) { record(range.whole, range.part, range.name, range.bytes); });
+  record.each(table.used_rows, [&record](auto& matrix) { record(matrix.first, matrix.second); });
 }
 
 }  // namespace

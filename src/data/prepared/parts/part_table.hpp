@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <span>
 #include <string>
+#include <utility>
 #include <vector>
 
 namespace concerto::prepared {
@@ -30,6 +31,8 @@ struct PartHomes {
 
 struct PartTable : PartHomes {
   std::vector<FileRange> ranges{};  ///< Those of a file are in its order.
+  /// The number of rows with entries, by the name of a matrix's offsets.
+  std::vector<std::pair<std::string, std::uint64_t>> used_rows{};
 };
 
 [[nodiscard]] std::string encode_parts(const PartTable& table);
