@@ -45,7 +45,8 @@ class PartPeer {
 
   Identity identity_;
   std::string address_;
-  std::atomic<std::uint64_t> incarnation_ = identity_.incarnation;  ///< A change ends a wait for the worker.
+  /// A change ends a wait for the worker. 0 stands for any, because a worker that joins loads before it has a roster.
+  std::atomic<std::uint64_t> incarnation_ = 0;
   std::mutex turn_;
   std::shared_ptr<Connection> connection_;
 };

@@ -163,19 +163,18 @@ class PartService::Impl {
     return order;
   }
 
-  [[nodiscard]] std::uint64_t place_of(const prepared::FileRange& range) const {
+  /// With a `home`, it asks only the workers there.
+  bool read_from_peers(const prepared::FileRange& range, std::uint64_t offset, std::span<std::byte> bytes,
+                       const std::stop_token& stop, std::optional<std::uint64_t> home = {}) {
     const auto is_range = [&](const prepared::FileRange& one) {
       return one.part == range.part && one.name == range.name;
     };
-    return static_cast<std::uint64_t>(std::ranges::find_if(table_.ranges, is_range) - table_.ranges.begin());
-  }
-
-  bool read_from_peers(const prepared::FileRange& range, std::uint64_t offset, std::span<std::byte> bytes,
-                       const std::stop_token& stop) {
-    const std::uint64_t place = place_of(range);
+    const auto place =
+        static_cast<std::uint64_t>(std::ranges::find_if(table_.ranges, is_range) - table_.ranges.begin());
     for (std::uint64_t done = 0; done < bytes.size(); done += PartRequest::kMostBytes) {
       const std::span<std::byte> some = bytes.subspan(done, std::min(PartRequest::kMostBytes, bytes.size() - done));
       const auto supplies = [&](std::size_t peer) {
+        if (home && table_.homes[peer] != *home) return false;
         return peers_[peer].ask(*network_, {place, offset + done, some.size()}, some, links_.patience, stop);
       };
       const auto is_supplied = [&] { return std::ranges::any_of(peers_for(range.part), supplies); };
@@ -192,18 +191,20 @@ class PartService::Impl {
     return std::nullopt;
   }
 
-  /// A home whose workers were restarted counts only if it still has the range, because it may have a new disk.
-  [[nodiscard]] bool must_keep(const prepared::FileRange& range, std::size_t own, const std::stop_token& stop) {
+  /// A restarted worker keeps copies like its predecessor, unless it has a new disk or address.
+  [[nodiscard]] bool serves_its_part(std::uint64_t home, const std::stop_token& stop) {
+    const auto is_own = [home](const prepared::FileRange& range) { return range.part == home && range.bytes > 0; };
+    const auto range = std::ranges::find_if(table_.ranges, is_own);
+    std::array<std::byte, 1> first{};
+    return range != table_.ranges.end() && read_from_peers(*range, 0, first, stop, home);
+  }
+
+  [[nodiscard]] bool must_keep(std::uint64_t part, std::size_t own, const std::stop_token& stop) {
     std::uint64_t copies = 0;
-    for (const std::uint64_t home : table_.keepers_of(range.part)) {
+    for (const std::uint64_t home : table_.keepers_of(part)) {
       const std::optional<std::size_t> keeper = first_member_of(home);
       if (home == table_.homes[own]) return keeper.value_or(own) == own;
-      std::array<std::byte, 1> first{};
-      const auto has_range = [&](std::size_t peer) {
-        return table_.homes[peer] == home &&
-               peers_[peer].ask(*network_, {place_of(range), 0, first.size()}, first, links_.patience, stop);
-      };
-      if (keeper || std::ranges::any_of(peers_for(range.part), has_range)) ++copies;
+      if (keeper || serves_its_part(home, stop)) ++copies;
       if (copies >= table_.copies) break;
     }
     return false;
@@ -215,7 +216,8 @@ class PartService::Impl {
       lock.unlock();
       for (const prepared::FileRange& range : table_.ranges) {
         const bool is_missing = !storage::is_file(prepared::part_folder(directory_, range.part) / range.name);
-        if (!stop.stop_requested() && range.bytes > 0 && is_missing && must_keep(range, own, stop)) copy(range, stop);
+        if (!stop.stop_requested() && range.bytes > 0 && is_missing && must_keep(range.part, own, stop))
+          copy(range, stop);
       }
       lock.lock();
     }
