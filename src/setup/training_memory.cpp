@@ -29,7 +29,13 @@ std::uint64_t bytes_without_comparison(const Config& config, MemoryShape shape, 
   const unsigned copies = kept * (config.output.snapshots.empty() ? 1 : 2) + (config.solver.refit ? 1 : 0);
   const std::uint64_t warm =
       config.model.warm_start.empty() ? 0 : 2 * FactorTable::bytes({shape.items, shape.rank, shape.biases});
-  const std::uint64_t bytes = predict_training_bytes(shape, copies, backend) + warm;
+  // Recency keeps the trained factors beside the adjusted ones, and needs each time in seconds.
+  const std::uint64_t recency = config.model.recency > 0.0
+                                    ? FactorTable::bytes({shape.users, shape.rank, shape.biases}) +
+                                          FactorTable::bytes({shape.items, shape.rank, shape.biases}) +
+                                          shape.entries * sizeof(double)
+                                    : 0;
+  const std::uint64_t bytes = predict_training_bytes(shape, copies, backend) + warm + recency;
   const bool keeps_first_data = config.solver.refit && (config.output.keep_seen || !config.output.publish_if.empty());
   return keeps_first_data ? bytes + shape.entries * (shape.values ? 8 : 4) : bytes;
 }

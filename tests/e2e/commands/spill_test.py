@@ -106,7 +106,9 @@ class SpillTest(ProgramTest):
         self.assertEqual(refused.returncode, 2)
         limit = int(re.search(rf"about {ids} users and items.*--memory-limit to at least (\d+)", refused.stderr)[1])
         self.assertLess(2 * limit, (self.scratch / "train.csv").stat().st_size)
-        process = self.start(*command, limit)
+        self.expect_peak_within(self.start(*command, limit), limit)
+
+    def expect_peak_within(self, process, limit):
         process.stderr.readline()
         peak = 0  # what wait4 tells has the memory of this process in it
         deadline = time.monotonic() + SECONDS
@@ -138,6 +140,16 @@ class SpillTest(ProgramTest):
         rank, limit = re.search(r"lower model.rank to (\d+) or raise \S+ to at least (\d+)", refused.stderr).groups()
         self.assertEqual(train(rank, 70_000_000).returncode, 0)
         self.assertEqual(train(96, limit).returncode, 0)
+
+    @unsanitized
+    def test_training_with_recency_stays_within_the_limit_that_is_named(self):
+        rows = (f"{user},{(user + k * k) % 300},1,{10**9 + user + k}\n" for user in range(150_000) for k in range(3))
+        self.write("train.csv", self.HEADER + "".join(rows))
+        command = ("train", "train.csv", "--objective", "implicit", "--epochs", 1, "--threads", 1, "--out", "model",
+                   "--set", "model.recency=1", "--set")
+        refused = self.call(*command, "compute.memory_limit_bytes=80000000")
+        limit = int(re.search(r"training 150000 users.* to at least (\d+)", refused.stderr)[1])
+        self.expect_peak_within(self.start(*command, f"compute.memory_limit_bytes={limit}"), limit)
 
 
 if __name__ == "__main__":
