@@ -44,9 +44,10 @@ Credentials ask_sdk(Cache& cache) {
 
 /// Returns the variable or key which shows that the user expects signed requests, or nothing.
 std::string configured_source(const Cache& cache) {
-  for (const char* variable :
-       {"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_ROLE_ARN", "AWS_WEB_IDENTITY_TOKEN_FILE",
-        "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", "AWS_CONTAINER_CREDENTIALS_FULL_URI"}) {
+  if (!first_variable({"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"}, "").empty())
+    return "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
+  for (const char* variable : {"AWS_ROLE_ARN", "AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
+                               "AWS_CONTAINER_CREDENTIALS_FULL_URI"}) {
     if (!first_variable({variable}, "").empty()) return variable;
   }
   for (const std::string key : {"aws_access_key_id", "aws_secret_access_key", "credential_process", "sso_session",
