@@ -28,6 +28,6 @@ def write_shop(generated: pathlib.Path, folder: pathlib.Path, items: int) -> Non
         test.writelines("user-{},item-{}\n".format(*pair.split()) for pair in pairs)
     with open(folder / "items.csv", "w") as catalog:
         catalog.write("item,category,brand,price\n")
-        for item in range(items + items // 50):  # The last items have not been sold yet.
+        for number in range(items + items // 50):  # The last items have not been sold yet.
             price = draw.lognormvariate(3, 1)
-            catalog.write(f"item-{item},category-{draw.randrange(200)},brand-{draw.randrange(2000)},{price:.2f}\n")
+            catalog.write(f"item-{number},category-{draw.randrange(200)},brand-{draw.randrange(2000)},{price:.2f}\n")

@@ -67,7 +67,8 @@ class PreparingTest(ElasticJobsTest):
                       [IMPLICIT, "model.values=weight", "data.max_value=4", "data.item_features=items.csv",
                        "data.split.test=0.1", "data.validation=0.1"],
                       ["data.validation=validation.csv", "data.split.test=0.1", "output.keep_seen=true"],
-                      [IMPLICIT, "data.validation=validation.csv", "data.item_features=items.csv", "model.repeats=true"],
+                      [IMPLICIT, "data.validation=validation.csv", "data.item_features=items.csv",
+                       "model.repeats=true"],
                       [IMPLICIT, "model.auto=true"]]):
             with self.subTest(settings):
                 self.expect_same(*settings)

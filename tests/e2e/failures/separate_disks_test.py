@@ -29,7 +29,8 @@ class SeparateDisksTest(ElasticJobsTest):
         draw = random.Random(1)
         for name, count in (("train", 90_000), ("validation", 3000)):
             users = (draw.randrange(3000) for _ in range(count))
-            lines = (f"u{user},i{user % 5 + 5 * draw.randrange(100)},{10**9 + draw.randrange(10**7)}\n" for user in users)
+            lines = (f"u{user},i{user % 5 + 5 * draw.randrange(100)},{10**9 + draw.randrange(10**7)}\n"
+                     for user in users)
             (self.scratch / f"{name}.csv").write_text("user,item,timestamp\n" + "".join(lines))
         (self.scratch / "items.csv").write_text("item,kind\n" + "".join(f"i{k},k{k % 5}\n" for k in range(510)))
         self.train(1, script=OWN_FOLDER)
@@ -99,14 +100,15 @@ class SeparateDisksTest(ElasticJobsTest):
     @long_only
     def test_load_balancing_and_relaxed_levels_read_the_parts_of_others(self):
         slow = ["emulation.pace=2", "emulation.slow_ranks=1", "emulation.slow_factor=4", "solver.epochs=12"]
-        for settings in (["replication.placement=leased", *slow], ["replication.layout=auto", "replication.level=eventual"]):
+        for settings in (["replication.placement=leased", *slow],
+                         ["replication.layout=auto", "replication.level=eventual"]):
             with self.subTest(settings):
                 self.assertNotIn(AGAIN, self.train(4, *settings, script=OWN_FOLDER))
                 self.assertEqual(self.take_model(), self.expected)
 
     def test_a_worker_is_killed_while_it_writes(self):
-        for rank, name in variants((2, "by_user.times"), long=[(0, "by_item.columns"), (1, "/parts"), (0, "_factors.bin"),
-                                                              (2, "user_factors.bin")]):
+        for rank, name in variants((2, "by_user.times"), long=[(0, "by_item.columns"), (1, "/parts"),
+                                                               (0, "_factors.bin"), (2, "user_factors.bin")]):
             with self.subTest(rank=rank, name=name):
                 job = self.start_job(4, options=("--max-restarts", 0, "--min-ranks", 2),
                                      script=self.with_faults({rank: f"kill 1 {name}"}) + OWN_FOLDER)

@@ -7,7 +7,8 @@ from long_runs import long_only
 from object_store import Gateway
 from s3_test import QUICK, BucketTest
 
-LARGE = ("--objective", "implicit", "--set", "model.rank=128", "--set", "solver.epochs=1", "--set", "cluster.collectives=channel")
+LARGE = ("--objective", "implicit", "--set", "model.rank=128", "--set", "solver.epochs=1",
+         "--set", "cluster.collectives=channel")
 DENIED = (403, {}, b"<Error><Code>AccessDenied</Code></Error>")
 
 
