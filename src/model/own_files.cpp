@@ -15,7 +15,7 @@ namespace {
 
 class FileLister {
  public:
-  FileLister(const data::Team& team, std::uint64_t task_bytes) : team_(team), task_bytes_(task_bytes) {}
+  FileLister(data::Team team, std::uint64_t task_bytes) : team_(std::move(team)), task_bytes_(task_bytes) {}
 
   /// Adds the factors or the biases of a table. With `has_chunks`, each chunk of rows is a piece.
   void add_table(std::string_view name, const TableShape& shape, std::span<const RowRange> rows, const RowReader& read,

@@ -156,7 +156,7 @@ std::vector<PartMetrics> evaluate_parts(const Model& model, const EvaluationTask
   if (cold.empty() && model.features_of(Side::kUsers).cold_rows.empty()) return parts;
   std::vector<std::uint8_t> is_tested(model.items.rows());
   for (const RowIndex item : task.test.known.columns) is_tested[item] = 1;
-  task.own.team.reduce(std::span(is_tested), std::bit_or<std::uint8_t>());
+  task.own.team.reduce(std::span(is_tested), std::bit_or<>());
   std::erase_if(cold, [&is_tested](RowIndex item) { return is_tested[item] == 0; });
   std::vector<RowIndex> used = model.item_ids.used_rows();
   std::ranges::sort(used);

@@ -167,7 +167,7 @@ void publish_directory(const Location& source, const Location& directory, const 
 }
 
 Location reserve_prefix(const Location& source, const Location& directory) {
-  const std::string address = address_of(directory / new_prefix(std::chrono::system_clock::now()));
+  std::string address = address_of(directory / new_prefix(std::chrono::system_clock::now()));
   write_file(source / kReservation, address);
   return address;
 }

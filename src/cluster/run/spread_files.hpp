@@ -48,7 +48,7 @@ class SpreadFiles {
   };
 
   void end_fragment(std::size_t file);
-  void collect(File& file, Fragment fragment);
+  static void collect(File& file, Fragment fragment);
 
   RankSteps* steps_;
   std::vector<Rank> writers_;

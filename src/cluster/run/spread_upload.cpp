@@ -78,7 +78,8 @@ SpreadFiles::Store SpreadUpload::begin(const std::string& name, std::uint64_t by
                                           {reinterpret_cast<const char*>(content.data()), content.size()});
   };
   const std::size_t file = files_->add(object.bytes, part_bytes, send);
-  return [=, this, sealed = std::vector<std::byte>()](std::uint64_t piece, std::span<const std::byte> plain) mutable {
+  return [this, cipher, file, piece_bytes, bytes, sealed = std::vector<std::byte>()](
+             std::uint64_t piece, std::span<const std::byte> plain) mutable {
     if (!cipher) return files_->write(file, piece * piece_bytes, plain);
     if (piece == 0) files_->write(file, 0, cipher->header().bytes);
     cipher->seal(piece, piece + 1 == cipher->chunks(bytes), plain, sealed);

@@ -177,8 +177,9 @@ class PartService::Impl {
         if (home && table_.homes[peer] != *home) return false;
         return peers_[peer].ask(*network_, {place, offset + done, some.size()}, some, links_.patience, stop);
       };
-      const auto is_supplied = [&] { return std::ranges::any_of(peers_for(range.part), supplies); };
-      if (!is_supplied() && !is_supplied()) return false;  // The second round replaces broken connections.
+      if (std::ranges::any_of(peers_for(range.part), supplies)) continue;
+      // A second round replaces broken connections.
+      if (std::ranges::none_of(peers_for(range.part), supplies)) return false;
     }
     return true;
   }

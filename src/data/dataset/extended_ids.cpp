@@ -49,6 +49,7 @@ IdMap map_of_both(IdKind kind, const IdMap& known, const OldId& old_id, std::vec
 IdMap as_labels(const IdMap& ids) {
   if (ids.kind() == IdKind::kLabel) return ids;
   std::vector<std::pair<std::string, RowIndex>> labels;
+  labels.reserve(ids.size());
   for (RowIndex rank = 0; rank < ids.size(); ++rank) labels.emplace_back(ids.text_at(rank), ids.row_order()[rank]);
   return id_image::map_of(std::move(labels));
 }

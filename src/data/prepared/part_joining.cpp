@@ -107,6 +107,7 @@ class PartJoiner {
 
   void copy_file(const std::string& name) const {
     constexpr std::uint64_t kBytesInTransit = std::uint64_t{4} << 20U;
+    const std::uint64_t step = kBytesInTransit / team_.size();
     const std::size_t own = team_.index();
     std::vector<std::uint64_t> homes = table_.keepers_of(own);
     if (placement_of(name) != Placement::kJoined) homes.resize(std::min<std::uint64_t>(homes.size(), table_.copies));
@@ -116,7 +117,6 @@ class PartJoiner {
     std::optional<StoredInput> input;
     if (size > 0) input.emplace(part_folder(directory_, own) / name);
     std::map<std::size_t, StoredOutput> copies;
-    const std::uint64_t step = kBytesInTransit / team_.size();
     for (std::uint64_t offset = 0; offset < most; offset += step) {
       data::Message piece(offset < size ? std::min(step, size - offset) : 0);
       if (!piece.empty()) input.value().read_at(offset, piece);

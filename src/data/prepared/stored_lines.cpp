@@ -124,7 +124,7 @@ RawRatings StoredLines::read(EntryIndex begin, EntryIndex end) const {
     if (!numbers.empty()) file_.read_at(array.offset + begin * sizeof(T), std::as_writable_bytes(std::span(numbers)));
   };
   RawRatings lines;
-  for (const auto& [stored, column] : {std::pair(&columns_[0], &lines.users), {&columns_[1], &lines.items}}) {
+  for (const auto& [stored, column] : {std::pair(&columns_.front(), &lines.users), {&columns_.back(), &lines.items}}) {
     if (stored->first_index != kNoRow) column->first_index = stored->first_index;
     column->is_label = stored->labels.count > 0;
     copy(stored->values, column->values);

@@ -57,7 +57,8 @@ SpilledIds::SpilledIds(Side side, const SpilledRatings& file, const EntryFile& t
 
 std::string SpilledIds::text(RowIndex row) const {
   const auto rank = static_cast<std::size_t>(std::ranges::find(lookup_.rows, row) - lookup_.rows.begin());
-  return owners_.most(rank < lookup_.rows.size() ? file_->id_text(side_, lookup_.ranks.ids()[rank]) : "");
+  return std::ranges::max(
+      owners_.gather(rank < lookup_.rows.size() ? file_->id_text(side_, lookup_.ranks.ids()[rank]) : ""));
 }
 
 std::vector<SpilledIds::FoundId> SpilledIds::find(const std::vector<std::string>& ids, LabelFinder& finder) const {
@@ -127,7 +128,7 @@ FoundIds SpilledIds::look_up(const SpilledRatings& other) const {
 void SpilledIds::write_section(std::size_t section, const prepared::IdSink& write) const {
   constexpr std::size_t kBufferBytes = std::size_t{256} << 10U;
   std::vector<std::byte> buffer;
-  const auto put = [&](auto numbers) {
+  const auto put = [&](const auto& numbers) {
     append_array(buffer, numbers);
     if (buffer.size() < kBufferBytes) return;
     space_->end_if_stopped();

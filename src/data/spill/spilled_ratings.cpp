@@ -145,7 +145,7 @@ class FileSink final : public data::EntrySink {
     for (RowIndex rank = 0; rank < counts.size(); ++rank) {
       if (counts[rank] == most && ties++ == 0) word = words[rank];
     }
-    return owners.sum(ties) == 1 ? owners.most(word) : std::string();
+    return owners.sum(ties) == 1 ? std::ranges::max(owners.gather(word)) : std::string();
   }
 
   void mirror(int sign, const std::string& file) override {

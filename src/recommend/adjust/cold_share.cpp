@@ -88,7 +88,7 @@ DemandForNewItems demand_for_new_items(const Model& model, const DatedRows& data
   for (EntryIndex e = 0; e < by_user.entries(); ++e) {
     if (seconds[e] < start) is_old[by_user.columns[e]] = 1;
   }
-  team.reduce(std::span(is_old), std::bit_or<std::uint8_t>());
+  team.reduce(std::span(is_old), std::bit_or<>());
   DemandForNewItems demand{0.0, "their share of the latest interactions"};
   for (RowIndex item = 0; item < is_old.size(); ++item) {
     if (is_old[item] != 0 || model.item_counts[item] == 0) continue;

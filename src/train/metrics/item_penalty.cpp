@@ -12,7 +12,7 @@ std::vector<EntryIndex> counted_entries(const Dataset& data, const Objective& ob
   const RowLengths lengths = data.lengths(side);
   std::vector<EntryIndex> counts(lengths.rows);
   for (RowIndex r = 0; r < lengths.rows; ++r) counts[r] = lengths.count(r);
-  if (objective.counts(0.0F) || !data.has_values()) return counts;
+  if (lengths.rows == 0 || objective.counts(0.0F) || !data.has_values()) return counts;
   const std::vector<RowRange> chunks = whole_chunks(rows, lengths.rows);
   std::vector<RowRange> batches;
   for (const RowRange batch : cut_batches(lengths.rows, 8 * (1 + lengths.entries() / lengths.rows)))

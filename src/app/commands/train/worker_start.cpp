@@ -211,7 +211,8 @@ void WorkerStart::join_training() {
   require_like_founder(settled->facts, job_.rank, settled_facts());
   if (!group_) {
     meet(settled_facts(), false);
-    for (const JobData* data : {data_.get(), refit_data_.get()}) keep_informed(data ? data->directory.parts : nullptr);
+    for (const JobData* data : {data_.get(), refit_data_.get()})
+      keep_informed(data != nullptr ? data->directory.parts : nullptr);
   }
   make_training();
   training_->join();
@@ -309,7 +310,7 @@ void WorkerStart::look_at_checkpoints() {
 
 /// The workers may differ in which keys they name, so all follow the first one. Only that one keeps the result.
 void WorkerStart::choose_together(RankSteps& steps, const data::Team& team, const std::stop_token& stop) {
-  TrainingSetup trial = run_;
+  TrainingSetup trial = static_cast<const TrainingSetup&>(run_);
   Config& config = trial.config;
   const auto fields = [&config](auto& record) {
     for (auto* keys : {&config.named, &config.unnamed}) record.each(*keys, [&record](auto& key) { record(key); });

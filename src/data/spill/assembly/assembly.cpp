@@ -40,7 +40,7 @@ void name_user_in_error(const SpilledIds& users, const data::Team& team, const s
   }
   const std::optional<RowIndex> user = team.first(own);
   if (!user) return;
-  message = team.most(own == user ? message : "");
+  message = std::ranges::max(team.gather(own == user ? message : ""));
   throw Error(ErrorCode::kBadInput, "user " + users.text(*user) + message, "data.duplicates");
 }
 

@@ -101,6 +101,7 @@ class SpillTest : public ReaderTest {
     };
     error_of_team_.clear();
     std::vector<std::jthread> workers;
+    workers.reserve(count);
     for (std::size_t own = 0; own < count; ++own) workers.emplace_back(work, own);
     workers.clear();
     return received_bytes;
