@@ -114,6 +114,16 @@ class ScaleTest(TrainingJobsTest):
 
     @unsanitized
     @long_only
+    def test_user_features(self):
+        """Each worker holds the features of all users, so both jobs get the same file. Nothing else may grow."""
+        (self.scratch / "users.csv").write_text(
+            "user,region\n" + "".join(f"customer-{k:06},r{k % 11}\n" for k in range(4 * USERS_OF_WORKER)))
+        for strength in (0, 0.5):
+            with self.subTest(strength):
+                self.expect_no_growth("data.user_features=users.csv", f"model.feature_strength={strength}", *FILES)
+
+    @unsanitized
+    @long_only
     def test_an_event_store(self):
         self.call(PROGRAM, "train", "data", "--objective", "implicit", "--out", "served")
         server = Server(self, "served", "--events", "events.db")
