@@ -78,9 +78,20 @@ class Checker {
       if (given(key) && model.objective == "explicit" && (key != "model.recency" || model.recency > 0.0))
         fail(key, key + R"( needs model.objective = "implicit")");
     }
-    for (const auto& [key, text] : {std::pair("model.half_life", model.half_life), {"model.trend", model.trend}}) {
+    for (const auto& [key, text] : {std::pair("model.half_life", model.half_life),
+                                    {"model.trend", model.trend},
+                                    {"model.repeat_half_life", model.repeat_half_life}}) {
       if (given(key) && !text.empty()) (void)parse_duration(text, places_.find(key)->second + ": " + key);
     }
+    if (model.repeat_weight > 0.0 && (model.objective != "implicit" || !model.repeats))
+      fail("model.repeat_weight", R"(model.repeat_weight needs model.objective = "implicit" and model.repeats = true)");
+    if (model.repeat_weight > 0.0 && given("output.keep_seen") && !config_.output.keep_seen)
+      fail("output.keep_seen",
+           "model.repeat_weight needs output.keep_seen = true, because the counts are stored with the seen items");
+    if (model.bestseller_weight > 0.0 && model.repeat_weight == 0.0)
+      fail("model.bestseller_weight", "model.bestseller_weight needs a model.repeat_weight above 0");
+    if (model.values != "weight" && EventWeights(config_.data.events).shows_some())
+      fail("model.values", R"(events with ":show" need implicit feedback with model.values = "weight")");
     if (model.cold_share && !model.calibrate) fail("model.cold_share", "model.cold_share needs model.calibrate = true");
   }
 

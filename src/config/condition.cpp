@@ -37,8 +37,8 @@ class ConditionReader {
     if (condition.is_of_size() && condition.reference >= Condition::Reference::kPopularity) {
       fail(fmt::format("the number of {} cannot be compared with popularity", condition.metric));
     }
-    if (condition.reference == Condition::Reference::kRecentPopularity && !parse_metric(condition.metric).is_ranking())
-      fail("recent_popularity has only ranking metrics");
+    if (condition.reference >= Condition::Reference::kRecentPopularity && !parse_metric(condition.metric).is_ranking())
+      fail("recent_popularity has only ranking metrics, and so has own_most_frequent");
     if (!rest_.empty()) fail(fmt::format("unexpected \"{}\" at the end", rest_));
     return condition;
   }
@@ -91,7 +91,9 @@ class ConditionReader {
     if (name == "previous") return Condition::Reference::kPrevious;
     if (name == "popularity") return Condition::Reference::kPopularity;
     if (name == "recent_popularity") return Condition::Reference::kRecentPopularity;
-    fail(fmt::format("expected a number, previous, popularity or recent_popularity, found \"{}\"", name));
+    if (name == "own_most_frequent") return Condition::Reference::kOwnMostFrequent;
+    fail(fmt::format("expected a number, previous, popularity, recent_popularity or own_most_frequent, found \"{}\"",
+                     name));
   }
 
   double needed_number(std::string_view after) {

@@ -62,6 +62,8 @@ void choose_first_level(Config& config, bool is_named) {
 
 void apply_periods_and_auto(Config& config, const Places& places) {
   if (config.model.trend == "none") config.model.trend.clear();
+  const bool may_count = config.model.repeat_weight > 0.0 || (config.model.automatic && config.model.repeats);
+  if (may_count && !places.contains("output.keep_seen")) config.output.keep_seen = true;
   std::optional<SplitConfig>& split = config.data.split;
   const bool has_period = split && !(split->period + config.data.validation_period).empty();
   if (has_period && !places.contains("data.split.by")) split->by = "time";

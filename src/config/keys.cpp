@@ -51,6 +51,7 @@ constexpr Range kShareOrAll{0.0, 1.0, true, false, "a number above 0 and at most
 constexpr Range kUpToHalf{0.0, 0.5, false, false, "a fraction from 0 to 0.5"};
 constexpr Range kTemperature{0.03, 2.0, false, false, "a number from 0.03 to 2"};
 constexpr Range kBalance{0.1, 10.0, false, false, "a number from 0.1 to 10"};
+constexpr Range kListWeight{0.0, 1000.0, false, false, "a number from 0 to 1000"};
 constexpr Range kRecency{0.0, 3.0, false, false, "a number from 0 to 3"};
 constexpr Range kUpToOne{0.0, 1.0, false, false, "a number from 0 to 1"};
 constexpr Range kBelowOne{0.0, 1.0, false, true, "a number of at least 0 and below 1"};
@@ -144,7 +145,8 @@ const std::vector<KeyRule>& rules() {
        "The column of event types, as a name or a number, or \"none\" if there is none. Detected by default."},
       {"data.events", TextKey{at<&Config::data, &DataConfig::events>},
        "The weight of each event type, such as \"view=1,purchase=10,dislike=0,search=skip\". An event of weight 0 only "
-       "marks its item as seen, and \"skip\" leaves the event out. An unlisted type is an error unless the type \"*\" "
+       "marks its item as seen, and \"skip\" leaves the event out. With \"view=1:show\", a view is learned but does "
+       "not hide its item. An unlisted type is an error unless the type \"*\" "
        "is listed. With this key, model.objective defaults to \"implicit\" and model.values to \"weight\"."},
       {"data.event_store", TextKey{at<&Config::data, &DataConfig::event_store>},
        "The event store of a server: the path of an SQLite file, or a postgresql:// URL. Its events are added to "
@@ -173,8 +175,9 @@ const std::vector<KeyRule>& rules() {
       {"data.max_value", OptionalRealKey{at<&Config::data, &DataConfig::max_value>, kFinite},
        "Drops interactions whose value is above this number."},
       {"data.outliers", WordKey{at<&Config::data, &DataConfig::outliers>, kOutliers},
-       "How to handle the few values or timestamps that lie far outside all others: \"cap\" replaces them with the "
-       "nearest ordinary one and warns, \"keep\" leaves the values unchanged, and \"error\" rejects the data."},
+       "How to handle the few values, summed weights or timestamps that lie far outside all others: \"cap\" replaces "
+       "them with the "
+       "nearest ordinary one and warns, \"keep\" leaves values and sums unchanged, and \"error\" rejects the data."},
       {"data.min_count", CountKey{at<&Config::data, &DataConfig::min_count>, 1, kMostCount},
        "Drops items that have fewer than this number of interactions. An item with only one or two interactions can "
        "reach the top of the recommendations by chance."},
@@ -199,7 +202,8 @@ const std::vector<KeyRule>& rules() {
        "\"explicit\" predicts the observed ratings. \"implicit\" ranks items from implicit feedback, and treats "
        "unobserved pairs as weak negatives."},
       {"model.auto", FlagKey{at<&Config::model, &ModelConfig::automatic>},
-       "Whether to choose the loss, regularization, trend, recency and use of features on a validation set before "
+       "Whether to choose the loss, regularization, trend, recency, own counts and use of features on a validation set "
+       "before "
        "training. The keys that you set keep their values."},
       {"model.loss", WordKey{at<&Config::model, &ModelConfig::loss>, kLosses},
        "For implicit feedback: \"squared\" is the loss of ALS. \"softmax\" usually gives better recommendations on "
@@ -276,7 +280,7 @@ const std::vector<KeyRule>& rules() {
        "A model directory whose factors are used as the initial factors."},
       {"model.half_life", TextKey{at<&Config::model, &ModelConfig::half_life>},
        "For implicit feedback: the age, such as \"90 days\", at which the weight of an interaction is halved. Age is "
-       "measured from the newest interaction. Needs timestamps."},
+       "measured from the end of the log. Needs timestamps."},
       {"model.trend", TextKey{at<&Config::model, &ModelConfig::trend>},
        "For implicit feedback: gives each item its recent popularity, counted with this half-life, such as \"7d\". "
        "Tastes still come from all data. Needs timestamps. \"none\" keeps model.auto from trying a trend."},
@@ -286,6 +290,14 @@ const std::vector<KeyRule>& rules() {
       {"model.repeats", FlagKey{at<&Config::model, &ModelConfig::repeats>},
        "Whether items that a user already has are recommended again, and count as hits in ranking metrics. Otherwise "
        "they are left out of both the lists and the test set."},
+      {"model.repeat_weight", RealKey{at<&Config::model, &ModelConfig::repeat_weight>, kListWeight},
+       "With model.repeats: adds this weight to an item's score for each day on which the user had it. The model's "
+       "best "
+       "item then has the score 1. Try 1. Needs timestamps and output.keep_seen."},
+      {"model.repeat_half_life", TextKey{at<&Config::model, &ModelConfig::repeat_half_life>},
+       "The age, such as \"120d\", at which such a day counts half. By default, all days count the same."},
+      {"model.bestseller_weight", RealKey{at<&Config::model, &ModelConfig::bestseller_weight>, kListWeight},
+       "With model.repeat_weight: adds this weight to the score of the most popular item, and less to the next ones."},
       {"solver.kind", WordKey{at<&Config::solver, &SolverConfig::kind>, kSolvers},
        "The algorithm: \"als\" is alternating least squares, \"subspace\" is iALS++, and \"sgd\" is stochastic "
        "gradient descent, which supports only ratings. The default is \"sgd\" for ratings, unless a key that only ALS "

@@ -125,7 +125,7 @@ class SettingSearch::TrialTrainer {
     TrainResult result = trained;
     Model model = trained_model(result, options, data_, config);
     add_training_facts({}, data_, options.epochs, model);
-    DatedRows dated{{}, training_times(config, data_)};
+    DatedRows dated = training_times(config, data_);
     complete_rows(model, config, data_, features, dated, engine_.pool(), Log());
     const SharedRows& seen = dated.by_user;
     const HeldOut held_out = with_cold_entries(validation_, model);
@@ -195,6 +195,7 @@ SettingSearch::SettingSearch(const Config& given, Engine& engine, const SearchDa
     : metric_(metric), features_(load_features(given, data.train, engine.pool(), log, data.columns)) {
   Config config = given;
   metric_.includes_seen = config.model.repeats;
+  metric_.includes_shown = EventWeights(config.data.events).shows_some();
   if (config.model.needs_trials()) {
     config.evaluate.metrics = {metric.name};
     config.named.emplace_back("evaluate.metrics");

@@ -198,11 +198,9 @@ class Training {
           fmt::format("model.regularization = {} instead of {:g}", *config.model.regularization, *implied);
     }
     auto& [model, outcome] = trained;
-    const TrainResult& result = outcome.result;
     review_model(model, outcome, log);
-    const TrainedFacts facts{outcome.last_epochs(), result.kept_epoch,  result.final_loss,        result.final_test,
-                             outcome.popularity,    model.trained_json, outcome.recent_popularity};
-    for (const std::string& doubt : doubts_about(facts, setup.options)) log.warn(doubt);
+    for (const std::string& doubt : doubts_about(TrainedFacts::of(outcome, model.trained_json), setup.options))
+      log.warn(doubt);
     std::optional<MetricValues> item_to_item;
     if (config.evaluate.item_to_item && outcome.test && has_ranking(setup.options.metrics)) {
       const EvaluationTask task{*outcome.test, {}, model.seen->trained.rows, {}, setup.options.metrics, false, true};

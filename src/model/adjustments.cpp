@@ -2,6 +2,7 @@
 #include "model/adjustments.hpp"
 
 #include <algorithm>
+#include <array>
 #include <cmath>
 
 #include "concerto/base/error.hpp"
@@ -12,9 +13,16 @@
 namespace concerto {
 namespace {
 
-constexpr std::uint32_t kAdjustmentsVersion = 1;
+/// Version 2 adds the RepeatSettings. Other models keep version 1, which earlier releases can read.
+constexpr std::uint32_t kAdjustmentsVersion = 2;
 
 }  // namespace
+
+void Adjustments::set_own_counts(const SharedRows& pairs, std::vector<float> counts) {
+  const auto both = std::make_shared<const std::pair<SharedRows, std::vector<float>>>(pairs, std::move(counts));
+  own_counts = {pairs.rows, both};
+  own_counts.rows.values = both->second;
+}
 
 const Adjustments& adjustments_of(const Model& model) {
   static const Adjustments none;
@@ -55,8 +63,10 @@ void model::write_adjustments(const Adjustments& adjustments, const WriteBytes& 
     append_numbers(out, std::uint64_t{values.size()});
     append_array(out, values);
   };
-  append_numbers(out, kAdjustmentsVersion, adjustments.trend_half_life, adjustments.recency,
-                 adjustments.cold_share.value_or(-1.0));
+  const RepeatSettings& repeats = adjustments.repeats;
+  append_numbers(out, repeats.weight > 0.0 ? kAdjustmentsVersion : 1U);
+  if (repeats.weight > 0.0) append_numbers(out, repeats.weight, repeats.half_life, repeats.bestseller_weight);
+  append_numbers(out, adjustments.trend_half_life, adjustments.recency, adjustments.cold_share.value_or(-1.0));
   put(adjustments.trend);
   put(adjustments.recent);
   put(adjustments.new_items);
@@ -69,10 +79,14 @@ void model::write_adjustments(const Adjustments& adjustments, const WriteBytes& 
 Adjustments model::read_adjustments(std::span<const std::byte> image, const TableShape& items,
                                     const std::string& where) {
   LittleEndianReader in(image);
-  if (in.number<std::uint32_t>() != kAdjustmentsVersion)
+  const auto version = in.number<std::uint32_t>();
+  if (version == 0 || version > kAdjustmentsVersion)
     throw Error(ErrorCode::kUnsupported, "the file was written by a later version of Concerto; upgrade it", where);
   Adjustments adjustments;
-  for (double* setting : {&adjustments.trend_half_life, &adjustments.recency}) {
+  RepeatSettings& repeats = adjustments.repeats;
+  const std::array settings{&repeats.weight, &repeats.half_life, &repeats.bestseller_weight,
+                            &adjustments.trend_half_life, &adjustments.recency};
+  for (double* setting : std::span(settings).last(version == 1 ? 2 : settings.size())) {
     in.read(*setting);
     if (!std::isfinite(*setting) || *setting < 0.0) in.fail();
   }

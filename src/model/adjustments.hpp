@@ -33,6 +33,13 @@ class SharedSeconds {
   std::shared_ptr<const void> owner_;
 };
 
+/// model.repeat_weight, model.repeat_half_life in seconds or 0, and model.bestseller_weight.
+struct RepeatSettings {
+  double weight = 0.0;
+  double half_life = 0.0;
+  double bestseller_weight = 0.0;
+};
+
 struct Adjustments {
   double trend_half_life = 0.0;  ///< model.trend in seconds, or 0
   double recency = 0.0;          ///< model.recency
@@ -49,7 +56,18 @@ struct Adjustments {
   RowReader trained_users{};  ///< Empty if the users were not adjusted.
   SharedSeconds seconds{};    ///< The time of each entry of SeenItems::trained, or null.
 
-  [[nodiscard]] bool uses_times() const noexcept { return trend_half_life > 0.0 || recency > 0.0; }
+  RepeatSettings repeats{};
+  /// With model.repeats and timestamps, the pairs of SeenItems::trained with the values of data::DayCounting. It may
+  /// lack the last users. If the counts have a weight, they are loaded with any SeenPart.
+  SharedRows own_counts{};
+
+  [[nodiscard]] bool uses_times() const noexcept {
+    return trend_half_life > 0.0 || recency > 0.0 || repeats.weight > 0.0;
+  }
+  /// Whether the scores of a user's list are those of recommend/repeats/own_counts.hpp.
+  [[nodiscard]] bool merges_counts() const noexcept { return repeats.weight > 0.0 && own_counts.owner != nullptr; }
+  /// `counts` has one for each of the `pairs`.
+  void set_own_counts(const SharedRows& pairs, std::vector<float> counts);
 };
 
 /// Returns empty adjustments for a model that has none.
@@ -70,7 +88,7 @@ namespace model {
 
 using WriteBytes = std::function<void(std::span<const std::byte>)>;
 
-/// Writes everything but the users and the times, which have files of their own.
+/// Writes everything but the users, the times and the own counts, which have files of their own.
 void write_adjustments(const Adjustments& adjustments, const WriteBytes& write);
 /// Throws Error{kCorrupt} naming `where` if the content does not fit the model's `items`.
 [[nodiscard]] Adjustments read_adjustments(std::span<const std::byte> image, const TableShape& items,

@@ -52,6 +52,7 @@ inline constexpr std::array kSeenFiles = {kSeenTrained.offsets,   kSeenTrained.i
 inline constexpr std::string_view kAdjustments = "adjustments.bin";
 inline constexpr std::string_view kTrainedUsers = "adjustment_users.bin";
 inline constexpr std::string_view kSeenTimes = "adjustment_times.bin";
+inline constexpr std::string_view kOwnCounts = "adjustment_counts.bin";
 
 inline constexpr std::array kModelFiles = {kUserFiles.factors,
                                            kUserFiles.biases,
@@ -77,7 +78,8 @@ inline constexpr std::array kModelFiles = {kUserFiles.factors,
                                            kSeenOtherIds,
                                            kAdjustments,
                                            kTrainedUsers,
-                                           kSeenTimes};
+                                           kSeenTimes,
+                                           kOwnCounts};
 
 /// Error{kBadInput} where the folder has none.
 [[nodiscard]] StoredInput open_manifest(const std::filesystem::path& folder);

@@ -61,7 +61,7 @@ class ModelReader::Impl {
     open_numbers(model::kItemCounts, sizeof(std::uint32_t), manifest_.items, manifest_.items);
     open_numbers(model::kTrainedPairs, sizeof(std::uint64_t), 0, PairSample::kMost);
     open_numbers(model::kTrainedUsers, row_bytes(), manifest_.users, manifest_.users);
-    for (const std::string_view name : {model::kAdjustments, model::kSeenTimes}) {
+    for (const std::string_view name : {model::kAdjustments, model::kSeenTimes, model::kOwnCounts}) {
       if (const model::FileRecord* const listed = record(name)) open(name, listed->bytes, 1);
     }
     for (const std::string_view name : model::kSeenFiles) {
@@ -149,9 +149,22 @@ class ModelReader::Impl {
     adjustments.seconds = {seconds, contents};
   }
 
+  void read_own_counts(Model& model) const {
+    if (!files_.contains(model::kOwnCounts) || (!model.seen && adjustments_of(model).repeats.weight == 0.0)) return;
+    const auto both = std::make_shared<std::pair<SharedRows, std::vector<MappedFile>>>();
+    both->first = model.seen ? model.seen->trained : seen_trained(false);
+    CompressedRows counts = both->first.rows;
+    counts.values = numbers_in<float>(model::kOwnCounts, both->second);
+    if (counts.values.size() != counts.columns.size() || !model::all_finite(counts.values))
+      corrupt(model::kOwnCounts, "file does not have a finite count for each interaction");
+    drop_file_pages(std::as_bytes(counts.values));
+    change_adjustments(model).own_counts = {counts, both};
+  }
+
   [[nodiscard]] std::uint64_t seen_bytes(SeenPart part) const {
     std::uint64_t bytes = 0;
     for (const model::FileRecord& file : manifest_.adjustment_files) {
+      if (file.name == model::kOwnCounts && maps_ && !key_) continue;
       const bool is_loaded = file.name == model::kSeenTimes ? part == SeenPart::kPairsAndValues && (!maps_ || key_)
                                                             : file.name != model::kTrainedUsers;
       if (is_loaded) bytes += file.bytes;
@@ -475,6 +488,7 @@ std::shared_ptr<const SeenItems> ModelReader::seen(SeenPart part) const {
 }
 void ModelReader::read_training_data(SeenPart part, Model& model) const {
   model.seen = seen(part);
+  impl_->read_own_counts(model);
   if (part != SeenPart::kPairsAndValues) return;
   if (model.adjustments) impl_->read_users_and_times(model.seen.get(), change_adjustments(model));
   for (const Side side : {Side::kUsers, Side::kItems})

@@ -131,6 +131,7 @@ std::vector<FileRecord> write_adjustment_files(const RemainingFiles& out, const 
             model::piece_bytes_of(model.users.rows() * row_bytes(model.users.shape())));
   }
   if (keeps_seen) out.add_numbers(files, model::kSeenTimes, *adjustments.seconds);
+  if (keeps_seen) out.add_numbers(files, model::kOwnCounts, adjustments.own_counts.rows.values);
   return files;
 }
 

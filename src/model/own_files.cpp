@@ -92,6 +92,7 @@ void add_seen_files(const Model& model, const data::OwnUsers& own, FileLister& l
   const std::vector<data::OwnRun> runs = lister.add_matrix(kSeenTrained, trained, rows, users);
   lister.add_numbers(kSeenValues, trained, runs, trained.values);
   lister.add_numbers(kSeenTimes, trained, runs, *adjustments_of(model).seconds);
+  lister.add_numbers(kOwnCounts, trained, runs, adjustments_of(model).own_counts.rows.values);
   const UserItems& untrained = model.seen->untrained;
   if (untrained.items.offsets.empty()) return;
   const RowIndex others = own.team.most(untrained.other_users.size());

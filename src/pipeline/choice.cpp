@@ -11,6 +11,7 @@
 #include "config/losses.hpp"
 #include "data/timeline/timeline.hpp"
 #include "pipeline/choice_data.hpp"
+#include "pipeline/cold_evaluation.hpp"
 #include "pipeline/feature_fitting.hpp"
 #include "pipeline/measuring.hpp"
 #include "recommend/adjust/adjust.hpp"
@@ -64,9 +65,12 @@ std::vector<std::string> usable_losses(const Config& config, const Dataset& samp
   return losses;
 }
 
+double days_of_log(std::span<const double> seconds) {
+  return (data::HourlyCounts(seconds).end().seconds - data::start_of_latest(seconds, 0.99)) / data::kDayInSeconds;
+}
+
 /// Returns a half-life that suits the length of the log, and then a longer and a shorter one.
-std::vector<std::string> trends_to_try(std::span<const double> seconds, const Log& log) {
-  const double days = (data::newest_time(seconds) - data::start_of_latest(seconds, 0.99)) / data::kDayInSeconds;
+std::vector<std::string> trends_to_try(double days, const Log& log) {
   if (days > 28.0) return {"7d", "28d", "2d"};
   if (days > 4.0) return {"1d", "4d", "6h"};
   if (days > 0.5) return {"3h", "12h", "1h"};
@@ -74,6 +78,21 @@ std::vector<std::string> trends_to_try(std::span<const double> seconds, const Lo
       "no trend is tried, because the timestamps span less than half a day; if they are not seconds, write them as "
       "dates");
   return {};
+}
+
+/// Plans the own counts of a model that recommends repeats.
+void plan_own_counts(const Config& config, const ChoiceData& data, tune::Plan& plan, const Log& log) {
+  if (!config.model.automatic || !config.model.repeats || config.model.objective != "implicit") return;
+  plan.tries_repeat_weight = is_open_key(config, "model.repeat_weight");
+  if (plan.tries_repeat_weight && (!data.seconds || !config.output.keep_seen)) {
+    log.warn(fmt::format("the users' own counts are not tried, because they need {}",
+                         data.seconds ? "output.keep_seen = true" : "timestamps and a split by time"));
+    plan.tries_repeat_weight = false;
+  }
+  plan.tries_bestsellers = is_open_key(config, "model.bestseller_weight");
+  if (!data.seconds || !is_open_key(config, "model.repeat_half_life")) return;
+  plan.repeat_half_lives = {"120d", "480d", "30d", "7d"};
+  if (days_of_log(*data.seconds) <= 28.0) plan.repeat_half_lives = {"7d", "30d", "1d"};
 }
 
 /// Unless the user names a metric, model.auto goes by NDCG, which is less noisy than recall.
@@ -85,6 +104,7 @@ Metric metric_of_choice(const Config& config) {
   }
   Metric metric = metrics.empty() ? parse_metric("recall@20") : metrics.front();
   metric.includes_seen = config.model.repeats;
+  metric.includes_shown = EventWeights(config.data.events).shows_some();
   metric.keeps_users = true;
   return metric;
 }
@@ -97,14 +117,24 @@ data::OwnUsers chunks_in_turn(const data::Team& team, RowIndex users) {
   return data::OwnUsers::of(team, std::move(rows), users);
 }
 
-DatedRows own_part(const ChoiceData& data, const data::OwnUsers& own) {
-  if (own.has_all() || !data.seconds) return {own_rows(data.train, own), data.seconds, own};
+DatedRows own_part(const ChoiceData& data, const data::OwnUsers& own, bool counts_days) {
+  DatedRows part{own_rows(data.train, own), data.seconds, own};
+  if (!data.seconds) return part;
+  part.end = data::HourlyCounts(*data.seconds).end();
   const RowLengths lengths = data.train.lengths(Side::kUsers);
   std::vector<double> seconds;
-  for (const RowRange rows : own.rows(lengths.rows))
-    seconds.insert(seconds.end(), data.seconds->data() + lengths.offsets[rows.begin],
-                   data.seconds->data() + lengths.offsets[rows.end]);
-  return {own_rows(data.train, own), std::make_shared<const std::vector<double>>(std::move(seconds)), own};
+  std::vector<data::EarlierTime> earlier;
+  for (const RowRange rows : own.rows(lengths.rows)) {
+    const EntryIndex begin = lengths.offsets[rows.begin];
+    const EntryIndex end = lengths.offsets[rows.end];
+    for (auto one = std::ranges::lower_bound(data.earlier, begin, {}, &data::EarlierTime::entry);
+         one != data.earlier.end() && one->entry < end; ++one)
+      earlier.push_back({seconds.size() + one->entry - begin, one->seconds});
+    if (!own.has_all()) seconds.insert(seconds.end(), data.seconds->data() + begin, data.seconds->data() + end);
+  }
+  if (!own.has_all()) part.seconds = std::make_shared<const std::vector<double>>(std::move(seconds));
+  if (counts_days) part.earlier = std::make_shared<const std::vector<data::EarlierTime>>(std::move(earlier));
+  return part;
 }
 
 class CandidateScorer {
@@ -113,7 +143,8 @@ class CandidateScorer {
                   const Log& log, std::stop_token stop, const ChoiceTeam& workers)
       : data_(data),
         workers_(workers),
-        trained_(own_part(data, chunks_in_turn(workers.team, data.train.lengths(Side::kUsers).rows))),
+        trained_(
+            own_part(data, chunks_in_turn(workers.team, data.train.lengths(Side::kUsers).rows), config.model.repeats)),
         validation_{local_rows(data.validation.known.view(), trained_.own.rows(data.validation.known.rows)), {}},
         features_(std::move(features)),
         metric_(metric_of_choice(config)),
@@ -143,10 +174,19 @@ class CandidateScorer {
     DatedRows seen = trained_;
     seen.by_user = with_more_rows(seen.by_user, validation.known.rows, model.item_ids.size());
     adjust_model(model, config, seen, engine_.pool(), Log(), validation.known.view());
-    MetricValues values = measure_model(model, validation, seen.by_user.rows, {metric_},
-                                        config.evaluate.clip == "range", engine_.backend(), own);
-    scored.score = values.values.front().second;
-    if (!values.by_user.empty()) scored.by_user = std::move(values.by_user.front().second);
+    MetricValues values;
+    if (data_.validation.entries() > 0) {
+      values = measure_model(model, validation, seen.by_user.rows, {metric_}, config.evaluate.clip == "range",
+                             engine_.backend(), own);
+      scored.score = values.values.front().second;
+      if (!values.by_user.empty()) scored.by_user = std::move(values.by_user.front().second);
+    }
+    if (const auto visits = evaluate_visits(model, data_.visits, {metric_}, engine_.backend(), own.team)) {
+      const MetricValues& more = visits->model;
+      const auto users = static_cast<double>(std::max<std::uint64_t>(values.users_evaluated + more.users_evaluated, 1));
+      scored.score += (more.values.front().second - scored.score) * static_cast<double>(more.users_evaluated) / users;
+      if (!more.by_user.empty()) std::ranges::copy(more.by_user.front().second, std::back_inserter(scored.by_user));
+    }
     return scored;
   } catch (const Error& error) {
     if (error.reason() != ErrorReason::kDiverged) throw;
@@ -190,13 +230,14 @@ class CandidateScorer {
 tune::Plan plan_for(const Config& config, const ChoiceData& data, const TrainingFeatures& features, const Log& log) {
   tune::Plan plan{usable_losses(config, data.train, log)};
   const bool is_ordered = data.seconds && config.model.objective == "implicit";
-  if (is_ordered && is_open_key(config, "model.trend")) plan.trends = trends_to_try(*data.seconds, log);
+  if (is_ordered && is_open_key(config, "model.trend")) plan.trends = trends_to_try(days_of_log(*data.seconds), log);
   plan.tries_recency = is_ordered && is_open_key(config, "model.recency");
   plan.tries_features = !features.empty() && is_open_key(config, "model.feature_strength") &&
                         takes_priors(solver_named(plan.losses.front(), config.solver.kind).kind);
   plan.tries_regularization = config.model.automatic;
   plan.tries_cold_items = is_ordered && features.of(Side::kItems) && config.model.calibrate &&
                           is_open_key(config, "model.cold_share") && !config.data.has_validation();
+  plan_own_counts(config, data, plan, log);
   plan.higher_is_better = metric_of_choice(config).higher_is_better();
   if (!config.model.automatic) plan.least_errors = 0.0;  // model.loss = "auto" takes the better loss, however close.
   return plan;
@@ -219,18 +260,20 @@ ChoiceReport choose_settings(Config& config, const Dataset& train, const SharedH
   // A configured limit counts whole, so that one process and a job take the same sample.
   const std::uint64_t limit = config.compute.memory_limit_bytes;
   const std::uint64_t room = workers.team.least(limit > 0 ? limit / 2 : memory_left({.ranks = workers.local_workers}));
-  const ChoiceData data = choice_data(config, train, workers.stored, validation, room, engine.pool(), log);
+  const ChoiceData data =
+      choice_data(config, train, workers.stored, validation, workers.validation_visits, room, engine.pool(), log);
+  const EntryIndex held_out = data.validation.entries() + static_cast<EntryIndex>(std::ranges::count(
+                                                              data.visits, VisitEntry::kHeldOut, &VisitEntry::place));
   const tune::Plan plan = plan_for(config, data, features, log);
-  if (const bool is_small = data.validation.entries() < (is_automatic ? kFewestForErrors : 1);
+  if (const bool is_small = held_out < (is_automatic ? kFewestForErrors : 1);
       is_small || (!is_automatic && plan.losses.size() == 1)) {
     if (is_small)
       log.info(fmt::format("there are too few interactions to compare, so the {} loss is used", plan.losses.front()));
     config = with_loss(config, plan.losses.front());
     return {};
   }
-  ChoiceReport report{fmt::format("{} on {} interactions {}", metric_of_choice(config).name, data.validation.entries(),
-                                  data.description),
-                      {}};
+  ChoiceReport report{
+      fmt::format("{} on {} interactions {}", metric_of_choice(config).name, held_out, data.description), {}};
   log.info(fmt::format("comparing {} by {}", is_automatic ? "settings" : "the two losses", report.basis));
   const CandidateScorer scorer(
       config, data, is_automatic ? features_of_sample(features, train, data.train, engine.pool()) : TrainingFeatures(),

@@ -27,6 +27,7 @@ struct ChoiceTeam {
   std::function<TrainResult(const Dataset&, const TrainOptions&, const std::optional<WarmStart>&)> train{};
   unsigned local_workers = 1;                 ///< They share the memory of this machine.
   const PreparedDirectory* stored = nullptr;  ///< See LoadedData.
+  std::span<const VisitEntry> validation_visits{};
 };
 
 /// Returns a line such as "trend of 7d: 0.1200 (+0.0359, standard error 0.0041), chosen".

@@ -10,6 +10,7 @@
 
 #include "compute/row_copies.hpp"
 #include "data/dataset/split.hpp"
+#include "data/dataset/visits.hpp"
 #include "data/timeline/timeline.hpp"
 
 namespace concerto {
@@ -78,9 +79,29 @@ HeldCounts hold_out_at_random(const DatedSample& sample, RowIndex users, std::ui
   return cut;
 }
 
-/// Returns nothing if the times do not leave enough users with interactions on both sides of the cut.
+constexpr RowIndex kFewestScoredUsers = 30;
+
+/// Returns the first users who have only held-out interactions.
+std::vector<VisitEntry> visits_after_cut(const DatedSample& sample, const HeldCounts& cut) {
+  const CompressedRows& pairs = sample.pairs;
+  std::vector<VisitEntry> visits;
+  std::vector<data::VisitEvent> events;
+  for (RowIndex user = 0; user < pairs.rows && !sample.has_ratings && !cut.empty(); ++user) {
+    events.clear();
+    EntryIndex e = pairs.offsets[user];
+    for (; e < pairs.offsets[user + 1] && cut[e] > sample.earlier(e).size(); ++e) {
+      const RowIndex item = pairs.columns[e];
+      for (const MergedEntry& one : sample.earlier(e)) events.push_back({one.time, item, item, one.value});
+      events.push_back({sample.times[e], item, item, pairs.value(e)});
+    }
+    if (e == pairs.offsets[user + 1]) data::add_visit(user, events, visits);
+  }
+  data::keep_sample_of_visits(visits);
+  return visits;
+}
+
+/// Returns nothing if the times leave neither enough users on both sides of the cut, nor enough visits after it.
 HeldCounts hold_out_latest(const DatedSample& sample, const SplitOptions& split, ThreadPool& pool) {
-  constexpr RowIndex kEnoughUsers = 30;
   const CompressedRows& pairs = sample.pairs;
   RawRatings events;
   for (RowIndex user = 0; user < pairs.rows; ++user) {
@@ -110,14 +131,19 @@ HeldCounts hold_out_latest(const DatedSample& sample, const SplitOptions& split,
     }
     users += is_known && is_tested ? 1 : 0;
   }
-  return users < kEnoughUsers ? HeldCounts() : cut;
+  return users >= kFewestScoredUsers || data::count_visits(visits_after_cut(sample, cut)) >= kFewestScoredUsers
+             ? cut
+             : HeldCounts();
 }
 
-ChoiceData divided(const DatedSample& sample, const HeldCounts& cut, const IdMap& items, ThreadPool& pool) {
+ChoiceData divided(const DatedSample& sample, const HeldCounts& cut, const IdMap& items, bool counts_days,
+                   ThreadPool& pool) {
   const CompressedRows& all = sample.pairs;
   CompressedMatrix kept{all.rows, all.column_count, {0}, {}, {}};
   CompressedMatrix held = kept;
   std::vector<std::int64_t> times;
+  std::vector<std::int64_t> earlier_times;
+  std::vector<data::EarlierTime> earlier_entries;
   const float largest = all.values.empty() ? 1.0F : std::ranges::max(all.values);  // Outliers stay capped.
   const auto copy = [&all](EntryIndex e, CompressedMatrix& to) {
     to.columns.push_back(all.columns[e]);
@@ -128,6 +154,10 @@ ChoiceData divided(const DatedSample& sample, const HeldCounts& cut, const IdMap
       const std::span<const MergedEntry> earlier = sample.earlier(e);
       if (cut[e] > 0 && sample.can_test(e)) copy(e, held);
       if (cut[e] > earlier.size()) continue;
+      for (const MergedEntry& one : earlier.first(counts_days ? earlier.size() - cut[e] : 0)) {
+        earlier_times.push_back(one.time);
+        earlier_entries.push_back({kept.columns.size(), 0.0});
+      }
       copy(e, kept);
       if (!sample.times.empty()) times.push_back(sample.times[e]);
       if (cut[e] == 0) continue;
@@ -137,11 +167,15 @@ ChoiceData divided(const DatedSample& sample, const HeldCounts& cut, const IdMap
     }
     for (CompressedMatrix* part : {&kept, &held}) part->offsets.push_back(part->columns.size());
   }
+  const data::TimeScale scale(data::TimeBatches::of(times).sample(/*with_extremes=*/false));
+  for (std::size_t k = 0; k < earlier_times.size(); ++k)
+    earlier_entries[k].seconds = data::in_seconds(scale, earlier_times[k]);
   CompressedMatrix by_item = transpose(kept.view(), pool);
   return {{IdMap::indices(all.rows, kRowOrderSeed, 0), items, std::move(kept), std::move(by_item)},
           {std::move(held), {}},
           {},
-          times.empty() ? nullptr : std::make_shared<const std::vector<double>>(data::seconds_of(times))};
+          times.empty() ? nullptr : std::make_shared<const std::vector<double>>(data::seconds_of(times)),
+          std::move(earlier_entries)};
 }
 
 /// Keeps the held-out interactions of the first `users` that have both these and training interactions.
@@ -160,7 +194,8 @@ void keep_measured_users(ChoiceData& data, RowIndex users) {
 }  // namespace
 
 ChoiceData choice_data(const Config& config, const Dataset& data, const PreparedDirectory* stored,
-                       const SharedHeldOut& validation, std::uint64_t room, ThreadPool& pool, const Log& log) {
+                       const SharedHeldOut& validation, std::span<const VisitEntry> visits, std::uint64_t room,
+                       ThreadPool& pool, const Log& log) {
   constexpr RowIndex kMeasuredUsers = 10'000;
   const bool is_automatic = config.model.automatic;
   const std::vector users{sample_of_users(config, data, room, log)};
@@ -171,7 +206,8 @@ ChoiceData choice_data(const Config& config, const Dataset& data, const Prepared
   std::vector<MergedEntry> merged;
   if (is_automatic && (is_by_user || manner.by == "time")) {
     sample.times = times_of_users(data, stored, users);
-    if (stored != nullptr && !sample.has_ratings) merged = stored_repeats(*stored, pairs.columns.size());
+    if (stored != nullptr && !sample.has_ratings)
+      for_each_repeat(data, stored, users, [&merged](const MergedEntry& one) { merged.push_back(one); });
     sample.merged = stored != nullptr ? merged : data.times().merged;
   }
 
@@ -195,9 +231,18 @@ ChoiceData choice_data(const Config& config, const Dataset& data, const Prepared
     cut = hold_out_at_random(sample, kMeasuredUsers, config.model.seed);
     description = "held out at random from the training data";
   }
-  ChoiceData result = divided(sample, cut, data.items(), pool);
+  ChoiceData result = divided(sample, cut, data.items(), config.model.repeats, pool);
   if (is_given) result.validation = validation.of_users(users, false, LocalRows(users));
   keep_measured_users(result, kMeasuredUsers);
+  if (!sample.times.empty() && !sample.has_ratings)
+    result.visits = is_given ? std::vector(visits.begin(), visits.end()) : visits_after_cut(sample, cut);
+  const RowIndex known = result.validation.facts().known_users;
+  const std::size_t new_users = data::count_visits(result.visits);
+  if (new_users >= kFewestScoredUsers && (known < kFewestScoredUsers || new_users > 3 * std::size_t{known})) {
+    description += fmt::format(", with {} new users who are folded in", new_users);
+  } else {
+    result.visits.clear();
+  }
   result.description = description;
   return result;
 }

@@ -8,6 +8,7 @@
 #include "concerto/config/config.hpp"
 #include "concerto/data/dataset.hpp"
 
+#include "data/timeline/timeline.hpp"
 #include "setup/data/training_data.hpp"
 
 namespace concerto {
@@ -18,13 +19,16 @@ struct ChoiceData {
   HeldOut validation;
   std::string description;                             ///< of the validation set, for people
   std::shared_ptr<const std::vector<double>> seconds;  ///< The times of `train`. Null after a split at random.
+  std::vector<data::EarlierTime> earlier{};            ///< The other times of its pairs, with model.repeats.
+  /// Users who first appear after the cut. They are there only if they far outnumber those of `validation`.
+  std::vector<VisitEntry> visits{};
 };
 
-/// Uses `validation` if model.auto is set and it is there. Otherwise interactions are held out in the manner of
-/// data.split, which by default is by time if the data has times. The result does not depend on the number of threads.
-/// The sample and its models take at most about `room` bytes. `stored` is as in LoadedData.
+/// Uses `validation` and its `visits` if model.auto is set and it is there. Otherwise interactions are held out in the
+/// manner of data.split, which by default is by time if the data has times. The result does not depend on the number of
+/// threads. The sample and its models take at most about `room` bytes. `stored` is as in LoadedData.
 [[nodiscard]] ChoiceData choice_data(const Config& config, const Dataset& data, const PreparedDirectory* stored,
-                                     const SharedHeldOut& validation, std::uint64_t room, ThreadPool& pool,
-                                     const Log& log);
+                                     const SharedHeldOut& validation, std::span<const VisitEntry> visits,
+                                     std::uint64_t room, ThreadPool& pool, const Log& log);
 
 }  // namespace concerto

@@ -8,9 +8,12 @@
 
 #include "concerto/base/rng.hpp"
 
+#include "data/dataset/visits.hpp"
+#include "data/timeline/timeline.hpp"
 #include "pipeline/measuring.hpp"
 #include "recommend/cold_rows.hpp"
 #include "recommend/factor_source.hpp"
+#include "setup/model/fitted_settings.hpp"
 
 namespace concerto {
 namespace {
@@ -147,7 +150,71 @@ class PartEvaluator {
   std::vector<Metric> ratings_;
 };
 
+/// Some visits, with a row for each.
+struct VisitRows {
+  VisitRows(const Model& model, std::span<const VisitEntry> visits, RowRange rows)
+      : given{rows.size(), model.items.rows(), {0}, {}, {}}, later{given, {}} {
+    std::vector<VisitEntry> own;
+    for (RowIndex row = 0; !visits.empty(); ++row) {
+      const auto end = std::ranges::upper_bound(visits, visits.front().user, {}, &VisitEntry::user);
+      own.assign(visits.begin(), end);
+      visits = visits.subspan(own.size());
+      if (row < rows.begin || row >= rows.end) continue;
+      std::ranges::sort(own, {}, &VisitEntry::item);
+      for (const VisitEntry& entry : own) add(entry, row - rows.begin, !model.values_ignored);
+      for (CompressedMatrix* part : {&given, &later.known}) part->offsets.push_back(part->columns.size());
+    }
+  }
+
+  void add(const VisitEntry& entry, RowIndex row, bool has_values) {
+    if (entry.place == VisitEntry::kHeldOut) {
+      entry.item == kNoRow ? later.unknown.push_back({row}) : later.known.columns.push_back(entry.item);
+    } else if (entry.item != kNoRow) {
+      given.columns.push_back(entry.item);
+      given.values.push_back(has_values ? entry.value : 1.0F);
+      places.push_back(entry.place);
+    }
+  }
+
+  CompressedMatrix given;
+  HeldOut later;
+  std::vector<double> places;  ///< in time, of each given item
+};
+
 }  // namespace
+
+std::optional<PartMetrics> evaluate_visits(const Model& model, std::span<const VisitEntry> visits,
+                                           std::vector<Metric> metrics, Backend& backend, const data::Team& team) {
+  std::erase_if(metrics, [](const Metric& metric) { return !metric.is_ranking(); });
+  if (visits.empty() || metrics.empty() || !model.objective.is_implicit()) return std::nullopt;
+  for (Metric& metric : metrics) std::tie(metric.sampled_users, metric.includes_shown) = std::pair(0U, false);
+  const std::size_t count = data::count_visits(visits);
+  const RowRange rows{static_cast<RowIndex>(team.share().begin(count)), static_cast<RowIndex>(team.share().end(count))};
+  const VisitRows own(model, visits, rows);
+  const HeldOutFacts whole = data::facts_of_team(own.later, team);
+
+  BatchMeasures measures(model, metrics, whole, false, backend);
+  if (rows.size() > 0) {
+    CompressedMatrix weights = own.given;
+    if (const double recency = adjustments_of(model).recency; recency > 0.0)
+      data::weigh_by_recency(weights, own.places, recency);
+    const FoldIn solve = make_row_solver(fold_in_options_of(model))->fold_in(backend, fixed_items(model));
+    FactorTable users = solve(backend, weights.view(), nullptr);
+    std::ranges::fill(weights.values, 1.0F);  // Each given item is also an own item of one day.
+    measures.add(std::move(users), own.later, own.given.view(), {rows}, weights.view());
+  }
+  PartMetrics part{std::string(kNewUsersPart), whole.entries(), measures.values(whole, team)};
+  const auto rank_by = [&](const std::vector<float>& counts) -> std::optional<MetricValues> {
+    if (counts.empty()) return std::nullopt;
+    MetricSums sums(metrics, whole);
+    sums.count_users_from(rows.begin);
+    sums.measure(ItemPopularity(counts, model.item_ids.rank_order()), own.later, own.given.view());
+    return values_of_team(sums, metrics, whole, team);
+  };
+  part.popularity = rank_by({model.item_counts.begin(), model.item_counts.end()});
+  part.recent_popularity = rank_by(adjustments_of(model).recent);
+  return part;
+}
 
 std::vector<PartMetrics> evaluate_parts(const Model& model, const EvaluationTask& task, Backend& backend,
                                         ThreadPool& pool) {

@@ -16,4 +16,10 @@ namespace concerto {
 /// Whether the first metric of a cold part is clearly better than without features.
 [[nodiscard]] bool do_features_help(const PartMetrics& part);
 
+/// Folds in the given items of each visit, as `recommend --history` would, and ranks its later ones. Returns nothing
+/// unless there are visits, a ranking metric and an implicit model. All members of a team pass the same visits.
+[[nodiscard]] std::optional<PartMetrics> evaluate_visits(const Model& model, std::span<const VisitEntry> visits,
+                                                         std::vector<Metric> metrics, Backend& backend,
+                                                         const data::Team& team = {});
+
 }  // namespace concerto

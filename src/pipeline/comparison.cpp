@@ -112,7 +112,8 @@ class OldMeasures {
     const RowIndex any = rows.empty() ? 0 : std::min(std::ranges::min(rows), facts_.users - 1);
     std::ranges::replace(rows, kNoRow, any);  // These rows have no entries.
     FactorTable factors = old_->users(rows);
-    if (!rows.empty()) measures_.add(std::move(factors), part, seen.view(), users);
+    const CompressedMatrix counts = old_->own_counts(rows);
+    if (!rows.empty()) measures_.add(std::move(factors), part, seen.view(), users, counts.view());
   }
 
   [[nodiscard]] CompressedMatrix known_entries(const CompressedRows& from, std::span<const RowIndex> old_rows) const {
@@ -167,7 +168,7 @@ MetricValues measure_without_new_users(const Model& model, const MeasuredRun& ru
     std::erase_if(part.unknown, [&](const UnknownEntry& entry) { return !is_kept(entry.user); });
     if (part.entries() == 0) continue;
     measures.add(local_user_rows(model, run.own, local), part, local_rows(run.trained, std::span(&local, 1)).view(),
-                 run.own.rows_of(local));
+                 run.own.rows_of(local), adjustments_of(model).own_counts.rows, local.begin);
   }
   return measures.values(whole, run.own.team);
 }
@@ -197,6 +198,10 @@ Comparison compare_with(const std::filesystem::path& path, const Model& model, c
   constexpr double kHarmlessShare = 0.1;
   const std::string name = "the previous model " + path.string();
   const data::Team& team = run.own.team;
+  if (!team.any(run.test.facts().has_known_user)) {
+    log.warn(name + " is not measured, because the test set has only new users");
+    return {std::nullopt, std::nullopt, true};
+  }
   const StoredPrevious old(path, model, run.own);
   if (!old.was_updated()) return compare_models(old, name, model, run, log);
 
@@ -213,9 +218,9 @@ Comparison compare_with(const std::filesystem::path& path, const Model& model, c
   const bool is_unfair =
       old.has_seen() ? left < std::min((all + 3) / 4, kEnoughPairs) : share_of_trained() > kHarmlessShare;
   if (is_unfair) {
-    log.warn(fmt::format("the conditions on the metrics of {} are not checked, because it was updated with {}", name,
+    log.warn(fmt::format("{} is not measured, because it was updated with {}", name,
                          old.has_seen()
-                             ? "most of the test set; hold out pairs at random, or add a condition on popularity"
+                             ? "most of the test set; to compare with it, hold out pairs at random"
                              : "test interactions that it does not store; save updated models with keep_seen"));
     return {std::nullopt, std::nullopt, true};
   }

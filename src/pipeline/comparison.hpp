@@ -24,7 +24,7 @@ struct Comparison {
   std::optional<MetricValues> previous;  ///< nothing where it cannot be measured
   /// The new model on the users and pairs that are fair to both. Nothing if that is about the whole test set.
   std::optional<MetricValues> now;
-  bool is_waived = false;  ///< Updates have left no test data on which the previous model could be measured.
+  bool is_waived = false;  ///< The test set has nothing on which the previous model could be measured fairly.
 };
 
 /// `previous` is what `concerto evaluate` would say of the model at `path` on the run's test part, with the run's

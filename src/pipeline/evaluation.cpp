@@ -137,8 +137,27 @@ std::optional<MetricValues> evaluate_recent_popularity(const Model& model, const
                                                        const data::OwnUsers& own) {
   const std::vector<float>& counts = adjustments_of(model).recent;
   std::erase_if(metrics, [](const Metric& metric) { return !metric.is_ranking(); });
-  if (counts.empty() || metrics.empty()) return std::nullopt;
+  if (counts.empty() || metrics.empty() || !own.team.any(test.facts().has_known_user)) return std::nullopt;
   return measure_ranking(ItemPopularity(counts, model.item_ids.rank_order()), test, excluded, metrics, own);
+}
+
+std::optional<MetricValues> evaluate_own_most_frequent(const Model& model, const HeldOut& test,
+                                                       const CompressedRows& excluded, std::vector<Metric> metrics,
+                                                       const data::OwnUsers& own) {
+  constexpr RepeatSettings kOnlyCounts{1e20};
+  const SharedRows& counts = adjustments_of(model).own_counts;
+  std::erase_if(metrics, [](const Metric& metric) { return !metric.is_ranking(); });
+  if (!counts.owner || metrics.empty() || !own.team.any(test.facts().has_known_user)) return std::nullopt;
+  const CountMerger merger(model, kOnlyCounts);
+  Scorer scorer;
+  scorer.user_numbers = own.numbers;
+  scorer.top_k = [&](const TopKQuery& query) {
+    return merger.best(query, counts.rows, 0, std::bind_front(&CountMerger::bestsellers, &merger));
+  };
+  const HeldOutFacts whole = data::facts_of_team(test, own.team);
+  MetricSums sums(metrics, whole);
+  sums.measure_rankings(scorer, test, excluded, 1);
+  return values_of_team(sums, metrics, whole, own.team);
 }
 
 void warn_of_recent_popularity(const Model& model, const MetricValues& values,
@@ -172,6 +191,7 @@ Baselines evaluate_baselines(const Model& model, const EvaluationTask& task, con
   const CompressedRows hidden = task.excluded ? task.excluded->rows : *task.trained;
   Baselines baselines;
   baselines.recent_popularity = evaluate_recent_popularity(model, task.test, hidden, metrics, task.own);
+  baselines.own_most_frequent = evaluate_own_most_frequent(model, task.test, hidden, metrics, task.own);
   if (!metrics.empty())
     baselines.popularity = popularity_baseline(task.test, *task.trained, hidden, order, metrics, task.own);
   if (task.item_to_item) {

@@ -44,12 +44,13 @@ struct Baselines {
   std::optional<MetricValues> item_to_item;
   std::optional<MetricValues> recent_popularity;
   std::optional<MetricValues> other_lists;
+  std::optional<MetricValues> own_most_frequent;
 };
 
 struct Evaluated {
   MetricValues values;
   Baselines baselines;
-  std::vector<PartMetrics> parts;  ///< if the test set has cold users or items
+  std::vector<PartMetrics> parts;  ///< if the test set has new or cold users, or cold items
 };
 
 [[nodiscard]] bool has_ranking(const std::vector<Metric>& metrics);
@@ -66,7 +67,14 @@ void set_exclusions(EvaluationTask& task, const Model& model, std::optional<bool
                                                                      std::vector<Metric> metrics,
                                                                      const data::OwnUsers& own = {});
 
-/// Warns unless the model beats that baseline by the first ranking metric.
+/// Ranks each user's items by their own counts, and fills the list with popular items. Returns nothing unless there is
+/// a ranking metric that scores repeats, and the model has such counts.
+[[nodiscard]] std::optional<MetricValues> evaluate_own_most_frequent(const Model& model, const HeldOut& test,
+                                                                     const CompressedRows& excluded,
+                                                                     std::vector<Metric> metrics,
+                                                                     const data::OwnUsers& own = {});
+
+/// Warns unless the model beats recent popularity by the first ranking metric.
 void warn_of_recent_popularity(const Model& model, const MetricValues& values,
                                const std::optional<MetricValues>& recent, const Log& log);
 

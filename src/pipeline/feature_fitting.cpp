@@ -160,8 +160,12 @@ void load_run_features(const Config& config, LoadedData& data, ThreadPool& pool,
                           fmt::format("{} values of {} features, {} cold ids", loaded->trained->by_row.columns.size(),
                                       loaded->encoding.features(), loaded->cold.ids.size())});
   }
-  if (!is_measured_in_training(data.test, data.train, config.data)) std::swap(data.test, data.cold_test);
-  if (is_measured_in_training(data.validation, data.train, config.data)) return;
+  const auto is_measured_later = [&](const LoadedSet& set, const std::vector<VisitEntry>& visits) {
+    const bool has_only_visits = config.model.objective == "implicit" && !visits.empty() && !set.facts().has_known_user;
+    return set.is_there() && (has_only_visits || !is_measured_in_training(set, data.train, config.data));
+  };
+  if (is_measured_later(data.test, data.test_visits)) std::swap(data.test, data.cold_test);
+  if (!is_measured_later(data.validation, data.validation_visits)) return;
   std::swap(data.validation, data.cold_validation);
   if (config.solver.stop_after == 0) return;
   throw Error(ErrorCode::kBadInput,

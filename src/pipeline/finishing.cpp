@@ -7,13 +7,14 @@
 
 #include "concerto/data/partition.hpp"
 
-#include "data/dataset/time_batches.hpp"
 #include "data/timeline/timeline.hpp"
+#include "data/times/time_batches.hpp"
 #include "pipeline/cold_evaluation.hpp"
 #include "pipeline/evaluation.hpp"
 #include "pipeline/feature_fitting.hpp"
 #include "pipeline/measuring.hpp"
 #include "recommend/cold_rows.hpp"
+#include "setup/data/user_items.hpp"
 #include "setup/model/more_rows.hpp"
 #include "setup/model/own_rows.hpp"
 #include "setup/train_options.hpp"
@@ -28,35 +29,49 @@ bool rewrites_rows(const Config& config, const LoadedData& data) {
   return rewrites_rows(config, data.features);
 }
 
-std::shared_ptr<const std::vector<double>> training_times(const Config& config, const Dataset& train,
-                                                          const PreparedDirectory* stored, const data::OwnUsers& own) {
+DatedRows training_times(const Config& config, const Dataset& train, const PreparedDirectory* stored,
+                         const data::OwnUsers& own) {
   const ReadingRules rules = reading_rules(config);
   const data::Team& team = own.team;
   // A job decides as one process does, so that their models agree.
   const bool are_wanted =
       rules.is_implicit && rules.wants_times && do_times_fit(train.entries(), {config.compute.memory_limit_bytes});
-  if (!rules.keep_times && team.any(!are_wanted)) return nullptr;
+  DatedRows dated{{}, nullptr, own};
+  if (!rules.keep_times && team.any(!are_wanted)) return dated;
   const std::vector<RowRange> users = own.rows(train.lengths(Side::kUsers).rows);
   const bool are_at_hand = own.has_all() && stored == nullptr;
   const std::vector<std::int64_t> read =
       are_at_hand ? std::vector<std::int64_t>() : times_of_users(train, stored, users);
   const std::vector<std::int64_t>& times = are_at_hand ? train.times().times : read;
   if (team.sum(times.size()) < train.entries()) {
-    if (!rules.keep_times) return nullptr;
+    if (!rules.keep_times) return dated;
     throw Error(ErrorCode::kBadInput, "timestamps are required, but the data has none; select its time column",
                 rules.key_of_times);
   }
   if (!config.model.trend.empty())
     (void)data::TimeScale(data::TimeBatches::of(times, team).sample(/*with_extremes=*/false),
                           parse_duration(config.model.trend, ""), "model.trend");
-  std::shared_ptr<const std::vector<double>> seconds;
+  std::vector<double> seconds;
+  std::vector<data::EarlierTime> earlier;
   try {
-    team.together([&] { seconds = std::make_shared<const std::vector<double>>(data::seconds_of(times, team)); });
+    team.together([&] {
+      const data::TimeScale scale(data::TimeBatches::of(times, team).sample(/*with_extremes=*/false));
+      seconds = data::seconds_of(times, team);
+      if (!rules.keeps_repeats) return;
+      for_each_repeat(train, stored, users, [&](const MergedEntry& one) {
+        earlier.push_back({one.entry, data::in_seconds(scale, one.time)});
+      });
+    });
   } catch (const Error& error) {
     if (rules.keep_times || error.code() != ErrorCode::kBadInput) throw;
-    return nullptr;
+    return dated;
   }
-  return seconds;
+  // Directories that an earlier release has prepared may still have late times.
+  dated.end = data::HourlyCounts(seconds, team).end();
+  for (double& time : seconds) time = std::min(time, dated.end.seconds);
+  dated.seconds = std::make_shared<const std::vector<double>>(std::move(seconds));
+  if (rules.keeps_repeats) dated.earlier = std::make_shared<const std::vector<data::EarlierTime>>(std::move(earlier));
+  return dated;
 }
 
 namespace {
@@ -87,8 +102,10 @@ void measure_finished(Model& model, const TrainingSetup& setup, const LoadedData
   TrainResult& result = outcome.result;
   const DataConfig& source = setup.config.data;
   const bool may_be_later = !source.splits_test() || splits_by_time(source);
-  if (outcome.test && (may_be_later || setup.rules.keep_times))
+  if (outcome.test && (may_be_later || setup.rules.keep_times)) {
     outcome.recent_popularity = evaluate_recent_popularity(model, *outcome.test, seen, options.metrics, own);
+    outcome.own_most_frequent = evaluate_own_most_frequent(model, *outcome.test, seen, options.metrics, own);
+  }
   // Nobody is kept waiting for metrics after a stop.
   if (!rewrites_rows(setup.config, data) || own.team.any(result.was_stopped)) return;
   const auto measure = [&](const HeldOut& part) -> std::optional<MetricValues> {
@@ -110,6 +127,22 @@ void measure_finished(Model& model, const TrainingSetup& setup, const LoadedData
   outcome.parts = evaluate_parts(model, task, engine.backend(), engine.pool());
 }
 
+/// Measures the new users of the test set, and removes ranking metrics that cover nobody.
+void complete_metrics(Model& model, const TrainingSetup& setup, const LoadedData& data, TrainingOutcome& outcome,
+                      Engine& engine, const Log& log, const data::Team& team) {
+  std::optional<MetricValues>& test = outcome.result.final_test;
+  if (test && drop_empty_rankings(*test)) {
+    log.warn(
+        "there are no ranking metrics, because every test interaction of a known user is also in the training set");
+    if (test->values.empty()) test.reset();
+    model.metrics_json = settled_metrics(test);
+  }
+  std::erase_if(outcome.parts, [](const PartMetrics& part) { return part.name == kNewUsersPart; });
+  if (team.any(outcome.result.was_stopped || model.read_items != nullptr)) return;
+  if (auto part = evaluate_visits(model, data.test_visits, setup.options.metrics, engine.backend(), team))
+    outcome.parts.push_back(*std::move(part));
+}
+
 }  // namespace
 
 void complete_rows(Model& model, const Config& config, const Dataset& train, const TrainingFeatures& features,
@@ -126,19 +159,23 @@ void finish_model(Model& model, const TrainingSetup& setup, const LoadedData& da
   model.seen = nullptr;
   const bool is_rewritten = rewrites_rows(setup.config, data);
   DatedRows trained{{}, nullptr, own};
-  if (outcome != nullptr || is_rewritten)
-    trained.seconds = training_times(setup.config, data.train, data.stored.get(), own);
+  if (outcome != nullptr || is_rewritten) trained = training_times(setup.config, data.train, data.stored.get(), own);
   if (trained.seconds || is_rewritten) {
     complete_rows(model, setup.config, data.train, data.features, trained, engine.pool(), log);
     trained.seconds = nullptr;
+    trained.earlier = nullptr;
     if (!data.counts.filtered_items.empty()) change_adjustments(model).filtered_items = data.counts.filtered_items;
     if (outcome != nullptr) measure_finished(model, setup, data, trained, *outcome, engine, log);
   } else if (keeps_seen) {
     trained.by_user = trained_rows(model, data.train, own);
   }
-  if (keeps_seen)
-    model.seen = std::make_shared<const SeenItems>(
-        SeenItems{trained.by_user, data.untrained(model.user_ids, model.item_ids, own)});
+  if (outcome != nullptr) complete_metrics(model, setup, data, *outcome, engine, log, own.team);
+  if (keeps_seen) {
+    UserItems hidden = data.untrained(model.user_ids, model.item_ids, own);
+    if (!setup.rules.keeps_repeats && EventWeights(setup.config.data.events).shows_some())
+      add_pairs(hidden, pairs_not_shown(trained.by_user.rows).view());
+    model.seen = std::make_shared<const SeenItems>(SeenItems{trained.by_user, std::move(hidden)});
+  }
   for (const Side side : {Side::kUsers, Side::kItems}) {
     if (const auto& features = data.features.of(side)) spell_cold_ids(model, side, features->cold.ids);
   }

@@ -13,11 +13,10 @@ namespace concerto {
 [[nodiscard]] bool rewrites_rows(const Config& config, const TrainingFeatures& features);
 [[nodiscard]] bool rewrites_rows(const Config& config, const LoadedData& data);
 
-/// Returns the times of the training interactions in seconds, or null if there are none or they are of no use. Throws
-/// Error{kBadInput} if they do not suit model.trend or model.recency. `stored` is as in LoadedData.
-[[nodiscard]] std::shared_ptr<const std::vector<double>> training_times(const Config& config, const Dataset& train,
-                                                                        const PreparedDirectory* stored = nullptr,
-                                                                        const data::OwnUsers& own = {});
+/// Returns the times of the training interactions, but not the interactions. The times are null if there are none or
+/// they are of no use. Throws Error{kBadInput} if they do not suit the settings. `stored` is as in LoadedData.
+[[nodiscard]] DatedRows training_times(const Config& config, const Dataset& train,
+                                       const PreparedDirectory* stored = nullptr, const data::OwnUsers& own = {});
 
 /// Adds the cold rows to a model of `train`, and adjusts it. It sets `data.by_user` to the training set in the model's
 /// rows.

@@ -71,6 +71,11 @@ Trained train_once(TrainingSetup& setup, LoadedData data, const TrainingHooks& h
     SharedRows rows = with_more_rows(std::move(train).share_by_user(), model.user_ids.size(), model.item_ids.size());
     model.seen = std::make_shared<const SeenItems>(SeenItems{std::move(rows), model.seen->untrained});
   }
+  if (const std::span<const float> counts = adjustments_of(model).own_counts.rows.values; !counts.empty()) {
+    Adjustments& adjustments = change_adjustments(model);  // The counts too refer to the pairs of the data.
+    if (needs_seen) adjustments.set_own_counts(model.seen->trained, {counts.begin(), counts.end()});
+    if (!needs_seen) adjustments.own_counts = {};
+  }
   return trained;
 }
 

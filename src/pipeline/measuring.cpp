@@ -27,6 +27,53 @@ HeldOut HeldOutBatches::of(RowRange rows) const {
   return part;
 }
 
+CountMerger::CountMerger(const Model& model, const RepeatSettings& settings)
+    : settings_(settings),
+      order_(model.item_ids.rank_order()),
+      popularity_(adjustments_of(model).trend.empty()
+                      ? std::vector<float>(model.item_counts.begin(), model.item_counts.end())
+                      : adjustments_of(model).trend,
+                  order_) {}
+
+TopKResult CountMerger::bestsellers(const TopKQuery& query) const {
+  TopKResult lists;
+  for (const RowIndex user : query.rows) {
+    const std::size_t end = lists.candidates.size() + query.k;
+    for (const RowIndex item : popularity_.ranking()) {
+      if (lists.candidates.size() == end) break;
+      if (query.exclude == nullptr || !std::ranges::binary_search(query.exclude->row_columns(user), item))
+        lists.candidates.push_back(item);
+    }
+    lists.candidates.resize(end, kNoRow);
+  }
+  return lists;
+}
+
+TopKResult CountMerger::best(TopKQuery query, const CompressedRows& counts, RowIndex first, const TopK& ranking) const {
+  const std::uint32_t top = query.k;
+  const std::uint32_t depth = query.k =
+      std::max(top, std::min<std::uint32_t>(kMergedPlaces, static_cast<std::uint32_t>(order_.size())));
+  const TopKResult ranked = ranking(query);
+  const TopKResult popular = settings_.bestseller_weight > 0.0 ? bestsellers(query) : TopKResult();
+  TopKResult lists;
+  std::vector<WeightedItem> own;
+  for (std::size_t k = 0; k < query.rows.size(); ++k) {
+    own.clear();
+    append_counts(counts, first + query.rows[k], own);
+    if (query.exclude != nullptr) {
+      const std::span<const RowIndex> hidden = query.exclude->row_columns(query.rows[k]);
+      std::erase_if(own, [hidden](const WeightedItem& one) { return std::ranges::binary_search(hidden, one.item); });
+    }
+    const auto list_of = [&](const TopKResult& all) {
+      return all.candidates.empty() ? std::span<const RowIndex>() : std::span(all.candidates).subspan(k * depth, depth);
+    };
+    merge_own_counts(settings_, list_of(ranked), list_of(popular), top, order_, own);
+    for (const WeightedItem& one : own) lists.candidates.push_back(one.item);
+    lists.candidates.resize((k + 1) * top, kNoRow);
+  }
+  return lists;
+}
+
 BatchMeasures::BatchMeasures(const Model& model, const std::vector<Metric>& metrics, HeldOutFacts whole, bool clips,
                              Backend& backend)
     : metrics_(metrics),
@@ -42,16 +89,23 @@ BatchMeasures::BatchMeasures(const Model& model, const std::vector<Metric>& metr
     scorer_.high = model.highest_value;
   }
   scorer_.item_order = model.item_ids.rank_order();
+  if (const Adjustments& adjustments = adjustments_of(model); adjustments.merges_counts())
+    merger_.emplace(model, adjustments.repeats);
 }
 
-void BatchMeasures::add(FactorTable users, const HeldOut& part, const CompressedRows& seen,
-                        std::vector<RowRange> rows) {
+void BatchMeasures::add(FactorTable users, const HeldOut& part, const CompressedRows& seen, std::vector<RowRange> rows,
+                        const CompressedRows& counts, RowIndex first) {
   const RowStore store(*scorer_.backend, std::move(users));
   Scorer scorer = scorer_;
   scorer.users = &store.buffer();
   scorer.host_users = &store.factors();
   sums_.measure_ratings(scorer, part);
   scorer.user_numbers = LocalRows(std::move(rows));  // They decide the sample, but do not apply to `host_users`.
+  if (merger_) {
+    scorer.top_k = [&, &merger = *merger_](const TopKQuery& query) {
+      return merger.best(query, counts, first, std::bind_front(&Backend::top_k, scorer_.backend));
+    };
+  }
   sums_.measure_rankings(scorer, part, seen, 1);
 }
 
@@ -93,8 +147,9 @@ MetricValues measure_model(const Model& model, const HeldOut& held_out, const Co
   const HeldOutFacts whole = data::facts_of_team(held_out, own.team);
   require_measurable(whole, metrics);
   BatchMeasures measures(model, metrics, whole, clips, backend);
+  const CompressedRows& counts = adjustments_of(model).own_counts.rows;
   if (!model.read_users && own.has_all()) {
-    measures.add(model.users, held_out, seen, {{0, model.users.rows()}});
+    measures.add(model.users, held_out, seen, {{0, model.users.rows()}}, counts);
     return measures.values(whole, own.team);
   }
   const HeldOutBatches batches(held_out);
@@ -104,9 +159,17 @@ MetricValues measure_model(const Model& model, const HeldOut& held_out, const Co
     const HeldOut part = batches.of(local);
     if (part.entries() == 0) continue;
     measures.add(local_user_rows(model, own, local), part, local_rows(seen, std::span(&local, 1)).view(),
-                 own.rows_of(local));
+                 own.rows_of(local), counts, local.begin);
   }
   return measures.values(whole, own.team);
+}
+
+bool drop_empty_rankings(MetricValues& values) {
+  if (values.users_evaluated > 0) return false;
+  const auto is_ranking = [](const auto& named) { return parse_metric(named.first).is_ranking(); };
+  std::erase_if(values.standard_errors, is_ranking);
+  std::erase_if(values.by_user, is_ranking);
+  return std::erase_if(values.values, is_ranking) > 0;
 }
 
 void warn_of_unranked_users(const MetricValues& values, const Log& log) {

@@ -12,6 +12,7 @@
 #include "concerto/train/metrics.hpp"
 
 #include "data/owners/own_users.hpp"
+#include "recommend/repeats/own_counts.hpp"
 
 namespace concerto {
 
@@ -20,6 +21,28 @@ namespace concerto {
 [[nodiscard]] MetricValues measure_model(const Model& model, const HeldOut& held_out, const CompressedRows& seen,
                                          const std::vector<Metric>& metrics, bool clips, Backend& backend,
                                          const data::OwnUsers& own = {});
+
+/// Removes the ranking metrics if they cover no user, and returns whether it did.
+bool drop_empty_rankings(MetricValues& values);
+
+/// Makes the lists of a model with own counts from lists that know nothing of them.
+class CountMerger {
+ public:
+  using TopK = std::function<TopKResult(const TopKQuery&)>;
+
+  /// The model outlives this.
+  CountMerger(const Model& model, const RepeatSettings& settings);
+  /// Row 0 of the query is the row `first` of `counts`. `ranking` makes the lists without counts.
+  [[nodiscard]] TopKResult best(TopKQuery query, const CompressedRows& counts, RowIndex first,
+                                const TopK& ranking) const;
+  /// Gives each user the most popular items.
+  [[nodiscard]] TopKResult bestsellers(const TopKQuery& query) const;
+
+ private:
+  RepeatSettings settings_;
+  std::span<const RowIndex> order_;
+  ItemPopularity popularity_;
+};
 
 /// Adds up the sums of all members, which were made for `metrics` and `whole`.
 [[nodiscard]] MetricValues values_of_team(const MetricSums& own, const std::vector<Metric>& metrics,
@@ -50,8 +73,10 @@ class BatchMeasures {
   /// `whole` is the test set, which decides the sample of users.
   BatchMeasures(const Model& model, const std::vector<Metric>& metrics, HeldOutFacts whole, bool clips,
                 Backend& backend);
-  /// `part` and `seen` have the rows of `users`, which stand for `rows`.
-  void add(FactorTable users, const HeldOut& part, const CompressedRows& seen, std::vector<RowRange> rows);
+  /// `part` and `seen` have the rows of `users`, which stand for `rows`. Their own counts begin at the row `first` of
+  /// `counts`.
+  void add(FactorTable users, const HeldOut& part, const CompressedRows& seen, std::vector<RowRange> rows,
+           const CompressedRows& counts, RowIndex first = 0);
   [[nodiscard]] MetricValues values(const HeldOutFacts& whole, const data::Team& team) const;
 
  private:
@@ -59,6 +84,7 @@ class BatchMeasures {
   std::unique_ptr<Buffer> items_;
   Scorer scorer_;
   MetricSums sums_;
+  std::optional<CountMerger> merger_;
 };
 
 }  // namespace concerto

@@ -60,8 +60,10 @@ PreviousModel look_at_previous(const fs::path& path, const std::vector<Condition
     if (asks_for(false)) previous.comparison = compare(noting);
   } catch (const Error& error) {
     noting.warn(std::string("cannot read the previous model: ") + error.what());
-    previous.is_there = error.code() != ErrorCode::kCorrupt;
+    previous.comparison.is_waived = error.code() == ErrorCode::kCorrupt;
   }
+  if (previous.comparison.is_waived && asks_for(false))
+    noting.warn("the better popularity baseline takes the place of the previous model in the conditions");
   return previous;
 }
 
@@ -86,12 +88,15 @@ JudgedCondition judge(const Condition& condition, const TrainedFacts& facts, con
   };
   JudgedCondition judged{condition.text, value_of(facts.test).value_or(std::nan("")), std::nullopt, true};
   const bool is_of_previous = condition.reference == Condition::Reference::kPrevious;
-  const bool is_recent = condition.reference == Condition::Reference::kRecentPopularity;
-  const std::optional<double> reference = value_of(is_of_previous ? previous.comparison.previous
-                                                   : is_recent    ? facts.recent_popularity
-                                                                  : facts.popularity);
+  std::optional<double> reference =
+      value_of(is_of_previous                                                   ? previous.comparison.previous
+               : condition.reference == Condition::Reference::kRecentPopularity ? facts.recent_popularity
+               : condition.reference == Condition::Reference::kOwnMostFrequent  ? facts.own_most_frequent
+                                                                                : facts.popularity);
+  if (is_of_previous && previous.comparison.is_waived)  // Only ranking metrics have the second baseline.
+    reference = std::max(value_of(facts.popularity), value_of(facts.recent_popularity));
   if (is_of_previous && !reference) {
-    judged.holds = !previous.is_there || previous.comparison.is_waived;
+    judged.holds = !previous.is_there;
     return judged;
   }
   if (is_of_previous) judged.value = value_of(previous.comparison.now).value_or(judged.value);
@@ -117,7 +122,19 @@ std::string reason_of(const JudgedCondition& judged, const Condition& condition,
 
 }  // namespace
 
-std::vector<std::string> doubts_about(const TrainedFacts& facts, const TrainOptions& options) {
+TrainedFacts TrainedFacts::of(const TrainingOutcome& outcome, const std::string& trained_json) {
+  const TrainResult& result = outcome.result;
+  TrainedFacts facts{outcome.last_epochs(), result.kept_epoch, result.final_loss,         result.final_test,
+                     outcome.popularity,    trained_json,      outcome.recent_popularity, outcome.own_most_frequent};
+  const auto visits = std::ranges::find(outcome.parts, kNewUsersPart, &PartMetrics::name);
+  if (result.final_test || visits == outcome.parts.end()) return facts;
+  facts.test = visits->model;
+  facts.popularity = facts.own_most_frequent = visits->popularity;
+  facts.recent_popularity = visits->recent_popularity;
+  return facts;
+}
+
+std::vector<std::string> doubts_about(const TrainedFacts& facts, const TrainOptions& options, double errors) {
   constexpr double kMoreThanNoise = 0.01;
   std::vector<std::string> doubts;
   const auto first = std::ranges::find_if(facts.epochs, [](const EpochRecord& one) { return one.loss.has_value(); });
@@ -130,8 +147,13 @@ std::vector<std::string> doubts_about(const TrainedFacts& facts, const TrainOpti
   if (!facts.test || facts.test->values.empty()) return doubts;
   const auto& [name, value] = facts.test->values.front();
   const std::optional<double> simple = facts.popularity ? facts.popularity->find(name) : std::nullopt;
-  const bool is_worse = simple && (parse_metric(name).higher_is_better() ? *simple > value : *simple < value);
-  if (is_worse) {
+  if (!simple) return doubts;
+  const auto error_of = [&name = name](const MetricValues& values) {
+    const auto found = std::ranges::find(values.standard_errors, name, &std::pair<std::string, double>::first);
+    return found != values.standard_errors.end() ? found->second : 0.0;
+  };
+  const double lead = parse_metric(name).higher_is_better() ? *simple - value : value - *simple;
+  if (lead > errors * std::hypot(error_of(*facts.test), error_of(facts.popularity.value()))) {
     doubts.push_back(fmt::format(
         "the popularity baseline has a better {} than the model ({:.4f} vs. {:.4f}); {}, or run `concerto tune`", name,
         *simple, value, make_row_solver(options)->advice_on_quality()));
@@ -165,7 +187,11 @@ Publication decide_publication(const OutputConfig& output, const TrainedFacts& f
   conditions.reserve(output.publish_if.size());
   for (const std::string& text : output.publish_if) conditions.push_back(parse_condition(text));
   PreviousModel previous = look_at_previous(output.model, conditions, compare, log);
-  publication.reasons = doubts;
+  constexpr double kErrorsOfNoise = 1.64;
+  publication.reasons = doubts_about(facts, options, kErrorsOfNoise);
+  for (const std::string& doubt : doubts) {
+    if (!was_terminated && std::ranges::count(publication.reasons, doubt) == 0) log.warn(doubt);
+  }
   for (const Condition& condition : conditions) {
     const JudgedCondition& judged = publication.conditions.emplace_back(judge(condition, facts, previous));
     if (const auto& now = previous.comparison.now; now && now->find(condition.metric) == judged.value)
@@ -212,7 +238,8 @@ Publication judge_together(const TrainingSetup& setup, const Model& model, Train
   // The model from before a refit is complete, so conditions may make it the first one to be published.
   if (is_before_refit && !output.publish_if.empty() && !is_model(output.model)) was_terminated = false;
   const bool has_conditions = is_first && !output.publish_if.empty() && !(was_terminated && is_model(output.model));
-  if (team.any(result.was_stopped && has_conditions) && outcome.test) {
+  if (team.any(result.was_stopped && has_conditions) && outcome.test &&
+      team.any(outcome.test->facts().has_known_user)) {
     result.final_test = measure_model(model, *outcome.test, model.seen->trained.rows, options.metrics,
                                       options.clip_to_range, engine.backend(), own);
   }
@@ -239,10 +266,7 @@ Publication judge_together(const TrainingSetup& setup, const Model& model, Train
     return {};
   }
   review_model(model, outcome, log);
-  const TrainedFacts facts{outcome.last_epochs(),    result.kept_epoch,
-                           result.final_loss,        result.final_test,
-                           outcome.popularity,       is_before_refit ? outcome.awaited_sizes_json : model.trained_json,
-                           outcome.recent_popularity};
+  const auto facts = TrainedFacts::of(outcome, is_before_refit ? outcome.awaited_sizes_json : model.trained_json);
   const auto ask_to_compare = [&](const Log& noting) {
     (void)team.any(true);
     return compare(noting);

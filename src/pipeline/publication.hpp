@@ -53,23 +53,28 @@ struct TrainedFacts {
   const std::vector<EpochRecord>& epochs;
   std::uint32_t kept_epoch = 0;
   std::optional<double> loss;
-  const std::optional<MetricValues>& test;
-  const std::optional<MetricValues>& popularity;
+  std::optional<MetricValues> test;
+  std::optional<MetricValues> popularity;
   const std::string& trained_json;  ///< as the model has it (setup/provenance.hpp)
-  const std::optional<MetricValues>& recent_popularity;
+  std::optional<MetricValues> recent_popularity;
+  std::optional<MetricValues> own_most_frequent;
+
+  /// If the test set has no known user, its new users stand in for it.
+  [[nodiscard]] static TrainedFacts of(const TrainingOutcome& outcome, const std::string& trained_json);
 };
 
 /// Compares with the model that a run may replace. What `log` is warned of speaks against the comparison.
 using Compare = std::function<Comparison(const Log& log)>;
 
 /// What speaks against a model, each as a sentence that names the setting to change: a loss that rose, and popularity
-/// that does better by the first metric.
-[[nodiscard]] std::vector<std::string> doubts_about(const TrainedFacts& facts, const TrainOptions& options);
+/// that does better by the first metric, by more than so many standard errors.
+[[nodiscard]] std::vector<std::string> doubts_about(const TrainedFacts& facts, const TrainOptions& options,
+                                                    double errors = 0.0);
 
-/// Decides. Without conditions each doubt is a warning; where there are some, it refuses the model like one of them. A
-/// condition on the previous model holds where none stands there, and not where one cannot be compared.
-/// A damaged model counts as none. `compare` is called where a condition needs it. `was_terminated`: SIGTERM ended the
-/// run.
+/// Decides. Each doubt is a warning. If there are conditions, a doubt that exceeds the noise refuses the model too. A
+/// condition on the previous model holds if there is none. If that model is damaged or cannot be measured fairly, the
+/// better popularity baseline takes its place. `compare` is called if a condition needs it. `was_terminated` says that
+/// SIGTERM ended the run.
 [[nodiscard]] Publication decide_publication(const OutputConfig& output, const TrainedFacts& facts,
                                              const TrainOptions& options, bool was_terminated, const Compare& compare,
                                              const Log& log);

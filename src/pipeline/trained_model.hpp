@@ -35,6 +35,7 @@ struct TrainingOutcome {
   std::string awaited_sizes_json;
   std::vector<PartMetrics> parts;  ///< of the test set, if it has cold users or items
   std::optional<MetricValues> recent_popularity;
+  std::optional<MetricValues> own_most_frequent;
 
   [[nodiscard]] const std::vector<EpochRecord>& last_epochs() const { return refit ? refit->epochs : result.epochs; }
   /// Marks this as the outcome of a refit on `entries` interactions, and takes the history of the `first` training.

@@ -158,6 +158,7 @@ TrainingSetup TrainingSetup::for_refit(std::uint32_t epochs) const {
 void TrainingSetup::choose(const LoadedData& data, Engine& engine, const Log& log, const std::stop_token& stop,
                            ChoiceTeam workers) {
   workers.stored = data.stored.get();
+  workers.validation_visits = data.validation_visits;
   if (!std::exchange(is_choice_open, false)) return;
   choices = choose_settings(config, data.train, data.validation, data.features, engine, log, stop, workers);
   release_freed_memory();  // The check of the memory for training must not count the sample.

@@ -19,6 +19,7 @@
 #include "setup/data/value_checks.hpp"
 #include "setup/json_text.hpp"
 #include "setup/model/fitted_settings.hpp"
+#include "setup/provenance.hpp"
 
 namespace concerto {
 namespace {
@@ -128,6 +129,7 @@ DatasetOptions entry_rules(const Model& model, std::optional<double> min_value) 
   rules.min_value = min_value ? min_value : json_number(model.config_json, "/data/min_value");
   rules.max_value = json_number(model.config_json, "/data/max_value");
   rules.keeps_repeats = recommends_repeats(model);
+  rules.nets_returns = rules.use_values && !has_meaning(-1.0F, model.objective);
   rules.events = json_text(model.config_json, "/data/events").value_or("");
   return rules;
 }
@@ -140,8 +142,7 @@ FileRules file_rules(const Model& model, const DataConfig& layout, const std::ve
   if (layout.missing.empty()) {
     rules.reading.missing = parse_missing(json_text(model.config_json, "/data/missing").value_or("error"));
   }
-  rules.reading.end_of_log = model.reference_time;
-  if (const auto& seconds = adjustments_of(model).seconds) rules.reading.end_of_log = data::newest_time(*seconds);
+  if (const double end = end_of_log(model).seconds; end > data::kUndated) rules.reading.end_of_log = end;
   rules.reading.expects_adjacency = json_text(model.config_json, "/data/format") == "adjacency";
   rules.reading.need_values = !model.objective.is_implicit() || min_value.has_value();
   rules.building = entry_rules(model, min_value);

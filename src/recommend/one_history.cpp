@@ -32,10 +32,9 @@ std::vector<std::int64_t> times_of_history(const Model& model, std::span<const H
 /// Returns the weight of each interaction's age, or nothing unless the model has a half-life.
 std::vector<float> age_weights_of(const Model& model, const std::vector<std::int64_t>& times) {
   std::vector<float> weights;
-  RawRatings dated;
-  dated.times = times;
   const double half_life = times.empty() ? 0.0 : history_rules(model, {}).half_life_seconds;
-  if (half_life > 0.0) data::weigh_by_age(dated, half_life, times.size() + 1, weights);
+  if (half_life > 0.0)
+    data::AgeWeights(data::TimeBatches::of(times), half_life, {.least_lines = times.size() + 1}).apply(times, weights);
   return weights;
 }
 

@@ -28,6 +28,7 @@ ModelSize predict_model_size(const Dataset& train, const TrainOptions& options, 
   if (!config.model.trend.empty()) size.column_bytes += items * sizeof(float);  // The trained rows are kept too.
   if (config.model.recency > 0.0) size.column_bytes += train.users().size() * sizeof(float);
   if (config.output.keep_seen && config.model.uses_times()) size.other_bytes += train.entries() * sizeof(double);
+  if (config.output.keep_seen && config.model.repeats) size.other_bytes += train.entries() * sizeof(float);
   if (config.output.keep_seen)
     size.other_bytes += train.entries() * (train.has_values() ? 8 : 4) + 2 * sizeof(EntryIndex) * train.users().size();
   return size;

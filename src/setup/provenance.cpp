@@ -12,10 +12,12 @@
 #include <sys/stat.h>
 
 #include "concerto/base/error.hpp"
+#include "concerto/base/pages.hpp"
 #include "concerto/model/model.hpp"
 
 #include "base/storage/storage.hpp"
 #include "data/event_store/address.hpp"
+#include "model/adjustments.hpp"
 #include "setup/json_text.hpp"
 
 namespace concerto {
@@ -71,13 +73,19 @@ std::string provenance_json(const DataSource& source, const Dataset& train, std:
   return with_event_mark(json.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace), source.events);
 }
 
-std::string provenance_of_update(const std::string& before, const DataSource& source, const Dataset& all) {
+std::string provenance_of_update(const std::string& before, const DataSource& source, const Dataset& all,
+                                 const std::string& digest) {
+  constexpr std::size_t kMostInputs = 1000;
   const auto count = [&before](const char* name) {
     return static_cast<std::uint32_t>(json_number(before, name).value_or(0.0));
   };
   auto json = nlohmann::ordered_json::parse(provenance_json(source, all, count("/epochs")));
   json["trained_at"] = time_of_training(before);
   json["updates"] = count("/updates") + 1;
+  std::vector<std::string> inputs = inputs_of_updates(before);
+  if (!digest.empty()) inputs.push_back(digest);
+  if (inputs.size() > kMostInputs) inputs.erase(inputs.begin());
+  if (!inputs.empty()) json["update_digests"] = inputs;
   return with_event_mark(json.dump(), event_mark_of(before));
 }
 
@@ -106,6 +114,33 @@ std::string provenance_of_removal(const std::string& before, RowIndex users, Row
 
 std::string time_of_training(const std::string& provenance) {
   return json_text(provenance, "/trained_at").value_or(json_text(provenance, "/at").value_or(""));
+}
+
+data::LogEnd end_of_log(const Model& model) {
+  if (const std::optional<double> seconds = json_number(model.trained_json, "/log_end/seconds"))
+    return {*seconds, static_cast<std::uint64_t>(json_number(model.trained_json, "/log_end/last_week").value_or(0.0))};
+  const SharedSeconds& seconds = adjustments_of(model).seconds;
+  if (!seconds) return {model.reference_time.value_or(data::kUndated)};
+  const data::LogEnd end = data::HourlyCounts(*seconds).end();
+  drop_file_pages(std::as_bytes(*seconds));
+  return end;
+}
+
+std::string with_end_of_log(const std::string& provenance, const data::LogEnd& end, unsigned doubts) {
+  if (end.seconds <= data::kUndated) return provenance;
+  auto json = nlohmann::ordered_json::parse(json_object(provenance, ""));
+  json["log_end"] = {{"seconds", end.seconds}, {"last_week", end.last_week}};
+  if (doubts > 0) json["log_end"]["doubts"] = doubts;
+  return json.dump();
+}
+
+std::vector<std::string> inputs_of_updates(const std::string& provenance) {
+  std::vector<std::string> digests;
+  for (const auto& digest :
+       nlohmann::ordered_json::parse(json_object(provenance, "")).value("update_digests", nlohmann::ordered_json())) {
+    if (digest.is_string()) digests.push_back(digest.get<std::string>());
+  }
+  return digests;
 }
 
 EventMark event_mark_of(const std::string& provenance) {

@@ -5,10 +5,12 @@
 #include <ctime>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "concerto/data/dataset.hpp"
 
 #include "data/event_store/event.hpp"
+#include "data/times/log_end.hpp"
 
 namespace concerto {
 
@@ -29,8 +31,10 @@ struct DataSource {
 /// "items": ..., "entries": ..., "epochs": ...}; `at` is now.
 [[nodiscard]] std::string provenance_json(const DataSource& source, const Dataset& train, std::uint32_t epochs);
 
-/// The same for an updated model. It also counts the updates, and keeps the time of the last training.
-[[nodiscard]] std::string provenance_of_update(const std::string& before, const DataSource& source, const Dataset& all);
+/// The same for an updated model. It also counts the updates, and keeps the time of the last training. `digest` is that
+/// of its input, or empty.
+[[nodiscard]] std::string provenance_of_update(const std::string& before, const DataSource& source, const Dataset& all,
+                                               const std::string& digest);
 
 struct Model;
 [[nodiscard]] bool was_updated(const Model& model);
@@ -44,6 +48,14 @@ struct Model;
 
 /// Returns the time of the last full training, which updates do not change, or an empty string.
 [[nodiscard]] std::string time_of_training(const std::string& provenance);
+
+/// Returns the end of the interactions that a model has learned. It is undated if the model has not read their times.
+[[nodiscard]] data::LogEnd end_of_log(const Model& model);
+/// `doubts` counts the successive updates that lay far after the end, but did not move it.
+[[nodiscard]] std::string with_end_of_log(const std::string& provenance, const data::LogEnd& end, unsigned doubts = 0);
+
+/// Returns the digests of the latest timed inputs of updates.
+[[nodiscard]] std::vector<std::string> inputs_of_updates(const std::string& provenance);
 
 [[nodiscard]] EventMark event_mark_of(const std::string& provenance);
 [[nodiscard]] std::string with_event_mark(const std::string& provenance, const EventMark& mark);

@@ -98,6 +98,7 @@ TrainOptions train_options(const Config& given) {
   }
   const auto complete = [&config](Metric& metric) {
     metric.includes_seen = config.model.repeats;
+    metric.includes_shown = EventWeights(config.data.events).shows_some();
     metric.sampled_users = config.evaluate.final_users;
   };
   std::ranges::for_each(options.metrics, complete);

@@ -35,7 +35,8 @@ std::uint64_t bytes_without_comparison(const Config& config, MemoryShape shape, 
                                           FactorTable::bytes({shape.items, shape.rank, shape.biases}) +
                                           shape.entries * sizeof(double)
                                     : 0;
-  const std::uint64_t bytes = predict_training_bytes(shape, copies, backend) + warm + recency;
+  const std::uint64_t own_counts = config.model.repeats ? 2 * shape.entries * sizeof(float) : 0;
+  const std::uint64_t bytes = predict_training_bytes(shape, copies, backend) + warm + recency + own_counts;
   const bool keeps_first_data = config.solver.refit && (config.output.keep_seen || !config.output.publish_if.empty());
   return keeps_first_data ? bytes + shape.entries * (shape.values ? 8 : 4) : bytes;
 }

@@ -4,6 +4,8 @@
 #include <cmath>
 #include <utility>
 
+#include <fmt/format.h>
+
 #include "model/losses.hpp"
 #include "train/metrics/statistics.hpp"
 #include "tune/search.hpp"
@@ -31,6 +33,7 @@ class Chooser {
       if (try_loss(loss, has_priors ? 2.0 : 1.0)) try_times();
     }
     if (plan_.tries_regularization) try_regularization();
+    try_own_counts();
     if (plan_.tries_cold_items) try_cold_items();
     return best_.candidate;
   }
@@ -78,8 +81,53 @@ class Chooser {
     const Config& config = best_.candidate.config;
     if (std::ranges::count(config.unnamed, loss_named(config.model.loss).stabilizing_key) == 0) return;
     const double step = plan_.higher_is_better ? 1.7 : 1.3;  // Rating errors have a narrower minimum.
-    if (!try_change("more regularization", [step](Candidate& next) { next.regularization = step; }))
-      try_change("less regularization", [step](Candidate& next) { next.regularization = 1.0 / step; });
+    search_scale("regularization", step, [](Candidate& next, double factor) { next.regularization *= factor; });
+  }
+
+  /// Multiplies a setting by `step`, or else divides it, and goes on with growing steps while they win. If a step after
+  /// the second one is too long, a shorter one is tried last.
+  void search_scale(const std::string& name, double step, const std::function<void(Candidate&, double)>& scale) {
+    constexpr int kMostSteps = 5;
+    const auto try_step = [&](double factor, bool is_first) {
+      return try_change(fmt::format("{}{} {}", is_first ? "" : "still ", factor > 1.0 ? "more" : "less", name),
+                        [&](Candidate& next) { scale(next, factor); });
+    };
+    if (!try_step(step, true) && !try_step(step = 1.0 / step, true)) return;
+    for (int steps = 1; steps < kMostSteps; ++steps) {
+      const double longer = std::pow(step, steps == 1 ? 1.0 : 1.5);
+      if (try_step(longer, false)) {
+        step = longer;
+        continue;
+      }
+      if (steps > 1) try_step(std::sqrt(longer), false);
+      return;
+    }
+  }
+
+  /// These changes need no training. They come last, because own counts hide the differences between models.
+  void try_own_counts() {
+    const std::span<const std::string> half_lives = plan_.repeat_half_lives;
+    const auto try_half_life = [this](const std::string& half_life) {
+      try_change("counts with a half-life of " + half_life,
+                 [&](Candidate& next) { next.config.model.repeat_half_life = half_life; });
+    };
+    const auto try_weight = [&](const char* name, double weight) {
+      return try_change(name, [&](Candidate& next) {
+        next.config.model.repeat_weight = weight;
+        if (!half_lives.empty()) next.config.model.repeat_half_life = half_lives.front();
+      });
+    };
+    if (plan_.tries_repeat_weight && !try_weight("own counts", 0.5)) try_weight("weak own counts", 0.1);
+    if (best_.candidate.config.model.repeat_weight == 0.0) return;
+    for (const std::string& half_life : half_lives) {
+      if (half_life != half_lives.front() || !plan_.tries_repeat_weight) try_half_life(half_life);
+    }
+    if (plan_.tries_repeat_weight)
+      search_scale("weight on counts", 2.0,
+                   [](Candidate& next, double factor) { next.config.model.repeat_weight *= factor; });
+    if (plan_.tries_bestsellers &&
+        try_change("bestsellers", [](Candidate& next) { next.config.model.bestseller_weight = 0.3; }))
+      try_change("more bestsellers", [](Candidate& next) { next.config.model.bestseller_weight = 1.0; });
   }
 
   /// The user has asked for new items by passing their features, so they always keep a chance.

@@ -43,6 +43,9 @@ struct Plan {
   bool tries_features = false;
   bool tries_regularization = false;
   bool tries_cold_items = false;
+  bool tries_repeat_weight = false;
+  std::vector<std::string> repeat_half_lives{};  ///< The first is the usual one.
+  bool tries_bestsellers = false;
   bool higher_is_better = true;
   double least_errors = 1.64;  ///< A gain must exceed so many standard errors, which chance does once in 20 times.
 };

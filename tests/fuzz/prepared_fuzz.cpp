@@ -164,7 +164,8 @@ class Directory {
       CONCERTO_CHECK(raw.times.size() == raw.size() && raw.items.values.size() == raw.size(),
                      "an entry has all its parts");
       const concerto::PreparedDirectory files(path_, pool_);
-      (void)files.merged(files.header().entries);
+      files.for_each_merged(files.by_user().lengths, std::array{concerto::RowRange{0, files.header().users}},
+                            [](const concerto::MergedEntry&) {});
       (void)files.named_unknown_of(concerto::prepared::kTestPart);
       const concerto::RawRatings lines = concerto::prepared::read_lines(files, concerto::prepared::kSourceLines);
       for (std::size_t k = 0; k < lines.size(); ++k) (void)lines.items.text(lines.items.values.at(k));

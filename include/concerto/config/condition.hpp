@@ -12,7 +12,7 @@ namespace concerto {
 struct Condition {
   enum class Relation : std::uint8_t { kBelow, kAtMost, kAbove, kAtLeast };
   /// Whose metric it is held against; `kNumber`: nobody's.
-  enum class Reference : std::uint8_t { kNumber, kPrevious, kPopularity, kRecentPopularity };
+  enum class Reference : std::uint8_t { kNumber, kPrevious, kPopularity, kRecentPopularity, kOwnMostFrequent };
   std::string text;
   std::string metric;  ///< or "users", "items", "entries": how many were trained on
   Relation relation = Relation::kAtLeast;

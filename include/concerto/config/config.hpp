@@ -96,8 +96,11 @@ struct ModelConfig {
   double recency = 0.0;                 ///< implicit: a user's k-th newest item has the weight k^-recency
   bool repeats = false;                 ///< Whether a user's own items are recommended again, and count as hits.
   bool automatic = false;               ///< model.auto
+  double repeat_weight = 0.0;           ///< With `repeats`, the weight of a user's own counts in the lists.
+  std::string repeat_half_life{};       ///< The half-life of those counts. If it is empty, they do not fade.
+  double bestseller_weight = 0.0;       ///< The weight of the most popular items in such lists.
 
-  [[nodiscard]] bool uses_times() const noexcept { return !trend.empty() || recency > 0.0; }
+  [[nodiscard]] bool uses_times() const noexcept { return !trend.empty() || recency > 0.0 || repeat_weight > 0.0; }
   /// Whether some settings are chosen on a validation set before training.
   [[nodiscard]] bool needs_trials() const noexcept { return automatic || loss == "auto"; }
 };

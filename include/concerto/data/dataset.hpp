@@ -210,16 +210,25 @@ struct DatasetOptions {
   IdRule ids = IdRule::kAuto;
   bool keep_left_out = false;  ///< whether to fill BuiltDataset::left_out
   bool names_unknown = false;  ///< whether to fill HeldOut::named_unknown
-  /// The event weights that the values were made from, if any. Values of 0 are then dropped, and none is capped.
+  /// The event weights that the values were made from, if any. Values of 0 are then dropped, and only sums are capped.
   std::string events{};
   /// Whether held-out pairs stay if they are in the training set too. They are then not in BuiltDataset::left_out.
   bool keeps_repeats = false;
   bool keeps_merged = false;  ///< With `keep_times`, whether to fill EntryTimes::merged.
   bool keeps_places = true;   ///< With `keep_times`, whether to fill EntryTimes::places, which Dataset::write needs.
   bool counts_not_positive = false;  ///< Whether to count values of 0 or less even if the values are used.
+  /// Whether a negative value is a return, which cancels as much of its pair. A pair with nothing left is dropped.
+  bool nets_returns = false;
 
+  /// Whether the values have the marks of EventWeights::is_shown.
+  [[nodiscard]] bool shows_events() const { return use_values && EventWeights(events).shows_some(); }
   /// Whether one rejected entry hides a pair that would be recommended again. A dislike does, but a return does not.
   [[nodiscard]] bool hides_rejected() const noexcept { return keeps_repeats && !events.empty(); }
+  /// With `hides_rejected`, whether an event cancels the earlier ones of weight 0. A shown one, such as a view, does
+  /// not.
+  [[nodiscard]] bool overrides_dislike(float value) const {
+    return accepts(value) && !(EventWeights::is_shown(value) && shows_events());
+  }
   [[nodiscard]] bool filters_values() const noexcept { return min_value || max_value || !events.empty(); }
   [[nodiscard]] bool is_only_seen(float value) const noexcept { return !events.empty() && value == 0.0F; }
   /// The limits are rounded like the values, so that a value that is written like a limit is within it.
@@ -248,12 +257,14 @@ struct BuildCounts {
   EntryIndex of_rare_items = 0;      ///< dropped because of min_item_entries
   EntryIndex above_max_value = 0;
   EntryIndex capped = 0;  ///< values and times that OutlierAction::kCap replaced
-  /// A sentence for the capped values and one for the capped times. Each names the most extreme one, with its user and
-  /// item.
+  /// A sentence each for the capped times, values and sums, in this order. It names the most extreme one, with its user
+  /// and item.
   std::vector<std::string> outliers{};
   EntryIndex only_seen = 0;  ///< The number of events of weight 0. They are included in `below_min_value`.
   /// With DatasetOptions::names_unknown, the sorted ids of the items that filters left without a training entry.
   std::vector<std::string> filtered_items{};
+  EntryIndex late = 0;      ///< The times after the end of the log. They are included in `capped`.
+  EntryIndex returned = 0;  ///< The returns, and the entries that they have cancelled completely.
 };
 
 struct BuiltDataset {

@@ -27,6 +27,16 @@ struct NamedEntry {
   float value = 1.0F;
 };
 
+/// An item of a user who first appears in a held-out set. The user's first items are given, to predict the others.
+struct VisitEntry {
+  static constexpr std::uint32_t kHeldOut = 0xffffffffU;
+
+  std::uint64_t user = 0;  ///< A hash of the id.
+  RowIndex item = kNoRow;
+  float value = 1.0F;
+  std::uint32_t place = kHeldOut;  ///< The order in time of a given item. Items of one moment have the same place.
+};
+
 /// What is true of all of a held-out part, whoever has which of its entries.
 struct HeldOutFacts {
   RowIndex users = 0;  ///< rows of the training data
@@ -56,6 +66,7 @@ struct HeldOut {
   EntryIndex merged = 0;        ///< likewise: entries that repeated a pair and were merged
   EntryIndex not_positive = 0;  ///< likewise: of value 0 or less, counted as 1 because values are ignored
   std::vector<NamedEntry> named_unknown = {};  ///< with DatasetOptions::names_unknown, the entries of `unknown`
+  std::vector<VisitEntry> visits = {};         ///< A sample of the unknown users, sorted by user, if there were times.
   [[nodiscard]] EntryIndex entries() const noexcept { return known.columns.size() + unknown.size(); }
   [[nodiscard]] HeldOutFacts facts() const;
 };

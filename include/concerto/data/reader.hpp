@@ -9,6 +9,7 @@
 // A path may also be a tree of Hive partitions, a glob, or an s3:// address.
 #pragma once
 
+#include <bit>
 #include <cstddef>
 #include <cstdint>
 #include <filesystem>
@@ -48,7 +49,8 @@ class EventWeights {
   static constexpr float kSkip = -1.0F;
 
   EventWeights() = default;
-  /// Parses a list such as "view=1,purchase=10,dislike=0,search=skip". The type "*" stands for all unlisted types.
+  /// Parses a list such as "view=1:show,purchase=10,dislike=0,search=skip". The type "*" stands for all unlisted types.
+  /// A type with ":show" is learned, but does not keep its item out of the user's lists.
   ///
   /// @throws Error{kBadInput} at `where` if the list is malformed, repeats a type or has a negative weight
   explicit EventWeights(std::string_view text, const std::string& where = "data.events");
@@ -60,7 +62,18 @@ class EventWeights {
   [[nodiscard]] bool empty() const noexcept { return weights_.empty(); }
   bool operator==(const EventWeights&) const = default;
 
+  /// Whether a type has ":show". The lowest bit of each weight then marks such types, so that the mark stays with the
+  /// value wherever that is stored. A sum has the mark if all of its terms have it.
+  [[nodiscard]] bool shows_some() const noexcept { return shows_some_; }
+  [[nodiscard]] static constexpr bool is_shown(float weight) noexcept {
+    return (std::bit_cast<std::uint32_t>(weight) & 1U) != 0;
+  }
+  [[nodiscard]] static constexpr float marked(float weight, bool is_shown) noexcept {
+    return std::bit_cast<float>((std::bit_cast<std::uint32_t>(weight) & ~1U) | (is_shown ? 1U : 0U));
+  }
+
  private:
+  bool shows_some_ = false;
   std::vector<std::pair<std::string, float>> weights_;
 };
 

@@ -51,6 +51,8 @@ struct Metric {
   bool includes_seen = false;
   bool keeps_users = false;         ///< Whether to fill MetricValues::users and by_user.
   std::uint32_t sampled_users = 0;  ///< If positive, only about this many users are ranked. See MetricSums.
+  /// Whether training items stay in the lists if their values have the mark of EventWeights::is_shown.
+  bool includes_shown = false;
   [[nodiscard]] bool is_ranking() const noexcept { return k > 0; }
   /// Is a larger value better?
   [[nodiscard]] bool higher_is_better() const noexcept { return is_ranking(); }
@@ -75,9 +77,10 @@ struct MetricValues {
   [[nodiscard]] std::optional<double> find(std::string_view name) const;
 };
 
-/// The metrics of a model with features on one part of a test set. Rankings contain only the items of that part.
+/// The metrics on one part of a test set. The parts of a model with features rank only the items of that part.
 struct PartMetrics {
-  std::string name;  ///< "warm", "cold_items" or "cold_users"
+  /// "warm", "cold_items", "cold_users", or "new_users" for those who are folded in from their first items.
+  std::string name;
   std::uint64_t interactions = 0;
   MetricValues model;
   /// What a model without features can do for a cold part. Ratings are the mean plus the known bias, cold items are in
@@ -85,11 +88,17 @@ struct PartMetrics {
   std::optional<MetricValues> without_features{};
   /// Ranks cold items by the similarity of their features to those of the user's items.
   std::optional<MetricValues> content_only{};
+  std::optional<MetricValues> popularity{};  ///< This and the next are the baselines for new users.
+  std::optional<MetricValues> recent_popularity{};
 };
+
+inline constexpr std::string_view kNewUsersPart = "new_users";
 
 /// The baselines of a part, by their names in reports.
 inline constexpr std::array kPartBaselines{std::pair("without_features", &PartMetrics::without_features),
-                                           std::pair("content_only", &PartMetrics::content_only)};
+                                           std::pair("content_only", &PartMetrics::content_only),
+                                           std::pair("popularity", &PartMetrics::popularity),
+                                           std::pair("recent_popularity", &PartMetrics::recent_popularity)};
 
 class ResidentTestSet;
 
@@ -136,6 +145,9 @@ class ItemPopularity {
   std::vector<double> offsets_;
   double mean_ = 0.0;
 };
+
+/// Returns the pairs whose values lack the mark of EventWeights::is_shown, without their values.
+[[nodiscard]] CompressedMatrix pairs_not_shown(const CompressedRows& pairs);
 
 /// Puts the sums of the values of these rows, in the order of entries, into `sums`, one place a row of the matrix.
 void value_sums_of(const CompressedRows& matrix, RowRange rows, std::span<double> sums);

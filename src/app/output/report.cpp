@@ -109,6 +109,7 @@ Json final_json(const TrainReport& report) {
   json["popularity"] = report.popularity ? pairs_json(report.popularity->values) : Json::object();
   if (report.test) json["standard_errors"] = pairs_json(report.test->standard_errors);
   if (report.recent_popularity) json["recent_popularity"] = pairs_json(report.recent_popularity->values);
+  if (report.own_most_frequent) json["own_most_frequent"] = pairs_json(report.own_most_frequent->values);
   if (report.item_to_item) json["item_to_item"] = pairs_json(report.item_to_item->values);
   if (!report.parts.empty()) json["parts"] = parts_json(report.parts);
   if (report.test) json["evaluated"] = counts_json(*report.test);
@@ -425,6 +426,7 @@ std::string to_json(const EvaluateReport& report) {
   if (!report.parts.empty()) json["final"]["parts"] = parts_json(report.parts);
   json["final"]["standard_errors"] = pairs_json(report.values.standard_errors);
   if (report.recent_popularity) json["final"]["recent_popularity"] = pairs_json(report.recent_popularity->values);
+  if (report.own_most_frequent) json["final"]["own_most_frequent"] = pairs_json(report.own_most_frequent->values);
   if (report.other_lists) json["final"]["other_lists"] = pairs_json(report.other_lists->values);
   if (report.item_to_item) json["final"]["item_to_item"] = pairs_json(report.item_to_item->values);
   return text_of(json);

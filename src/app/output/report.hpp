@@ -60,6 +60,7 @@ struct TrainReport {
   std::optional<MetricValues> validation;
   std::optional<MetricValues> popularity;
   std::optional<MetricValues> recent_popularity;
+  std::optional<MetricValues> own_most_frequent;
   ChoiceReport choices;
   std::optional<MetricValues> item_to_item;  ///< rankings alone
   std::vector<PartMetrics> parts;            ///< of the test set, if it has cold users or items
@@ -94,6 +95,7 @@ struct EvaluateReport {
   MetricValues values;
   std::optional<MetricValues> popularity;
   std::optional<MetricValues> recent_popularity;
+  std::optional<MetricValues> own_most_frequent;
   std::optional<MetricValues> other_lists;
   std::optional<MetricValues> item_to_item;  ///< rankings alone
   std::vector<PartMetrics> parts;

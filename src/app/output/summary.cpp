@@ -120,6 +120,13 @@ std::string per_user_table(const IdMap& users, const MetricValues& model, const 
 
 void print_parts(std::ostream& out, const std::vector<PartMetrics>& parts) {
   for (const PartMetrics& part : parts) {
+    if (part.name == kNewUsersPart) {
+      out << fmt::format("\non {} new users, who are folded in from up to three items:\n", part.model.users_evaluated);
+      (void)print_table(out, part.model,
+                        {{"popularity", part.popularity ? &*part.popularity : nullptr},
+                         {"recent popularity", part.recent_popularity ? &*part.recent_popularity : nullptr}});
+      continue;
+    }
     const char* const name = part.name == "warm"         ? "warm users and items"
                              : part.name == "cold_items" ? "cold items"
                                                          : "cold users";

@@ -139,6 +139,7 @@ void print_summary(const Config& config, const TrainReport& report, Console& con
     print_metrics(out, *report.test,
                   {{"popularity", report.popularity ? &*report.popularity : nullptr},
                    {"recent popularity", report.recent_popularity ? &*report.recent_popularity : nullptr, false},
+                   {"own most frequent", report.own_most_frequent ? &*report.own_most_frequent : nullptr, false},
                    {"item-to-item", report.item_to_item ? &*report.item_to_item : nullptr},
                    {"previous", report.publication.previous ? &*report.publication.previous : nullptr}},
                   may_be_sampled);

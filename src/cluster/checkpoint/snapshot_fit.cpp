@@ -45,6 +45,7 @@ bool shapes_the_state(const std::string& key, const Config& config) {
     return false;
   if (key == "model.calibrate" || key.starts_with("model.cold_") || key == "model.trend" || key == "model.recency")
     return false;
+  if (key.starts_with("model.repeat_") || key == "model.bestseller_weight") return false;
   if (key == "model.init_stddev") return std::ranges::count(config.unnamed, key) == 0;
   if (key == "model.defaults" || key == "model.auto")
     return false;  // The keys that they decide are compared themselves.

@@ -91,6 +91,7 @@ class WorkerSizes {
     const bool has_times = config.model.uses_times() || (job_->data->has_read_times && shape_.is_implicit);
     std::uint64_t sum = items_ + (layout_->is_partitioned ? share(users_) : users_) + job_->comparison_bytes;
     sum += share(2 * offsets_ + shape_.entries * ((shape_.values ? 8 : 4) + (has_times ? 16 : 0)));
+    if (has_times && config.model.repeats) sum += share(4 * shape_.entries + 24 * job_->data->merging.merged);
     sum += share(24 * std::max(job_->data->test.facts().entries(), job_->data->validation.facts().entries()));
     if (layout_->is_partitioned) sum += items_;  // Lost rows would be solved from them.
     if (!needs_all_items(config, *job_->data)) return sum;
@@ -263,7 +264,7 @@ std::string remedies(const WorkerMemory& job, Rank workers, std::uint64_t room) 
 }  // namespace
 
 bool needs_all_items(const Config& config, const LoadedData& data) {
-  return !data.features.empty() || config.model.uses_times() ||
+  return !data.features.empty() || config.model.uses_times() || data.cold_test.is_there() ||
          (!config.output.publish_if.empty() && data.test.is_there());
 }
 

@@ -107,6 +107,8 @@ std::string unlisted_event(std::string_view type, bool is_in_memory) {
 namespace concerto {
 
 EventWeights::EventWeights(std::string_view text, const std::string& where) {
+  constexpr std::string_view kShow = ":show";
+  std::vector<bool> is_shown;
   for (std::size_t begin = 0; begin < text.size();) {
     const std::string_view part = text.substr(begin, text.find(',', begin) - begin);
     begin += part.size() + 1;
@@ -117,13 +119,20 @@ EventWeights::EventWeights(std::string_view text, const std::string& where) {
     const std::string_view type = data::trimmed(part.substr(0, equals));
     if (equals == std::string_view::npos || type.empty())
       refuse("is not an event type with a weight; write a list such as view=1,cart=3,purchase=10");
-    const std::string_view weight = data::trimmed(part.substr(equals + 1));
+    std::string_view weight = data::trimmed(part.substr(equals + 1));
+    is_shown.push_back(weight.ends_with(kShow));
+    if (is_shown.back()) weight = data::trimmed(weight.substr(0, weight.size() - kShow.size()));
     const data::ParsedFloat number = data::parse_float(weight);
     if (weight != "skip" && (number.kind != data::NumberKind::kFinite || number.value < 0.0F))
       refuse(R"(has an invalid weight; use a number that is 0 or more, or "skip")");
+    if (is_shown.back() && (weight == "skip" || number.value == 0.0F))
+      refuse(R"(needs a weight above 0 for ":show"; to ignore the type, use "skip")");
     if (listed(type)) refuse("repeats an event type; list each type once");
     weights_.emplace_back(type, weight == "skip" ? kSkip : number.value);
   }
+  shows_some_ = std::ranges::count(is_shown, true) > 0;
+  for (std::size_t k = 0; shows_some_ && k < weights_.size(); ++k)
+    weights_[k].second = marked(weights_[k].second, is_shown[k]);
   std::ranges::sort(weights_);
 }
 

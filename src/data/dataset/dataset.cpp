@@ -14,17 +14,27 @@
 #include "data/dataset/repeats.hpp"
 #include "data/dataset/row_assignment.hpp"
 #include "data/dataset/split.hpp"
-#include "data/outliers/capping.hpp"
+#include "data/outliers/saturation.hpp"
 
 namespace concerto {
 namespace {
 
-/// One column of the entries that are not trained on.
-[[nodiscard]] IdColumn untrained_ids(const IdColumn& column, const std::vector<Part>& parts, bool only_dropped) {
-  const auto is_untrained = [only_dropped](Part part) {
-    return only_dropped ? part == Part::kDropped : part != Part::kTrain;
+/// Returns the pairs that are not trained on, but count as seen.
+[[nodiscard]] RawRatings left_out_pairs(const RawRatings& raw, std::vector<Part> parts, const DatasetOptions& options) {
+  const bool shows_events = options.shows_events();
+  for (std::size_t i = 0; shows_events && i < raw.values.size(); ++i) {
+    if (EventWeights::is_shown(raw.values[i])) parts[i] = Part::kForgotten;
+  }
+  const auto is_seen = [&options](Part part) {
+    return part == Part::kDropped || (!options.keeps_repeats && (part == Part::kTest || part == Part::kValidation));
   };
-  return {copy_parts(column.values, parts, is_untrained), column.is_label, column.labels, column.first_index};
+  const auto column_of = [&](const IdColumn& all) {
+    return IdColumn{copy_parts(all.values, parts, is_seen), all.is_label, all.labels, all.first_index};
+  };
+  RawRatings pairs;
+  pairs.users = column_of(raw.users);
+  pairs.items = column_of(raw.items);
+  return pairs;
 }
 
 /// Returns the sorted ids that have dropped entries and no training entries.
@@ -56,33 +66,45 @@ struct SplitRatings {
 
 [[nodiscard]] SplitRatings filter_and_split(RawRatings& raw, const DatasetOptions& options,
                                             const std::optional<SplitOptions>& test,
-                                            const std::optional<SplitOptions>& validation, ThreadPool& pool) {
+                                            const std::optional<SplitOptions>& validation, data::Saturation& saturation,
+                                            ThreadPool& pool) {
   SplitRatings result;
   const bool keeps_times = options.keep_times || options.half_life_seconds > 0.0;
   result.counts.read = raw.size();
   if (raw.size() == 0) throw Error(ErrorCode::kBadInput, "the data contains no interactions");
   result.counts.not_positive = count_not_positive(raw.values, options);
+  const auto is_by_time = [](const std::optional<SplitOptions>& split) { return split && split->by == SplitBy::kTime; };
+  if (keeps_times || is_by_time(test) || is_by_time(validation))
+    data::report_outliers(data::cap_late_times(raw, raw.times), options.outliers, result.counts);
   data::cap_values(raw, options, result.counts);
   if (!options.use_values && !options.filters_values()) std::vector<float>().swap(raw.values);
   if (is_newest_kept(raw, options)) result.counts.merged_duplicates = keep_newest(raw, pool);
-  if (options.filters_values() || options.min_item_entries > 1 || test || validation) {
-    const std::vector<Part> parts = assign_parts(raw, options, result.counts, test, validation, pool);
+  const bool nets_returns = has_returns(raw.values, options);
+  if (options.filters_values() || options.min_item_entries > 1 || test || validation || nets_returns) {
+    std::vector<Part> parts = assign_parts(raw, options, result.counts, test, validation, pool);
+    forget_overridden(raw, options, parts, pool);
+    for (const Part part : {Part::kTrain, Part::kTest, Part::kValidation}) {
+      if (nets_returns) result.counts.returned += net_returns(raw, raw.values, parts, part, pool);
+    }
+    const auto held_out = [&](Part part, const SplitOptions& split) {
+      Triples entries = copy_entries(raw, parts, part, options.use_values);
+      if (split.by == SplitBy::kTime) entries.times = copy_part(raw.times, parts, part);
+      return entries;
+    };
+    if (test) result.test = held_out(Part::kTest, *test);
+    if (validation) result.validation = held_out(Part::kValidation, *validation);
     if (!keeps_times) std::vector<std::int64_t>().swap(raw.times);
-    if (test) result.test = copy_entries(raw, parts, Part::kTest, options.use_values);
-    if (validation) result.validation = copy_entries(raw, parts, Part::kValidation, options.use_values);
     if (!options.use_values) std::vector<float>().swap(raw.values);
     if (options.names_unknown) result.counts.filtered_items = filtered_ids(raw.items, parts, pool);
-    if (options.keep_left_out) {
-      result.left_out.users = untrained_ids(raw.users, parts, options.keeps_repeats);
-      result.left_out.items = untrained_ids(raw.items, parts, options.keeps_repeats);
-    }
+    if (options.keep_left_out) result.left_out = left_out_pairs(raw, parts, options);
     keep_training_part(raw, parts);
   }
   if (!keeps_times) std::vector<std::int64_t>().swap(raw.times);
-  if (options.half_life_seconds > 0.0) {
-    const data::Outliers late = data::weigh_by_age(raw, options.half_life_seconds, data::kLeastForLateTimes, raw.values,
-                                                   &result.reference_time);
-    data::report_outliers(late, options.outliers, result.counts);
+  if (data::Saturation::is_wanted(options)) saturation.survey_lines(raw.values);
+  if (options.half_life_seconds > 0.0 && !raw.times.empty()) {
+    const data::AgeWeights weights(data::TimeBatches::of(raw.times), options.half_life_seconds);
+    weights.apply(raw.times, raw.values, options.shows_events());
+    result.reference_time = weights.newest();
   }
   if (result.test) result.counts.held_out += result.test->users.size();
   if (result.validation) result.counts.held_out += result.validation->users.size();
@@ -126,16 +148,18 @@ SharedRows Dataset::share_by_user() && {
 
 BuiltDataset build_dataset(RawRatings raw, const DatasetOptions& options, const std::optional<SplitOptions>& test,
                            const std::optional<SplitOptions>& validation, ThreadPool& pool) {
-  SplitRatings split = filter_and_split(raw, options, test, validation, pool);
+  data::Saturation saturation(options);
+  SplitRatings split = filter_and_split(raw, options, test, validation, saturation, pool);
   const bool is_split = split.test || split.validation;  // messages about held-out entries name their ids
   AssignedRows users = assign_rows(raw.users, raw.size(), !is_split, role_of(Side::kUsers, raw, options), pool);
   replace_by_rows(raw.users.values, users.lookup, pool);
   AssignedRows items = assign_rows(raw.items, raw.size(), !is_split, role_of(Side::kItems, raw, options), pool);
   replace_by_rows(raw.items.values, items.lookup, pool);
 
-  const MergeRule rule{options.duplicates, options.use_values, [&](RowIndex user, RowIndex item) {
-                         return "user " + users.map.text(user) + ", item " + items.map.text(item);
-                       }};
+  MergeRule rule{options.duplicates, options.use_values, [&](RowIndex user, RowIndex item) {
+                   return "user " + users.map.text(user) + ", item " + items.map.text(item);
+                 }};
+  rule.keeps_marks = options.shows_events();
   RowEntries entries{std::move(raw.users.values), std::move(raw.items.values), std::move(raw.values),
                      std::move(raw.times)};
   GroupedEntries grouped = group_by_row(std::move(entries), users.map.size(), items.map.size(), pool);
@@ -143,6 +167,12 @@ BuiltDataset build_dataset(RawRatings raw, const DatasetOptions& options, const 
     grouped.times.places = large_array<std::uint32_t>(grouped.times.times.size(), pool);
   split.counts.merged_duplicates += sort_and_merge(grouped, rule_of_training(rule, options), pool);
   CompressedMatrix by_user = std::move(grouped.matrix);
+  if (data::Saturation::is_wanted(options) && split.counts.merged_duplicates > 0) {
+    saturation.survey_sums(by_user.view());
+    const auto id_text = [&](Side side, RowIndex row) { return (side == Side::kUsers ? users : items).map.text(row); };
+    if (saturation.finds_extremes())
+      saturation.report(saturation.cap(by_user.view(), by_user.values), id_text, split.counts);
+  }
   if (!options.keep_times) grouped.times = {};
   // Held-out parts are built in their room; where entries were taken out, they are larger than they seem.
   if (is_split || split.counts.merged_duplicates > 0) grouped.spare = {};
@@ -154,7 +184,7 @@ BuiltDataset build_dataset(RawRatings raw, const DatasetOptions& options, const 
                                  rule, pool);
     split.counts.held_out_merged += part.merged;
     if (options.duplicates != Duplicates::kKeep && !options.keeps_repeats) {
-      const EntryIndex dropped = drop_known_pairs(part, by_user.view());
+      const EntryIndex dropped = drop_known_pairs(part, by_user.view(), options.shows_events());
       split.counts.held_out_known += dropped;
       check_dropped_pairs(dropped, part.entries(), options.duplicates, key);
     }

@@ -58,10 +58,12 @@ struct MergeRule {
   std::function<std::string(RowIndex row, RowIndex column)> pair_text;
   bool keeps_merged = false;  ///< Whether to fill EntryTimes::merged.
   bool by_time = true;        ///< Whether times order the values of a pair. Otherwise they keep the order of the file.
+  bool keeps_marks = false;   ///< Whether the values have the marks of EventWeights::is_shown.
 };
 
 /// Returns the rule for the training set, whose values may be weights of age.
 [[nodiscard]] inline MergeRule rule_of_training(MergeRule rule, const DatasetOptions& options) {
+  rule.keeps_marks = options.shows_events();
   rule.keeps_merged = options.keep_times && options.keeps_merged;
   rule.by_time = options.by_time || options.duplicates != Duplicates::kLast || !options.use_values;
   if (options.half_life_seconds > 0.0) {

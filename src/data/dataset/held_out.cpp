@@ -12,6 +12,7 @@
 #include "data/dataset/age_weights.hpp"
 #include "data/dataset/repeats.hpp"
 #include "data/dataset/split.hpp"
+#include "data/dataset/visits.hpp"
 
 namespace concerto {
 namespace {
@@ -45,13 +46,26 @@ namespace {
   return merged;
 }
 
-[[nodiscard]] std::uint64_t count_unknown_users(const HeldOutSource& source, const std::vector<EntryIndex>& positions) {
-  std::vector<std::uint32_t> users;
-  for (const EntryIndex i : positions) {
-    if (source.user_rows->row(source.users[i]) == kNoRow) users.push_back(source.users[i]);
+/// Counts the unknown users among the entries at `positions`, and notes their visits if there are times.
+void note_unknown_users(const HeldOutSource& source, std::vector<EntryIndex> positions, HeldOut& result) {
+  std::erase_if(positions, [&](EntryIndex i) { return source.user_rows->row(source.users[i]) != kNoRow; });
+  std::ranges::stable_sort(positions, {}, [&](EntryIndex i) { return source.users[i]; });
+  std::vector<data::VisitEvent> events;
+  for (std::size_t k = 0; k < positions.size(); ++k) {
+    const EntryIndex i = positions[k];
+    const std::uint32_t user = source.users[i];
+    if (!source.times.empty())
+      events.push_back({source.times[i], source.items[i], source.item_rows->row(source.items[i]),
+                        source.values.empty() ? 1.0F : source.values[i]});
+    if (k + 1 < positions.size() && source.users[positions[k + 1]] == user) continue;
+    ++result.unknown_users;
+    if (events.size() > 1)
+      data::add_visit(source.user_hashes != nullptr ? (*source.user_hashes)(user)
+                                                    : data::hash_of_id(source.id_text(Side::kUsers, user)),
+                      events, result.visits);
+    events.clear();
   }
-  std::ranges::sort(users);
-  return static_cast<std::uint64_t>(std::unique(users.begin(), users.end()) - users.begin());
+  data::keep_sample_of_visits(result.visits);
 }
 
 [[nodiscard]] std::vector<RowIndex> rows_of_labels(const std::vector<std::string>& labels, const IdMap& map) {
@@ -146,7 +160,7 @@ HeldOut make_held_out(HeldOutSource source, const MergeRule& rule, ThreadPool& p
     known.columns.push_back(item);
     if (!source.values.empty()) known.values.push_back(source.values[i]);
   }
-  result.unknown_users = count_unknown_users(source, unknown);
+  note_unknown_users(source, unknown, result);
   result.unknown = merge_unknown(source, std::move(unknown), rule, result.named_unknown);
   GroupedEntries grouped = group_by_row(std::move(known), source.user_count, source.item_count, pool);
   (void)sort_and_merge(grouped, rule, pool);
@@ -155,7 +169,7 @@ HeldOut make_held_out(HeldOutSource source, const MergeRule& rule, ThreadPool& p
   return result;
 }
 
-EntryIndex drop_known_pairs(HeldOut& part, const CompressedRows& train) {
+EntryIndex drop_known_pairs(HeldOut& part, const CompressedRows& train, bool keeps_shown) {
   CompressedMatrix& known = part.known;
   EntryIndex kept = 0;
   EntryIndex begin = 0;
@@ -163,7 +177,10 @@ EntryIndex drop_known_pairs(HeldOut& part, const CompressedRows& train) {
     const EntryIndex end = known.offsets[row + 1];
     const std::span<const RowIndex> trained = train.row_columns(row);
     for (EntryIndex e = begin; e < end; ++e) {
-      if (std::ranges::binary_search(trained, known.columns[e])) continue;
+      const auto found = std::ranges::lower_bound(trained, known.columns[e]);
+      const EntryIndex entry = train.offsets[row] + static_cast<EntryIndex>(found - trained.begin());
+      const bool is_trained = found != trained.end() && *found == known.columns[e];
+      if (is_trained && !(keeps_shown && EventWeights::is_shown(train.value(entry)))) continue;
       known.columns[kept] = known.columns[e];
       if (!known.values.empty()) known.values[kept] = known.values[e];
       ++kept;
@@ -188,7 +205,9 @@ HeldOut build_held_out(const RawRatings& raw, const IdMap& users, const IdMap& i
   BuildCounts unused;
   drop_by_value(parts, raw, options, unused);
   std::vector<float> values = options.use_values ? raw.values : std::vector<float>();
-  if (is_weighed) data::weigh_histories_by_age(raw, options.half_life_seconds, values);
+  const bool nets_returns = has_returns(values, options);
+  if (nets_returns) net_returns(raw, values, parts, Part::kTrain, pool);
+  if (is_weighed) data::weigh_histories_by_age(raw, options.half_life_seconds, values, options.shows_events());
   HeldOutSource source{copy_entries(raw, parts, Part::kTrain, false),
                        &user_rows,
                        &item_rows,
@@ -197,10 +216,12 @@ HeldOut build_held_out(const RawRatings& raw, const IdMap& users, const IdMap& i
                        data::id_text_of(raw),
                        options.names_unknown};
   source.values = copy_part(values, parts, Part::kTrain);
-  if (source.users.empty()) throw all_values_dropped("all interactions in the held-out file", options);
-  const MergeRule rule{options.duplicates, options.use_values || is_weighed, [&](RowIndex user, RowIndex item) {
-                         return "user " + users.text(user) + ", item " + items.text(item);
-                       }};
+  if (match_of(user_rows, users).unknown > 0) source.times = copy_part(raw.times, parts, Part::kTrain);
+  if (source.users.empty() && !nets_returns) throw all_values_dropped("all interactions in the held-out file", options);
+  MergeRule rule{options.duplicates, options.use_values || is_weighed, [&](RowIndex user, RowIndex item) {
+                   return "user " + users.text(user) + ", item " + items.text(item);
+                 }};
+  rule.keeps_marks = options.shows_events();
   HeldOut result = make_held_out(std::move(source), rule, pool);
   result.user_ids = match_of(user_rows, users);
   result.item_ids = match_of(item_rows, items);

@@ -11,6 +11,7 @@
 
 #include "data/dataset/grouping.hpp"
 #include "data/dataset/id_ranks.hpp"
+#include "data/dataset/pair_hash.hpp"
 
 namespace concerto {
 
@@ -22,13 +23,15 @@ struct HeldOutSource : Triples {
   RowIndex item_count = 0;
   std::function<std::string(Side, std::uint32_t)> id_text;  ///< Returns the id that a number of the file stands for.
   bool names_unknown = false;                               ///< Whether to fill HeldOut::named_unknown.
+  const data::ColumnHashes* user_hashes = nullptr;          ///< They spare HeldOut::visits the calls of `id_text`.
 };
 
 /// Sorts entries into known and unknown ones and merges duplicates in both.
 [[nodiscard]] HeldOut make_held_out(HeldOutSource source, const MergeRule& rule, ThreadPool& pool);
 
-/// Leaves out the entries whose pair `train` has too (rows sorted by column in both); returns how many.
-EntryIndex drop_known_pairs(HeldOut& part, const CompressedRows& train);
+/// Leaves out the entries whose pair `train` has too (rows sorted by column in both); returns how many. With
+/// `keeps_shown`, a pair stays if its training value has the mark of EventWeights::is_shown.
+EntryIndex drop_known_pairs(HeldOut& part, const CompressedRows& train, bool keeps_shown = false);
 
 /// Error{kBadInput} where such pairs are refused as duplicates, or nothing is `left` of the part that `key` asks for.
 void check_dropped_pairs(EntryIndex dropped, EntryIndex left, Duplicates duplicates, const char* key);

@@ -107,7 +107,7 @@ void sort_row(const RowSpans& row, bool by_time, Scratch& scratch) {
 }
 
 /// Merges one sorted row to its front; returns what is left of it.
-[[nodiscard]] EntryIndex merge_row(const RowSpans& row, Duplicates duplicates) {
+[[nodiscard]] EntryIndex merge_row(const RowSpans& row, const MergeRule& rule) {
   const std::span<RowIndex> columns = row.columns;
   const std::span<float> values = row.values;
   if (count_repeats(columns) == 0) return columns.size();
@@ -116,31 +116,40 @@ void sort_row(const RowSpans& row, bool by_time, Scratch& scratch) {
     const RowIndex column = columns[i];
     double sum = 0.0;
     float last = 1.0F;
+    bool is_shown = true;
     for (; i < columns.size() && columns[i] == column; ++i) {
       if (values.empty()) continue;
       last = values[i];
+      is_shown = is_shown && EventWeights::is_shown(last);
       sum += static_cast<double>(last);
     }
     columns[kept] = column;
     if (!row.times.empty()) row.times[kept] = row.times[i - 1];
     if (!row.places.empty()) row.places[kept] = row.places[i - 1];
-    if (!values.empty()) values[kept] = duplicates == Duplicates::kSum ? static_cast<float>(sum) : last;
+    if (values.empty()) continue;
+    values[kept] = rule.duplicates == Duplicates::kSum ? static_cast<float>(sum) : last;
+    if (rule.keeps_marks) values[kept] = EventWeights::marked(values[kept], is_shown);
   }
   return kept;
 }
 
 /// Lists the entries that merging the sorted rows will remove.
-std::vector<MergedEntry> entries_to_merge(const GroupedEntries& entries, Duplicates duplicates, EntryIndex repeats) {
+std::vector<MergedEntry> entries_to_merge(const GroupedEntries& entries, const MergeRule& rule, EntryIndex repeats) {
   const CompressedRows rows = entries.matrix.view();
-  const bool sums = duplicates == Duplicates::kSum;
   std::vector<MergedEntry> merged;
   merged.reserve(repeats);
   for (RowIndex row = 0; row < rows.rows; ++row) {
     for (EntryIndex e = rows.offsets[row]; e + 1 < rows.offsets[row + 1]; ++e) {
       if (rows.columns[e] != rows.columns[e + 1]) continue;
       const EntryIndex pair = e - merged.size();
-      const float before = sums && !merged.empty() && merged.back().entry == pair ? merged.back().value : 0.0F;
-      merged.push_back({entries.times.times[e], pair, before + rows.value(e)});
+      float value = rows.value(e);
+      if (!merged.empty() && merged.back().entry == pair) {
+        const float before = merged.back().value;
+        const bool is_shown = EventWeights::is_shown(before) && EventWeights::is_shown(value);
+        if (rule.duplicates == Duplicates::kSum) value += before;
+        if (rule.keeps_marks) value = EventWeights::marked(value, is_shown);
+      }
+      merged.push_back({entries.times.times[e], pair, value});
     }
   }
   return merged;
@@ -193,12 +202,11 @@ EntryIndex sort_and_merge(GroupedEntries& entries, const MergeRule& rule, Thread
   if (rule.duplicates == Duplicates::kSum && rule.use_values && matrix.values.empty()) {
     matrix.values.assign(matrix.columns.size(), 1.0F);  // from here on they count
   }
-  if (rule.keeps_merged && !entries.times.empty())
-    entries.times.merged = entries_to_merge(entries, rule.duplicates, repeats);
+  if (rule.keeps_merged && !entries.times.empty()) entries.times.merged = entries_to_merge(entries, rule, repeats);
   std::vector<EntryIndex> kept(matrix.rows);
   pool.parallel_for(matrix.rows, kRowsAtATime, [&](std::size_t begin, std::size_t end, unsigned) {
     for (std::size_t row = begin; row < end; ++row) {
-      kept[row] = merge_row(row_of(entries, row), rule.duplicates);
+      kept[row] = merge_row(row_of(entries, row), rule);
       if (rule.duplicates == Duplicates::kSum && !matrix.values.empty()) {
         check_sums(matrix, static_cast<RowIndex>(row), kept[row], rule);
       }

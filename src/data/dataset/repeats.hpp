@@ -1,5 +1,7 @@
-// Entries whose pair of user and item has a newer entry in the same file. They go before anything is filtered or split:
-// else an older entry would count where the newer one is below a minimum or in another part.
+// The rules by which one entry of a pair replaces or cancels another one in the same file.
+//
+// Replaced entries go before anything is filtered or split. Otherwise an older entry would count where the newer one is
+// below a minimum or in another part. Returns are netted after the split, so that a later one does not change the past.
 #pragma once
 
 #include <vector>
@@ -23,6 +25,18 @@ namespace concerto {
 
 /// Takes them out. Returns how many there were.
 EntryIndex keep_newest(RawRatings& raw, ThreadPool& pool);
+
+[[nodiscard]] bool has_returns(std::span<const float> values, const DatasetOptions& options);
+
+/// Subtracts the negative values in one part from the other values of their pairs, beginning with the latest entry
+/// before the return. Drops the returns and the entries that have nothing left, and returns their number.
+EntryIndex net_returns(const RawRatings& raw, std::span<float> values, std::vector<Part>& parts, Part part,
+                       ThreadPool& pool);
+
+/// With DatasetOptions::hides_rejected, forgets the dropped events of weight 0 whose pair has a later event that
+/// counts.
+void forget_overridden(const RawRatings& raw, const DatasetOptions& options, std::vector<Part>& parts,
+                       ThreadPool& pool);
 
 /// Whether a pair of user and item occurred more than once.
 [[nodiscard]] inline bool met_repeats(const BuildCounts& counts) noexcept {

@@ -222,10 +222,11 @@ void split_off(std::vector<Part>& parts, Part target, const RawRatings& raw, con
 void drop_by_value(std::vector<Part>& parts, const RawRatings& raw, const DatasetOptions& options,
                    BuildCounts& counts) {
   if (!options.filters_values()) return;
+  const bool shows_events = options.shows_events();
   for (std::size_t i = 0; i < parts.size(); ++i) {
     const float value = raw.values.empty() ? 1.0F : raw.values[i];
     if (options.accepts(value)) continue;
-    parts[i] = Part::kDropped;
+    parts[i] = shows_events && EventWeights::is_shown(value) ? Part::kForgotten : Part::kDropped;
     ++(options.is_too_low(value) ? counts.below_min_value : counts.above_max_value);
     if (options.is_only_seen(value)) ++counts.only_seen;
   }
@@ -302,6 +303,9 @@ void require_training_part(EntryIndex entries, const BuildCounts& counts, const 
     throw Error(ErrorCode::kBadInput, fmt::format("no item has at least {} interactions", options.min_item_entries),
                 "data.min_count");
   }
+  if (counts.returned > 0 && entries == 0)
+    throw Error(ErrorCode::kBadInput,
+                "negative weights cancel all interactions; to treat them as dislikes, set model.alpha", "model.values");
   if (entries == 0) throw Error(ErrorCode::kBadInput, "no interactions are left to train on", "data.split");
 }
 

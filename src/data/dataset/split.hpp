@@ -24,6 +24,7 @@ enum class Part : std::uint8_t {
   kTest,
   kValidation,
   kDropped,
+  kForgotten,     ///< It is dropped, and does not count as seen.
   kNeverHeldOut,  ///< while parts are drawn; then kTrain
 };
 
@@ -36,7 +37,7 @@ enum class Part : std::uint8_t {
 
 // Its steps. Each gives the same for the entries of some users as it gives them among all.
 
-/// Drops and counts the entries whose values are outside the limits of `options`.
+/// Drops and counts the entries whose values are outside the limits of `options`. Shown events are forgotten instead.
 void drop_by_value(std::vector<Part>& parts, const RawRatings& raw, const DatasetOptions& options, BuildCounts& counts);
 
 /// How many users each item has.

@@ -7,6 +7,8 @@
 
 #include <fmt/format.h>
 
+#include "data/times/log_end.hpp"
+
 namespace concerto {
 namespace {
 
@@ -53,8 +55,7 @@ std::int64_t first_time_of_period(const data::TimeBatches& times, const SplitOpt
   if (split.from_seconds && !scale.has_dates())
     reject("the timestamps are day numbers of an unknown origin; give a duration such as 14d instead of a date");
 
-  const data::LargestNumbers latest = times.latest(scale);
-  const double newest = data::newest_of_log(latest, times.total);
+  const double newest = data::HourlyCounts(times, scale).end().seconds;
   const double start = split.from_seconds.value_or(std::nextafter(newest - split.last_seconds, HUGE_VAL));
   double oldest = std::numeric_limits<double>::infinity();
   std::int64_t first = std::numeric_limits<std::int64_t>::max();
@@ -68,7 +69,7 @@ std::int64_t first_time_of_period(const data::TimeBatches& times, const SplitOpt
     }
   });
   oldest = times.team.least(oldest);
-  if (oldest >= start || latest.descending().front() < start) {
+  if (oldest >= start || newest < start) {
     reject(
         fmt::format("this period would hold out {} of the interactions, which range from {} to {}; choose a cut "
                     "between these times",

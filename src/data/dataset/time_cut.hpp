@@ -4,7 +4,7 @@
 #include <cstdint>
 
 #include "data/dataset/split.hpp"
-#include "data/dataset/time_batches.hpp"
+#include "data/times/time_batches.hpp"
 
 namespace concerto {
 

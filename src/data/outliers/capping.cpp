@@ -38,6 +38,7 @@ void report_outliers(const Outliers& outliers, OutlierAction action, BuildCounts
                 "data.outliers");
   }
   counts.capped += outliers.count;
+  if (outliers.column != "value") counts.late += outliers.count;
   counts.outliers.push_back(
       fmt::format("{}; {} capped at the nearest ordinary {}. Correct the data, {}or see data.outliers",
                   outliers.describe(), outliers.count == 1 ? "it is" : "they are", outliers.column, drop));

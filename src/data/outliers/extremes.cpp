@@ -104,18 +104,4 @@ OrdinaryRange ordinary_range(std::span<const float> values, bool are_ratings) {
   return survey.range();
 }
 
-double newest_ordinary_time(const LargestNumbers& latest, std::uint64_t total, double half_life_seconds) {
-  constexpr double kTimesTheNeighbors = 10.0;
-  constexpr double kBeforeAllDates = -1e12;  // Only missing times are earlier.
-  const std::vector<double> times = latest.descending();
-  for (std::size_t count = most_outliers(total); count > 0; --count) {
-    const double usual = times[count] - times[count + neighbors_of_gap(total)];
-    const double gap = times[count - 1] - times[count];
-    if (times[count] > kBeforeAllDates && gap > std::max(half_life_seconds, kTimesTheNeighbors * usual)) {
-      return times[count];
-    }
-  }
-  return times.front();
-}
-
 }  // namespace concerto::data

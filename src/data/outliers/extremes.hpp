@@ -1,4 +1,4 @@
-// Finding the few values or times that lie far outside all others, in one pass and constant memory.
+// Finding the few values that lie far outside all others, in one pass and constant memory.
 //
 // An outlier is recognized by the gap between it and the next value, not by its distance from the mean, because the
 // tail of play counts is long but has no such gap.
@@ -71,16 +71,5 @@ class ValueSurvey {
 };
 
 [[nodiscard]] OrdinaryRange ordinary_range(std::span<const float> values, bool are_ratings);
-
-/// Returns the newest time that is not an outlier, given the `latest` of `total` times in seconds. Times are outliers
-/// if the gap before them is longer than the half-life, and much longer than the gaps between the times before that.
-[[nodiscard]] double newest_ordinary_time(const LargestNumbers& latest, std::uint64_t total, double half_life_seconds);
-
-/// The same for any number of times, if gaps of up to a week are ordinary.
-[[nodiscard]] inline double newest_of_log(const LargestNumbers& latest, std::uint64_t total) {
-  constexpr std::uint64_t kLeastForOutliers = 50;
-  if (total == 0) return 0.0;
-  return total < kLeastForOutliers ? latest.descending().front() : newest_ordinary_time(latest, total, 7 * 86'400.0);
-}
 
 }  // namespace concerto::data

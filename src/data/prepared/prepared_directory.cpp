@@ -130,6 +130,11 @@ StoredInput PreparedDirectory::whole_file(const std::string& name) const {
 std::vector<std::uint64_t> PreparedDirectory::piece_lengths(const std::string& name) const {
   std::vector<std::uint64_t> lengths = parts_.lengths(name);
   if (lengths.empty()) lengths.push_back(record(name).bytes);
+  if (name == prepared::kMergedName && lengths.size() < record(name).checksums.size()) {
+    for (std::uint64_t left : std::exchange(lengths, {})) {
+      for (; left > 0; left -= lengths.back()) lengths.push_back(std::min(left, prepared::kMergedPieceBytes));
+    }
+  }
   if (lengths.size() != record(name).checksums.size() ||
       std::reduce(lengths.begin(), lengths.end()) != record(name).bytes)
     corrupt(path(name), kWrongChecksum);
@@ -472,27 +477,48 @@ PairSample PreparedDirectory::pairs() const {
   return sample_of_all(std::span(&sample, 1));
 }
 
-std::vector<MergedEntry> PreparedDirectory::merged(EntryIndex end) const {
+void PreparedDirectory::for_each_merged(const RowLengths& by_user, std::span<const RowRange> rows,
+                                        const std::function<void(const MergedEntry&)>& visit) const {
   const std::string name = prepared::kMergedName;
-  std::vector<MergedEntry> entries;
-  if (!has_file(name)) return entries;
+  if (!has_file(name)) return;
   const std::vector<std::uint64_t> lengths = piece_lengths(name);
-  for (std::uint64_t piece = 0, first = 0; piece < lengths.size(); first += lengths[piece++]) {
-    const auto read = [&](std::span<std::byte> bytes) {
-      parts_.read_at(name, first, bytes);
-      if (checksum(bytes) != record(name).checksums[piece]) corrupt(path(name), kWrongChecksum);
-    };
-    const MappedFile file = lengths.size() > 1 ? MappedFile::in_memory(lengths[piece], read) : map_piece(name);
-    for (LittleEndianReader in(file.bytes()); !in.rest().empty();) {
-      MergedEntry one{};
+  std::vector<std::uint64_t> starts(lengths.size());
+  std::exclusive_scan(lengths.begin(), lengths.end(), starts.begin(), std::uint64_t{0});
+  const std::unique_ptr<StoredInput> file = open_file(name);
+  const auto read = [&](std::size_t piece) {
+    std::vector<std::byte> bytes(lengths[piece]);
+    read_at(file.get(), name, starts[piece], bytes);
+    if (checksum(bytes) != record(name).checksums[piece]) corrupt(path(name), kWrongChecksum);
+    std::vector<MergedEntry> entries;
+    for (LittleEndianReader in(bytes); in.ok() && !in.rest().empty();) {
+      MergedEntry& one = entries.emplace_back();
       in.read(one.time, one.entry, one.value);
-      if (!in.ok() || (!entries.empty() && one.entry < entries.back().entry))
-        corrupt(path(name), "the interactions are incomplete or unsorted");
-      if (one.entry >= end) return entries;
-      entries.push_back(one);
+      if (!in.ok()) entries.clear();
     }
+    if (entries.empty() || !std::ranges::is_sorted(entries, {}, &MergedEntry::entry))
+      corrupt(path(name), "the interactions are incomplete or unsorted");
+    return entries;
+  };
+  std::size_t piece = 0;
+  EntryIndex before = 0;
+  for (const RowRange range : rows) {
+    const EntryIndex begin = by_user.offsets[range.begin];
+    const EntryIndex end = by_user.offsets[range.end];
+    // The search doubles its steps, because the next range is often near.
+    for (std::size_t step = 1; step > 0;) {
+      const bool is_earlier = piece + step < lengths.size() && read(piece + step).front().entry < begin;
+      piece += is_earlier ? step : 0;
+      step = is_earlier ? 2 * step : step / 2;
+    }
+    for (;; ++piece) {
+      const std::vector<MergedEntry> entries = read(piece);
+      for (const MergedEntry& one : entries) {
+        if (one.entry >= begin && one.entry < end) visit({one.time, before + one.entry - begin, one.value});
+      }
+      if (entries.back().entry >= end || piece + 1 == lengths.size()) break;
+    }
+    before += end - begin;
   }
-  return entries;
 }
 
 std::uint64_t PreparedDirectory::digest_of(const std::string& name, bool with_offsets) const {

@@ -73,8 +73,9 @@ class PreparedDirectory {
   /// Returns the same entries with their ids, or none if the ids were not stored. `is_wanted` may choose their users.
   [[nodiscard]] std::vector<NamedEntry> named_unknown_of(const std::string& part,
                                                          const std::function<bool(RowIndex)>& is_wanted = {}) const;
-  /// Returns EntryTimes::merged for so many first entries.
-  [[nodiscard]] std::vector<MergedEntry> merged(EntryIndex end) const;
+  /// Visits EntryTimes::merged for these ascending users, whose entries are numbered from 0.
+  void for_each_merged(const RowLengths& by_user, std::span<const RowRange> rows,
+                       const std::function<void(const MergedEntry&)>& visit) const;
   [[nodiscard]] IdMap ids(Side side) const;
   /// Returns the sample of the training pairs, which is empty if it was not stored.
   [[nodiscard]] PairSample pairs() const;

@@ -23,6 +23,8 @@ inline constexpr const char* kSourceLines = "source.lines";
 /// A file of lines has a checksum for each block of this size, or one for all.
 inline constexpr std::uint64_t kBlockBytes = std::uint64_t{128} << 10U;
 inline constexpr const char* kMergedName = "by_user.merged";
+/// That file has a checksum for each 8,192 interactions of a part.
+inline constexpr std::uint64_t kMergedPieceBytes = std::uint64_t{20} << 13U;
 inline constexpr const char* kRecordName = "record";
 inline constexpr const char* kPairsName = "pairs";
 inline constexpr const char* kPartsName = "parts";

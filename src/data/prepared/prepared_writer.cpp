@@ -35,10 +35,10 @@ void PieceWriter::append(std::size_t piece, std::span<const std::byte> bytes) {
   record_.bytes += bytes.size();
 }
 
-void PieceWriter::append_to_blocks(std::span<const std::byte> bytes) {
+void PieceWriter::append_to_blocks(std::span<const std::byte> bytes, std::uint64_t block_bytes) {
   while (!bytes.empty()) {
-    const std::size_t count = std::min<std::uint64_t>(bytes.size(), kBlockBytes - record_.bytes % kBlockBytes);
-    append(record_.bytes / kBlockBytes, bytes.first(count));
+    const std::size_t count = std::min<std::uint64_t>(bytes.size(), block_bytes - record_.bytes % block_bytes);
+    append(record_.bytes / block_bytes, bytes.first(count));
     bytes = bytes.subspan(count);
   }
 }
@@ -110,7 +110,7 @@ void MatrixWriter::append(RowIndex first, const CompressedRows& rows, const Entr
 void MatrixWriter::append_merged(std::span<const MergedEntry> merged, EntryIndex before) {
   std::vector<std::byte> bytes;
   for (const MergedEntry& one : merged) append_numbers(bytes, one.time, before + one.entry, one.value);
-  if (!bytes.empty()) merged_.append(0, bytes);
+  merged_.append_to_blocks(bytes, kMergedPieceBytes);
 }
 
 void MatrixWriter::finish(std::vector<FileRecord>& files) {

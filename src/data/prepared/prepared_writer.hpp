@@ -27,8 +27,8 @@ class PieceWriter {
   PieceWriter(const std::filesystem::path& folder, const std::string& name, SharedKey key);
   /// Adds to a piece: the one that was added to last, or a later one.
   void append(std::size_t piece, std::span<const std::byte> bytes);
-  /// Adds to pieces of kBlockBytes each.
-  void append_to_blocks(std::span<const std::byte> bytes);
+  /// Adds to pieces of equal size.
+  void append_to_blocks(std::span<const std::byte> bytes, std::uint64_t block_bytes = kBlockBytes);
   /// Has the disk begin with what is there, and does not wait for it.
   void begin_storing();
   [[nodiscard]] std::uint64_t bytes() const noexcept { return record_.bytes; }

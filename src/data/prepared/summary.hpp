@@ -50,6 +50,8 @@ struct BuildResults {
   PreparedTestFacts test_facts;
   PreparedTestFacts validation_facts;
   std::uint64_t unknown_validation_users = 0;
+  std::vector<VisitEntry> test_visits;  ///< See HeldOut::visits.
+  std::vector<VisitEntry> validation_visits;
   std::optional<double> reference_time;  ///< See BuiltDataset.
   bool has_undated_lines = false;        ///< It is set only if the lines are stored.
   bool has_missing_values = false;       ///< Likewise.

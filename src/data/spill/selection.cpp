@@ -24,13 +24,45 @@ std::vector<Part> filter(RawRatings& batch, const DatasetOptions& options, Build
   if (is_newest_kept(batch, options)) counts.merged_duplicates += keep_newest(batch, pool);
   std::vector<Part> parts(batch.size(), Part::kTrain);
   drop_by_value(parts, batch, options, counts);
+  forget_overridden(batch, options, parts, pool);
   return parts;
 }
 
-Triples entries_of(const RawRatings& batch, const std::vector<Part>& parts, Part part, const DatasetOptions& options) {
+Triples entries_of(const RawRatings& batch, const std::vector<Part>& parts, Part part, const DatasetOptions& options,
+                   bool with_times) {
   Triples entries = copy_entries(batch, parts, part, options.use_values && part != Part::kDropped);
-  if (options.keep_times && part == Part::kTrain) entries.times = copy_part(batch.times, parts, part);
+  if (with_times) entries.times = copy_part(batch.times, parts, part);
   return entries;
+}
+
+void cap_spilled_times(EntryFile& all, const SpilledRatings& file, const DatasetOptions& options, BuildCounts& counts,
+                       const Workspace& space) {
+  data::LateTimes late(times_of(all, space), std::bind_front(&SpilledRatings::id_text, &file));
+  if (!late.are_there()) return;
+  space.for_each_batch(all.size, [&](EntryIndex begin, EntryIndex end) {
+    Triples batch = all.read(begin, end);
+    late.cap(batch.users, batch.items, batch.times);
+    all.times.write(begin, batch.times);
+  });
+  data::report_outliers(late.outliers(space.team()), options.outliers, counts);
+}
+
+/// Nets the returns in one part of `result`.
+void net_spilled_returns(EntryFile& part, Selection& result, const DatasetOptions& options, const Workspace& space) {
+  bool has_some = false;
+  space.for_each_batch(options.nets_returns ? part.size : 0, [&](EntryIndex begin, EntryIndex end) {
+    has_some = has_some || has_returns(part.values.read(begin, end), options);
+  });
+  if (!space.team().any(has_some)) return;
+  const Buckets users = gather_users(std::exchange(part, EntryFile(space.place())), space);
+  for (std::size_t bucket = 0; bucket < users.size(); ++bucket) {
+    RawRatings batch = as_ratings(users.read(bucket));
+    std::vector parts(batch.size(), Part::kTrain);
+    result.counts.returned += net_returns(batch, batch.values, parts, Part::kTrain, space.pool());
+    part.append(entries_of(batch, parts, Part::kTrain, options, true));
+    if (options.keep_left_out || options.names_unknown)
+      result.dropped.append(entries_of(batch, parts, Part::kDropped, options, false));
+  }
 }
 
 void cap_spilled_values(EntryFile& all, const SpilledRatings& file, const DatasetOptions& options, BuildCounts& counts,
@@ -48,27 +80,25 @@ void cap_spilled_values(EntryFile& all, const SpilledRatings& file, const Datase
   capping.report(std::bind_front(&SpilledRatings::id_text, &file), counts);
 }
 
-void weigh_kept_by_age(Selection& selection, const SpilledRatings& file, const DatasetOptions& options,
-                       const Workspace& space) {
+void weigh_kept_by_age(Selection& selection, const DatasetOptions& options, const Workspace& space) {
   EntryFile& kept = selection.kept;
   const data::TimeBatches times = times_of(kept, space);
   if (times.total == 0) return;
-  data::AgeWeights weights(times, options.half_life_seconds, data::kLeastForLateTimes,
-                           std::bind_front(&SpilledRatings::id_text, &file));
+  const data::AgeWeights weights(times, options.half_life_seconds);
   Column<float> weighted(space.place());
   space.for_each_batch(kept.size, [&](EntryIndex begin, EntryIndex end) {
-    RawRatings batch = as_ratings(kept.read(begin, end));
-    weights.apply(batch, batch.values);
-    weighted.write(begin, batch.values);
+    std::vector<float> values = kept.values.read(begin, end);
+    weights.apply(kept.times.read(begin, end), values, options.shows_events());
+    weighted.write(begin, values);
   });
   kept.values = std::move(weighted);
   selection.reference_time = weights.newest();
-  data::report_outliers(weights.outliers(space.team()), options.outliers, selection.counts);
 }
 
 constexpr std::array kFilterCounts{&BuildCounts::merged_duplicates, &BuildCounts::below_min_value,
                                    &BuildCounts::above_max_value,   &BuildCounts::only_seen,
-                                   &BuildCounts::of_rare_items,     &BuildCounts::not_positive};
+                                   &BuildCounts::of_rare_items,     &BuildCounts::not_positive,
+                                   &BuildCounts::returned};
 
 /// One pass over the kept entries, which filters them or splits them or both.
 class SelectionPass {
@@ -80,7 +110,7 @@ class SelectionPass {
 
   void run(Selection& result, bool keeps_newest) {
     EntryFile all = std::exchange(result.kept, EntryFile(space_->place()));
-    bool needs_users = filters_ && (keeps_newest || options_.min_item_entries > 1);
+    bool needs_users = filters_ && (keeps_newest || options_.min_item_entries > 1 || options_.hides_rejected());
     for (const auto& [part, split] : splits_) {
       needs_users = needs_users || split.by == SplitBy::kUser || split.by == SplitBy::kLast;
       if (split.by == SplitBy::kTime) first_time_ = first_held_out_time(times_of(all, *space_), split, part);
@@ -138,11 +168,11 @@ class SelectionPass {
         split_off(parts, split.part, batch, *hashes_, split.options, alone);
       }
       pieces.emplace_back(split.part == Part::kTest ? &result.test : &result.validation,
-                          entries_of(batch, parts, split.part, options_));
+                          entries_of(batch, parts, split.part, options_, split.options.by == SplitBy::kTime));
     }
     if (options_.keep_left_out || options_.names_unknown)
-      pieces.emplace_back(&result.dropped, entries_of(batch, parts, Part::kDropped, options_));
-    pieces.emplace_back(&result.kept, entries_of(batch, parts, Part::kTrain, options_));
+      pieces.emplace_back(&result.dropped, entries_of(batch, parts, Part::kDropped, options_, false));
+    pieces.emplace_back(&result.kept, entries_of(batch, parts, Part::kTrain, options_, options_.keep_times));
     return [&result, counts, pieces = std::move(pieces)] {
       for (const auto count : kFilterCounts) result.counts.*count += counts.*count;
       for (const auto& [file, piece] : pieces) file->append(piece);
@@ -171,7 +201,7 @@ data::TimeBatches times_of(const EntryFile& entries, const Workspace& space) {
 }
 
 Selection select_entries(SpilledRatings& ratings, const DatasetOptions& options, std::span<const HeldOutSplit> splits,
-                         const Workspace& space) {
+                         const Workspace& space, bool is_training) {
   const data::Team& team = space.team();
   Selection result(space.place());
   EntryFile& kept = result.kept = std::move(ratings.entries);
@@ -183,9 +213,12 @@ Selection select_entries(SpilledRatings& ratings, const DatasetOptions& options,
     });
   }
   if (!options.use_values && !options.filters_values()) kept.values.discard();
+  const bool keeps_times = options.keep_times || options.half_life_seconds > 0.0;
+  const auto is_by_time = [](const HeldOutSplit& split) { return split.options.by == SplitBy::kTime; };
+  if (is_training && (keeps_times || std::ranges::any_of(splits, is_by_time)))
+    cap_spilled_times(kept, ratings, options, counts, space);
   cap_spilled_values(kept, ratings, options, counts, space);
   const bool keeps_newest = team.any(kept.size > 0 && is_newest_kept(as_ratings(kept.read(0, 1)), options));
-  const bool keeps_times = options.keep_times || options.half_life_seconds > 0.0;
   bool filters = keeps_newest || options.filters_values() || options.min_item_entries > 1;
   while ((filters || !splits.empty()) && team.any(kept.size > 0)) {
     std::size_t count = filters ? 0 : 1;
@@ -196,8 +229,14 @@ Selection select_entries(SpilledRatings& ratings, const DatasetOptions& options,
         .run(result, keeps_newest);
     splits = splits.subspan(count);
   }
+  for (EntryFile* part : {&kept, &result.test, &result.validation}) net_spilled_returns(*part, result, options, space);
   if (!keeps_times) kept.times.discard();
-  if (options.half_life_seconds > 0.0) weigh_kept_by_age(result, ratings, options, space);
+  if (data::Saturation::is_wanted(options)) {
+    data::Saturation& saturation = result.saturation.emplace(options, team);
+    space.for_each_batch(
+        kept.size, [&](EntryIndex begin, EntryIndex end) { saturation.survey_lines(kept.values.read(begin, end)); });
+  }
+  if (options.half_life_seconds > 0.0) weigh_kept_by_age(result, options, space);
   for (const auto count : kFilterCounts) counts.*count = team.sum(counts.*count);
   counts.held_out = team.sum(result.test.size + result.validation.size);
   return result;

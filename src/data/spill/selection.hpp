@@ -5,8 +5,9 @@
 #include <span>
 
 #include "data/dataset/split.hpp"
-#include "data/dataset/time_batches.hpp"
+#include "data/outliers/saturation.hpp"
 #include "data/spill/spilled_ratings.hpp"
+#include "data/times/time_batches.hpp"
 
 namespace concerto::spill {
 
@@ -16,9 +17,10 @@ struct Selection {
   EntryFile kept;
   EntryFile test;
   EntryFile validation;
-  EntryFile dropped;                     ///< Only with DatasetOptions::keep_left_out or names_unknown.
-  BuildCounts counts;                    ///< of the whole team
-  std::optional<double> reference_time;  ///< See BuiltDataset.
+  EntryFile dropped;                             ///< Only with DatasetOptions::keep_left_out or names_unknown.
+  BuildCounts counts;                            ///< of the whole team
+  std::optional<double> reference_time;          ///< See BuiltDataset.
+  std::optional<data::Saturation> saturation{};  ///< If it is wanted. It has been shown the kept lines.
 };
 
 /// A part to hold out of what the earlier ones have left.
@@ -32,6 +34,7 @@ struct HeldOutSplit {
 
 /// Takes the entries out of `ratings`. Values and times stay only where `options` have a use for them.
 [[nodiscard]] Selection select_entries(SpilledRatings& ratings, const DatasetOptions& options,
-                                       std::span<const HeldOutSplit> splits, const Workspace& space);
+                                       std::span<const HeldOutSplit> splits, const Workspace& space,
+                                       bool is_training = true);
 
 }  // namespace concerto::spill

@@ -6,12 +6,12 @@
 #include <bit>
 #include <cmath>
 #include <numeric>
+#include <utility>
 
 #include "concerto/base/large_array.hpp"
 
 #include "data/dataset/held_out.hpp"
-#include "data/dataset/time_batches.hpp"
-#include "data/outliers/extremes.hpp"
+#include "data/times/time_batches.hpp"
 
 namespace concerto::data {
 
@@ -43,14 +43,6 @@ std::vector<double> seconds_of(std::span<const std::int64_t> times, const Team& 
   return seconds;
 }
 
-double newest_time(std::span<const double> seconds, const Team& team) {
-  const std::uint64_t total = team.sum(seconds.size());
-  LargestNumbers latest(total);
-  for (const double time : seconds) latest.add(time);
-  latest.unite(team);
-  return newest_of_log(latest, total);
-}
-
 double start_of_latest(std::span<const double> seconds, double fraction) {
   return start_of_latest({1, std::array<EntryIndex, 2>{0, seconds.size()}}, seconds, fraction, {});
 }
@@ -71,29 +63,31 @@ double start_of_latest(const RowLengths& by_user, std::span<const double> second
   return nth_of_team(std::move(sample), static_cast<std::uint64_t>((1.0 - fraction) * sampled), own.team);
 }
 
-std::vector<float> trend_counts(const CompressedRows& by_user, std::span<const double> seconds, double half_life,
-                                const Team& team) {
+std::vector<float> trend_counts(const CompressedRows& by_user, std::span<const double> seconds, double end,
+                                double half_life, const Team& team, double least_weight) {
   constexpr double kLeastWeight = 0.02;
-  const double newest = newest_time(seconds, team);
+  constexpr double kLongestHalfLife = 3650.0 * kDayInSeconds;
   std::vector<double> weights(by_user.column_count);
   std::vector<double> counts(by_user.column_count);
   for (EntryIndex e = 0; e < by_user.entries(); ++e) {
     ++counts[by_user.columns[e]];
-    if (by_user.value(e) > 0.0F)
-      weights[by_user.columns[e]] += std::exp2(std::min(seconds[e] - newest, 0.0) / half_life);
+    if (by_user.value(e) > 0.0F) weights[by_user.columns[e]] += std::exp2(std::min(seconds[e] - end, 0.0) / half_life);
   }
   team.reduce(std::span(weights));
   team.reduce(std::span(counts));
-  const double mean = std::accumulate(weights.begin(), weights.end(), 1e-300) /
-                      static_cast<double>(std::max<EntryIndex>(team.sum(by_user.entries()), 1));
+  const double total = std::accumulate(weights.begin(), weights.end(), 1e-300);
+  if (total < least_weight && half_life < kLongestHalfLife)
+    return trend_counts(by_user, seconds, end, 2.0 * half_life, team, least_weight);
+  const double mean = total / static_cast<double>(std::max<EntryIndex>(team.sum(by_user.entries()), 1));
   std::vector<float> trend(weights.size());
   for (std::size_t item = 0; item < trend.size(); ++item)
     trend[item] = static_cast<float>(weights[item] / mean + kLeastWeight * counts[item]);
   return trend;
 }
 
-std::vector<float> recent_counts(const CompressedRows& by_user, std::span<const double> seconds, const OwnUsers& own) {
-  const double week_ago = newest_time(seconds, own.team) - 7.0 * kDayInSeconds + 1.0;
+std::vector<float> recent_counts(const CompressedRows& by_user, std::span<const double> seconds, double end,
+                                 const OwnUsers& own) {
+  const double week_ago = end - kWeekInSeconds + 1.0;
   const double earliest = start_of_latest(by_user, seconds, 0.25, own);
   const double start = std::clamp(week_ago, earliest, start_of_latest(by_user, seconds, 0.01, own));
   const double of_earlier = 1.0 / (static_cast<double>(own.team.sum(by_user.rows)) + 1.0);
@@ -103,6 +97,36 @@ std::vector<float> recent_counts(const CompressedRows& by_user, std::span<const 
   }
   own.team.reduce(std::span(counts));
   return {counts.begin(), counts.end()};
+}
+
+float DayCounting::weight(double seconds) const {
+  return half_life > 0.0 ? static_cast<float>(std::exp2(std::min(seconds - end, 0.0) / half_life)) : 1.0F;
+}
+
+float DayCounting::added(double before, double seconds) const {
+  const double day = half_life > 0.0 ? std::min(kDayInSeconds, half_life / 7.0) : kDayInSeconds;
+  return before > kUndated && std::floor(before / day) == std::floor(seconds / day) ? 0.0F : weight(seconds);
+}
+
+std::vector<float> DayCounting::counts(const CompressedRows& by_user, std::span<const double> seconds,
+                                       std::span<const EarlierTime> earlier) const {
+  std::vector<float> all(by_user.entries());
+  auto next = earlier.begin();
+  for (RowIndex user = 0; user < by_user.rows; ++user) {
+    for (EntryIndex e = by_user.offsets[user]; e < by_user.offsets[user + 1]; ++e) {
+      const bool is_duplicate = e > by_user.offsets[user] && by_user.columns[e] == by_user.columns[e - 1];
+      double before = is_duplicate ? seconds[e - 1] : kUndated;
+      for (; next != earlier.end() && next->entry == e; ++next)
+        all[e] += added(std::exchange(before, next->seconds), next->seconds);
+      all[e] = by_user.value(e) >= 0.0F ? all[e] + added(before, seconds[e]) : 0.0F;
+    }
+  }
+  return all;
+}
+
+std::span<const RowIndex> entries_of_pair(const CompressedRows& by_user, RowIndex user, RowIndex item) {
+  if (user >= by_user.rows) return {};
+  return std::ranges::equal_range(by_user.row_columns(user), item);
 }
 
 void weigh_by_recency(CompressedMatrix& by_user, std::span<const double> seconds, double exponent) {
@@ -128,12 +152,12 @@ void weigh_by_recency(CompressedMatrix& by_user, std::span<const double> seconds
 }
 
 void note_time(const CompressedRows& by_user, RowIndex user, RowIndex item, double time, std::span<double> seconds) {
-  if (user == kNoRow) return;
   // If duplicates are kept, the entries of the pair hold its latest times in ascending order.
-  const auto pair = std::ranges::equal_range(by_user.row_columns(user), item);
+  const std::span<const RowIndex> pair = entries_of_pair(by_user, user, item);
+  if (pair.empty()) return;
   const std::span<double> times =
       seconds.subspan(static_cast<std::size_t>(pair.data() - by_user.columns.data()), pair.size());
-  if (times.empty() || time <= times.front()) return;
+  if (time <= times.front()) return;
   times.front() = time;
   std::ranges::rotate(times.begin(), times.begin() + 1, std::lower_bound(times.begin() + 1, times.end(), time));
 }
@@ -145,7 +169,8 @@ std::vector<DatedPair> dated_pairs(const RawRatings& raw, const IdMap& users, co
   const std::vector<double> seconds = seconds_of(raw.times);
   std::vector<DatedPair> pairs;
   for (std::size_t k = 0; k < raw.size(); ++k) {
-    if (!raw.values.empty() && !rules.accepts(raw.values[k])) continue;
+    if (!raw.values.empty() && (!rules.accepts(raw.values[k]) || (rules.nets_returns && raw.values[k] < 0.0F)))
+      continue;
     pairs.push_back({user_rows.row(raw.users.values[k]), item_rows.row(raw.items.values[k]),
                      seconds.empty() || seconds[k] <= kUndated ? undated : seconds[k]});
   }

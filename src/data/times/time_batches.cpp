@@ -1,5 +1,5 @@
 // See time_batches.hpp.
-#include "data/dataset/time_batches.hpp"
+#include "data/times/time_batches.hpp"
 
 #include <algorithm>
 #include <limits>
@@ -27,18 +27,6 @@ std::vector<std::int64_t> TimeBatches::sample(bool with_extremes) const {
   std::vector<std::int64_t> all;
   for (const std::vector<std::int64_t>& more : team.gather(own)) all.insert(all.end(), more.begin(), more.end());
   return all;
-}
-
-LargestNumbers TimeBatches::latest(const TimeScale& scale) const {
-  LargestNumbers largest(total);
-  for_each([&](std::span<const std::int64_t> times) {
-    // Most logs are in time order. Starting at their newer end, almost all times are rejected at once.
-    const bool ascends = !times.empty() && times.front() < times.back();
-    for (std::size_t k = 0; k < times.size(); ++k)
-      largest.add(in_seconds(scale, times[ascends ? times.size() - 1 - k : k]));
-  });
-  largest.unite(team);
-  return largest;
 }
 
 }  // namespace concerto::data

@@ -6,7 +6,6 @@
 #include <span>
 #include <vector>
 
-#include "data/outliers/extremes.hpp"
 #include "data/team/team.hpp"
 #include "data/text/time_scale.hpp"
 
@@ -25,8 +24,6 @@ struct TimeBatches {
   }
   /// Returns enough of the times to tell their unit. The extremes are the earliest and the latest time.
   [[nodiscard]] std::vector<std::int64_t> sample(bool with_extremes = true) const;
-  /// Returns the latest times in seconds.
-  [[nodiscard]] LargestNumbers latest(const TimeScale& scale) const;
 };
 
 /// Returns scale.seconds(time), without a call for the usual seconds since 1970.

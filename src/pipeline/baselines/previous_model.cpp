@@ -7,6 +7,7 @@
 #include "concerto/data/partition.hpp"
 
 #include "compute/row_copies.hpp"
+#include "model/adjustments.hpp"
 #include "setup/model/own_rows.hpp"
 #include "setup/provenance.hpp"
 #include "train/row_store.hpp"
@@ -92,15 +93,20 @@ void StoredPrevious::share_items() {
     data::Message message;
     data::pack(message, facts_, old_.objective, old_.lowest_value, old_.highest_value, old_.trained_pairs.lowest,
                old_.users.shape(), old_.items.shape(), old_.item_ids.serialize());
+    const Adjustments& adjustments = adjustments_of(old_);
+    data::pack(message, adjustments.merges_counts() ? adjustments.repeats : RepeatSettings(), adjustments.trend,
+               old_.item_counts);
     return message;
   });
   if (!is_first) {
     TableShape users;
     TableShape items;
     std::vector<std::byte> ids;
+    Adjustments& adjustments = change_adjustments(old_);
+    adjustments.own_counts = SharedRows(CompressedMatrix());  // The first member has them.
     data::MessageReader(description)
         .read(facts_, old_.objective, old_.lowest_value, old_.highest_value, old_.trained_pairs.lowest, users, items,
-              ids);
+              ids, adjustments.repeats, adjustments.trend, old_.item_counts);
     old_.users = FactorTable::partial(users);
     old_.items = FactorTable(items);
     old_.item_ids = IdMap::deserialize(ids, "the ids of the previous model");
@@ -118,6 +124,19 @@ FactorTable StoredPrevious::users(const std::vector<RowIndex>& rows) const {
   FactorTable table({static_cast<RowIndex>(rows.size()), old_.users.rank(), old_.users.shape().biases});
   unpack_rows(packed.data(), {0, table.rows()}, table, {});
   return table;
+}
+
+CompressedMatrix StoredPrevious::own_counts(const std::vector<RowIndex>& rows) const {
+  if (!adjustments_of(old_).merges_counts()) return {};
+  const data::Message answer = ask_first(team_, rows, [this](const std::vector<RowIndex>& asked) {
+    const CompressedMatrix some = gather_rows(adjustments_of(old_).own_counts.rows, asked);
+    data::Message message;
+    data::pack(message, some.offsets, some.columns, some.values);
+    return message;
+  });
+  CompressedMatrix counts{static_cast<RowIndex>(rows.size()), old_.items.rows(), {}, {}, {}};
+  data::MessageReader(answer).read(counts.offsets, counts.columns, counts.values);
+  return counts;
 }
 
 CompressedMatrix StoredPrevious::take_trained_pairs(CompressedMatrix& pairs) const {

@@ -30,6 +30,8 @@ class StoredPrevious {
 
   /// Reads the factors of previous rows.
   [[nodiscard]] FactorTable users(const std::vector<RowIndex>& rows) const;
+  /// Returns the own counts of previous rows, or no rows if the model's lists have none.
+  [[nodiscard]] CompressedMatrix own_counts(const std::vector<RowIndex>& rows) const;
   /// Takes the pairs that the model was trained or updated with out of `pairs`, which has the own users of the new
   /// model, and returns them. It needs `has_seen`.
   [[nodiscard]] CompressedMatrix take_trained_pairs(CompressedMatrix& pairs) const;

@@ -10,6 +10,7 @@
 #include "recommend/adjust/cold_share.hpp"
 #include "recommend/cold_rows.hpp"
 #include "setup/model/fitted_settings.hpp"
+#include "setup/provenance.hpp"
 
 namespace concerto {
 namespace {
@@ -85,18 +86,27 @@ void apply_recency(Model& model, const DatedRows& data, const RowLengths& wanted
 }
 
 /// Counts the recent interactions, and applies the trend if the model has one.
-void apply_times_to_items(Model& model, const DatedRows& data) {
+void apply_times_to_items(Model& model, const DatedRows& data, double least_weight = 0.0) {
   Adjustments& adjustments = change_adjustments(model);
-  adjustments.recent = data::recent_counts(data.by_user.rows, *data.seconds, data.own);
+  adjustments.recent = data::recent_counts(data.by_user.rows, *data.seconds, data.end.seconds, data.own);
   if (adjustments.uses_times()) adjustments.seconds = data.seconds;
   if (adjustments.trend_half_life == 0.0) return;
-  adjustments.trend = data::trend_counts(data.by_user.rows, *data.seconds, adjustments.trend_half_life, data.own.team);
+  adjustments.trend = data::trend_counts(data.by_user.rows, *data.seconds, data.end.seconds,
+                                         adjustments.trend_half_life, data.own.team, least_weight);
   adjustments.trained_items = std::make_shared<const FactorTable>(model.items);
   const std::unique_ptr<RowSolver> solver = make_row_solver(options_of(model));
   for (RowIndex item = 0; item < model.items.rows(); ++item) {
     if (model.item_counts[item] == 0 || !is_warm(model, Side::kItems, item)) continue;
     solver->apply_trend(adjustments.trend[item], static_cast<float>(model.item_counts[item]), model.items.row(item));
   }
+}
+
+void count_own_items(Adjustments& adjustments, const ModelConfig& config, const DatedRows& data) {
+  RepeatSettings& repeats = adjustments.repeats = {config.repeat_weight, 0.0, config.bestseller_weight};
+  if (repeats.weight > 0.0 && !config.repeat_half_life.empty())
+    repeats.half_life = parse_duration(config.repeat_half_life, "model.repeat_half_life");
+  const data::DayCounting days{data.end.seconds, repeats.half_life};
+  adjustments.set_own_counts(data.by_user, days.counts(data.by_user.rows, *data.seconds, *data.earlier));
 }
 
 }  // namespace
@@ -108,6 +118,8 @@ void adjust_model(Model& model, const Config& config, const DatedRows& data, Thr
     Adjustments& adjustments = change_adjustments(model);
     adjustments.recency = config.model.recency;
     if (!config.model.trend.empty()) adjustments.trend_half_life = parse_duration(config.model.trend, "model.trend");
+    if (data.earlier) count_own_items(adjustments, config.model, data);
+    model.trained_json = with_end_of_log(model.trained_json, data.end);
     apply_recency(model, data, wanted.value_or(data.by_user.rows), pool);
     apply_times_to_items(model, data);
   }
@@ -131,7 +143,10 @@ void adjust_update(Model& model, const Model& old, const DatedRows& data, const 
     }
     if (!users.rows.empty()) users.factors = RecentUsers(model, data, added, pool).of(users.rows);
   }
-  if (data.seconds) apply_times_to_items(model, data);
+  // After a pause, a few new interactions must not decide the trend alone.
+  const double usual_weight =
+      static_cast<double>(data.end.last_week) * std::min(adjustments.trend_half_life / data::kWeekInSeconds, 1.0);
+  if (data.seconds) apply_times_to_items(model, data, usual_weight / 10.0);
   blend_rare_items(model);
 }
 

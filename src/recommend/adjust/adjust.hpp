@@ -2,6 +2,7 @@
 //
 // - The trend gives each item the popularity of recent days, while its direction comes from all data.
 // - Recency folds each user in again, with more weight on their latest items.
+// - Own counts stay beside the factors, for the lists of a model that recommends repeats.
 // - Items with few interactions move towards the factors of their features (cold_share.hpp).
 #pragma once
 

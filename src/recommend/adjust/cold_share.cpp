@@ -206,6 +206,7 @@ void limit_added_items(Model& model, const Model& before) {
   }
   note_new_items(model, rows);
   if (rows.empty() || ColdExposure::lists_have_most_items(model)) return;
+  set_cold_items(model, *features.map, features.cold_rows);  // An earlier call may have shortened them.
   // The share is that of the items before model.cold_scale multiplies them.
   const auto given = static_cast<float>(json_number(model.config_json, "/model/cold_scale").value_or(1.0));
   const ColdExposure exposure(
@@ -213,7 +214,7 @@ void limit_added_items(Model& model, const Model& before) {
       model.seen && !recommends_repeats(model) ? model.seen->trained.rows : CompressedRows());
   FeatureMap map = *features.map;
   map.scale *= given * exposure.largest_scale(*share, 1.0F / given);
-  set_cold_items(model, map, rows);
+  set_cold_items(model, map, features.cold_rows);
 }
 
 }  // namespace concerto

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "data/owners/own_users.hpp"
+#include "data/timeline/timeline.hpp"
 
 namespace concerto {
 
@@ -13,6 +14,8 @@ struct DatedRows {
   SharedRows by_user;
   std::shared_ptr<const std::vector<double>> seconds;  ///< The time of each entry, or null.
   data::OwnUsers own{};
+  data::LogEnd end{};
+  std::shared_ptr<const std::vector<data::EarlierTime>> earlier{};  ///< It is null unless own counts are wanted.
 };
 
 }  // namespace concerto

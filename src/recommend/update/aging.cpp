@@ -1,7 +1,9 @@
 // See aging.hpp.
 #include "recommend/update/aging.hpp"
 
+#include <algorithm>
 #include <cmath>
+#include <utility>
 
 #include <fmt/format.h>
 
@@ -14,26 +16,132 @@
 #include "model/adjustments.hpp"
 #include "recommend/histories.hpp"
 #include "setup/json_text.hpp"
+#include "setup/provenance.hpp"
 
 namespace concerto {
 
-Aging aging_of(const Model& old, const UpdateData& data, const Log& log) {
+namespace {
+
+/// In an update, pre-orders can be a large part of the lines.
+constexpr data::LateShare kLateInUpdate{0.25, 4};
+
+/// Whether new lines that end at `added` continue a log, although they may follow a pause.
+bool continues_log(const data::LogEnd& log, const data::LogEnd& added, std::size_t lines) {
+  constexpr std::uint64_t kEnoughLines = 10;
+  const double weeks_of_hundred = log.last_week > 0 ? 100.0 / static_cast<double>(log.last_week) : 0.0;
+  if (added.seconds - log.seconds <= std::max(1.0, 10.0 * weeks_of_hundred) * data::kWeekInSeconds) return true;
+  const bool is_as_busy = log.last_week > 0 && 20 * added.last_week >= log.last_week;
+  return added.last_week >= kEnoughLines && (is_as_busy || 2 * added.last_week >= lines);
+}
+
+/// Returns the counts of the earlier interactions at the new end.
+std::vector<float> faded_counts(const Model& old, const CompressedRows& all, const data::DayCounting& days) {
+  const CompressedRows& before = adjustments_of(old).own_counts.rows;
+  const float faded = days.weight(end_of_log(old).seconds);
+  std::vector<float> counts(all.entries());
+  stream_rows(before, [&](RowRange users) {
+    for (RowIndex user = users.begin; user < users.end; ++user) {
+      for (EntryIndex e = before.offsets[user]; e < before.offsets[user + 1]; ++e) {
+        if (const auto pair = data::entries_of_pair(all, user, before.columns[e]); !pair.empty())
+          counts[static_cast<std::size_t>(pair.data() - all.columns.data())] += faded * before.values[e];
+      }
+    }
+  });
+  return counts;
+}
+
+/// Adds the days of new interactions. `seconds` has the times of the earlier ones, or is empty.
+void add_days(std::vector<data::DatedPair> added, const CompressedRows& all, std::span<const double> seconds,
+              const data::DayCounting& days, std::span<float> counts) {
+  std::ranges::sort(added, {}, [](const data::DatedPair& one) { return std::tuple(one.user, one.item, one.time); });
+  for (std::size_t k = 0; k < added.size(); ++k) {
+    const auto& [user, item, time] = added[k];
+    const std::span<const RowIndex> pair = data::entries_of_pair(all, user, item);
+    if (pair.empty()) continue;
+    const auto entry = static_cast<std::size_t>(&pair.back() - all.columns.data());
+    if (all.value(entry) < 0.0F || (!seconds.empty() && days.added(seconds[entry], time) == 0.0F)) continue;
+    const bool is_same_pair = k > 0 && added[k - 1].user == user && added[k - 1].item == item;
+    counts[entry] += days.added(is_same_pair ? added[k - 1].time : data::kUndated, time);
+  }
+}
+
+/// Returns the times that the entries of `all` had before the update.
+std::vector<double> earlier_times(const Model& old, const Model& model, const CompressedRows& all,
+                                  const RawRatings& history, ThreadPool& pool) {
+  const SharedSeconds& stored = adjustments_of(old).seconds;
+  std::vector<double> seconds(all.entries(), data::kUndated);
+  if (old.seen && stored) {
+    const CompressedRows& before = old.seen->trained.rows;
+    stream_rows(before, [&](RowRange users) {
+      for (RowIndex user = users.begin; user < users.end; ++user) {
+        for (EntryIndex e = before.offsets[user]; e < before.offsets[user + 1]; ++e)
+          data::note_time(all, user, before.columns[e], (*stored)[e], seconds);
+      }
+      drop_file_pages(std::as_bytes(*stored));
+    });
+    return seconds;
+  }
+  if (history.times.empty())
+    throw Error(ErrorCode::kBadInput,
+                "model.trend and model.recency need the times of the earlier interactions; add a time column",
+                "history");
+  for (const auto& [user, item, time] :
+       data::dated_pairs(history, model.user_ids, model.item_ids, history_rules(old, history), data::kUndated, pool))
+    data::note_time(all, user, item, time, seconds);
+  return seconds;
+}
+
+}  // namespace
+
+UpdateEnd end_after_update(const Model& old, const UpdateData& data, const Log& log) {
+  constexpr unsigned kMostDoubts = 2;
+  UpdateEnd result{end_of_log(old),
+                   static_cast<unsigned>(json_number(old.trained_json, "/log_end/doubts").value_or(0.0))};
+  if (result.end.seconds <= data::kUndated && !old.seen)
+    result.end = data::HourlyCounts(data::seconds_of(data.history->times)).end();
+  const std::vector<double> seconds = data::seconds_of(data.added.times);
+  const data::LogEnd added = data::HourlyCounts(seconds).end(kLateInUpdate);
+  if (added.seconds <= data::kUndated) return result;
+  if (result.end.seconds <= data::kUndated) {
+    result.end = {added.seconds, 0};
+  } else if (continues_log(result.end, added, seconds.size()) || result.doubts >= kMostDoubts) {
+    result = {{std::max(result.end.seconds, added.seconds), result.end.last_week}};
+  } else {
+    ++result.doubts;
+  }
+
+  const double end = result.end.seconds;
+  const auto late = std::ranges::count_if(seconds, [end](double time) { return time > end; });
+  if (late == 0 || (!adjustments_of(old).uses_times() && !weighs_times(old))) return result;
+  const data::TimeScale scale(data.added.times);
+  log.warn(fmt::format(
+      "{}: {} of the {} timestamps, such as {}, lie far after the end of the log, so they count as {}; correct them{}",
+      data.name, late, seconds.size(), scale.text(std::ranges::max(seconds)), scale.text(end),
+      result.doubts > 0 ? ", or ignore this if the log has paused, because the third such update in a row moves its end"
+                        : ""));
+  // They get the latest ordinary time of the update, or all the same time.
+  std::size_t latest = 0;
+  const auto place = [&](std::size_t k) { return std::pair(seconds[k] <= end, seconds[k]); };
+  for (std::size_t k = 0; k < seconds.size(); ++k) {
+    if (seconds[latest] <= data::kUndated || (seconds[k] > data::kUndated && place(k) > place(latest))) latest = k;
+  }
+  std::vector<std::int64_t>& times = result.capped.emplace(data.added).times;
+  for (std::size_t k = 0; k < times.size(); ++k) times[k] = data.added.times[seconds[k] > end ? latest : k];
+  return result;
+}
+
+Aging aging_of(const Model& old, const UpdateData& data, double end, const Log& log) {
   constexpr double kNoticeableGap = 7.0;  // In half-lives. The weights then differ by a factor of 100.
   constexpr double kLargestGap = 20.0;
   const double half_life = history_rules(old, data.added).half_life_seconds;
   if (half_life == 0.0) return {};
-  const auto newest_of = [&](const RawRatings& raw, const std::string& name) {
-    std::optional<double> newest;
-    std::vector<float> weights;
-    if (std::ranges::all_of(raw.times, data::is_missing_time)) {
-      log.warn(name +
-               ": there are no timestamps, so these interactions count as the newest ones; add a time column for "
-               "model.half_life");
-    } else if (const data::Outliers late = data::weigh_histories_by_age(raw, half_life, weights, &newest);
-               late.count > 0) {
-      log.warn(fmt::format("{}: {}; ages are measured from that time", name, late.describe()));
-    }
-    return newest;
+  const auto newest_of = [&](const RawRatings& raw, const std::string& name) -> std::optional<double> {
+    if (!std::ranges::all_of(raw.times, data::is_missing_time))
+      return std::min(data::AgeWeights::of_histories(raw, half_life).newest(), end);
+    log.warn(name +
+             ": there are no timestamps, so these interactions count as the newest ones; add a time column for "
+             "model.half_life");
+    return std::nullopt;
   };
   const std::optional<double> added = newest_of(data.added, data.name);
   const std::optional<double> earlier = old.seen ? old.reference_time : newest_of(*data.history, "history");
@@ -59,49 +167,47 @@ Aging aging_of(const Model& old, const UpdateData& data, const Log& log) {
   return gap > 0.0 ? Aging{added, faded, 1.0F} : Aging{earlier, 1.0F, faded};
 }
 
-std::shared_ptr<const std::vector<double>> updated_times(const Model& old, const Model& model,
-                                                         const CompressedRows& all, const UpdateData& data,
-                                                         ThreadPool& pool, const Log& log) {
+std::vector<float> update_times(const Model& old, const Model& model, const UpdateData& data, DatedRows& all,
+                                ThreadPool& pool, const Log& log) {
   const Adjustments& adjustments = adjustments_of(old);
   if (!old.adjustments &&
       (json_text(old.config_json, "/model/trend") > "" || json_number(old.config_json, "/model/recency") > 0.0))
     log.warn(
         "the trend and recency are not updated, because an earlier version has rewritten this model; train it again");
-  if (!adjustments.uses_times()) return nullptr;
-  std::vector<double> seconds(all.entries(), data::kUndated);
-  const auto note = [&](const RawRatings& raw, double undated) {
-    for (const auto& [user, item, time] :
-         data::dated_pairs(raw, model.user_ids, model.item_ids, history_rules(old, raw), undated, pool))
-      data::note_time(all, user, item, time, seconds);
-  };
-  if (old.seen && adjustments.seconds) {
-    const CompressedRows& before = old.seen->trained.rows;
-    stream_rows(before, [&](RowRange users) {
-      for (RowIndex user = users.begin; user < users.end; ++user) {
-        for (EntryIndex e = before.offsets[user]; e < before.offsets[user + 1]; ++e)
-          data::note_time(all, user, before.columns[e], (*adjustments.seconds)[e], seconds);
-      }
-      drop_file_pages(std::as_bytes(*adjustments.seconds));
-    });
-  } else if (data.history->times.empty()) {
-    throw Error(ErrorCode::kBadInput,
-                "model.trend and model.recency need the times of the earlier interactions; add a time column",
-                "history");
-  } else {
-    note(*data.history, data::kUndated);
+  const bool has_counts = adjustments.own_counts.owner != nullptr;
+  if (!adjustments.uses_times() && !has_counts) return {};
+  if (adjustments.repeats.weight > 0.0 && !has_counts)
+    log.warn("the lists have no own counts, because the model was saved without its seen items; train it again");
+  const CompressedRows& pairs = all.by_user.rows;
+  const double end = all.end.seconds;
+  std::vector<data::DatedPair> added = data::dated_pairs(data.added, model.user_ids, model.item_ids,
+                                                         history_rules(old, data.added), data::kUndated, pool);
+  const auto is_undated = [](const data::DatedPair& one) { return one.time <= data::kUndated; };
+  const bool has_undated = std::ranges::any_of(added, is_undated);
+  for (data::DatedPair& one : added) one.time = is_undated(one) ? end + 1.0 : std::min(one.time, end);
+  if (has_undated) all.end.seconds = end + 1.0;
+
+  std::vector<double> seconds;
+  if (adjustments.uses_times()) seconds = earlier_times(old, model, pairs, *data.history, pool);
+  std::vector<float> counts;
+  if (has_counts) {
+    const data::DayCounting days{end, adjustments.repeats.half_life};
+    add_days(added, pairs, seconds, days, counts = faded_counts(old, pairs, days));
   }
-  const double newest = data::newest_time(seconds);
-  const std::vector<double> added = data::seconds_of(data.added.times);
-  if (added.empty() || std::ranges::min(added) <= data::kUndated) {
+  if (seconds.empty()) return counts;
+  if (has_undated) {
     log.warn(data.name +
              ": interactions without a timestamp count as the newest ones; add their times for model.trend and "
              "model.recency");
-  } else if (const double oldest = data::start_of_latest(seconds, 1.0);
-             std::ranges::max(added) < oldest || std::ranges::min(added) > 2.0 * newest - oldest) {
-    log.warn(data.name + ": the timestamps are far from those of the model; check that they have the same unit");
+  } else if (!added.empty()) {
+    const auto [first, last] = std::ranges::minmax(added, {}, &data::DatedPair::time);
+    const double oldest = data::start_of_latest(seconds, 1.0);
+    if (last.time < oldest || first.time > 2.0 * std::ranges::max(seconds) - oldest)
+      log.warn(data.name + ": the timestamps are far from those of the model; check that they have the same unit");
   }
-  note(data.added, std::max(newest, data::newest_time(added)) + 1.0);
-  return std::make_shared<const std::vector<double>>(std::move(seconds));
+  for (const auto& [user, item, time] : added) data::note_time(pairs, user, item, time, seconds);
+  all.seconds = std::make_shared<const std::vector<double>>(std::move(seconds));
+  return counts;
 }
 
 }  // namespace concerto

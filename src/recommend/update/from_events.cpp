@@ -12,6 +12,7 @@
 #include "model/adjustments.hpp"
 #include "model/lineage.hpp"
 #include "recommend/histories.hpp"
+#include "recommend/update/known_input.hpp"
 #include "recommend/update/removal.hpp"
 #include "setup/provenance.hpp"
 
@@ -37,14 +38,12 @@ Model updated_from_events(const Model& old, const std::string& address, const Up
   const EventMark mark = event_mark_of(old.trained_json);
   const EventPosition position = store.position_of(mark);
   store.warn_of_gaps(mark, log);
-  const auto& seconds = adjustments_of(old).seconds;
-  if ((seconds ? data::newest_time(*seconds) : old.reference_time.value_or(0.0)) >
-      static_cast<double>(std::time(nullptr)) + 3650 * data::kDayInSeconds)
+  if ((adjustments_of(old).uses_times() || weighs_times(old)) &&
+      end_of_log(old).seconds > static_cast<double>(std::time(nullptr)) + 3650 * data::kDayInSeconds)
     throw Error(ErrorCode::kBadInput,
                 "the model's times cannot be compared with those of the events; train it on dates or Unix times "
                 "instead of day numbers",
                 store.address());
-  drop_file_pages(std::as_bytes(*seconds));
   StoredInteractions stored = read_interactions(store, position, EventStore::kEnd,
                                                 {entry_rules(old, std::nullopt), !old.objective.is_implicit()}, log);
   const EventState state = stored.state;
@@ -71,15 +70,16 @@ Model updated_from_events(const Model& old, const std::string& address, const Up
   if (!erased.empty()) model = without_ids(old, erased, {}, pool, log);
   release_freed_memory();
 
-  RawRatings added = data.added;
+  const std::string digest = digest_of_input(data.added);
+  RawRatings added = skips_known_input(old, data, digest, pool, log) ? RawRatings() : data.added;
   add_interactions(added, std::move(stored));
   if (added.size() > 0) {
     RawRatings history = data.history != nullptr ? *data.history : RawRatings();
     add_interactions(history, {{}, state});
-    model = updated_model(
+    model = learn_interactions(
         model ? *model : old,
         {added, data.added.size() > 0 ? data.name : store.address(), data.history != nullptr ? &history : nullptr},
-        pool, log);
+        digest, pool, log);
   }
   if (!model) model.emplace(old).lineage = Lineage::derived_from(old.lineage);
   model->trained_json = with_event_mark(provenance_of_change(model->trained_json), {{store.name(), state.head}});

@@ -5,6 +5,7 @@
 
 #include "config/period.hpp"
 #include "data/dataset/split.hpp"
+#include "data/times/log_end.hpp"
 #include "recommend/histories.hpp"
 #include "setup/data/training_data.hpp"
 #include "setup/json_text.hpp"
@@ -34,6 +35,7 @@ RawRatings trained_part(RawRatings history, const Model& model, ThreadPool& pool
   BuildCounts counts;
   std::vector<Part> parts;
   try {
+    (void)data::cap_late_times(history, history.times);
     parts = assign_parts(history, rules, counts, test, validation, pool);
   } catch (const Error&) {
     return history;  // It has no times, or lacks the held-out period.

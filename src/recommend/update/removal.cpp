@@ -119,6 +119,7 @@ void keep_adjustments(const Model& old, const Remaining& users, const Remaining&
     if (before.empty()) continue;
     for (const RowIndex item : items.sources) counts->push_back(item == kNoRow ? 0.0F : before[item]);
   }
+  if (kept.own_counts.owner) kept.own_counts = SharedRows(items.columns_of(kept.own_counts.rows, users.sources));
   if (!kept.seconds || !old.seen) return;
   const CompressedRows& pairs = old.seen->trained.rows;
   std::vector<double> seconds;

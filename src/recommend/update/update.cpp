@@ -11,19 +11,24 @@
 
 #include "concerto/base/error.hpp"
 #include "concerto/base/pages.hpp"
+#include "concerto/train/metrics.hpp"
 
 #include "compute/row_copies.hpp"
 #include "data/dataset/extended_ids.hpp"
+#include "data/dataset/repeats.hpp"
 #include "data/event_store/address.hpp"
 #include "data/outliers/extremes.hpp"
+#include "data/outliers/saturation.hpp"
 #include "data/streaming/read_ahead.hpp"
 #include "data/text/parse_number.hpp"
 #include "data/text/text_fields.hpp"
+#include "data/timeline/timeline.hpp"
 #include "model/lineage.hpp"
 #include "recommend/adjust/adjust.hpp"
 #include "recommend/histories.hpp"
 #include "recommend/update/aging.hpp"
 #include "recommend/update/given_history.hpp"
+#include "recommend/update/known_input.hpp"
 #include "recommend/update/stored_features.hpp"
 #include "recommend/update/touched_rows.hpp"
 #include "setup/data/user_items.hpp"
@@ -71,26 +76,34 @@ void warn_of_lost_zeros(const IdMap& before, const IdMap& after, const char* nou
   }
 }
 
-/// Filtered, merged and weighted as in training.
-CompressedMatrix in_rows(const Model& model, const RawRatings& raw, const std::string& name, ThreadPool& pool) {
+/// Filtered, merged and weighted as in training. With `keeps_returns`, the sum of a pair may be negative.
+CompressedMatrix in_rows(const Model& model, const RawRatings& raw, const std::string& name, ThreadPool& pool,
+                         bool keeps_returns = false) {
   if (raw.values.empty() && !model.objective.is_implicit()) {
     throw Error(ErrorCode::kBadInput, "a rating model needs ratings, but the data has no values", name);
   }
-  const DatasetOptions rules = history_rules(model, raw);
+  DatasetOptions rules = history_rules(model, raw);
+  if (keeps_returns) rules.nets_returns = false;
   if (!raw.values.empty() && std::ranges::none_of(raw.values, [&rules](float value) { return rules.accepts(value); })) {
     return {model.user_ids.size(), model.item_ids.size(), std::vector<EntryIndex>(model.user_ids.size() + 1), {}, {}};
   }
   CompressedMatrix matrix = build_held_out(raw, model.user_ids, model.item_ids, rules, pool).known;
-  require_weights(matrix.view(), model.objective, name);
+  if (!keeps_returns) require_weights(matrix.view(), model.objective, name);
   return matrix;
 }
 
-/// `before` may have fewer rows and columns than `added`, whose values count as the newer ones.
-CompressedMatrix merged(const CompressedRows& before, const CompressedRows& added, const Aging& aging, const Model& old,
-                        const Model& model) {
+/// `before` may have fewer rows and columns than `added`, whose values count as the newer ones. With `has_returns`,
+/// a changed pair is dropped if nothing is left of it.
+CompressedMatrix merged(const CompressedRows& before, const CompressedRows& added, bool has_returns, const Aging& aging,
+                        const Model& old, const Model& model) {
   const DatasetOptions rules = entry_rules(model, std::nullopt);
+  constexpr float kRounding = 1e-6F;
   const Duplicates duplicates = rules.duplicates;
   const bool adds_up = duplicates == Duplicates::kSum && rules.use_values;
+  const bool keeps_marks = rules.shows_events();
+  const auto mark = [keeps_marks](float value, bool is_shown) {
+    return keeps_marks ? EventWeights::marked(value, is_shown) : value;
+  };
   const bool has_values = !before.values.empty() || !added.values.empty();
   CompressedMatrix all{added.rows, added.column_count, {0}, {}, {}};
   const std::size_t entry_bytes = (has_values ? 8 : 4) + (adjustments_of(old).uses_times() ? 8 : 0);
@@ -101,7 +114,8 @@ CompressedMatrix merged(const CompressedRows& before, const CompressedRows& adde
   const auto copy = [&](const CompressedRows& from, EntryIndex begin, EntryIndex end, float weight) {
     const std::span<const RowIndex> columns = from.columns.subspan(begin, end - begin);
     all.columns.insert(all.columns.end(), columns.begin(), columns.end());
-    for (EntryIndex e = begin; has_values && e < end; ++e) all.values.push_back(weight * from.value(e));
+    for (EntryIndex e = begin; has_values && e < end; ++e)
+      all.values.push_back(mark(weight * from.value(e), EventWeights::is_shown(from.value(e))));
   };
   const auto merge = [&](RowIndex row) {
     EntryIndex next = before.offsets[std::min(row, before.rows)];
@@ -121,7 +135,12 @@ CompressedMatrix merged(const CompressedRows& before, const CompressedRows& adde
         const float earlier = all.values.back();
         const float value = aging.of_added * added.value(e);
         // If values are ignored, they are weights of age, and the newer interaction has the larger one.
-        all.values.back() = rules.use_values ? value + (adds_up ? earlier : 0.0F) : std::max(value, earlier);
+        all.values.back() = mark(rules.use_values ? value + (adds_up ? earlier : 0.0F) : std::max(value, earlier),
+                                 EventWeights::is_shown(earlier) && EventWeights::is_shown(added.value(e)));
+      }
+      if (has_returns && added.value(e) <= 0.0F && all.values.back() <= -kRounding * added.value(e)) {
+        all.columns.pop_back();
+        all.values.pop_back();
       }
     }
     copy(before, next, end, aging.of_earlier);
@@ -151,6 +170,28 @@ void handle_outliers(std::span<float> values, const Model& model, const std::str
   if (action != "cap") throw Error(ErrorCode::kBadInput, fact + "; correct it", name);
   log.warn(fmt::format("{}: {}; such values are capped", name, fact));
   for (float& value : values) value = std::clamp(value, range.low, range.high);
+}
+
+/// Limits the sums of pairs as training does. No weight that the model already has counts as extreme.
+void saturate_sums(CompressedMatrix& all, const Model& model, const UpdateData& data, const Log& log) {
+  DatasetOptions rules = entry_rules(model, std::nullopt);
+  const std::string action = json_text(model.config_json, "/data/outliers").value_or("cap");
+  rules.outliers = action == "keep"  ? OutlierAction::kKeep
+                   : action == "cap" ? OutlierAction::kCap
+                                     : OutlierAction::kError;
+  rules.has_ratings = !model.objective.is_implicit();
+  if (!data::Saturation::is_wanted(rules)) return;
+  data::Saturation saturation(rules);
+  saturation.survey_lines(data.added.values);
+  saturation.survey_lines({&model.highest_value, 1});
+  saturation.survey_sums(all.view());
+  if (!saturation.finds_extremes()) return;
+  BuildCounts counts;
+  const auto id_text = [&](Side side, RowIndex row) {
+    return (side == Side::kUsers ? model.user_ids : model.item_ids).text(row);
+  };
+  saturation.report(saturation.cap(all.view(), all.values), id_text, counts);
+  for (const std::string& line : counts.outliers) log.warn(fmt::format("{}: {}", data.name, line));
 }
 
 /// Warns if the history is much smaller than the data that the model was trained on.
@@ -193,18 +234,30 @@ void mark_used(IdMap& ids, const IdMap& before, const RowLengths& lengths) {
   ids.set_used({ids.size(), offsets});
 }
 
-/// Returns SeenItems::untrained of the updated `model`. With repeats, a dislike also hides a pair that is `trained`.
-UserItems only_seen_pairs(const Model& old, const Model& model, const CompressedRows& trained, const UpdateData& data,
-                          ThreadPool& pool) {
+/// Returns SeenItems::untrained of the updated `model`. With repeats, a dislike also hides a pair that is `trained`,
+/// until the user has it again.
+UserItems only_seen_pairs(const Model& old, const Model& model, const CompressedRows& trained,
+                          const CompressedRows& added, const UpdateData& data, ThreadPool& pool) {
   const DatasetOptions rules = entry_rules(old, std::nullopt);
-  UserItems pairs = old.seen              ? with_more_ids(old.seen->untrained, old.user_ids, model)
-                    : rules.keeps_repeats ? UserItems()
-                                          : untrained_pairs(*data.history, model.user_ids, model.item_ids, pool);
-  for (const RawRatings* raw : {&data.added, old.seen ? nullptr : data.history}) {
-    if (raw != nullptr && rules.filters_values())
-      add_pairs(pairs, rejected_pairs(*raw, rules, model.user_ids, model.item_ids, pool).view());
+  const bool shows_events = rules.shows_events();
+  UserItems pairs = old.seen ? with_more_ids(old.seen->untrained, old.user_ids, model)
+                    : rules.keeps_repeats || shows_events
+                        ? UserItems()
+                        : untrained_pairs(*data.history, model.user_ids, model.item_ids, pool);
+  const auto add_rejected = [&](const RawRatings& raw) {
+    if (rules.filters_values() || has_returns(raw.values, rules))
+      add_pairs(pairs, rejected_pairs(raw, rules, model.user_ids, model.item_ids, pool).view());
+  };
+  if (!old.seen) add_rejected(*data.history);
+  if (pairs.items.rows > 0 && rules.hides_rejected())
+    pairs.items = without_pairs(pairs.items.view(), shows_events ? pairs_not_shown(added).view() : added);
+  add_rejected(data.added);
+  if (rules.hides_rejected()) return pairs;
+  if (shows_events) {
+    add_pairs(pairs, pairs_not_shown(trained).view());
+  } else if (pairs.items.rows > 0) {
+    pairs.items = without_pairs(pairs.items.view(), trained);
   }
-  if (pairs.items.rows > 0 && !rules.hides_rejected()) pairs.items = without_pairs(pairs.items.view(), trained);
   return pairs;
 }
 
@@ -230,14 +283,27 @@ Model settings_of(const Model& old, const RawRatings& added) {
 }  // namespace
 
 Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, const Log& log) {
-  require_updatable(old, data, pool);
-  drop_file_pages(std::as_bytes(*adjustments_of(old).seconds));  // The reader of the new data has looked at them.
+  const std::string digest = digest_of_input(data.added);
+  if (!skips_known_input(old, data, digest, pool, log)) return learn_interactions(old, data, digest, pool, log);
+  Model same = old;
+  same.lineage = Lineage::derived_from(old.lineage);
+  return same;
+}
+
+Model learn_interactions(const Model& old, const UpdateData& given, const std::string& digest, ThreadPool& pool,
+                         const Log& log) {
+  require_updatable(old, given, pool);
+  drop_file_pages(std::as_bytes(*adjustments_of(old).seconds));  // The check for known input has looked at them.
+  const UpdateEnd ending = end_after_update(old, given, log);
+  const UpdateData data{ending.capped ? *ending.capped : given.added, given.name, given.history};
   Model model = settings_of(old, data.added);
   require_integers(old.user_id_type, old.user_ids, model.user_ids, "user", data.name);
   require_integers(old.item_id_type, old.item_ids, model.item_ids, "item", data.name);
   warn_of_lost_zeros(old.user_ids, model.user_ids, "user", data.name, log);
   warn_of_lost_zeros(old.item_ids, model.item_ids, "item", data.name, log);
-  const CompressedMatrix added = in_rows(model, data.added, data.name, pool);
+  const DatasetOptions rules = entry_rules(old, std::nullopt);
+  const bool nets = rules.duplicates == Duplicates::kSum && has_returns(data.added.values, rules);
+  CompressedMatrix added = in_rows(model, data.added, data.name, pool, nets);
   const bool has_only_new_ids = added.offsets[old.user_ids.size()] == 0 && !added.columns.empty() &&
                                 std::ranges::min(added.columns) >= old.item_ids.size();
   if (has_only_new_ids)
@@ -247,14 +313,22 @@ Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, 
   if (old.seen && data.history != nullptr)
     log.warn("the history is ignored, because the model stores its interactions");
   const RawRatings history = old.seen ? RawRatings() : trained_part(*data.history, old, pool);
-  const CompressedMatrix given =
+  const CompressedMatrix earlier =
       old.seen ? CompressedMatrix{} : earlier_interactions(old, model, history, added.view(), pool, log);
-  const CompressedRows before = old.seen ? old.seen->trained.rows : given.view();
-  const Aging aging = aging_of(old, {data.added, data.name, &history}, log);
+  const CompressedRows before = old.seen ? old.seen->trained.rows : earlier.view();
+  const Aging aging = aging_of(old, {data.added, data.name, &history}, ending.end.seconds, log);
   model.reference_time = aging.reference_time;
-  const auto all = std::make_shared<CompressedMatrix>(merged(before, added.view(), aging, old, model));
+  const auto all = std::make_shared<CompressedMatrix>(merged(before, added.view(), nets, aging, old, model));
   handle_outliers(all->values, model, data.name, log);
+  saturate_sums(*all, model, data, log);
   const CompressedRows by_user = all->view();
+  if (nets) {  // A return without a purchase changes no row.
+    added = select_entries(added.view(), added.column_count, [&](RowIndex user, RowIndex item) {
+      return data::entries_of_pair(by_user, user, item).empty() && data::entries_of_pair(before, user, item).empty()
+                 ? kNoRow
+                 : item;
+    });
+  }
   const std::vector<EntryIndex> item_offsets = item_offsets_of(by_user);
   const CompressedRows item_lengths{by_user.column_count, by_user.rows, item_offsets, {}, {}};
   mark_used(model.user_ids, old.user_ids, by_user);
@@ -263,8 +337,8 @@ Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, 
   const std::array<std::size_t, 2> touched{users.rows.size(),
                                            items.rows.size() - std::ranges::count(items.rows, kNoRow)};
   // The times are made only now, so that they and the held users do not take memory together.
-  const DatedRows dated{{by_user, all},
-                        updated_times(old, model, by_user, {data.added, data.name, &history}, pool, log)};
+  DatedRows dated{{by_user, all}, nullptr, {}, ending.end};
+  std::vector<float> counts = update_times(old, model, {data.added, data.name, &history}, dated, pool, log);
   keep_cold_rows(old, by_user, Side::kUsers, users, model, log);
   keep_cold_rows(old, item_lengths, Side::kItems, items, model, log);
   model.items = with_changed_rows(trained_items(old), model.item_ids.size(), items);
@@ -278,6 +352,7 @@ Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, 
   for (RowIndex item = 0; item < item_lengths.rows; ++item)
     model.item_counts.push_back(static_cast<std::uint32_t>(item_lengths.count(item)));
   if (old.adjustments) adjust_update(model, old, dated, added.view(), users, pool);
+  if (!counts.empty()) change_adjustments(model).set_own_counts(dated.by_user, std::move(counts));
   change_users(model, old, users);
   for (const float value : all->values) {
     model.lowest_value = std::min(model.lowest_value, value);
@@ -287,11 +362,12 @@ Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, 
     model.trained_pairs =
         sample_of_all(std::array{old.trained_pairs, sample_pairs(added.view(), model.user_ids, model.item_ids, pool)});
   }
-  model.trained_json =
-      provenance_of_update(old.trained_json, look_at_source(data.name), Dataset(by_user, item_lengths));
+  model.trained_json = with_end_of_log(
+      provenance_of_update(old.trained_json, look_at_source(data.name), Dataset(by_user, item_lengths), digest),
+      dated.end, ending.doubts);
 
-  model.seen =
-      std::make_shared<const SeenItems>(SeenItems{{by_user, all}, only_seen_pairs(old, model, by_user, data, pool)});
+  model.seen = std::make_shared<const SeenItems>(
+      SeenItems{{by_user, all}, only_seen_pairs(old, model, by_user, added.view(), data, pool)});
   return model;
 }
 

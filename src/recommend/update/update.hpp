@@ -21,6 +21,7 @@ struct UpdateData {
   const RawRatings& added;
   std::string name;                     ///< of `added`, for messages
   const RawRatings* history = nullptr;  ///< all earlier interactions, for a model that does not store them
+  bool learns_again = false;            ///< Whether `added` counts even if the model was updated with it before.
 };
 
 /// Returns the updated model, which stores the earlier and the new interactions as seen. Runs on the CPU.
@@ -28,5 +29,9 @@ struct UpdateData {
 /// Throws Error{kBadInput} if the earlier interactions are missing or the new ones are invalid, and Error{kUnsupported}
 /// for a non-negative model with more than 1,024 factors.
 [[nodiscard]] Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, const Log& log);
+
+/// The same without the check for known input. The model remembers `digest`, unless it is empty.
+[[nodiscard]] Model learn_interactions(const Model& old, const UpdateData& data, const std::string& digest,
+                                       ThreadPool& pool, const Log& log);
 
 }  // namespace concerto

@@ -70,6 +70,7 @@ void read_and_build(const FileSteps& steps, const FileRules& rules) {
 /// Held-out files get no weights of age unless their times are asked for.
 FileRules without_kept_times(FileRules rules) {
   rules.building.keep_times = false;
+  rules.wants_times = false;
   if (!rules.reading.keep_times) rules.building.half_life_seconds = 0.0;
   return rules;
 }
@@ -148,6 +149,8 @@ void spill_held_out_file(SpilledPreparation& work, Input input, const std::files
                          const FileRules& rules) {
   FileRules fitted = without_kept_times(rules);
   fitted.reading = rules.layouts.fit(rules.reading, path);
+  fitted.wants_times = rules.wants_times && !recognize(path, fitted.reading).columns.time.empty();
+  fitted.log = fitted.wants_times ? Log() : rules.log;  // As in read_entries, invalid times are no cause for a warning.
   Log log = rules.log;
   const auto read = [&](const ReadOptions& options) {
     const ReadAs& read_as = work.read(input, path, options).read_as;

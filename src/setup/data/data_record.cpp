@@ -1,6 +1,8 @@
 // The stored form of a DataRecord. Changing the list of fields needs a new version of the prepared format.
 #include "setup/data/data_record.hpp"
 
+#include <algorithm>
+
 #include "data/prepared/prepared_directory.hpp"
 #include "data/team/record_bytes.hpp"
 
@@ -36,7 +38,9 @@ void data_record_fields(auto& fields, auto& record) {
            set->user_ids.unknown, set->item_ids.ids, set->item_ids.unknown);
   }
   fields(record.unknown_validation_users, record.reference_time, record.lacks_unknown_left_out,
-         record.has_undated_lines, record.has_missing_values, record.names_objective);
+         record.has_undated_lines, record.has_missing_values, record.names_objective, counts.late, counts.returned);
+  for (auto* visits : {&record.test_visits, &record.validation_visits})
+    fields.each(*visits, [&](auto& entry) { fields(entry.user, entry.item, entry.value, entry.place); });
 }
 
 }  // namespace
@@ -55,6 +59,9 @@ DataRecord read_record(const PreparedDirectory& files) {
   DataRecord record;
   data_record_fields(decoder, record);
   decoder.require_whole(files.path(prepared::kRecordName));
+  const auto is_foreign = [&](const VisitEntry& one) { return one.item != kNoRow && one.item >= files.header().items; };
+  if (std::ranges::any_of(record.test_visits, is_foreign) || std::ranges::any_of(record.validation_visits, is_foreign))
+    throw Error(ErrorCode::kCorrupt, "a held-out item has no row", files.path(prepared::kRecordName));
   return record;
 }
 

@@ -28,7 +28,7 @@ struct DataRecord : prepared::BuildResults {
   std::vector<std::string> reading_warnings;
 
   [[nodiscard]] EntryIndex dropped() const noexcept {
-    return counts.below_min_value + counts.above_max_value + counts.of_rare_items;
+    return counts.below_min_value + counts.above_max_value + counts.of_rare_items + counts.returned;
   }
   /// Whether the training set has every line as it was read.
   [[nodiscard]] bool is_lossless() const noexcept {

@@ -65,6 +65,20 @@ HeldOut in_other_rows(HeldOut part, const Dataset& prepared, const IdMap& users,
   return part;
 }
 
+RawRatings read_with_useful_times(const std::filesystem::path& path, const FileRules& rules, ThreadPool& pool) {
+  const ReadOptions options = rules.layouts.fit(rules.reading, path);
+  if (rules.wants_times && !options.keep_times && !recognize(path, options).columns.time.empty()) {
+    ReadOptions dated = options;
+    dated.keep_times = dated.may_lack_times = true;
+    try {
+      return read_ratings(path, dated, pool);
+    } catch (const Error& error) {  // The next attempt reports any error that is not about the times.
+      if (error.code() != ErrorCode::kBadInput) throw;
+    }
+  }
+  return read_ratings(path, options, pool);
+}
+
 }  // namespace
 
 bool has_same_ids(const Dataset& prepared, const IdMap& users, const IdMap& items) {
@@ -99,7 +113,7 @@ void log_read_as(const std::filesystem::path& path, const ReadAs& read_as, const
 
 RawRatings read_entries(const std::filesystem::path& path, const FileRules& rules, ThreadPool& pool) {
   RawRatings raw = Dataset::is_prepared(path) ? PreparedSource(path, pool).lines_for_model(path.string(), rules, pool)
-                                              : read_ratings(path, rules.layouts.fit(rules.reading, path), pool);
+                                              : read_with_useful_times(path, rules, pool);
   log_read_as(path, raw.read_as, rules.log);
   if (raw.users.first_index && rules.first_user) raw.users.first_index = rules.first_user;
   return raw;

@@ -23,7 +23,7 @@ struct FileRules {
   std::optional<std::uint32_t> first_user = {};
   FileLayouts layouts = {};  ///< what `reading` says of text holds for files that have it
   Log log = {};              ///< is told how the file was read, and of times that cannot be read
-  bool wants_times = false;  ///< As in ReadingRules, for a training file that has a time column.
+  bool wants_times = false;  ///< Whether the times are read too, if the file has valid ones.
   Splits splits = {};
   bool only_pairs = false;  ///< Whether every pair counts, whatever its value.
 };

@@ -64,8 +64,10 @@ bool merges_differently(const PreparedSource& source, const DataConfig& data, co
 
 /// Whether the run might cap other values. The test for outliers is stricter for ratings than for counts.
 bool caps_differently(const DataRecord& record, const DataConfig& data, const ReadingRules& rules) {
-  if (!rules.use_values || !record.use_values || !data.events.empty()) return false;
-  if (record.counts.capped > 0) return data.outliers != "cap" || rules.is_implicit != record.is_implicit;
+  if (record.counts.late > 0 && data.outliers == "error") return true;
+  if (!rules.use_values || !record.use_values) return false;
+  if (record.counts.capped > record.counts.late)
+    return data.outliers != "cap" || rules.is_implicit != record.is_implicit;
   return data.outliers != "keep" && (record.settings.outliers == "keep" || (record.is_implicit && !rules.is_implicit));
 }
 
@@ -225,6 +227,8 @@ const char* PreparedSource::why_built_again(const DataConfig& data, const Readin
       rules.names_duplicates || (rules.use_values && header.merging.duplicates != Duplicates::kKeep);
   if ((needs_rule || !only_needs) && merges_differently(*this, data, rules) && has_repeats()) return "data.duplicates";
   if (!has_record) return nullptr;
+  const bool has_negative = !record.summary.extremes.empty() && record.summary.extremes.front() < 0.0F;
+  if (rules.nets_returns ? has_negative : record.counts.returned > 0) return "model.values";
   if (record.has_missing_values && rules.use_values) return "data.missing";
   if (record.has_undated_lines && rules.key_of_times != nullptr) return "data.missing";
   if ((rules.keep_times || (rules.wants_times && !only_needs)) && has_times() && !header.has_times)

@@ -79,6 +79,8 @@ ReadingRules reading_rules(const ModelConfig& model) {
   rules.need_values = rules.use_values && !model.alpha;
   if (!model.half_life.empty()) rules.half_life_seconds = parse_duration(model.half_life, "model.half_life");
   rules.keep_times = model.uses_times();
+  rules.nets_returns = rules.is_implicit && rules.use_values && !model.alpha;
+  if (model.repeat_weight > 0.0) rules.key_of_times = "model.repeat_weight";
   if (model.recency > 0.0) rules.key_of_times = "model.recency";
   if (!model.trend.empty()) rules.key_of_times = "model.trend";
   if (!model.half_life.empty()) rules.key_of_times = "model.half_life";
@@ -93,9 +95,14 @@ ReadingRules reading_rules(const Config& config) {
   rules.names_duplicates = std::ranges::count(config.named, "data.duplicates") > 0;
   const bool may_test_later = (data.split && data.split->by == "time") || !data.test.empty();
   const bool has_catalog = !data.item_features.empty();
-  rules.wants_times = config.model.automatic || (rules.is_implicit && (may_test_later || has_catalog));
+  rules.wants_times =
+      config.model.automatic || (rules.is_implicit && (may_test_later || has_catalog || config.model.repeats));
   for (const std::string& condition : config.output.publish_if) {
-    if (parse_condition(condition).reference != Condition::Reference::kRecentPopularity) continue;
+    const Condition::Reference reference = parse_condition(condition).reference;
+    if (reference < Condition::Reference::kRecentPopularity) continue;
+    if (reference == Condition::Reference::kOwnMostFrequent && !(rules.is_implicit && rules.keeps_repeats))
+      throw Error(ErrorCode::kBadInput, "own_most_frequent needs implicit feedback and model.repeats = true",
+                  "output.publish_if");
     if (!rules.is_implicit)
       throw Error(ErrorCode::kBadInput, R"(recent_popularity needs model.objective = "implicit")", "output.publish_if");
     rules.keep_times = true;
@@ -265,7 +272,8 @@ DatasetOptions dataset_options(const DataConfig& data, const ReadingRules& rules
   options.use_values = rules.use_values;
   options.keep_times = rules.keep_times;
   options.keeps_repeats = rules.keeps_repeats;
-  options.keeps_merged = rules.is_for_any_run || (rules.is_automatic && rules.is_implicit);
+  options.keeps_merged = rules.is_for_any_run || rules.wants_merged();
+  options.nets_returns = rules.nets_returns;
   options.counts_not_positive = rules.is_for_any_run;
   options.half_life_seconds = rules.half_life_seconds;
   options.events = data.events;

@@ -15,20 +15,23 @@ namespace concerto {
 /// How entries are read, whatever the file.
 struct ReadingRules {
   bool is_implicit = false;
-  bool use_values = true;             ///< false: every entry counts 1, whatever the file says
-  bool need_values = true;            ///< a file without values is an error; else its entries count 1 each
-  bool keep_times = false;            ///< times stay beside training entries; a file without them is an error
-  double half_life_seconds = 0.0;     ///< as in DatasetOptions
-  bool keep_left_out = false;         ///< likewise
-  bool trains_on_validation = false;  ///< For solver.refit, data.validation is part of the training set.
-  bool wants_times = false;           ///< Times are kept if the data has readable ones, and if they fit in memory.
-  bool is_automatic = false;  ///< model.auto divides the training set by time, so it wants the merged entries too.
+  bool use_values = true;              ///< false: every entry counts 1, whatever the file says
+  bool need_values = true;             ///< a file without values is an error; else its entries count 1 each
+  bool keep_times = false;             ///< times stay beside training entries; a file without them is an error
+  double half_life_seconds = 0.0;      ///< as in DatasetOptions
+  bool keep_left_out = false;          ///< likewise
+  bool trains_on_validation = false;   ///< For solver.refit, data.validation is part of the training set.
+  bool wants_times = false;            ///< Times are kept if the data has readable ones, and if they fit in memory.
+  bool is_automatic = false;           ///< model.auto
   const char* key_of_times = nullptr;  ///< A setting of the model that cannot do without times, for messages.
   bool keeps_repeats = false;          ///< model.repeats
   bool is_for_any_run = false;         ///< The data is stored, so it keeps what features and model.auto would need.
   bool names_objective = false;        ///< `prepare` was told the objective.
   bool names_duplicates = false;       ///< data.duplicates is set, perhaps to its default.
+  bool nets_returns = false;           ///< As in DatasetOptions.
 
+  /// Whether the run has a use for the earlier times of a repeated pair.
+  [[nodiscard]] bool wants_merged() const noexcept { return is_implicit && (is_automatic || keeps_repeats); }
   /// Whether held-out pairs are stored as seen.
   [[nodiscard]] bool hides_held_out() const noexcept { return keep_left_out && !keeps_repeats; }
 };

@@ -13,13 +13,14 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/pages.hpp"
 #include "concerto/data/partition.hpp"
+#include "concerto/train/metrics.hpp"
 
 #include "base/storage/listing_cache.hpp"
 #include "base/storage/storage.hpp"
 #include "data/dataset/held_out.hpp"
-#include "data/dataset/time_batches.hpp"
 #include "data/event_store/interactions.hpp"
 #include "data/prepared/stored_lines.hpp"
+#include "data/times/time_batches.hpp"
 #include "setup/data/prepared_source.hpp"
 #include "setup/data/user_items.hpp"
 #include "setup/data/value_checks.hpp"
@@ -94,6 +95,8 @@ void summarize(LoadedData& loaded, const CompressedRows& by_user) {
   loaded.test_facts = facts_of_set(loaded.test);
   loaded.validation_facts = facts_of_set(loaded.validation);
   loaded.unknown_validation_users = loaded.validation.facts().unknown_users;
+  if (loaded.test.whole) loaded.test_visits = loaded.test.whole->visits;
+  if (loaded.validation.whole) loaded.validation_visits = loaded.validation.whole->visits;
 }
 
 /// Lets the pairs of `lines` count as seen. With `spares_trained`, those of the training set do not.
@@ -111,7 +114,7 @@ void leave_out(RawRatings lines, bool spares_trained, LoadedData& loaded, Thread
 
 /// Reads a test or validation file into the rows of the training set, and sets its `facts`.
 LoadedSet read_held_out_file(const Loader& loader, const std::string& file, const LoadedData& loaded,
-                             PreparedTestFacts& facts) {
+                             PreparedTestFacts& facts, std::vector<VisitEntry>& visits) {
   end_if_stopped(loader.stop);
   const Dataset& train = loaded.train;
   LoadedSet set;
@@ -123,6 +126,7 @@ LoadedSet read_held_out_file(const Loader& loader, const std::string& file, cons
     set = set_in_memory(load_into_rows(file, train.users(), train.items(),
                                        loader.held_out_rules(loaded.format, loaded.read_as), PreparedPart::kTest,
                                        *loader.pool));
+    visits = set.whole->visits;
   }
   facts = facts_of_set(set, loader.role == LoaderRole::kWorker ? nullptr : &train);
   if (set.whole) facts.merged = set.whole->merged;
@@ -133,7 +137,7 @@ LoadedSet read_held_out_file(const Loader& loader, const std::string& file, cons
 void add_test_file(const Loader& loader, LoadedData& loaded) {
   const std::string& file = loader.data.test;
   if (!file.empty() && !(loaded.test.is_there() && is_same_directory(file, loader.data.train)))
-    loaded.test = read_held_out_file(loader, file, loaded, loaded.test_facts);
+    loaded.test = read_held_out_file(loader, file, loaded, loaded.test_facts, loaded.test_visits);
 }
 
 /// Reads the lines of the validation file, without those of erased users. They get the columns that `like` has.
@@ -167,12 +171,12 @@ void add_stored_times(const Loader& loader, const PreparedDirectory& files, Data
   const bool are_used =
       rules.keep_times || rules.is_automatic || (rules.wants_times && do_times_fit(train.entries(), loader.budget));
   if (are_used) times.times = files.times(train.by_user(), std::array{RowRange{0, files.header().users}});
-  if (rules.is_automatic && rules.is_implicit) {
+  if (rules.wants_merged() && are_used) {
     if (do_times_fit(files.header().merging.merged, loader.budget)) {
-      times.merged = files.merged(train.entries());
+      for_each_repeat(train, &files, std::array{RowRange{0, files.header().users}},
+                      [&times](const MergedEntry& one) { times.merged.push_back(one); });
     } else {
-      loader.log.warn(
-          "the data exceeds the memory, so model.auto validates with only the latest time of each repeated pair");
+      loader.log.warn("the data exceeds the memory, so only the latest time of each repeated pair is used");
     }
   }
   train.set_times(std::move(times));
@@ -223,8 +227,8 @@ LoadedData take_stored(const Loader& loader, const PreparedSource& source, bool 
   if (!expects_cold_ids(loader.data)) loaded.counts.filtered_items.clear();
   if (source.record.use_values && !loader.rules.use_values) {
     loaded.train.ignore_values();
-    loaded.counts.capped = 0;
-    loaded.counts.outliers.clear();
+    loaded.counts.capped = loaded.counts.late;
+    loaded.counts.outliers.resize(loaded.counts.late > 0 ? 1 : 0);
   }
   return loaded;
 }
@@ -266,7 +270,8 @@ void check_held_out_ratings(const Loader& loader, const std::string& file, const
 LoadedData completed_data(const Loader& loader, LoadedData loaded, std::optional<std::uint64_t> digest = {}) {
   const DataConfig& data = loader.data;
   if (!data.validation_file.empty() && !loader.rules.trains_on_validation && !loaded.validation.is_there()) {
-    loaded.validation = read_held_out_file(loader, data.validation_file, loaded, loaded.validation_facts);
+    loaded.validation =
+        read_held_out_file(loader, data.validation_file, loaded, loaded.validation_facts, loaded.validation_visits);
     if (loader.rules.hides_held_out()) loaded.left_out.push_back(loaded.validation);
     if (loader.rules.hides_held_out() && !Dataset::is_prepared(data.validation_file))
       leave_out(validation_lines(loader, {}, loaded.format, loaded.read_as), false, loaded, *loader.pool);
@@ -350,8 +355,11 @@ UserItems LoadedData::untrained(const IdMap& users, const IdMap& items, const da
   }
   const RowIndex rows = own.team.gather(users.size()).front();
   deal_pairs(all, rows, own);
-  for (const LoadedSet& set : left_out)
-    add_pairs(all, set.whole && own.has_all() ? set.whole->known.view() : set.read(own).known.view());
+  for (const LoadedSet& set : left_out) {
+    const HeldOut part = set.whole && own.has_all() ? HeldOut() : set.read(own);
+    const CompressedRows seen = (set.whole && own.has_all() ? *set.whole : part).known.view();
+    add_pairs(all, EventWeights(merging.events).shows_some() ? pairs_not_shown(seen).view() : seen);
+  }
   if (all.items.offsets.empty()) return all;
   all.items.rows = own.numbers.count(rows) + all.other_users.size();
   all.items.offsets.resize(all.items.rows + std::size_t{1}, all.items.columns.size());
@@ -376,8 +384,19 @@ std::vector<std::int64_t> times_of_users(const Dataset& train, const PreparedDir
   return times;
 }
 
-std::vector<MergedEntry> stored_repeats(const PreparedDirectory& stored, EntryIndex entries) {
-  return stored.merged(entries);
+void for_each_repeat(const Dataset& train, const PreparedDirectory* stored, std::span<const RowRange> users,
+                     const std::function<void(const MergedEntry&)>& visit) {
+  const RowLengths lengths = train.lengths(Side::kUsers);
+  if (stored != nullptr) return stored->for_each_merged(lengths, users, visit);
+  const std::vector<MergedEntry>& all = train.times().merged;
+  EntryIndex before = 0;
+  for (const RowRange rows : users) {
+    const EntryIndex begin = lengths.offsets[rows.begin];
+    for (auto one = std::ranges::lower_bound(all, begin, {}, &MergedEntry::entry);
+         one != all.end() && one->entry < lengths.offsets[rows.end]; ++one)
+      visit({one->time, before + one->entry - begin, one->value});
+    before += lengths.offsets[rows.end] - begin;
+  }
 }
 
 bool Loader::finds_times() const {
@@ -432,6 +451,7 @@ FileRules Loader::held_out_rules(FileFormat format, const ReadAs& training) cons
   beside.reading.need_values = beside.reading.need_values && (rules.need_values || !is_prepared);
   beside.reading.missing_value = 1.0F;
   beside.building.keep_times = false;
+  beside.wants_times = rules.is_implicit && rules.wants_times;  // They order the visits of new users.
   return beside;
 }
 
@@ -439,6 +459,7 @@ FileRules Loader::validation_rules(bool has_times, bool has_values, FileFormat f
   const std::string& file = data.validation_file;
   FileRules how = held_out_rules(format, training);
   how.log = {};
+  how.wants_times = false;
   const bool needs_times = rules.key_of_times != nullptr;
   how.reading.keep_times =
       has_times && (needs_times || !recognize(file, how.layouts.fit(how.reading, file)).columns.time.empty());
@@ -491,7 +512,7 @@ LoadedData Loader::build(std::optional<RawRatings> lines,
   leave_out(std::move(built.left_out), rules.keeps_repeats && !how.building.hides_rejected(), loaded, *pool);
   summarize(loaded, loaded.train.by_user());
   if (source && source->has_separate_test()) {
-    loaded.test = read_held_out_file(*this, data.train, loaded, loaded.test_facts);
+    loaded.test = read_held_out_file(*this, data.train, loaded, loaded.test_facts, loaded.test_visits);
     loaded.test_facts.not_positive = source->record.test_facts.not_positive;
     if (!source->has_record && rules.hides_held_out()) loaded.left_out.push_back(loaded.test);
   }

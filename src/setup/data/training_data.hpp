@@ -64,7 +64,7 @@ struct LoadedData : DataRecord {
   std::vector<DataPart> parts;  ///< Only workers have these. The first is data.train, with what is split off it.
 
   TrainingFeatures features;
-  /// With features, a set that has only cold users or items is here instead, because it is measured after training.
+  /// A set that has only cold users or items, or only visits, is here instead, because it is measured after training.
   LoadedSet cold_test;
   LoadedSet cold_validation;
 
@@ -81,8 +81,9 @@ struct LoadedData : DataRecord {
 /// Returns the times of the training interactions of whole chunks of users, if there are any. `stored` is as above.
 [[nodiscard]] std::vector<std::int64_t> times_of_users(const Dataset& train, const PreparedDirectory* stored,
                                                        std::span<const RowRange> users);
-/// Returns EntryTimes::merged for so many first interactions.
-[[nodiscard]] std::vector<MergedEntry> stored_repeats(const PreparedDirectory& stored, EntryIndex entries);
+/// Visits EntryTimes::merged for the same users, whose interactions are numbered from 0.
+void for_each_repeat(const Dataset& train, const PreparedDirectory* stored, std::span<const RowRange> users,
+                     const std::function<void(const MergedEntry&)>& visit);
 
 /// Whether both name one prepared directory.
 [[nodiscard]] bool is_same_directory(const std::filesystem::path& one, const std::filesystem::path& other);

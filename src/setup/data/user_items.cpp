@@ -10,6 +10,7 @@
 
 #include "compute/row_copies.hpp"
 #include "data/dataset/id_ranks.hpp"
+#include "data/dataset/repeats.hpp"
 
 namespace concerto {
 
@@ -54,8 +55,16 @@ CompressedMatrix rejected_pairs(const RawRatings& ratings, const DatasetOptions&
   RawRatings rejected;
   rejected.users = {{}, ratings.users.is_label, ratings.users.labels, ratings.users.first_index};
   rejected.items = {{}, ratings.items.is_label, ratings.items.labels, ratings.items.first_index};
-  for (std::size_t k = 0; k < ratings.values.size(); ++k) {
-    if (rules.accepts(ratings.values[k])) continue;
+  std::vector parts(ratings.size(), Part::kTrain);
+  BuildCounts unused;
+  if (!ratings.values.empty()) drop_by_value(parts, ratings, rules, unused);
+  forget_overridden(ratings, rules, parts, pool);
+  if (has_returns(ratings.values, rules)) {
+    std::vector<float> values = ratings.values;
+    net_returns(ratings, values, parts, Part::kTrain, pool);
+  }
+  for (std::size_t k = 0; k < parts.size(); ++k) {
+    if (parts[k] != Part::kDropped) continue;
     rejected.users.values.push_back(ratings.users.values[k]);
     rejected.items.values.push_back(ratings.items.values[k]);
   }

@@ -40,7 +40,7 @@ void append_other_rows(UserItems& to, const CompressedRows& others);
 [[nodiscard]] CompressedMatrix union_of_pairs(const CompressedRows& before, const CompressedRows& more);
 /// Returns the entries of `all` that are not among `others`, which may have fewer rows.
 [[nodiscard]] CompressedMatrix without_pairs(const CompressedRows& all, const CompressedRows& others);
-/// Returns the pairs of `ratings` whose values `rules` reject, such as dislikes.
+/// Returns the pairs of `ratings` that `rules` drop but that count as seen, such as dislikes and returns.
 [[nodiscard]] CompressedMatrix rejected_pairs(const RawRatings& ratings, const DatasetOptions& rules,
                                               const IdMap& users, const IdMap& items, ThreadPool& pool);
 /// Adds pairs that are in the rows of the model's users.

@@ -33,6 +33,8 @@ void log_counts(const BuildCounts& counts, const Log& log) {
     log.info(fmt::format("dropped {} interactions with items that occur fewer than data.min_count times",
                          counts.of_rare_items));
   }
+  if (counts.returned > 0)
+    log.info(fmt::format("dropped {} interactions that are returns or were returned completely", counts.returned));
   if (counts.only_seen > 0) log.info(fmt::format("{} events have the weight 0 and are not learned", counts.only_seen));
   if (counts.below_min_value > counts.only_seen) {
     log.info(fmt::format("dropped {} interactions with a value below data.min_value",
@@ -175,7 +177,8 @@ void log_not_positive(EntryIndex count, const std::string& file, const Log& log)
   if (count == 0) return;
   log.warn(
       fmt::format("{}: {} interactions have a value of 0 or less but still count as positive feedback; set "
-                  "data.min_value = 1 (--min-value 1) to drop values below 1",
+                  "data.min_value = 1 (--min-value 1) to drop values below 1, or model.values = \"weight\" to net "
+                  "returns against purchases",
                   file, count));
 }
 

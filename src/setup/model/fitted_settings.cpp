@@ -96,6 +96,12 @@ Config with_settings_of(Config config, const std::string& json) {
   };
   if (is_chosen("model.trend")) config.model.trend = json_text(json, "/model/trend").value_or("");
   if (is_chosen("model.recency")) config.model.recency = json_number(json, "/model/recency").value_or(0.0);
+  if (is_chosen("model.repeat_weight") && config.model.repeats && config.output.keep_seen)
+    config.model.repeat_weight = json_number(json, "/model/repeat_weight").value_or(0.0);
+  if (is_chosen("model.repeat_half_life"))
+    config.model.repeat_half_life = json_text(json, "/model/repeat_half_life").value_or("");
+  if (is_chosen("model.bestseller_weight") && config.model.repeat_weight > 0.0)
+    config.model.bestseller_weight = json_number(json, "/model/bestseller_weight").value_or(0.0);
   if (is_chosen("model.cold_share")) config.model.cold_share = json_number(json, "/model/cold_share");
   double& strength = config.model.feature_strength;
   strength =

@@ -110,6 +110,17 @@ Metric parse_metric(std::string_view name) {
   return metric;
 }
 
+CompressedMatrix pairs_not_shown(const CompressedRows& pairs) {
+  CompressedMatrix kept{pairs.rows, pairs.column_count, {0}, {}, {}};
+  for (RowIndex row = 0; row < pairs.rows; ++row) {
+    for (EntryIndex e = pairs.offsets[row]; e < pairs.offsets[row + 1]; ++e) {
+      if (!EventWeights::is_shown(pairs.value(e))) kept.columns.push_back(pairs.columns[e]);
+    }
+    kept.offsets.push_back(kept.columns.size());
+  }
+  return kept;
+}
+
 std::optional<double> MetricValues::find(std::string_view name) const {
   const auto found = std::find_if(values.begin(), values.end(), [&](const auto& value) { return value.first == name; });
   return found == values.end() ? std::nullopt : std::optional(found->second);
@@ -125,6 +136,11 @@ struct MetricSums::Sums {
   std::vector<Metric> metrics;
   RankingSums ranking;
   ErrorSums errors;
+  /// Returns the pairs that rankings leave out.
+  [[nodiscard]] SharedRows hidden(const CompressedRows& trained) const {
+    const bool shows_some = !metrics.empty() && metrics.front().includes_shown && !trained.values.empty();
+    return shows_some ? SharedRows(pairs_not_shown(trained)) : SharedRows(trained, nullptr);
+  }
   [[nodiscard]] bool has_ratings() const {
     return std::ranges::any_of(metrics, [](const Metric& metric) { return !metric.is_ranking(); });
   }
@@ -146,7 +162,7 @@ void MetricSums::measure(const Scorer& scorer, const HeldOut& part, const Compre
 
 void MetricSums::measure_rankings(const Scorer& scorer, const HeldOut& part, const CompressedRows& train_by_user,
                                   RowIndex one_in) {
-  if (sums_->ranking.longest() > 0) rank_users(scorer, part, train_by_user, one_in, sums_->ranking);
+  if (sums_->ranking.longest() > 0) rank_users(scorer, part, sums_->hidden(train_by_user).rows, one_in, sums_->ranking);
 }
 
 void MetricSums::measure_ratings(const Scorer& scorer, const HeldOut& part) {
@@ -157,7 +173,8 @@ void MetricSums::measure_ratings(const Scorer& scorer, const HeldOut& part) {
 }
 
 void MetricSums::measure(const ItemPopularity& popularity, const HeldOut& part, const CompressedRows& train_by_user) {
-  if (sums_->ranking.longest() > 0) rank_by_popularity(popularity, part, train_by_user, sums_->ranking);
+  if (sums_->ranking.longest() > 0)
+    rank_by_popularity(popularity, part, sums_->hidden(train_by_user).rows, sums_->ranking);
   if (!sums_->has_ratings()) return;
   const ErrorSums errors = popularity_errors(popularity, part);
   sums_->errors.squared += errors.squared;
@@ -166,7 +183,7 @@ void MetricSums::measure(const ItemPopularity& popularity, const HeldOut& part, 
 
 bool MetricSums::measure(const ScoreItems& score, std::span<const RowIndex> item_order, const HeldOut& part,
                          const CompressedRows& train_by_user, ThreadPool& pool, const std::stop_token& stop) {
-  return rank_by_scores(score, item_order, part, train_by_user, sums_->ranking, pool, stop);
+  return rank_by_scores(score, item_order, part, sums_->hidden(train_by_user).rows, sums_->ranking, pool, stop);
 }
 
 void MetricSums::count_users_from(RowIndex first) noexcept {

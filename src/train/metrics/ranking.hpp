@@ -60,6 +60,7 @@ class RankingSums {
   /// Counts more users, and returns the totals of each metric, to which the caller adds their values.
   [[nodiscard]] std::vector<ListTotals*> add_users(RowIndex count);
   [[nodiscard]] std::string names() const;
+  [[nodiscard]] bool includes_shown() const noexcept { return metrics_.front().metric.includes_shown; }
   [[nodiscard]] bool keeps_users() const noexcept { return metrics_.front().metric.keeps_users; }
 
   /// The sums as bytes, and added from there: users, then of each metric its sum or its seen items.

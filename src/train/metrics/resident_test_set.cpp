@@ -30,7 +30,7 @@ ErrorSums ResidentTestSet::errors(const Scorer& scorer) const {
 bool ResidentTestSet::rank(const Scorer& scorer, const HeldOut& part, const CompressedRows& seen, RowIndex one_in,
                            RankingSums& sums) {
   Device& device = *device_of(*scorer.backend);
-  if (scorer.top_k || sums.keeps_users()) return false;
+  if (scorer.top_k || sums.keeps_users() || sums.includes_shown()) return false;
   if (seen_ == nullptr && !sums.includes_seen()) {
     const CompressedRows pairs{seen.rows, seen.column_count, seen.offsets, seen.columns, {}};
     if (!device.can_keep(resident_bytes_of(pairs))) return false;

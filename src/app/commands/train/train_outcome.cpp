@@ -133,6 +133,7 @@ void complete_report(TrainRun& run, const TrainingOutcome& outcome, TrainReport&
   const TrainResult& result = outcome.result;
   report.popularity = outcome.popularity;
   report.recent_popularity = outcome.recent_popularity;
+  report.own_most_frequent = outcome.own_most_frequent;
   report.choices = run.choices;
   report.parts = outcome.parts;
   report.refit = outcome.refit;

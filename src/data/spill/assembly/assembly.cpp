@@ -85,7 +85,8 @@ Assembly::Assembly(prepared::Writer& writer, const SpilledRatings& file, Selecti
       // The users are in random order, so their chunks have about equally many entries.
       user_owners_(
           Side::kUsers, users_.size(), [](RowIndex) { return EntryIndex{2}; }, space),
-      merged_(space.place()) {
+      merged_(space.place()),
+      saturation_(std::move(training.saturation)) {
   const FileRows rows{&file, &users_.lookup(), &items_.lookup()};
   results_->pairs = put_into_rows(train_, rows, space);
   item_counts_.count(train_.items, train_.size, IdRanks::all_below(items_.size()), 0, space);
@@ -130,11 +131,12 @@ void Assembly::add_test(SpilledRatings file) {
 void Assembly::take_file(const char* name, SpilledRatings& file, const FoundIds& users, const FoundIds& items) {
   DatasetOptions options = options_;
   options.min_item_entries = 1;
-  options.keep_times = options.keep_left_out = options.names_unknown = false;
+  options.keep_left_out = options.names_unknown = false;
+  options.keep_times = true;  // If there are any, they order the visits.
   options.half_life_seconds = 0.0;
   options.outliers = OutlierAction::kKeep;
   if (!space_->team().any(file.entries.values.is_there())) options.accept_all_values();
-  Selection selected = select_entries(file, options, {}, *space_);
+  Selection selected = select_entries(file, options, {}, *space_, /*is_training=*/false);
   if (!space_->team().any(selected.kept.size > 0))
     throw all_values_dropped("all interactions in the held-out file", options);
   const EntryIndex lines = space_->team().sum(selected.kept.size) + selected.counts.merged_duplicates;
@@ -149,6 +151,7 @@ void Assembly::add_test(const SpilledPreparation::MakeTest& make) {
       OtherPart{prepared::kTestPart, nullptr, Duplicates::kKeep, false, false, EntryFile(space_->place())});
   test.facts = {0, 0, 0, 0, part.user_ids, part.item_ids, part.not_positive};
   test.unknown = part.unknown.size();
+  results_->test_visits = std::move(part.visits);
   test.lines = part.entries() + part.merged;
   made_test_ = is_alone() ? std::move(part.known) : local_rows(part.known.view(), std::array{user_owners_.own()});
   writer_->part(test.name).known.append(0, made_test_.view());
@@ -166,7 +169,9 @@ Assembly::OtherPart& Assembly::take_held_out(const char* name, const char* key, 
   divide_by_rows(entries, rows, part.known, unknown, *space_);
   entries.clear();
   prepared::PartWriter& files = writer_->part(name);
-  part.unknown = merge_unknown_entries(unknown, rows, options_, files, *space_);
+  std::vector<VisitEntry>& visits =
+      part.name == prepared::kTestPart ? results_->test_visits : results_->validation_visits;
+  part.unknown = merge_unknown_entries(unknown, rows, options_, files, visits, *space_);
   if (part.name != prepared::kTestPart) results_->unknown_validation_users = team.sum(files.unknown_users);
   if (key != nullptr) results_->counts.held_out_merged += team.sum(unknown.size) - part.unknown;
   return part;
@@ -182,11 +187,12 @@ void Assembly::take_left_out(const Selection& selection, const FileRows& rows, c
   EntryFile unknown(space_->place());
   for (const EntryFile* entries : {&selection.dropped, &selection.test, &selection.validation}) {
     if (entries == &selection.dropped || !options_.keeps_repeats)
-      divide_by_rows(*entries, rows, part.known, unknown, *space_);
+      divide_by_rows(*entries, rows, part.known, unknown, *space_, options_.shows_events());
   }
   EntryFile unknown_of_file(space_->place());
   const bool hides_file = validation.file != nullptr && !options_.keeps_repeats;
-  if (hides_file) divide_by_rows(validation.file->entries, validation, part.known, unknown_of_file, *space_);
+  if (hides_file)
+    divide_by_rows(validation.file->entries, validation, part.known, unknown_of_file, *space_, options_.shows_events());
   part.known.values.discard();
   constexpr std::uint64_t kBytesOfPair = 50;
   results_->lacks_unknown_left_out =
@@ -267,12 +273,27 @@ bool Assembly::gains_values(const Buckets& users, const MergeRule& rule) const {
   return team.any(has_sums);
 }
 
+void Assembly::survey_sums(const Buckets& users, const MergeRule& rule, EntryIndex most) {
+  if (!saturation_) return;
+  const auto sum_bucket = [&](std::size_t bucket, ThreadPool& pool) {
+    return [&saturation = *saturation_, sums = merge(users, bucket, rule, false, pool).matrix] {
+      saturation.survey_sums(sums.view());
+      return true;
+    };
+  };
+  name_user_in_error(users_, space_->team(), [&] { space_->in_lanes(users.size(), most, sum_bucket); });
+  if (!saturation_->finds_extremes()) saturation_.reset();
+}
+
 Workspace::InTurn Assembly::merge_other(OtherPart& part, std::size_t bucket, const CompressedRows& train,
                                         ThreadPool& pool) {
   const RowIndex first = part.buckets->keys(bucket).begin;
-  HeldOut rows{merge(*part.buckets, bucket, part.rule(), part.gains_values, pool).matrix, {}};
+  MergeRule rule = part.rule();
+  rule.keeps_marks = options_.shows_events();
+  HeldOut rows{merge(*part.buckets, bucket, rule, part.gains_values, pool).matrix, {}};
   const EntryIndex merged = part.buckets->entries(bucket) - rows.entries();
-  const EntryIndex dropped = part.drops_trained ? drop_known_pairs(rows, train) : 0;
+  const EntryIndex dropped =
+      part.drops_trained ? drop_known_pairs(rows, train, part.key != nullptr && options_.shows_events()) : 0;
   const bool is_made = part.name == prepared::kTestPart && made_test_.rows > 0;
   CompressedRows counted = is_made ? made_test_.view() : rows.known.view();
   if (is_made)
@@ -310,21 +331,26 @@ bool Assembly::write_users(Buckets& items, EntryFile& for_other_items, bool stop
   const MergeRule rule = rule_of_training({options_.duplicates, options_.use_values, {}}, options_);
   const bool train_gains = gains_values(train, rule);
   const auto must_stop = [&] { return stops_at_repeat && (met_repeats(repeats_) || met_repeats(results_->counts)); };
+  data::Saturation::Capped saturated;
   const auto sort_bucket = [&](std::size_t bucket, ThreadPool& pool) {
     GroupedEntries merged = merge(train, bucket, rule, train_gains, pool);
+    const RowIndex first = train.keys(bucket).begin;
+    data::Saturation::Capped capped;
+    if (saturation_)
+      capped = saturation_->cap(merged.matrix.view(), merged.matrix.values, user_owners_.own().begin + first);
     std::vector<Workspace::InTurn> others;
     others.reserve(others_.size());
     for (OtherPart& part : others_) others.push_back(merge_other(part, bucket, merged.matrix.view(), pool));
-    const RowIndex first = train.keys(bucket).begin;
     DealtEntries dealt = deal_to_items(merged.matrix, user_owners_.own().begin + first, is_alone() ? &items : nullptr);
-    return
-        [&, bucket, first, merged = std::move(merged), others = std::move(others), dealt = std::move(dealt)]() mutable {
-          repeats_.merged_duplicates += train.entries(bucket) - merged.matrix.columns.size();
-          for (const Workspace::InTurn& write_other : others) write_other();
-          append_users(first, merged);
-          is_alone() ? items.add(dealt) : for_other_items.append(dealt.entries);
-          return !must_stop();
-        };
+    return [&, bucket, first, capped, merged = std::move(merged), others = std::move(others),
+            dealt = std::move(dealt)]() mutable {
+      repeats_.merged_duplicates += train.entries(bucket) - merged.matrix.columns.size();
+      saturated.add(capped);
+      for (const Workspace::InTurn& write_other : others) write_other();
+      append_users(first, merged);
+      is_alone() ? items.add(dealt) : for_other_items.append(dealt.entries);
+      return !must_stop();
+    };
   };
   EntryIndex most = space_->batch();
   for (std::size_t bucket = 0; bucket < train.size(); ++bucket) {
@@ -332,8 +358,11 @@ bool Assembly::write_users(Buckets& items, EntryFile& for_other_items, bool stop
     for (const OtherPart& part : others_) entries += part.buckets->entries(bucket);
     most = std::max(most, entries);
   }
+  survey_sums(train, rule, most);
   name_user_in_error(users_, space_->team(),
                      [&] { space_->in_lanes(train.size(), most, sort_bucket, "sorting the interactions by user"); });
+  const auto id_text = [this](Side side, RowIndex row) { return (side == Side::kUsers ? users_ : items_).text(row); };
+  if (saturation_) saturation_->report(saturated, id_text, results_->counts);
   return !space_->team().any(must_stop());
 }
 

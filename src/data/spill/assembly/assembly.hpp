@@ -61,6 +61,8 @@ class Assembly {
                                      ThreadPool& pool) const;
   /// Returns whether entries without values get some, because repeated pairs are summed.
   [[nodiscard]] bool gains_values(const Buckets& users, const MergeRule& rule) const;
+  /// Merges all users once to find the extreme sums. If there are none, `saturation_` is reset.
+  void survey_sums(const Buckets& users, const MergeRule& rule, EntryIndex most);
   [[nodiscard]] Workspace::InTurn merge_other(OtherPart& part, std::size_t bucket, const CompressedRows& train,
                                               ThreadPool& pool);
   void append_users(RowIndex first, GroupedEntries& users);
@@ -87,6 +89,7 @@ class Assembly {
   std::vector<float> first_values_;
   Column<MergedEntry> merged_;
   EntryIndex merged_count_ = 0;
+  std::optional<data::Saturation> saturation_;
 };
 
 }  // namespace concerto::spill

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "data/dataset/held_out.hpp"
+#include "data/dataset/visits.hpp"
 #include "data/spill/buckets.hpp"
 
 namespace concerto::spill {
@@ -24,12 +25,13 @@ void attach_labels(IdColumn& column, const LabelFile& labels, ThreadPool& pool) 
 }  // namespace
 
 void divide_by_rows(const EntryFile& entries, const FileRows& rows, EntryFile& known, EntryFile& unknown,
-                    const Workspace& space) {
+                    const Workspace& space, bool skips_shown) {
   space.batches_in_lanes(entries.size, [&](EntryIndex begin, EntryIndex end) {
     const Triples batch = entries.read(begin, end);
     Triples in_rows;
     Triples in_ids;
     for (std::size_t i = 0; i < batch.size(); ++i) {
+      if (skips_shown && !batch.values.empty() && EventWeights::is_shown(batch.values[i])) continue;
       const RowIndex user = rows.users->row(batch.users[i]);
       const RowIndex item = rows.items->row(batch.items[i]);
       const bool is_known = user != kNoRow && item != kNoRow;
@@ -37,6 +39,7 @@ void divide_by_rows(const EntryFile& entries, const FileRows& rows, EntryFile& k
       target.users.push_back(is_known ? user : batch.users[i]);
       target.items.push_back(is_known ? item : batch.items[i]);
       if (!batch.values.empty()) target.values.push_back(batch.values[i]);
+      if (!batch.times.empty() && !is_known) target.times.push_back(batch.times[i]);
     }
     return [&, in_rows = std::move(in_rows), in_ids = std::move(in_ids)] {
       known.append(in_rows);
@@ -47,16 +50,22 @@ void divide_by_rows(const EntryFile& entries, const FileRows& rows, EntryFile& k
 }
 
 EntryIndex merge_unknown_entries(const EntryFile& entries, const FileRows& rows, const DatasetOptions& options,
-                                 prepared::PartWriter& files, const Workspace& space) {
+                                 prepared::PartWriter& files, std::vector<VisitEntry>& visits, const Workspace& space) {
   const Buckets buckets = gather_users(entries, space);
   const auto id_text = std::bind_front(&SpilledRatings::id_text, rows.file);
+  std::optional<data::ColumnHashes> hashes;
+  if (entries.times.is_there()) hashes = rows.file->hashes(Side::kUsers);
   EntryIndex left = 0;
   for (std::size_t bucket = 0; bucket < buckets.size(); ++bucket) {
     HeldOutSource source{buckets.read(bucket), rows.users, rows.items, 0, 0, id_text, options.names_unknown};
+    if (hashes) source.user_hashes = &*hashes;
     const HeldOut piece = make_held_out(std::move(source), {options.duplicates, options.use_values, {}}, space.pool());
     left += piece.unknown.size();
     files.append_unknown(piece);
+    visits.insert(visits.end(), piece.visits.begin(), piece.visits.end());
+    data::keep_sample_of_visits(visits);
   }
+  data::keep_sample_of_visits(visits, space.team());
   return space.team().sum(left);
 }
 

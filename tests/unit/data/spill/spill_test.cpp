@@ -111,6 +111,15 @@ class SpillTest : public ReaderTest {
     return directory_ / "team" / std::to_string(home) / "prepared";
   }
 
+  /// Asks for the users in two ranges, so that the second has to be searched for.
+  static std::vector<std::pair<EntryIndex, std::int64_t>> merged_of(const PreparedDirectory& files) {
+    const RowIndex users = files.header().users;
+    std::vector<std::pair<EntryIndex, std::int64_t>> merged;
+    files.for_each_merged(files.by_user().lengths, std::array{RowRange{0, users / 2}, RowRange{users / 2, users}},
+                          [&](const MergedEntry& one) { merged.emplace_back(one.entry, one.time); });
+    return merged;
+  }
+
   /// A job's directory has the files of "whole" if its parts are put together, except for the places.
   void expect_whole_in(std::uint64_t home) {
     const PreparedDirectory files(directory_of(home), pool_);
@@ -125,7 +134,7 @@ class SpillTest : public ReaderTest {
     EXPECT_EQ(joined, whole);
     EXPECT_EQ(Dataset::map(directory_of(home), pool_).dataset.entries(), files.header().entries);  // It verifies them.
     const PreparedDirectory expected(directory_ / "whole", pool_);
-    EXPECT_EQ(files.merged(files.header().entries).size(), expected.merged(files.header().entries).size());
+    EXPECT_EQ(merged_of(files), merged_of(expected));
     EXPECT_EQ(files.header().test_unknown_users, expected.header().test_unknown_users);
   }
 
@@ -201,7 +210,7 @@ TEST_F(SpillTest, KeepsOptionalResultsOnlyIfTheyFitInMemory) {
     room_.memory_bytes = std::uint64_t{is_short ? 18U : 256U} << 20U;
     spill(text);
     const PreparedDirectory files(directory_ / "spilled", pool_);
-    EXPECT_EQ(files.merged(files.header().entries).size(), 100'000U - 500 * 7);
+    EXPECT_EQ(merged_of(files).size(), 100'000U - 500 * 7);
     EXPECT_EQ(job.results.lacks_unknown_left_out, is_short);
     EXPECT_EQ(!files.has_file(prepared::kLeftOutLines), is_short);
   }

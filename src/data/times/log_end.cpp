@@ -1,0 +1,174 @@
+// See log_end.hpp.
+#include "data/times/log_end.hpp"
+
+#include <algorithm>
+#include <cmath>
+#include <unordered_map>
+#include <utility>
+
+#include "concerto/base/error.hpp"
+
+namespace concerto::data {
+namespace {
+
+using Hour = HourlyCounts::Hour;
+
+/// Activity below this share of the usual one does not continue a log.
+constexpr double kThinShare = 0.05;
+
+void add_lines(Hour& hour, const Hour& more) {
+  const std::uint64_t lines = hour.lines + more.lines;
+  if (more.seconds > hour.seconds) hour = more;
+  hour.lines = lines;
+}
+
+}  // namespace
+
+class HourlyCounts::Collector {
+ public:
+  void add(const Hour& more) {
+    constexpr double kOrigin = 1e12;  // It is before all dates, so that truncation rounds down.
+    if (more.seconds < -kOrigin) return;
+    const auto number = static_cast<std::int64_t>((more.seconds + kOrigin) / 3600.0);
+    if (number != number_) current_ = &hours_[number_ = number];
+    add_lines(*current_, more);
+  }
+  [[nodiscard]] std::vector<Hour> hours() const {
+    std::vector<Hour> all;
+    all.reserve(hours_.size());
+    for (const auto& [number, hour] : hours_) all.push_back(hour);
+    return all;
+  }
+
+ private:
+  std::unordered_map<std::int64_t, Hour> hours_;
+  std::int64_t number_ = -1;
+  Hour* current_ = nullptr;
+};
+
+HourlyCounts::HourlyCounts(const TimeBatches& times, const TimeScale& scale) {
+  Collector own;
+  times.team.together([&] {
+    times.for_each([&](std::span<const std::int64_t> batch) {
+      for (const std::int64_t time : batch) own.add({in_seconds(scale, time), time, 1});
+    });
+  });
+  finish(own, times.team);
+}
+
+HourlyCounts::HourlyCounts(std::span<const double> seconds, const Team& team) {
+  Collector own;
+  for (const double time : seconds) own.add({time, 0, 1});
+  finish(own, team);
+}
+
+void HourlyCounts::finish(const Collector& own, const Team& team) {
+  Collector all;
+  for (const std::vector<Hour>& hours : team.gather(own.hours())) {
+    for (const Hour& hour : hours) all.add(hour);
+  }
+  hours_ = all.hours();
+  std::ranges::sort(hours_, {}, &Hour::seconds);
+  for (const Hour& hour : hours_) at_most_.push_back(hour.lines + (at_most_.empty() ? 0 : at_most_.back()));
+}
+
+double HourlyCounts::until(double seconds) const {
+  const auto hours = std::ranges::upper_bound(hours_, seconds, {}, &Hour::seconds) - hours_.begin();
+  return hours == 0 ? 0.0 : static_cast<double>(at_most_[static_cast<std::size_t>(hours) - 1]);
+}
+
+const Hour& HourlyCounts::last_ordinary(const LateShare& late) const {
+  const auto total = static_cast<double>(at_most_.back());
+  if (at_most_.back() < late.least_lines) return last();
+  const auto hour_of_line = [this](double line) {
+    const auto number = static_cast<std::uint64_t>(std::max(std::ceil(line), 0.0));
+    return static_cast<std::size_t>(std::ranges::lower_bound(at_most_, number) - at_most_.begin());
+  };
+  const std::size_t first = hour_of_line(total - std::max(late.share * total, std::min(total / 10.0, 3.0)));
+  const double duration = hours_[first].seconds - hours_[hour_of_line(0.01 * total)].seconds;
+  const double window = std::clamp(duration / 2.0, 3.0 * kDayInSeconds, kWeekInSeconds);
+  const auto rate_before = [&](double time) { return (until(time) - until(time - window)) / window; };
+  const double usual = rate_before(hours_[first].seconds);
+
+  const auto resumes_after = [&](double time) {
+    return total - until(time) >= rate_before(time) * std::max(kDayInSeconds, kThinShare * (last().seconds - time));
+  };
+  const auto drops_after = [&](double time) {
+    const double before = rate_before(time);
+    return 4.0 * before >= usual && kThinShare * before >= rate_before(time + window) + 1.0 / window;
+  };
+  const auto has_gap_after = [&](std::size_t hour) {
+    const double time = hours_[hour].seconds;
+    const double span_of_neighbors = time - hours_[hour_of_line(until(time) - std::min(total / 4.0, 100.0))].seconds;
+    return hours_[hour + 1].seconds - time > std::max(window, 10.0 * span_of_neighbors);
+  };
+
+  // `end` moves on as long as lines arrive faster than at the thin rate.
+  const double thin = kThinShare * usual;
+  for (std::size_t end = first, next = first + 1; next < hours_.size(); ++next) {
+    const double time = hours_[end].seconds;
+    const double missing =
+        thin * (hours_[next].seconds - time) - static_cast<double>(at_most_[next - 1] - at_most_[end]);
+    const bool is_silent = missing > thin * window;
+    if (is_silent && drops_after(time) && !resumes_after(time)) return hours_[end];
+    if (has_gap_after(next - 1) && !resumes_after(hours_[next - 1].seconds)) return hours_[next - 1];
+    if (is_silent || static_cast<double>(hours_[next].lines) >= missing) end = next;
+  }
+  return last();
+}
+
+LogEnd HourlyCounts::end(const LateShare& late) const {
+  if (empty()) return {};
+  const double seconds = last_ordinary(late).seconds;
+  return {seconds, static_cast<std::uint64_t>(until(seconds) - until(seconds - kWeekInSeconds))};
+}
+
+LateTimes::LateTimes(const TimeBatches& times, IdText id_text, const LateShare& late) : id_text_(std::move(id_text)) {
+  if (times.total < late.least_lines) return;
+  try {
+    const HourlyCounts counts(times, scale_.emplace(times.sample(/*with_extremes=*/false)));
+    if (counts.empty()) return;
+    end_ = counts.last_ordinary(late);
+    last_ = counts.last().seconds;
+  } catch (const Error& error) {  // Whatever needs the unit reports this error.
+    if (error.code() != ErrorCode::kBadInput) throw;
+  }
+}
+
+void LateTimes::cap(std::span<const std::uint32_t> users, std::span<const std::uint32_t> items,
+                    std::span<std::int64_t> times) {
+  if (!scale_ || !are_there()) return;
+  const TimeScale& scale = *scale_;
+  for (std::size_t k = 0; k < times.size(); ++k) {
+    const double seconds = in_seconds(scale, times[k]);
+    if (seconds <= end_.seconds) continue;
+    const std::string number = std::to_string(std::exchange(times[k], end_.time));
+    ++outliers_.count;
+    if (seconds < last_ || !outliers_.extreme.empty()) continue;
+    outliers_ = {outliers_.count,
+                 "timestamp",
+                 scale.text(last_),
+                 id_text_(Side::kUsers, users[k]),
+                 id_text_(Side::kItems, items[k]),
+                 "the newest of which is " + scale.text(end_.seconds)};
+    if (number != outliers_.extreme && scale.is_unix_time()) outliers_.extreme += " (" + number + ")";
+  }
+}
+
+Outliers LateTimes::outliers(const Team& team) const {
+  Outliers late = outliers_;
+  late.count = team.sum(late.count);
+  if (late.count == 0) return late;
+  const std::size_t first = team.least(late.extreme.empty() ? team.size() : team.index());
+  for (std::string* text : {&late.column, &late.extreme, &late.user, &late.item, &late.others})
+    *text = team.gather(*text).at(first);
+  return late;
+}
+
+Outliers cap_late_times(const RawRatings& lines, std::span<std::int64_t> times, const LateShare& late) {
+  LateTimes capping(TimeBatches::of(times), id_text_of(lines), late);
+  capping.cap(lines.users.values, lines.items.values, times);
+  return capping.outliers();
+}
+
+}  // namespace concerto::data

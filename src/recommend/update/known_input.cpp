@@ -1,0 +1,70 @@
+// See known_input.hpp.
+#include "recommend/update/known_input.hpp"
+
+#include <algorithm>
+#include <bit>
+
+#include <fmt/format.h>
+
+#include "data/dataset/split.hpp"
+#include "data/timeline/timeline.hpp"
+#include "model/adjustments.hpp"
+#include "recommend/histories.hpp"
+#include "setup/provenance.hpp"
+
+namespace concerto {
+namespace {
+
+void warn_of_overlap(const Model& model, const UpdateData& data, ThreadPool& pool, const Log& log) {
+  constexpr std::size_t kMoreThanChance = 10;
+  const double end = end_of_log(model).seconds;
+  if (!model.seen || end <= data::kUndated) return;
+  const CompressedRows& trained = model.seen->trained.rows;
+  const SharedSeconds& seconds = adjustments_of(model).seconds;
+  std::size_t early = 0;
+  std::size_t known = 0;
+  for (const auto& [user, item, time] : data::dated_pairs(data.added, model.user_ids, model.item_ids,
+                                                          history_rules(model, data.added), end + 1.0, pool)) {
+    if (time > end) continue;
+    ++early;
+    const std::span<const RowIndex> pair = data::entries_of_pair(trained, user, item);
+    if (pair.empty()) continue;
+    const auto latest = static_cast<std::size_t>(&pair.back() - trained.columns.data());
+    known += !seconds || time <= (*seconds)[latest] ? 1 : 0;
+  }
+  if (known < kMoreThanChance || 2 * known < early) return;
+  log.warn(
+      fmt::format("{}: the model seems to have {} of these {} interactions already, so they now count twice; pass only "
+                  "the interactions since the last update",
+                  data.name, known, data.added.size()));
+}
+
+}  // namespace
+
+std::string digest_of_input(const RawRatings& lines) {
+  if (std::ranges::all_of(lines.times, data::is_missing_time)) return {};
+  const IdHashes hashes(lines);
+  std::uint64_t sum = 0;
+  for (std::size_t k = 0; k < lines.size(); ++k) {
+    const std::uint64_t pair =
+        data::hash_of_pair(hashes.users(lines.users.values[k]), hashes.items(lines.items.values[k]));
+    const std::uint64_t timed = data::mix_bits(pair ^ static_cast<std::uint64_t>(data::ticks_of(lines.times[k])));
+    sum += data::mix_bits(timed ^ std::bit_cast<std::uint32_t>(lines.values.empty() ? 1.0F : lines.values[k]));
+  }
+  return fmt::format("{:016x}", sum);
+}
+
+bool skips_known_input(const Model& model, const UpdateData& data, const std::string& digest, ThreadPool& pool,
+                       const Log& log) {
+  if (digest.empty() || data.learns_again) return false;
+  if (std::ranges::count(inputs_of_updates(model.trained_json), digest) == 0) {
+    warn_of_overlap(model, data, pool, log);
+    return false;
+  }
+  log.warn(data.name +
+           ": the model was already updated with these interactions, so they are skipped; to count them twice, pass "
+           "--again (again=True in Python)");
+  return true;
+}
+
+}  // namespace concerto
