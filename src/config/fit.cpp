@@ -112,7 +112,9 @@ class Fit {
     set("solver.value_scale", config_.solver.value_scale, spread);
     // Without a mean or biases, the large first gradients lower the adaptive rates for the rest of the training.
     const bool is_plain_nmf = config_.model.nonnegative && !config_.model.center && !config_.model.biases;
-    set("solver.learning_rate", config_.solver.learning_rate, is_plain_nmf ? 0.25 : 0.08);
+    // With few factors, none is to spare, so each must leave its small first values within the epochs.
+    const double rate = std::clamp(0.08 * std::pow(16.0 / config_.model.rank, 0.8), 0.08, 0.2);
+    set("solver.learning_rate", config_.solver.learning_rate, is_plain_nmf ? 0.25 : rate);
     set("solver.decay", config_.solver.decay, 0.1);
   }
 
