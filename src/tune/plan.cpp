@@ -24,6 +24,7 @@ class Chooser {
     simplest.config.model.feature_strength *= plan_.tries_features ? 0.0 : 1.0;
     best_ = score_(simplest, nullptr);
     tell_({plan_.losses.front() + " loss", best_.score, 0.0, 0.0, true});
+    if (plan_.tries_repeat_weight && !try_own_counts("own counts", 1.0)) try_own_counts("weak own counts", 0.1);
     try_times();
     const bool has_priors = plan_.tries_features && try_change("features in training", [this](Candidate& next) {
                               next.config.model.feature_strength = given_.model.feature_strength;
@@ -33,7 +34,7 @@ class Chooser {
       if (try_loss(loss, has_priors ? 2.0 : 1.0)) try_times();
     }
     if (plan_.tries_regularization) try_regularization();
-    try_own_counts();
+    refine_own_counts();
     if (plan_.tries_cold_items) try_cold_items();
     return best_.candidate;
   }
@@ -73,6 +74,8 @@ class Chooser {
       const ModelConfig before = std::exchange(next.config, with_loss(given_, loss)).model;
       next.config.model.trend = before.trend;
       next.config.model.recency = before.recency;
+      next.config.model.repeat_weight = before.repeat_weight;
+      next.config.model.repeat_half_life = before.repeat_half_life;
     };
     return try_change(loss + " loss", change, margin);
   }
@@ -87,9 +90,9 @@ class Chooser {
   /// Multiplies a setting by `step`, or else divides it, and goes on with growing steps while they win. If a step after
   /// the second one is too long, a shorter one is tried last.
   void search_scale(const std::string& name, double step, const std::function<void(Candidate&, double)>& scale) {
-    constexpr int kMostSteps = 5;
+    constexpr int kMostSteps = 7;
     const auto try_step = [&](double factor, bool is_first) {
-      return try_change(fmt::format("{}{} {}", is_first ? "" : "still ", factor > 1.0 ? "more" : "less", name),
+      return try_change(fmt::format("{}{} {}", is_first ? "" : "far ", factor > 1.0 ? "more" : "less", name),
                         [&](Candidate& next) { scale(next, factor); });
     };
     if (!try_step(step, true) && !try_step(step = 1.0 / step, true)) return;
@@ -104,26 +107,22 @@ class Chooser {
     }
   }
 
-  /// These changes need no training. They come last, because own counts hide the differences between models.
-  void try_own_counts() {
-    const std::span<const std::string> half_lives = plan_.repeat_half_lives;
-    const auto try_half_life = [this](const std::string& half_life) {
-      try_change("counts with a half-life of " + half_life,
-                 [&](Candidate& next) { next.config.model.repeat_half_life = half_life; });
-    };
-    const auto try_weight = [&](const char* name, double weight) {
-      return try_change(name, [&](Candidate& next) {
-        next.config.model.repeat_weight = weight;
-        if (!half_lives.empty()) next.config.model.repeat_half_life = half_lives.front();
-      });
-    };
-    if (plan_.tries_repeat_weight && !try_weight("own counts", 0.5)) try_weight("weak own counts", 0.1);
+  bool try_own_counts(const std::string& name, double weight) {
+    return try_change(name, [&](Candidate& next) {
+      next.config.model.repeat_weight = weight;
+      if (!plan_.repeat_half_lives.empty()) next.config.model.repeat_half_life = plan_.repeat_half_lives.front();
+    });
+  }
+
+  void refine_own_counts() {
     if (best_.candidate.config.model.repeat_weight == 0.0) return;
-    for (const std::string& half_life : half_lives) {
-      if (half_life != half_lives.front() || !plan_.tries_repeat_weight) try_half_life(half_life);
+    const std::string tried = best_.candidate.config.model.repeat_half_life;
+    for (const std::string& half_life : plan_.repeat_half_lives) {
+      if (half_life != tried)
+        try_change("counts of " + half_life, [&](Candidate& next) { next.config.model.repeat_half_life = half_life; });
     }
     if (plan_.tries_repeat_weight)
-      search_scale("weight on counts", 2.0,
+      search_scale("count weight", 2.0,
                    [](Candidate& next, double factor) { next.config.model.repeat_weight *= factor; });
     if (plan_.tries_bestsellers &&
         try_change("bestsellers", [](Candidate& next) { next.config.model.bestseller_weight = 0.3; }))

@@ -1,6 +1,8 @@
 // The plan of model.auto, on scores that follow a formula instead of training.
 #include "tune/plan.hpp"
 
+#include <cmath>
+
 #include <gmock/gmock.h>
 
 #include "concerto/base/rng.hpp"
@@ -46,6 +48,34 @@ TEST(AutoPlan, FindsATrendThatHelpsOnlyTheBetterLoss) {
   EXPECT_EQ(best.config.model.trend, "28d");
   EXPECT_EQ(best.config.model.recency, 0.0);
   EXPECT_LT(best.regularization, 1.0);
+}
+
+TEST(AutoPlan, GoesOnWithGrowingStepsWhileTheyWin) {
+  for (const double best : {0.02, 0.3, 1.0, 1.7, 9.0}) {
+    int trials = 0;
+    const Candidate found =
+        winner_of({.losses = {"squared"}, .tries_regularization = true}, 0.0, 1, [&](const Candidate& one) {
+          ++trials;
+          return 10.0 - std::fabs(std::log(one.regularization / best));
+        });
+    EXPECT_LT(std::fabs(std::log(found.regularization / best)), std::log(1.7)) << best;
+    EXPECT_LE(trials, 401 * (best == 1.0 || best == 1.7 ? 3 : 9)) << best;  // Each trial asks for each user.
+  }
+}
+
+TEST(AutoPlan, KeepsOwnCountsWhenItChangesTheLoss) {
+  const Plan plan{.losses = {"squared", "softmax"},
+                  .tries_repeat_weight = true,
+                  .repeat_half_lives = {"120d", "30d"},
+                  .tries_bestsellers = true};
+  const ModelConfig best = winner_of(plan, 0.0, 1, [](const Candidate& one) {
+                             const ModelConfig& model = one.config.model;
+                             return 5.0 - std::fabs(model.repeat_weight - 2.0) - model.bestseller_weight +
+                                    (model.loss == "softmax" ? 0.1 : 0.0) +
+                                    (model.repeat_half_life == "30d" ? 0.1 : 0.0);
+                           }).config.model;
+  EXPECT_EQ(std::tuple(best.loss, best.repeat_weight, best.repeat_half_life, best.bestseller_weight),
+            std::tuple("softmax", 2.0, "30d", 0.0));
 }
 
 TEST(AutoPlan, NeverChoosesADivergedModel) {
