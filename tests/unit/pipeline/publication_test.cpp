@@ -35,17 +35,18 @@ class PublicationTest : public testing::Test {
 
   Publication decide(const std::vector<std::string>& conditions, double recall, bool was_terminated = false) {
     output_.publish_if = conditions;
-    const std::optional<MetricValues> test = metrics(recall);
+    MetricValues test = metrics(recall);
+    test.standard_errors = {{"recall@20", 0.01}};
     const std::optional<MetricValues> popularity = metrics(0.1);
     const Log log([this](LogLevel level, const std::string& line) {
       if (level == LogLevel::kWarning) warnings_.push_back(line);
     });
     return decide_publication(
-        output_, {epochs_, 2, epochs_.back().loss, test, popularity, trained_, popularity}, options_, was_terminated,
+        output_, {epochs_, 2, epochs_.back().loss, test, popularity, trained_, recent_, {}}, options_, was_terminated,
         [this](const Log& noting) {
           ++asked_;
           if (!caveat_.empty()) noting.warn(caveat_);
-          return Comparison{previous_, now_};
+          return Comparison{previous_, now_, is_waived_};
         },
         log);
   }
@@ -66,6 +67,8 @@ class PublicationTest : public testing::Test {
   std::vector<EpochRecord> epochs_ = {epoch(1, 10.0), epoch(2, 8.0)};
   std::optional<MetricValues> previous_;
   std::optional<MetricValues> now_;
+  std::optional<MetricValues> recent_;
+  bool is_waived_ = false;
   std::string caveat_;
   std::string trained_ = R"({"entries": 1000})";
   std::vector<std::string> warnings_;
@@ -114,6 +117,21 @@ TEST_F(PublicationTest, WhatCannotBeComparedIsRefused) {
   EXPECT_THAT(refused.reasons, ElementsAre(HasSubstr("cannot be evaluated for the previous model; model knows no")));
   write_file(std::filesystem::path(output_.model) / "manifest.json", "damaged");
   EXPECT_EQ(decide({"entries >= 0.9 * previous"}, 0.9).fate, Fate::kPublished) << "a damaged one is to be replaced";
+}
+
+TEST_F(PublicationTest, TheBetterBaselineStandsInForAModelThatCannotBeMeasured) {
+  put_model();
+  is_waived_ = true;
+  recent_ = metrics(0.2);
+  EXPECT_THAT(decide({"recall@20 >= 0.95 * previous"}, 0.18).reasons,
+              ElementsAre(HasSubstr("the threshold is 0.1900; the better popularity baseline takes the place")));
+  EXPECT_EQ(decide({"recall@20 >= 0.95 * previous"}, 0.195).fate, Fate::kPublished);
+}
+
+TEST_F(PublicationTest, PopularityRefusesAModelOnlyBeyondNoise) {
+  EXPECT_EQ(decide({"recall@20 > 0.05"}, 0.09).fate, Fate::kPublished);
+  EXPECT_THAT(warnings_, ElementsAre(HasSubstr("the popularity baseline has a better recall@20")));
+  EXPECT_EQ(decide({"recall@20 > 0.05"}, 0.08).fate, Fate::kRefused);
 }
 
 TEST_F(PublicationTest, HalfAnExportIsRefused) {

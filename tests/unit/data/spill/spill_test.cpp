@@ -161,9 +161,9 @@ class SpillTest : public ReaderTest {
     EXPECT_EQ(facts_of(results_of_team_.summary), facts_of(summary));
     const auto fields = [](const BuildCounts& counts) {
       const auto& [read, below, merged, held_out, known, held_out_merged, not_positive, rare, above, capped, outliers,
-                   only_seen, filtered] = counts;
+                   only_seen, filtered, late, returned] = counts;
       return std::tuple(read, below, merged, held_out, known, held_out_merged, not_positive, rare, above, capped,
-                        outliers, only_seen, filtered);
+                        outliers, only_seen, filtered, late, returned);
     };
     EXPECT_EQ(fields(facts.counts), fields(built.counts));
     EXPECT_EQ(facts.users, built.train.users().used());
