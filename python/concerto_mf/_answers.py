@@ -9,24 +9,15 @@ import numpy as np
 import numpy.typing as npt
 
 from . import _engine, _trained
-from ._cells import spellings_of
 from ._entries import Reading, pairs_of, read_entries
 from ._features import feature_files
 from ._fitted import FittedModel
 from ._frames import library_of, recommendation_frame
+from ._list_options import ListOptions, caps_of, conditions_of
 from ._metrics import Metrics, metrics_of
 from ._settings import KEYS, chosen_settings, column_settings, columns_among, engine_settings, layout_of
 from ._tables import labels_of
 from ._trained import as_id, id_type, list_length, listed
-
-
-def _column_texts(columns: Mapping[str, Any] | None, name: str) -> list[str]:
-    """Returns COLUMN=VALUE for each value. A column without values gets an empty one, which no item has."""
-    if columns is not None and not isinstance(columns, Mapping):
-        raise ValueError(f"{name} must be a dict whose keys are columns of the catalog")
-    return [f"{column}={text}" for column, values in (columns or {}).items()
-            for value in np.ravel(np.asarray(listed(values), dtype=object)).tolist() or [""]
-            for text in spellings_of(value)]
 
 
 class Answers(FittedModel):
@@ -40,7 +31,8 @@ class Answers(FittedModel):
                   include_seen: bool = False, min_count: int = 1,
                   fallback: str | None = None, recent: Any = None,
                   where: Mapping[str, Any] | None = None, cap: Mapping[str, int] | None = None,
-                  overlap: float = 1.0) -> tuple[npt.NDArray[Any], npt.NDArray[np.float32]]:
+                  overlap: float = 1.0, offset: int = 0, exclude_items: Any = None,
+                  only_in_catalog: bool = False) -> tuple[npt.NDArray[Any], npt.NDArray[np.float32]]:
         """Recommend the top items to one user or a batch of users. A batch is much faster than a loop.
 
         Parameters
@@ -64,11 +56,18 @@ class Answers(FittedModel):
             Interactions that are newer than the model, oldest first. They are blended with their users, whom the model
             need not know, and are not recommended. For a single user, this may be a list of item ids.
         where : dict or None, default=None
-            Maps columns of the catalog to the value that items must have, or to a list of alternatives.
+            Maps columns of the catalog to the value that items must have, to a list of alternatives, or to comparisons
+            such as {">=": 10, "<": 20} or {"!=": ["Acme", "Beta"]}. A value that no item has causes a warning.
         cap : dict or None, default=None
             Maps columns of the catalog to the most items with one value, such as {"brand": 2}.
         overlap : float, default=1.0
             Below 1, the search is approximate, and finds about this fraction of each exact list.
+        offset : int, default=0
+            The number of best items to skip. The pages are parts of one long list, to which `cap` applies.
+        exclude_items : array-like or None, default=None
+            The ids of items that are never recommended. Unknown ids are ignored.
+        only_in_catalog : bool, default=False
+            Whether to leave out the items that the catalog lacks.
 
         Returns
         -------
@@ -95,25 +94,19 @@ class Answers(FittedModel):
         model = self._fitted()
         users = listed(users)
         is_one = np.ndim(users) == 0
-        if fallback not in (None, "none", "popular"):
-            raise ValueError(f"fallback must be \"popular\" or None, not {fallback!r}")
-        if min_count != int(min_count) or not 1 <= min_count < 2**32:
-            raise ValueError(f"min_count must be a positive integer, not {min_count}")
-        clicks = self._recent_entries(recent, users)
+        given = self._list_options(users, n, exclude=exclude, items=items, include_seen=include_seen,
+                                   min_count=min_count, fallback=fallback, recent=recent, where=where, cap=cap,
+                                   overlap=overlap, offset=offset, exclude_items=exclude_items,
+                                   only_in_catalog=only_in_catalog)
         rows, other_ids = _trained.user_rows(model, [users] if is_one else users,
-                                             fallback == "popular" or clicks is not None)
-        is_all = exclude is None or isinstance(exclude, bool) or (isinstance(exclude, list) and not exclude)
-        met = None if is_all else self._entries(exclude, None, "exclude", only_pairs=True)
-        places, scores = model.recommend(rows, other_ids, list_length(n), bool(include_seen) or exclude is False, met,
-                                         _trained.candidate_rows(model, items), int(min_count), fallback == "popular",
-                                         clicks, _column_texts(where, "where"), _column_texts(cap, "cap"),
-                                         float(overlap))
+                                             given.falls_back or given.recent is not None)
+        places, scores = model.recommend(rows, other_ids, given)
         return _trained.ids_in_lists(self._ids(False), places, scores, is_one)
 
     def recommend_frame(self, users: Any = None, n: int = 10, *, exclude: Any = True, items: Any = None,
                         include_seen: bool = False, min_count: int = 1, fallback: str | None = None,
                         recent: Any = None, where: Mapping[str, Any] | None = None,
-                        cap: Mapping[str, int] | None = None, overlap: float = 1.0) -> Any:
+                        cap: Mapping[str, int] | None = None, overlap: float = 1.0, **options: Any) -> Any:
         """Recommend the top items to many users, as a data frame.
 
         Parameters
@@ -136,18 +129,20 @@ class Answers(FittedModel):
             Interactions that are newer than the model, oldest first. They are blended with their users, whom the model
             need not know, and are not recommended. For a single user, this may be a list of item ids.
         where : dict or None, default=None
-            Maps columns of the catalog to the value that items must have, or to a list of alternatives.
+            Conditions on the columns of the catalog, as in `recommend`.
         cap : dict or None, default=None
             Maps columns of the catalog to the most items with one value, such as {"brand": 2}.
         overlap : float, default=1.0
             Below 1, the search is approximate, and finds about this fraction of each exact list.
+        **options : dict
+            Further keyword arguments of `recommend`, such as `offset`.
 
         Returns
         -------
         frame : data frame
-            The columns are "user", "item", "score" and "rank", which starts at 1. It is a pandas or a polars frame,
-            like `users` or else like the data given to `fit`. For other input it is pandas, if that is installed.
-            With a catalog, the last column is "title".
+            The columns are "user", "item", "score" and "rank", which starts at `offset` + 1. It is a pandas or a polars
+            frame, like `users` or else like the data given to `fit`. For other input it is pandas, if that is
+            installed. With a catalog, the last column is "title".
         """
         library = library_of(users) or self._frame_library
         if users is None:
@@ -158,8 +153,9 @@ class Answers(FittedModel):
         users = _trained.in_own_type(self._fitted(), self._ids(True), users)
         ids, scores = self.recommend(users, n, exclude=exclude, items=items, include_seen=include_seen,
                                      min_count=min_count, fallback=fallback, recent=recent, where=where, cap=cap,
-                                     overlap=overlap)
-        return recommendation_frame(library, users, ids, scores, self.titles if self._fitted().has_catalog() else None)
+                                     overlap=overlap, **options)
+        return recommendation_frame(library, users, ids, scores, self.titles if self._fitted().has_catalog() else None,
+                                    int(options.get("offset", 0)) + 1)
 
     def set_catalog(self, catalog: Any) -> None:
         """Read a table of the items, for `titles` and for the arguments `where` and `cap`.
@@ -229,7 +225,7 @@ class Answers(FittedModel):
         known: npt.NDArray[np.bool_] = (rows != _trained.NO_ROW) & ~np.isin(rows, self._fitted().unused(True))
         return known
 
-    def recommend_from(self, histories: Any, n: int = 10) -> dict[Any, list[tuple[Any, float]]]:
+    def recommend_from(self, histories: Any, n: int = 10, **options: Any) -> dict[Any, list[tuple[Any, float]]]:
         """Recommend items to users who need not be in the training data (fold-in). The model does not change.
 
         Parameters
@@ -238,6 +234,8 @@ class Answers(FittedModel):
             The users' interactions, as in `fit`. Items in a history are not recommended. Unknown items are ignored.
         n : int, default=10
             The maximum number of items for each user.
+        **options : dict
+            The keyword arguments of `recommend`, such as `where` or `fallback`.
 
         Returns
         -------
@@ -252,24 +250,29 @@ class Answers(FittedModel):
         >>> [item for item, score in model.recommend_from([("zoe", "sencha")], n=1)["zoe"]]
         ['bancha']
         """
-        lists = self._fitted().recommend_from(self._entries(histories, None, "histories"), list_length(n))
+        lists = self._fitted().recommend_from(self._entries(histories, None, "histories"),
+                                              self._list_options(None, n, **options))
         user, item = (id_type(ids) for ids in (self._ids(True), self._ids(False)))
         return {as_id(user, name): [(as_id(item, one), score) for one, score in best] for name, best in lists}
 
     def similar(self, item: Any, n: int = 10, *, where: Mapping[str, Any] | None = None,
-                cap: Mapping[str, int] | None = None) -> list[tuple[Any, float]]:
+                cap: Mapping[str, int] | None = None, user: Any = None, **options: Any) -> list[tuple[Any, float]]:
         """Find the items with the highest cosine similarity to an item.
 
         Parameters
         ----------
         item : str or int
-            The item id. An unknown item raises `ValueError`.
+            The item id. Without a `fallback`, an unknown item raises `ValueError`.
         n : int, default=10
             The maximum number of items.
         where : dict or None, default=None
-            Maps columns of the catalog to the value that items must have, or to a list of alternatives.
+            Conditions on the columns of the catalog, as in `recommend`.
         cap : dict or None, default=None
             Maps columns of the catalog to the most items with one value, such as {"brand": 2}.
+        user : id or None, default=None
+            If given, the items that `recommend` would leave out for this user are left out.
+        **options : dict
+            Further keyword arguments of `recommend`, such as `offset` or `fallback`.
 
         Returns
         -------
@@ -279,9 +282,57 @@ class Answers(FittedModel):
         if np.ndim(listed(item)) != 0:
             raise ValueError("item must be a single id")
         kind = id_type(self._ids(False))
-        best = self._fitted().similar(str(item), list_length(n), _column_texts(where, "where"),
-                                      _column_texts(cap, "cap"))
+        given = self._list_options(user, n, where=where, cap=cap, **options)
+        best = self._fitted().similar(str(item), given, None if user is None else str(user))
         return [(as_id(kind, name), cosine) for name, cosine in best]
+
+    def similar_items(self, items: Any, n: int = 10, *, user: Any = None,
+                      **options: Any) -> tuple[npt.NDArray[Any], npt.NDArray[np.float32]]:
+        """Find the most similar items by cosine, for one item or a batch. A batch is much faster than a loop.
+
+        Parameters
+        ----------
+        items : id or array-like of shape (n_queries,)
+            The item ids. Without a `fallback`, an unknown item raises `ValueError`.
+        n : int, default=10
+            The maximum number of neighbors of each item.
+        user : id or None, default=None
+            If given, the items that `recommend` would leave out for this user are left out.
+        **options : dict
+            Further keyword arguments of `recommend`, such as `offset` or `fallback`.
+
+        Returns
+        -------
+        ids : ndarray of shape (k,) or (n_queries, k)
+            The neighbors, most similar first and without the item itself. They are padded as in `recommend`.
+        similarities : ndarray of float32, with the shape of `ids`
+            The cosine similarities.
+        """
+        model, items, given = self._fitted(), listed(items), self._list_options(user, n, **options)
+        rows = _trained.rows_of(model, False, items) if given.falls_back else _trained.known_rows(model, False, items)
+        places, cosines = model.similar_items(rows, given, None if user is None else str(user))
+        return _trained.ids_in_lists(self._ids(False), places, cosines, np.ndim(items) == 0)
+
+    def similar_users(self, users: Any, n: int = 10) -> tuple[npt.NDArray[Any], npt.NDArray[np.float32]]:
+        """Find the most similar users by cosine, for one user or a batch. The first call copies the user factors.
+
+        Parameters
+        ----------
+        users : id or array-like of shape (n_queries,)
+            The user ids. An unknown user raises `ValueError`.
+        n : int, default=10
+            The maximum number of neighbors of each user.
+
+        Returns
+        -------
+        ids : ndarray of shape (k,) or (n_queries, k)
+            The neighbors, as in `similar_items`.
+        similarities : ndarray of float32, with the shape of `ids`
+            The cosine similarities.
+        """
+        model, users = self._fitted(), listed(users)
+        rows, cosines = model.similar_users(_trained.known_rows(model, True, users), list_length(n))
+        return _trained.ids_in_lists(self._ids(True), rows, cosines, np.ndim(users) == 0)
 
     def explain(self, user: Any, item: Any, entries: Any = None) -> list[tuple[Any, float]]:
         """Compute how much each interaction of a user contributes to the score of an item.
@@ -337,7 +388,8 @@ class Answers(FittedModel):
 
     def evaluate(self, X: Any, y: Any = None, *, exclude: Any = True,  # noqa: N803
                  metrics: str | Iterable[str] = (), item_to_item: bool | None = None,
-                 include_seen: bool | None = None, lists: Any = None, per_user: bool = False) -> Metrics:
+                 include_seen: bool | None = None, lists: Any = None, per_user: bool = False,
+                 **options: Any) -> Metrics:
         """Compute metrics on held-out interactions, and compare them with baselines.
 
         Parameters
@@ -362,6 +414,9 @@ class Answers(FittedModel):
             item and perhaps a rank or a score. Without either, the rows are in the order of the lists.
         per_user : bool, default=False
             Whether to fill the attribute `per_user` of the result.
+        **options : dict
+            Keyword arguments of `recommend` other than `fallback`, such as `where` or `cap`. The model and the
+            popularity baselines are then scored on the lists that these give.
 
         Returns
         -------
@@ -373,7 +428,9 @@ class Answers(FittedModel):
         if not wanted:
             usual = ["recall@20", "ndcg@20"] if model.is_implicit() else ["rmse", "mae"]
             wanted = list(dict.fromkeys([*usual, *(settings.get("evaluate.metrics") or [])]))
-        if item_to_item is None:
+        if options.keys() & {"n", "fallback"}:
+            raise TypeError("evaluate takes neither n nor fallback, because it ranks known users as far as the metrics")
+        if item_to_item is None and not options:
             item_to_item = settings.get("evaluate.item_to_item") and exclude is not False and "@" in "".join(wanted)
         trained = None if exclude is True else _engine.Ratings()
         if not isinstance(exclude, bool):
@@ -385,7 +442,8 @@ class Answers(FittedModel):
             include_seen = bool(include_seen) or exclude is False
         evaluation, rows, columns = model.evaluate(
             self._entries(X, y, "X"), trained, wanted, settings.get("evaluate.clip") == "range", bool(item_to_item),
-            include_seen, None if lists is None else self._other_lists(lists), bool(per_user))
+            include_seen, None if lists is None else self._other_lists(lists), bool(per_user),
+            self._list_options(None, 0, **options))
         result = metrics_of(*evaluation)
         if per_user:
             result.per_user = {"user": self._ids(True)[rows]} | {key: np.asarray(one) for key, one in columns.items()}
@@ -422,13 +480,31 @@ class Answers(FittedModel):
             settings.setdefault("data.validation", 1e-6)  # These keys need one, which may be an argument of `fit`.
         return settings
 
+    def _list_options(self, users: Any, n: int, /, *, exclude: Any = True, items: Any = None,
+                      include_seen: bool = False, min_count: int = 1, fallback: str | None = None, recent: Any = None,
+                      where: Mapping[str, Any] | None = None, cap: Mapping[str, int] | None = None,
+                      overlap: float = 1.0, offset: int = 0, exclude_items: Any = None,
+                      only_in_catalog: bool = False) -> ListOptions:
+        """Checks and converts the keyword arguments of `recommend`."""
+        if fallback not in (None, "none", "popular"):
+            raise ValueError(f"fallback must be \"popular\" or None, not {fallback!r}")
+        if min_count != int(min_count) or not 1 <= min_count < 2**32:
+            raise ValueError(f"min_count must be a positive integer, not {min_count}")
+        is_all = exclude is None or isinstance(exclude, bool) or (isinstance(exclude, list) and not exclude)
+        return ListOptions(
+            list_length(n), list_length(offset, "offset"), bool(include_seen) or exclude is False,
+            None if is_all else self._entries(exclude, None, "exclude", only_pairs=True),
+            _trained.candidate_rows(self._fitted(), items), _trained.texts_of(exclude_items), int(min_count),
+            fallback == "popular", self._recent_entries(recent, users), conditions_of(where), caps_of(cap),
+            bool(only_in_catalog), float(overlap))
+
     def _recent_entries(self, recent: Any, users: Any) -> _engine.Ratings | None:
         is_sequence = isinstance(recent, (list, tuple, np.ndarray)) or getattr(recent, "ndim", None) == 1
         if recent is None or ((is_sequence or hasattr(recent, "iloc")) and len(recent) == 0):
             return None
         if is_sequence and all(np.isscalar(item) for item in recent):
-            if np.size(users) != 1:
-                raise ValueError("recent must have (user, item) rows, because there are several users")
+            if users is None or np.size(users) != 1:
+                raise ValueError("recent must have (user, item) rows, unless there is exactly one user")
             recent = [(np.ravel(users).tolist()[0], item) for item in recent]
         return self._entries(recent, None, "recent")
 

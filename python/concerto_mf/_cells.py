@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import datetime
 import itertools
 import json
 from collections.abc import Callable, Iterator, Mapping
@@ -189,16 +188,6 @@ def _field(cell: Any, key: Any) -> Any:
     if _is_list(cell):
         return [_field(one, key) for one in cell]
     return cell.get(key) if isinstance(cell, Mapping) else None
-
-
-def spellings_of(value: Any) -> list[str]:
-    """Returns the texts that a cell with this value may have. A float may come from a column of single precision."""
-    texts = [f"{value}"]
-    if isinstance(value, (float, np.floating)) and abs(float(value)) < 2**24 and float(np.float32(value)) == value:
-        texts.append(str(np.float32(value)))
-    elif isinstance(value, datetime.datetime) and value.tzinfo and (offset := value.utcoffset()) is not None:
-        texts.append(str(value.replace(tzinfo=None) - offset))
-    return list(dict.fromkeys(texts))
 
 
 def literal(value: Any) -> Any:

@@ -137,44 +137,6 @@ class FittedModel:
         """
         return self._ordered(False, self._fitted().index_vectors(False))
 
-    def similar_items(self, items: Any, n: int = 10) -> tuple[npt.NDArray[Any], npt.NDArray[np.float32]]:
-        """Find the most similar items by cosine, for one item or a batch. A batch is much faster than a loop.
-
-        Parameters
-        ----------
-        items : id or array-like of shape (n_queries,)
-            The item ids. An unknown item raises `ValueError`.
-        n : int, default=10
-            The maximum number of neighbors of each item.
-
-        Returns
-        -------
-        ids : ndarray of shape (k,) or (n_queries, k)
-            The neighbors, most similar first and without the item itself. They are padded as in `recommend`.
-        similarities : ndarray of float32, with the shape of `ids`
-            The cosine similarities.
-        """
-        return self._similar(False, items, n)
-
-    def similar_users(self, users: Any, n: int = 10) -> tuple[npt.NDArray[Any], npt.NDArray[np.float32]]:
-        """Find the most similar users by cosine, for one user or a batch. The first call copies the user factors.
-
-        Parameters
-        ----------
-        users : id or array-like of shape (n_queries,)
-            The user ids. An unknown user raises `ValueError`.
-        n : int, default=10
-            The maximum number of neighbors of each user.
-
-        Returns
-        -------
-        ids : ndarray of shape (k,) or (n_queries, k)
-            The neighbors, as in `similar_items`.
-        similarities : ndarray of float32, with the shape of `ids`
-            The cosine similarities.
-        """
-        return self._similar(True, users, n)
-
     def save(self, path: str | os.PathLike[str], *, tag: str | None = None, keep_seen: bool | None = None) -> None:
         """Atomically write a model directory that `open` and the `concerto` command can read.
 
@@ -258,11 +220,6 @@ class FittedModel:
             self._model = _trained.open_files(
                 files, opening_settings({"compute.threads": self.threads, "compute.backend": backend}))
             self._model.set_lineage(*lineage)
-
-    def _similar(self, of_users: bool, ids: Any, n: int) -> tuple[npt.NDArray[Any], npt.NDArray[np.float32]]:
-        model, ids = self._fitted(), _trained.listed(ids)
-        rows, cosines = model.similar_rows(of_users, _trained.known_rows(model, of_users, ids), _trained.list_length(n))
-        return _trained.ids_in_lists(self._ids(of_users), rows, cosines, np.ndim(ids) == 0)
 
     def _take(self, model: _engine.Recommender, layout: Mapping[str, Any]) -> None:
         self._model, self._layout = model, layout

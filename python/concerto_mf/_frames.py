@@ -72,14 +72,15 @@ def library_of(data: Any) -> str | None:
 
 
 def recommendation_frame(library: str | None, users: npt.NDArray[Any], items: npt.NDArray[Any],
-                         scores: npt.NDArray[np.float32], titles: Callable[[Any], list[str]] | None = None) -> Any:
+                         scores: npt.NDArray[np.float32], titles: Callable[[Any], list[str]] | None,
+                         first_rank: int) -> Any:
     """Converts padded lists to a frame with a row for each recommendation."""
     library = library or next((name for name in _LIBRARIES if importlib.util.find_spec(name)), None)
     if library is None:
         raise ImportError("recommend_frame needs pandas or polars; run pip install pandas")
     rows, places = np.nonzero(~np.isnan(scores))
     columns: dict[str, Any] = {"user": users[rows], "item": items[rows, places], "score": scores[rows, places],
-                               "rank": places + 1}
+                               "rank": places + first_rank}
     if titles is not None:
         columns["title"] = titles(columns["item"])
     module = importlib.import_module(library)

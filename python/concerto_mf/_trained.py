@@ -148,10 +148,10 @@ def listed(ids: Any) -> Any:
     return ids if is_one or hasattr(ids, "__array__") else list(ids)
 
 
-def list_length(n: Any) -> int:
-    """Checks the argument `n`."""
+def list_length(n: Any, name: str = "n") -> int:
+    """Checks the argument `n` or `offset`."""
     if n != int(n) or n < 0:
-        raise ValueError(f"n must be a non-negative integer, not {n}")
+        raise ValueError(f"{name} must be a non-negative integer, not {n}")
     return int(n)
 
 

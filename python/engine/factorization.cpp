@@ -27,6 +27,7 @@ namespace concerto::python {
 namespace {
 
 using namespace nb::literals;
+using Texts = std::vector<std::string>;
 
 nb::object ids_by_row(const IdMap& ids) {
   if (ids.kind() == IdKind::kLabel) {
@@ -131,27 +132,39 @@ Recommender recommender_of(const FactorArray& user_factors, const std::optional<
   return unlocked([&] { return Recommender::from_factors(users, items, config, mean); });
 }
 
-nb::tuple recommend_rows(const Recommender& model, const Input<std::uint32_t, 1>& users,
-                         const std::vector<std::string>& other_ids, std::size_t count, bool include_seen,
-                         const std::optional<const Ratings*>& exclude, const Input<std::uint32_t, 1>& among,
-                         std::uint32_t min_count, bool falls_back, const std::optional<const Ratings*>& recent,
-                         const std::vector<std::string>& where, const std::vector<std::string>& cap, double overlap) {
-  const std::span<const RowIndex> user_rows(users.data(), users.shape(0));
-  const RowLists lists = with_messages([&](const Log& log) {
-    return model.recommend_rows_with(user_rows,
-                                     {count,
-                                      include_seen,
-                                      exclude.value_or(nullptr),
-                                      {among.data(), among.shape(0)},
-                                      min_count,
-                                      falls_back,
-                                      log,
-                                      recent.value_or(nullptr),
-                                      {where, cap},
-                                      overlap},
-                                     other_ids);
+/// Reads a _list_options.ListOptions, which must outlive the result.
+RecommendOptions options_of(nb::handle given) {
+  const auto ratings = [given](const char* name) {
+    return given.attr(name).is_none() ? nullptr : nb::cast<const Ratings*>(given.attr(name));
+  };
+  const auto among = nb::cast<Input<std::uint32_t, 1>>(given.attr("among"), false);
+  RecommendOptions options{.count = nb::cast<std::size_t>(given.attr("top")),
+                           .include_seen = nb::cast<bool>(given.attr("include_seen")),
+                           .exclude = ratings("exclude"),
+                           .among = {among.data(), among.shape(0)},
+                           .min_count = nb::cast<std::uint32_t>(given.attr("min_count")),
+                           .popular_fallback = nb::cast<bool>(given.attr("falls_back")),
+                           .recent = ratings("recent"),
+                           .catalog = {.cap = nb::cast<Texts>(given.attr("caps")),
+                                       .only_in_catalog = nb::cast<bool>(given.attr("only_in_catalog"))},
+                           .overlap = nb::cast<double>(given.attr("overlap")),
+                           .offset = nb::cast<std::size_t>(given.attr("offset")),
+                           .exclude_items = nb::cast<Texts>(given.attr("exclude_items"))};
+  for (const nb::handle one : given.attr("conditions")) {
+    options.catalog.conditions.push_back(
+        {nb::cast<std::string>(one[0]), nb::cast<std::string>(one[1]), nb::cast<Texts>(one[2])});
+  }
+  return options;
+}
+
+/// Returns `work(options)`, which runs without the GIL, and passes on what it logs.
+template <class Work>
+auto with_options(nb::handle given, const Work& work) {
+  RecommendOptions options = options_of(given);
+  return with_messages([&](const Log& log) {
+    options.log = log;
+    return work(options);
   });
-  return arrays_of(lists, user_rows.size());
 }
 
 using Pairs = std::vector<std::pair<std::string, double>>;
@@ -199,10 +212,10 @@ nb::tuple tuple_of(const Evaluation& evaluation) {
 nb::tuple evaluate_ratings(const Recommender& self, const Ratings& held_out,
                            const std::optional<const Ratings*>& trained, const std::vector<std::string>& metrics,
                            bool clip, bool item_to_item, std::optional<bool> include_seen,
-                           const std::optional<const Ratings*>& lists, bool per_user) {
-  const Evaluation evaluation = with_messages([&](const Log& log) {
-    return self.evaluate_with(held_out, {metrics, trained.value_or(nullptr), clip, item_to_item, log, include_seen,
-                                         lists.value_or(nullptr), per_user});
+                           const std::optional<const Ratings*>& lists, bool per_user, nb::handle given) {
+  const Evaluation evaluation = with_options(given, [&](const RecommendOptions& options) {
+    return self.evaluate_with(held_out, {metrics, trained.value_or(nullptr), clip, item_to_item, options.log, include_seen,
+                                         lists.value_or(nullptr), per_user, options});
   });
   nb::dict columns;
   const auto add_columns = [&](const std::string& prefix, const MetricValues& values) {
@@ -216,10 +229,41 @@ nb::tuple evaluate_ratings(const Recommender& self, const Ratings& held_out,
   return nb::make_tuple(tuple_of(evaluation), evaluation.model.users, columns);
 }
 
+void bind_lists(nb::class_<Recommender>& model) {
+  using Rows = Input<std::uint32_t, 1>;
+  using User = std::optional<std::string>;
+  model.def("recommend", [](const Recommender& self, const Rows& users, const Texts& other_ids, nb::handle given) {
+    const auto work = [&](const RecommendOptions& options) {
+      return self.recommend_rows_with({users.data(), users.size()}, options, other_ids);
+    };
+    return arrays_of(with_options(given, work), users.size());
+  });
+  model.def("recommend_from", [](const Recommender& self, const Ratings& histories, nb::handle given) {
+    const auto work = [&](const RecommendOptions& options) { return self.recommend_from_with(histories, options); };
+    std::vector<std::pair<std::string, Pairs>> lists;
+    for (const auto& [user, list] : with_options(given, work)) lists.emplace_back(user, pairs_of(list));
+    return lists;
+  });
+  const auto similar = [](const Recommender& self, const std::string& item, nb::handle given, const User& user) {
+    const auto work = [&](const RecommendOptions& options) { return self.similar_items({item}, options, user); };
+    return pairs_of(with_options(given, work).front());
+  };
+  model.def("similar", similar, "item"_a, "options"_a, "user"_a.none());
+  const auto similar_items = [](const Recommender& self, const Rows& items, nb::handle given, const User& user) {
+    const auto work = [&](const RecommendOptions& options) {
+      return self.similar_rows_with({items.data(), items.size()}, options, user);
+    };
+    return arrays_of(with_options(given, work), items.size());
+  };
+  model.def("similar_items", similar_items, "items"_a, "options"_a, "user"_a.none());
+  model.def("similar_users", [](const Recommender& self, const Rows& users, std::size_t count) {
+    const auto work = [&] { return self.similar_rows(Side::kUsers, {users.data(), users.size()}, count); };
+    return arrays_of(unlocked(work), users.size());
+  });
+}
+
 void bind_answers(nb::class_<Recommender>& model) {
   model
-      .def("recommend", &recommend_rows, "users"_a, "other_ids"_a, "count"_a, "include_seen"_a, "exclude"_a.none(),
-           "among"_a, "min_count"_a, "falls_back"_a, "recent"_a.none(), "where"_a, "cap"_a, "overlap"_a)
       .def("audience",
            [](const Recommender& self, const std::string& item, std::size_t count, bool include_seen) {
              return pairs_of(unlocked([&] { return self.audience(item, count, include_seen); }));
@@ -233,31 +277,6 @@ void bind_answers(nb::class_<Recommender>& model) {
       .def("has_catalog", [](const Recommender& self) { return unlocked([&] { return self.has_catalog(); }); })
       .def("titles", [](const Recommender& self,
                         const std::vector<std::string>& items) { return unlocked([&] { return self.titles(items); }); })
-      .def(
-          "recommend_from",
-          [](const Recommender& self, const Ratings& histories, std::size_t count) {
-            const auto lists =
-                with_messages([&](const Log& log) { return self.recommend_from(histories, count, log); });
-            std::vector<std::pair<std::string, Pairs>> told;
-            for (const auto& [user, list] : lists) told.emplace_back(user, pairs_of(list));
-            return told;
-          },
-          "histories"_a, "count"_a)
-      .def(
-          "similar",
-          [](const Recommender& self, const std::string& item, std::size_t count, const std::vector<std::string>& where,
-             const std::vector<std::string>& cap) {
-            return pairs_of(unlocked([&] { return self.similar_with(item, count, {where, cap}); }));
-          },
-          "item"_a, "count"_a, "where"_a, "cap"_a)
-      .def(
-          "similar_rows",
-          [](const Recommender& self, bool of_users, const Input<std::uint32_t, 1>& rows, std::size_t count) {
-            const std::span<const RowIndex> queries(rows.data(), rows.shape(0));
-            return arrays_of(unlocked([&] { return self.similar_rows(side_of(of_users), queries, count); }),
-                             queries.size());
-          },
-          "of_users"_a, "rows"_a, "count"_a)
       .def(
           "updated",
           [](const Recommender& self, const Ratings& added, const std::optional<const Ratings*>& history,
@@ -286,7 +305,7 @@ void bind_answers(nb::class_<Recommender>& model) {
           },
           "user"_a, "item"_a, "entries"_a.none())
       .def("evaluate", &evaluate_ratings, "held_out"_a, "trained"_a.none(), "metrics"_a, "clip"_a, "item_to_item"_a,
-           "include_seen"_a.none(), "lists"_a.none(), "per_user"_a)
+           "include_seen"_a.none(), "lists"_a.none(), "per_user"_a, "options"_a)
       .def("read_lists", [](const Recommender& self,
                             const std::string& path) { return unlocked([&] { return self.read_lists(path); }); })
       .def("choices", &Recommender::choices)
@@ -414,6 +433,7 @@ void bind_contents(nb::class_<Recommender>& type) {
 
 void bind_factorization(nb::module_& module) {
   nb::class_<Recommender> model(module, "Recommender");
+  bind_lists(model);
   bind_answers(model);
   bind_contents(model);
   model.def_static("from_factors", &recommender_of, "user_factors"_a, "user_ids"_a.none(), "user_biases"_a,

@@ -34,6 +34,24 @@ void add_list_output(CLI::App& command, ListArguments& list) {
       ->type_name("FILE");
 }
 
+/// Adds the options that `recommend` and `similar` share. `ids` says what gets the fallback.
+void add_item_lists(CLI::App& command, ItemListArguments& arguments, const char* ids) {
+  add_list_options(command, arguments);
+  command
+      .add_option("--exclude", arguments.exclude,
+                  "Leave out the items that the user has interacted with in this file, in addition to those that the "
+                  "model stores as seen")
+      ->type_name("FILE");
+  command.add_flag("--include-seen", arguments.include_seen,
+                   "Allow the items that the model stores as seen by the user");
+  command.add_option("--fallback", arguments.fallback,
+                     fmt::format("Set to popular to list the most popular items for {} that the model does not know", ids));
+  add_list_output(command, arguments.list);
+  add_strict(command, arguments.is_strict);
+  add_backend(command, arguments.compute);
+  add_layout(command, "--input-format", arguments.files);
+}
+
 }  // namespace
 
 void add_recommend(CLI::App& program, RecommendArguments& arguments) {
@@ -48,28 +66,13 @@ void add_recommend(CLI::App& program, RecommendArguments& arguments) {
            "with a warning");
   add_file("--history", arguments.history,
            "Recommend to the users in this file from the interactions in it (fold-in). They need not be in the model");
-  add_file("--recent", arguments.recent,
-           "Interactions that are newer than the model. They are blended with their users, and not recommended. "
-           "Without other users, recommend to the users in this file");
-  add_catalog(command, arguments.catalog);
-  add_overlap(command, arguments.overlap);
   add_top(command, arguments.top, "Number of items for each user");
-  add_file("--exclude", arguments.exclude,
-           "Do not recommend items that the user has interacted with in this file, in addition to those that the model "
-           "stores as seen");
-  command.add_flag("--include-seen", arguments.include_seen,
-                   "Allow the items that the model stores as seen by the user");
-  add_file("--items-file", arguments.items_file,
-           "Recommend only the items in this file, which has one id per line or an item column");
-  add_file("--exclude-items-file", arguments.exclude_items_file, "Never recommend the items in this file");
-  add_min_count(command, arguments.min_count);
+  add_overlap(command, arguments.overlap);
   command
       .add_option(
           "--part", arguments.part,
           "Split the users into N equal parts and recommend only to part K, so that N machines can share the work")
       ->type_name("K/N");
-  command.add_option("--fallback", arguments.fallback,
-                     "Set to popular to give the most popular items to users that the model does not know");
   command.add_option("--scores", arguments.scores,
                      "Print other scores: rating clips them to the range of the training ratings, and share prints the "
                      "fraction of all items that score lower for the user");
@@ -78,12 +81,10 @@ void add_recommend(CLI::App& program, RecommendArguments& arguments) {
       .add_option("--min-value", arguments.min_value,
                   "Fold in only interactions with at least this value. The default is the one used in training")
       ->check(any_number());
-  add_list_output(command, arguments.list);
-  add_strict(command, arguments.is_strict);
-  add_backend(command, arguments.compute);
-  add_layout(command, "--input-format", arguments.files);
+  add_item_lists(command, arguments, "users");
   command.footer(
-      "Each line of the output has a user, an item and a score.\n\n"
+      "Each line of the output has a user, an item and a score. If no users are given, they are those of\n"
+      "--recent.\n\n"
       "Examples:\n"
       "  concerto recommend my.model --users 1,2 --top 5\n"
       "  concerto recommend my.model --users all --output-format csv --write-header --out top.csv\n"
@@ -95,10 +96,11 @@ void add_similar(CLI::App& program, SimilarArguments& arguments) {
   command.add_option("MODEL", arguments.model, kModelHelp)->required();
   add_ids(command, "--items", arguments.items, "Item")->required();
   add_top(command, arguments.top, "Number of similar items for each item");
-  add_catalog(command, arguments.catalog);
-  add_min_count(command, arguments.min_count);
-  add_list_output(command, arguments.list);
-  add_backend(command, arguments.compute);
+  auto* const user = command.add_option("--user", arguments.user, "Leave out the items that this user has seen");
+  command.add_option("--history", arguments.history, "Take the user's seen items from this file instead of the model")
+      ->type_name("FILE");
+  add_item_lists(command, arguments, "items");
+  for (const char* name : {"--history", "--recent", "--exclude", "--include-seen"}) command.get_option(name)->needs(user);
   command.footer(
       "Each line of the output has an item, a similar item, and the cosine of their embeddings.\n\n"
       "Example:\n"

@@ -152,7 +152,8 @@ void add_catalog(CLI::App& command, CatalogArguments& catalog) {
   command
       .add_option(
           "--where", catalog.where,
-          "List only items with this value in the catalog. Repeat it for alternative values, or for more columns")
+          "List only items that match in the catalog, such as genre=Horror, 'brand!=Acme' or 'price<=20'. A category "
+          "path includes its subcategories. Repeat it for alternative values, or for more conditions")
       ->type_name("COLUMN=VALUE")
       ->allow_extra_args(false)
       ->needs(file);
@@ -160,6 +161,23 @@ void add_catalog(CLI::App& command, CatalogArguments& catalog) {
       ->type_name("COLUMN=N")
       ->allow_extra_args(false)
       ->needs(file);
+  command.add_flag("--only-in-catalog", catalog.only_in_catalog, "Leave out the items that the catalog lacks")
+      ->needs(file);
+}
+
+void add_list_options(CLI::App& command, ListOptions& options) {
+  const auto add_file = [&command](const char* name, std::string& file, const char* help) {
+    command.add_option(name, file, help)->type_name("FILE");
+  };
+  add_file("--recent", options.recent,
+           "Interactions that are newer than the model. They are blended with their users, and not recommended");
+  command.add_option("--offset", options.offset, "Skip this many of the best items, to get a later page of each list")
+      ->check(whole(0, kMost32));
+  add_file("--items-file", options.choice.items_file,
+           "List only the items in this file, which has one id per line or an item column");
+  add_file("--exclude-items-file", options.choice.exclude_items_file, "Never list the items in this file");
+  add_min_count(command, options.choice.min_count);
+  add_catalog(command, options.catalog);
 }
 
 void add_overlap(CLI::App& command, double& overlap) {

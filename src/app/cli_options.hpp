@@ -37,6 +37,8 @@ void add_threads(CLI::App& command, ComputeConfig& compute);
 void add_backend(CLI::App& command, ComputeConfig& compute);
 void add_min_count(CLI::App& command, std::uint32_t& count);
 void add_catalog(CLI::App& command, CatalogArguments& catalog);
+/// Adds all ListOptions but the overlap, which similar items lack.
+void add_list_options(CLI::App& command, ListOptions& options);
 void add_overlap(CLI::App& command, double& overlap);
 /// --events takes either weights or a store. This renames it to --event-store where it has a store.
 [[nodiscard]] std::vector<std::string> with_event_store_named(std::vector<std::string> words);

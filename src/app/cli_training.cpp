@@ -307,11 +307,15 @@ void add_evaluate(CLI::App& program, EvaluateArguments& arguments) {
                   "The features of all items, to compare cold items with a content-only baseline")
       ->type_name("FILE");
   command.add_option("--report", arguments.report, "Write a JSON report to this file")->type_name("FILE");
+  add_list_options(command, arguments);
+  add_overlap(command, arguments.overlap);
   add_strict(command, arguments.is_strict);
   add_backend(command, arguments.compute);
   add_layout(command, "--input-format,--format", arguments.files);
   command.footer(
-      "A popularity baseline is shown too if --exclude or the model has the training set.\n\n"
+      "A popularity baseline is shown too if --exclude or the model has the training set. With options of\n"
+      "recommend, such as --where or --cap, the model and the popularity baselines are scored on the lists\n"
+      "that these options give. Test items that they leave out count as misses.\n\n"
       "Example:\n"
       "  concerto evaluate my.model --data test.csv --exclude train.csv --metrics recall@20,ndcg@20");
 }

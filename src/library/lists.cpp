@@ -1,4 +1,4 @@
-// The lists of a Recommender: arguments become requests for src/recommend, and its results become ids or rows.
+// The lists of a Recommender: options become queries for src/recommend, and its results become ids or rows.
 #include <algorithm>
 #include <functional>
 #include <limits>
@@ -38,6 +38,14 @@ void append_list(RowLists& lists, std::size_t longest, const ItemList& list) {
   for (const float score : list.scores) lists.scores.push_back(static_cast<float>(score + list.offset));
   lists.items.insert(lists.items.end(), longest - list.items.size(), kNoRow);
   lists.scores.insert(lists.scores.end(), longest - list.items.size(), -std::numeric_limits<float>::infinity());
+}
+
+/// Returns null if the rules let all items pass.
+std::shared_ptr<const ItemFilter> filter_of(const CatalogRules& rules) {
+  ItemFilter filter = parse_filter(rules.where);
+  for (const auto& [column, comparison, values] : rules.conditions) filter.add(column, comparison, values);
+  filter.only_in_catalog = rules.only_in_catalog;
+  return filter.empty() ? nullptr : std::make_shared<const ItemFilter>(std::move(filter));
 }
 
 void require_rows(std::span<const RowIndex> rows, RowIndex end, bool may_be_unknown, const char* what) {
@@ -81,84 +89,92 @@ const UserItems& Recommender::State::pairs_of(const RecommendOptions& options) {
   return excluded;
 }
 
-void Recommender::State::recommend(std::span<const RowIndex> users, std::span<const std::string> other_ids,
-                                   const RecommendOptions& options, const CompressedRows* seen,
-                                   const std::function<void(std::size_t, const ItemList&)>& visit) {
-  require_rows(users, model().users.rows(), options.popular_fallback || options.recent != nullptr, "users");
+void Recommender::State::translate(const RecommendOptions& options, const Log& warnings, Question& question) {
+  auto& [query, inputs, among, recent] = question;
   require_rows(options.among, model().items.rows(), false, "among");
-  if (!options.include_seen && options.exclude == nullptr && !model().seen && !recommends_repeats(model())) {
+  among.assign(options.among.begin(), options.among.end());
+  if (among.empty() && options.min_count > 1) among = catalog->listed();
+  std::ranges::sort(among);
+  among.erase(std::ranges::unique(among).begin(), among.end());
+  drop_rare_items(model(), options.min_count, "min_count", among);
+  if (!among.empty()) inputs.among = &among;
+  query.top = list_length(options.count, among.empty() ? model().item_ids.used() : among.size());
+  query.offset = list_length(options.offset, model().item_ids.used());
+  query.falls_back = options.popular_fallback;
+  if (!options.exclude_items.empty()) query.exclude = std::make_shared<const std::vector<std::string>>(options.exclude_items);
+  query.where = filter_of(options.catalog);
+  query.caps = parse_caps(options.catalog.cap);
+  if (catalog->table() && !options.catalog.only_in_catalog && !std::exchange(has_checked_catalog, true))
+    catalog->warn_of_missing_items(model().item_ids.used_rows(), warnings);
+  if (options.recent == nullptr || options.recent->size() == 0) return;
+  const Ratings::Entries& entries = *options.recent->entries_;
+  if (entries.origin.time_error) throw Error(*entries.origin.time_error);
+  inputs.backend = &engine.fold_in_backend(model().items.shape(), model().objective);
+  if (!fold_in) fold_in = fold_in_of_model(*factors, *inputs.backend);
+  inputs.solve = std::cref(fold_in);
+  inputs.recent = &recent.emplace(*catalog, entries.all(), entries.name_or("recent"), warnings);
+}
+
+void Recommender::State::answer(Side side, ListSubjects subjects, const RecommendOptions& options, Question question,
+                                const VisitList& visit) {
+  ListQuery& query = question.query;
+  const bool has_user = side == Side::kUsers || query.viewer;
+  if (!has_user && (options.exclude != nullptr || options.recent != nullptr))
+    throw Error(ErrorCode::kBadInput, "exclude and recent hold the interactions of users; pass a user too", "similar");
+  query.include_seen = options.include_seen || question.inputs.histories != nullptr;
+  if (has_user && !query.include_seen && options.exclude == nullptr && !model().seen && !recommends_repeats(model())) {
     throw Error(
         ErrorCode::kBadInput,
         "the model does not contain its training data, because it was saved without keep_seen; pass the training "
         "interactions as exclude, or set include_seen to exclude nothing",
         "exclude");
   }
-  std::vector<RowIndex> chosen(options.among.begin(), options.among.end());
-  if (chosen.empty() && options.min_count > 1) chosen = catalog->listed();
-  std::ranges::sort(chosen);
-  chosen.erase(std::unique(chosen.begin(), chosen.end()), chosen.end());
-  drop_rare_items(model(), options.min_count, "min_count", chosen);
-  const std::vector<RowIndex>* const allow = chosen.empty() ? nullptr : &chosen;
-  if (allow == nullptr && !std::exchange(has_checked_rare_items, true))
-    warn_of_rare_items(*factors, allow, options.log);
-  const UserItems* const pairs = options.exclude != nullptr ? &pairs_of(options) : nullptr;
-  const std::uint32_t top = list_length(options.count, allow != nullptr ? chosen.size() : model().item_ids.used());
-  const ItemFilter where = parse_filter(options.catalog.where);
-  const std::vector<ItemCap> caps = parse_caps(options.catalog.cap);
-  factors->set_overlap(options.overlap, top, options.log);
-  std::optional<RecentBatch> recent;
-  if (options.recent != nullptr && options.recent->size() > 0) {
-    const Ratings::Entries& entries = *options.recent->entries_;
-    if (entries.origin.time_error) throw Error(*entries.origin.time_error);
-    Backend& backend = engine.fold_in_backend(model().items.shape(), model().objective);
-    if (!fold_in) fold_in = fold_in_of_model(*factors, backend);
-    recent.emplace(*catalog, entries.all(), entries.name_or("recent"), std::cref(fold_in), backend, options.log);
-  }
-  std::size_t next_other = 0;
-  const auto request_of = [&](std::size_t k) {
-    ListRequest request{.row = users[k],
-                        .allow = allow,
-                        .top = top,
-                        .include_seen = options.include_seen,
-                        .falls_back = options.popular_fallback,
-                        .where = &where,
-                        .caps = caps};
-    if (users[k] == kNoRow && next_other < other_ids.size()) request.id = other_ids[next_other++];
-    if (pairs != nullptr) request.exclude = items_of(*pairs, model().user_ids, users[k], request.id);
-    if (seen != nullptr) request.history = seen->row_columns(users[k]);
-    if (recent) recent->apply_to(request);
-    if (options.recent != nullptr && request.folded == nullptr && !request.falls_back)
-      request.row =
-          known_row(Side::kUsers, users[k] == kNoRow ? std::string(request.id) : model().user_ids.text(users[k]));
-    return request;
+  translate(options, options.log, question);
+  if (side == Side::kUsers && question.among.empty() && !std::exchange(has_checked_rare_items, true))
+    warn_of_rare_items(*factors, nullptr, options.log);
+  if (options.exclude != nullptr) question.inputs.excluded = &pairs_of(options);
+  if (side == Side::kUsers) factors->set_overlap(options.overlap, query.top + query.offset, options.log);
+  const auto visit_batch = [&](std::span<const ListRequest> requests, std::span<ItemList> lists) {
+    for (std::size_t k = 0; k < lists.size(); ++k) {
+      if (lists[k].lack == Lack::kUnknownId && options.recent != nullptr && !query.falls_back)
+        (void)known_row(side, subject_id(requests[k], catalog->ids(side)));
+      visit(query.top, requests[k], lists[k]);
+    }
   };
-  std::size_t without_factors = 0;
-  for_each_batch_of_lists(*factors, Side::kUsers, users.size(), top, request_of,
-                          [&](std::size_t, std::span<const ListRequest>, std::span<ItemList> lists) {
-                            for (const ItemList& list : lists) {
-                              without_factors += list.lack == Lack::kNoInteractions ? 1 : 0;
-                              visit(top, list);
-                            }
-                          });
-  log_users_without_factors(without_factors, options.popular_fallback, options.log);
+  log_users_without_factors(answer_for_each(*factors, side, query, question.inputs, subjects, options.log, visit_batch),
+                            query.falls_back, options.log);
+}
+
+std::vector<std::vector<ScoredItem>> Recommender::State::answer_ids(Side side, const std::vector<std::string>& ids,
+                                                                    const RecommendOptions& options, Question question) {
+  std::vector<RowIndex> rows;
+  std::vector<std::string> other_ids;
+  for (const std::string& id : ids) {
+    rows.push_back(options.popular_fallback || options.recent != nullptr ? catalog->ids(side).find(id).value_or(kNoRow)
+                                                                         : known_row(side, id));
+    if (rows.back() == kNoRow) other_ids.push_back(id);
+  }
+  std::vector<std::vector<ScoredItem>> lists;
+  answer(side, {rows, other_ids}, options, std::move(question), [&](std::size_t, const ListRequest&, const ItemList& list) {
+    lists.push_back(scored_items(list, model().item_ids));
+  });
+  return lists;
+}
+
+RowLists Recommender::State::answer_rows(Side side, ListSubjects subjects, const RecommendOptions& options, Question question) {
+  require_rows(subjects.rows, catalog->ids(side).size(), options.popular_fallback || options.recent != nullptr,
+               side == Side::kUsers ? "users" : "items");
+  RowLists lists;
+  lists.count = list_length(options.count, options.among.empty() ? model().item_ids.used() : options.among.size());
+  answer(side, subjects, options, std::move(question),
+         [&](std::size_t longest, const ListRequest&, const ItemList& list) { append_list(lists, longest, list); });
+  return lists;
 }
 
 std::vector<std::vector<ScoredItem>> Recommender::recommend_with(const std::vector<std::string>& users,
                                                                  const RecommendOptions& options) const {
   const std::scoped_lock lock(state_->lock);
-  std::vector<RowIndex> rows;
-  std::vector<std::string> other_ids;
-  rows.reserve(users.size());
-  for (const std::string& user : users) {
-    rows.push_back(options.popular_fallback || options.recent != nullptr ? model().user_ids.find(user).value_or(kNoRow)
-                                                                         : state_->known_row(Side::kUsers, user));
-    if (rows.back() == kNoRow) other_ids.push_back(user);
-  }
-  std::vector<std::vector<ScoredItem>> lists;
-  lists.reserve(users.size());
-  state_->recommend(rows, other_ids, options, nullptr,
-                    [&](std::size_t, const ItemList& list) { lists.push_back(scored_items(list, model().item_ids)); });
-  return lists;
+  return state_->answer_ids(Side::kUsers, users, options, {});
 }
 
 std::vector<ScoredItem> Recommender::recommend(std::string_view user, std::size_t count, const Ratings* seen) const {
@@ -173,20 +189,13 @@ std::vector<std::vector<ScoredItem>> Recommender::recommend(const std::vector<st
 RowLists Recommender::recommend_rows_with(std::span<const RowIndex> users, const RecommendOptions& options,
                                           std::span<const std::string> other_ids) const {
   const std::scoped_lock lock(state_->lock);
-  RowLists lists;
-  lists.count = list_length(options.count, options.among.empty() ? model().item_ids.used() : options.among.size());
-  state_->recommend(users, other_ids, options, nullptr, std::bind_front(append_list, std::ref(lists)));
-  return lists;
+  return state_->answer_rows(Side::kUsers, {users, other_ids}, options, {});
 }
 
 RowLists Recommender::recommend_rows(std::span<const RowIndex> users, std::size_t count, const CompressedRows* seen,
                                      std::span<const RowIndex> among) const {
   const std::scoped_lock lock(state_->lock);
-  RowLists lists;
-  lists.count = list_length(count, among.empty() ? model().item_ids.used() : among.size());
-  state_->recommend(users, {}, {.count = count, .include_seen = true, .among = among}, seen,
-                    std::bind_front(append_list, std::ref(lists)));
-  return lists;
+  return state_->answer_rows(Side::kUsers, {users}, {.count = count, .include_seen = true, .among = among}, {.inputs = {.seen = seen}});
 }
 
 CompressedMatrix Recommender::rows_of(const Ratings& entries) const {
@@ -195,36 +204,27 @@ CompressedMatrix Recommender::rows_of(const Ratings& entries) const {
   return pairs_in_rows(entries.entries_->all(), model().user_ids, model().item_ids, state_->engine.pool()).known;
 }
 
-std::vector<std::pair<std::string, std::vector<ScoredItem>>> Recommender::recommend_from(const Ratings& histories,
-                                                                                         std::size_t count,
-                                                                                         const Log& log) const {
+std::vector<std::pair<std::string, std::vector<ScoredItem>>> Recommender::recommend_from_with(
+    const Ratings& histories, const RecommendOptions& options) const {
   const std::scoped_lock lock(state_->lock);
   if (histories.size() == 0) throw Error(ErrorCode::kBadInput, "there are no interactions", "histories");
   const std::optional<Error>& time_error = histories.entries_->origin.time_error;
   if (time_error && weighs_times(model())) throw Error(*time_error);
   Backend& backend = state_->engine.fold_in_backend(model().items.shape(), model().objective);
   const FoldedUsers folded = fold_in(model(), histories.entries_->all(), backend, state_->engine.pool());
-  log_histories(folded, histories.entries_->name_or("histories"), log);
-  if (!std::exchange(state_->has_checked_rare_items, true)) warn_of_rare_items(*state_->factors, nullptr, log);
-  state_->factors->set_overlap(1.0, 0, log);
-  const std::vector<RowIndex> rows = folded.ids.used_rows();
-  const std::uint32_t top = list_length(count, model().item_ids.used());
-  const auto request_of = [&](std::size_t k) {
-    return ListRequest{
-        .folded = &folded.factors, .folded_row = rows[k], .history = folded.history(rows[k]), .top = top};
-  };
+  log_histories(folded, histories.entries_->name_or("histories"), options.log);
   std::vector<std::pair<std::string, std::vector<ScoredItem>>> named;
-  std::size_t without_factors = 0;
-  for_each_batch_of_lists(*state_->factors, Side::kUsers, rows.size(), top, request_of,
-                          [&](std::size_t, std::span<const ListRequest>, std::span<ItemList> lists) {
-                            for (const ItemList& list : lists) {
-                              without_factors += list.lack == Lack::kNone ? 0 : 1;
-                              named.emplace_back(folded.ids.text(rows[named.size()]),
-                                                 scored_items(list, model().item_ids));
-                            }
-                          });
-  log_users_without_factors(without_factors, false, log);
+  state_->answer(Side::kUsers, {folded.ids.used_rows()}, options, {.inputs = {.histories = &folded}},
+                 [&](std::size_t, const ListRequest& request, const ItemList& list) {
+                   named.emplace_back(request.id, scored_items(list, model().item_ids));
+                 });
   return named;
+}
+
+std::vector<std::pair<std::string, std::vector<ScoredItem>>> Recommender::recommend_from(const Ratings& histories,
+                                                                                         std::size_t count,
+                                                                                         const Log& log) const {
+  return recommend_from_with(histories, {.count = count, .log = log});
 }
 
 std::vector<std::pair<std::string, std::vector<ScoredItem>>> Recommender::recommend_from(const Ratings& histories,
@@ -238,14 +238,22 @@ std::vector<ScoredItem> Recommender::similar(std::string_view item, std::size_t 
 
 std::vector<ScoredItem> Recommender::similar_with(std::string_view item, std::size_t count,
                                                   const CatalogRules& rules) const {
+  return std::move(similar_items({std::string(item)}, {.count = count, .catalog = rules}).front());
+}
+
+std::vector<std::vector<ScoredItem>> Recommender::similar_items(const std::vector<std::string>& items,
+                                                                const RecommendOptions& options,
+                                                                const std::optional<std::string>& user) const {
   const std::scoped_lock lock(state_->lock);
-  const ItemFilter where = parse_filter(rules.where);
-  const std::vector<ItemCap> caps = parse_caps(rules.cap);
-  const ListRequest request{.row = state_->known_row(Side::kItems, item),
-                            .top = list_length(count, model().item_ids.used()),
-                            .where = &where,
-                            .caps = caps};
-  return scored_items(make_lists(*state_->factors, Side::kItems, {&request, 1}).front(), model().item_ids);
+  return state_->answer_ids(Side::kItems, items, options, {.query = {.viewer = user}});
+}
+
+RowLists Recommender::similar_rows_with(std::span<const RowIndex> items, const RecommendOptions& options,
+                                        const std::optional<std::string>& user) const {
+  const std::scoped_lock lock(state_->lock);
+  RecommendOptions bounded = options;  // No list contains its own item.
+  if (!options.popular_fallback) bounded.count = list_length(options.count, std::max<RowIndex>(model().item_ids.used(), 1) - 1);
+  return state_->answer_rows(Side::kItems, {items}, bounded, {.query = {.viewer = user}});
 }
 
 std::vector<ScoredItem> Recommender::audience(std::string_view item, std::size_t count, bool include_seen) const {
@@ -265,6 +273,7 @@ void Recommender::set_catalog(const std::filesystem::path& file, const Log& log)
   const std::scoped_lock lock(state_->lock);
   state_->catalog->set_table(std::make_shared<const ItemTable>(file.string(), model(), "", log));
   state_->factors->forget_subsets();
+  state_->has_checked_catalog = false;
 }
 
 bool Recommender::has_catalog() const {
@@ -297,12 +306,10 @@ RowLists Recommender::similar_rows(Side side, std::span<const RowIndex> rows, st
   const std::uint32_t top = list_length(count, std::max<RowIndex>(ids.used(), 1) - 1);
   RowLists lists;
   lists.count = top;
-  for_each_batch_of_lists(
-      side == Side::kUsers ? *state_->user_factors : *state_->factors, Side::kItems, rows.size(), top,
-      [&](std::size_t k) { return ListRequest{.row = rows[k], .top = top}; },
-      [&](std::size_t, std::span<const ListRequest>, std::span<ItemList> batch) {
-        for (const ItemList& list : batch) append_list(lists, top, list);
-      });
+  answer_for_each(side == Side::kUsers ? *state_->user_factors : *state_->factors, Side::kItems, {.top = top}, {}, {rows},
+                  {}, [&](std::span<const ListRequest>, std::span<ItemList> batch) {
+                    for (const ItemList& list : batch) append_list(lists, top, list);
+                  });
   return lists;
 }
 

@@ -14,6 +14,7 @@
 #include "pipeline/baselines/item_to_item.hpp"
 #include "pipeline/baselines/other_lists.hpp"
 #include "pipeline/evaluation.hpp"
+#include "pipeline/lists/list_evaluation.hpp"
 #include "recommend/adjust/cold_share.hpp"
 #include "recommend/cold_rows.hpp"
 #include "recommend/histories.hpp"
@@ -295,6 +296,9 @@ Evaluation Recommender::evaluate_with(const Ratings& held_out, const EvaluateOpt
   set_exclusions(task, model(), options.include_seen, options.trained != nullptr);
   const RawRatings lists = options.other_lists != nullptr ? options.other_lists->entries_->all() : RawRatings();
   if (options.other_lists != nullptr) task.other_lists = &lists;
+  State::Question question;
+  state_->translate(options.recommend, options.log, question);
+  measure_as_listed(task, *state_->factors, question.query, question.inputs, options.recommend.overlap, pool, options.log);
   Evaluated evaluated = evaluate_model(model(), task, state_->engine, fit);
   return {std::move(evaluated.values),
           std::move(evaluated.baselines.popularity),

@@ -14,9 +14,7 @@
 
 #include "model/lineage.hpp"
 #include "pipeline/local_training.hpp"
-#include "recommend/lists.hpp"
-#include "recommend/model_factors.hpp"
-#include "recommend/recent/recent.hpp"
+#include "recommend/request/list_resolver.hpp"
 #include "setup/engine.hpp"
 
 namespace concerto {
@@ -38,14 +36,26 @@ struct Recommender::State {
   /// Throws Error{kBadInput} for an id without training interactions.
   [[nodiscard]] RowIndex known_row(Side side, std::string_view id) const;
 
-  // Both functions below are called with the lock.
+  /// A query, with the data that its inputs point to.
+  struct Question {
+    ListQuery query{};
+    ListInputs inputs{};
+    std::vector<RowIndex> among{};
+    std::optional<RecentByUser> recent{};
+  };
+  using VisitList = std::function<void(std::size_t longest, const ListRequest&, const ItemList&)>;
+
+  // The functions below are called with the lock.
 
   /// Returns the pairs of `options.exclude` by user. The last ones are cached.
   const UserItems& pairs_of(const RecommendOptions& options);
-  /// Calls `visit` with the list of each user, in order. `seen` adds to what `options` exclude, and may be null.
-  void recommend(std::span<const RowIndex> users, std::span<const std::string> other_ids,
-                 const RecommendOptions& options, const CompressedRows* seen,
-                 const std::function<void(std::size_t longest, const ItemList&)>& visit);
+  /// Translates all options but `exclude`, `include_seen` and `overlap`.
+  void translate(const RecommendOptions& options, const Log& warnings, Question& question);
+  /// Calls `visit` with the list of each subject, in order. `question` has what the options cannot say.
+  void answer(Side side, ListSubjects subjects, const RecommendOptions& options, Question question, const VisitList& visit);
+  [[nodiscard]] std::vector<std::vector<ScoredItem>> answer_ids(Side side, const std::vector<std::string>& ids,
+                                                                const RecommendOptions& options, Question question);
+  [[nodiscard]] RowLists answer_rows(Side side, ListSubjects subjects, const RecommendOptions& options, Question question);
 
   /// The run that made the model.
   struct Run {
@@ -67,6 +77,7 @@ struct Recommender::State {
   UserItems excluded;
   std::uint64_t excluded_version = 0;
   bool has_checked_rare_items = false;
+  bool has_checked_catalog = false;
   FoldIn fold_in;  ///< for recent interactions
 };
 

@@ -91,6 +91,7 @@ Evaluated evaluate_as_given(const Model& model, const EvaluationTask& task, Engi
   check_test_set(model, task, engine.pool(), log);
   const CompressedMatrix nothing = task.trained ? CompressedMatrix() : nothing_seen(model);
   const CompressedRows hidden = task.hidden().value_or(nothing.view());
+  if (task.measure) return task.measure(task, hidden);
   std::vector<Metric> metrics = task.metrics;
   for (Metric& metric : metrics) metric.keeps_users = metric.keeps_users || task.other_lists != nullptr;
   MetricValues values = measure_model(model, task.test, hidden, metrics, task.clips, engine.backend());
@@ -217,6 +218,7 @@ Evaluated evaluate_model(const Model& model, const EvaluationTask& task, Engine&
   EvaluationTask fair{rest,         task.test_name, task.trained,      task.trained_name,
                       task.metrics, task.clips,     task.item_to_item, task.item_content,
                       nullptr,      task.excluded,  task.other_lists};
+  fair.measure = task.measure;
   if (fair.trained && stored.user_ids.has_rows_of(model.user_ids) &&
       count_common(taken.view(), *fair.trained) < taken.columns.size()) {
     fair.trained = stored.seen->trained.rows;  // Otherwise these pairs would take up the first places of the lists.

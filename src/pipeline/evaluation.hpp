@@ -18,6 +18,8 @@
 
 namespace concerto {
 
+struct Evaluated;
+
 /// All matrices are in the rows of the model.
 struct EvaluationTask {
   const HeldOut& test;
@@ -35,6 +37,8 @@ struct EvaluationTask {
   const RawRatings* other_lists = nullptr;  ///< Another system's recommendations, as a further baseline.
   /// In a team, the matrices have only these users. Only the popularity baselines and evaluate_parts support that.
   data::OwnUsers own{};
+  /// If this is set, it measures the checked task in place of the usual rankings. See lists/list_evaluation.hpp.
+  std::function<Evaluated(const EvaluationTask&, const CompressedRows& hidden)> measure{};
 
   [[nodiscard]] std::optional<CompressedRows> hidden() const { return excluded ? excluded->rows : trained; }
 };

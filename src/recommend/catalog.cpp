@@ -1,7 +1,10 @@
 // Applying the rules for lists to a model.
 #include "recommend/catalog.hpp"
 
+#include <algorithm>
 #include <utility>
+
+#include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
 
@@ -43,9 +46,16 @@ void Catalog::apply(const ListRules& rules, IdFiles& files, const Log& log, cons
   for (const ItemCap& cap : caps_) (void)required_table().values(cap.column);
 
   std::vector<RowIndex> items = choose_items(model_, rules.items, files, log);
+  std::vector<std::string> warnings;
+  check(rules.where, warnings);
+  if (!rules.where.only_in_catalog) warn_of_missing_items(items, log);
   keep_passing(rules.where, items);
-  if (items.empty())
-    throw Error(ErrorCode::kBadInput, "no item passes this filter; write the values as in the catalog", "--where");
+  if (items.empty()) {
+    throw Error(ErrorCode::kBadInput,
+                "no item passes this filter; " + (warnings.empty() ? "loosen its conditions" : warnings.front()),
+                "--where");
+  }
+  for (const std::string& warning : warnings) log.warn(warning);
   is_listed_.assign(is_listed_.size(), 0);
   for (const RowIndex item : items) is_listed_[item] = 1;
   listed_count_ = static_cast<RowIndex>(items.size());
@@ -63,11 +73,30 @@ void Catalog::set_table(std::shared_ptr<const ItemTable> table) {
 const ItemTable& Catalog::required_table() const {
   if (table_) return *table_;
   throw Error(ErrorCode::kBadInput,
-              "where and cap need a catalog; pass --catalog to the command, or call set_catalog in a program");
+              "where, cap and only_in_catalog need a catalog; pass --catalog to the command, or call set_catalog in a program");
+}
+
+void Catalog::check(const ItemFilter& filter, std::vector<std::string>& warnings) const {
+  if (filter.min_count > 1) require_item_counts(model_, "min_count");
+  if (!filter.needs_catalog()) return;
+  const ItemTable& table = required_table();
+  for (const ItemCondition& condition : filter.conditions) table.values(condition.column).check(condition, warnings);
+}
+
+void Catalog::warn_of_missing_items(std::span<const RowIndex> items, const Log& log) const {
+  const auto is_missing = [this](RowIndex item) { return table_ && table_rows_[item] == kNoRow; };
+  const auto example = std::ranges::find_if(items, is_missing);
+  if (example == items.end()) return;
+  log.warn(fmt::format(
+      "the catalog lacks {} of the model's items, such as {:.100}; they pass no filter, but are otherwise listed "
+      "without a title or a cap; leave them out with --only-in-catalog (only_in_catalog=True in Python)",
+      std::ranges::count_if(items, is_missing), model_.item_ids.text(*example)));
 }
 
 void Catalog::keep_passing(const ItemFilter& filter, std::vector<RowIndex>& items) const {
-  if (filter.empty()) return;
+  if (filter.min_count > 1)
+    std::erase_if(items, [&](RowIndex item) { return model_.item_counts[item] < filter.min_count; });
+  if (!filter.needs_catalog()) return;
   const std::vector<bool> passes = required_table().passing(filter);
   std::erase_if(items, [&](RowIndex item) { return table_rows_[item] == kNoRow || !passes[table_rows_[item]]; });
 }
@@ -84,7 +113,7 @@ void Catalog::read_excluded(const ListRules& rules, IdFiles& files, const Log& l
   }
   ThreadPool pool(rules.threads);
   const FileRules reading = of_pairs(file_rules(model_, rules.layout, files.files_to_check(), std::nullopt, log));
-  const auto check = [&](const HeldOut& pairs) {
+  const auto check_pairs = [&](const HeldOut& pairs) {
     if (!rules.has_histories)
       check_excluded(rules.exclude, pairs, model_, rules.include_seen, pool, FitLog(log, rules.is_strict));
   };
@@ -94,14 +123,14 @@ void Catalog::read_excluded(const ListRules& rules, IdFiles& files, const Log& l
   if (Dataset::is_prepared(rules.exclude) && PreparedSource(rules.exclude, pool).record.dropped() == 0 &&
       has_same_ids(Dataset::open(rules.exclude, pool).dataset, users, items)) {
     HeldOut pairs = load_into_rows(rules.exclude, users, items, reading, PreparedPart::kTraining, pool);
-    check(pairs);
+    check_pairs(pairs);
     excluded = {std::move(pairs.known), {}};
   } else if (is_large_text(rules.exclude, users, reading)) {
-    excluded = load_large_pairs(rules.exclude, users, items, reading, pool, check);
+    excluded = load_large_pairs(rules.exclude, users, items, reading, pool, check_pairs);
   } else {
     const RawRatings raw = read_entries(rules.exclude, reading, pool);
     HeldOut pairs = pairs_in_rows(raw, users, items, pool);
-    check(pairs);
+    check_pairs(pairs);
     excluded = with_other_users(std::move(pairs), raw, users, items, pool);
   }
   excluded_ = std::make_shared<const UserItems>(std::move(excluded));

@@ -92,6 +92,10 @@ class Catalog {
   [[nodiscard]] std::string_view title(RowIndex item) const noexcept {
     return table_ ? table_->title(table_rows_[item]) : "";
   }
+  /// Adds warnings about the values of a filter. Throws Error{kBadInput} if it cannot be applied.
+  void check(const ItemFilter& filter, std::vector<std::string>& warnings) const;
+  /// Warns if the table lacks some of these items.
+  void warn_of_missing_items(std::span<const RowIndex> items, const Log& log) const;
   /// Removes the items that do not pass the filter.
   void keep_passing(const ItemFilter& filter, std::vector<RowIndex>& items) const;
   [[nodiscard]] bool includes_seen() const noexcept { return includes_seen_; }

@@ -65,10 +65,7 @@ std::shared_ptr<const ItemSubset> FactorSource::subset(Side side, const ItemFilt
     catalog().keep_passing(filter, rows);
   }
   rows.shrink_to_fit();
-  std::uint64_t bytes = sizeof(RowIndex) * (4 * rows.size() + (allow != nullptr ? allow->size() : 0));
-  for (const ItemCondition& condition : filter) {
-    for (const std::string& value : condition.values) bytes += sizeof(std::string) + value.size();
-  }
+  std::uint64_t bytes = filter.bytes() + sizeof(RowIndex) * (4 * rows.size() + (allow != nullptr ? allow->size() : 0));
   if (allow == nullptr && !copies(rows.size())) {
     made->is_listed.resize(catalog().is_listed().size());
     for (const RowIndex item : rows) made->is_listed[item] = 1;

@@ -65,6 +65,8 @@ class FactorSource {
       : subsets_(cache_bytes), keeps_allowed_(keeps_allowed) {}
   virtual ~FactorSource() = default;
   [[nodiscard]] virtual const Catalog& catalog() const noexcept = 0;
+  /// Returns the model with the values and the times of its seen items and the features of its rows, if it has them.
+  [[nodiscard]] virtual const Model& with_histories() const { return catalog().model(); }
   /// Returns the rows in their order.
   [[nodiscard]] virtual FactorTable factors(Side side, std::span<const RowIndex> rows) const = 0;
   /// Visits parts that together have each listed item once.

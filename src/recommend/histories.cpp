@@ -86,7 +86,14 @@ FoldedUsers with_factors(FoldedUsers users, const Model& model, Backend& backend
   users.factors = FactorTable({0, model.items.rank(), model.objective.biases});
   if (users.seen.rows == 0) return users;
   const FoldIn solve = make_row_solver(fold_in_options_of(model))->fold_in(backend, fixed_items(model));
-  users.factors = solve(backend, users.seen.view(), nullptr);
+  std::optional<FactorTable> priors;
+  if (model.features_of(Side::kUsers).map) {
+    std::vector<RowIndex> rows(users.ids.size());
+    for (RowIndex user = 0; user < rows.size(); ++user)
+      rows[user] = model.user_ids.find(users.ids.text(user)).value_or(kNoRow);
+    priors = stored_priors(model, Side::kUsers, rows);
+  }
+  users.factors = solve(backend, users.seen.view(), priors ? &*priors : nullptr);
   return users;
 }
 
@@ -95,6 +102,12 @@ FoldedUsers with_factors(FoldedUsers users, const Model& model, Backend& backend
 void log_histories(const FoldedUsers& users, const std::string& name, const Log& log) {
   log_unknown_ids(name, {}, users.item_ids, log);
   for (const std::string& outliers : users.outliers) log.warn(fmt::format("{}: {}", name, outliers));
+}
+
+RawRatings read_recent(const std::string& file, FileRules rules, ThreadPool& pool) {
+  rules.reading.keep_times = rules.reading.may_lack_times =
+      !recognize(file, rules.layouts.fit(rules.reading, file)).columns.time.empty();
+  return read_entries(file, rules, pool);
 }
 
 FileRules of_pairs(FileRules rules) {

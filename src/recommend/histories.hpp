@@ -27,6 +27,9 @@ namespace concerto {
 /// times.
 [[nodiscard]] FileRules with_ages(const Model& model, FileRules rules, const std::filesystem::path& history);
 
+/// Reads a file of recent interactions, with their times if it has any.
+[[nodiscard]] RawRatings read_recent(const std::string& file, FileRules rules, ThreadPool& pool);
+
 /// These rules for a file of which only the pairs matter, whatever their values and times.
 [[nodiscard]] FileRules of_pairs(FileRules rules);
 
@@ -64,7 +67,7 @@ void log_histories(const FoldedUsers& users, const std::string& name, const Log&
 
 /// The users of entries in memory and what they have met, without factors.
 [[nodiscard]] FoldedUsers histories_of(const Model& model, const RawRatings& entries, ThreadPool& pool);
-/// The same, folded in.
+/// The same, folded in. A user whose features the model has loaded (SeenPart::kPairsAndValues) keeps their prior.
 [[nodiscard]] FoldedUsers fold_in(const Model& model, const RawRatings& entries, Backend& backend, ThreadPool& pool);
 
 /// Every user of the history file, folded in; with `only_unknown` those that the model does not know.

@@ -11,7 +11,7 @@ class CapCounter {
   CapCounter(const Catalog& catalog, const ListRequest& request) : catalog_(catalog) {
     for (const std::span<const ItemCap> caps : {catalog.caps(), request.caps}) {
       for (const ItemCap& cap : caps) {
-        const CompressedRows values = catalog.required_table().values(cap.column).by_row.view();
+        const CompressedRows values = catalog.required_table().values(cap.column).groups();
         columns_.push_back({values, std::vector<std::uint32_t>(values.column_count, cap.most)});
       }
     }

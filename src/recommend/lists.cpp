@@ -19,6 +19,17 @@
 namespace concerto {
 namespace {
 
+void for_each_hidden(const Catalog& catalog, Side side, const ListRequest& request,
+                     const std::function<void(std::span<const RowIndex>)>& hide) {
+  if (side == Side::kUsers) {
+    catalog.for_each_hidden(request.row, request.id, request.include_seen, hide);
+  } else {
+    hide({&request.row, 1});
+  }
+  hide(request.history);
+  hide(request.exclude);
+}
+
 class ListMaker {
  public:
   ListMaker(const FactorSource& source, Side side, std::span<const ListRequest> requests,
@@ -71,21 +82,11 @@ class ListMaker {
     pool != nullptr&& count > kPlacesOfTask ? pool->parallel_for(count, kPlacesOfTask, task) : task(0, count, 0);
   }
 
-  void for_each_hidden(const ListRequest& request, const std::function<void(std::span<const RowIndex>)>& hide) const {
-    if (side_ == Side::kUsers) {
-      catalog_.for_each_hidden(request.row, request.id, request.include_seen, hide);
-    } else {
-      hide({&request.row, 1});
-    }
-    hide(request.history);
-    hide(request.exclude);
-  }
-
   /// For each of these requests, the ascending items that its list must not contain. They last until the next call.
   CompressedRows hidden_items(std::span<const RowIndex> places) {
     hidden_offsets_.assign(places.size() + 1, 0);
     for_each_place(places.size(), [&](RowIndex k) {
-      for_each_hidden(requests_[places[k]],
+      for_each_hidden(catalog_, side_, requests_[places[k]],
                       [&](std::span<const RowIndex> more) { hidden_offsets_[k + 1] += more.size(); });
     });
     std::partial_sum(hidden_offsets_.begin(), hidden_offsets_.end(), hidden_offsets_.begin());
@@ -93,7 +94,7 @@ class ListMaker {
     for_each_place(places.size(), [&](RowIndex k) {
       RowIndex* const begin = hidden_.data() + hidden_offsets_[k];
       RowIndex* end = begin;
-      for_each_hidden(requests_[places[k]], [&](std::span<const RowIndex> more) {
+      for_each_hidden(catalog_, side_, requests_[places[k]], [&](std::span<const RowIndex> more) {
         RowIndex* const middle = std::exchange(end, std::ranges::copy(more, end).out);
         std::inplace_merge(begin, middle, end);
       });
@@ -183,6 +184,14 @@ void ItemList::merge(const TopKResult& best, std::size_t next, std::size_t end, 
   }
 }
 
+std::vector<RowIndex> hidden_items(const Catalog& catalog, Side side, const ListRequest& request) {
+  std::vector<RowIndex> items;
+  for_each_hidden(catalog, side, request,
+                  [&items](std::span<const RowIndex> more) { items.insert(items.end(), more.begin(), more.end()); });
+  std::ranges::sort(items);
+  return items;
+}
+
 Subjects subjects_of(const FactorSource& source, Side side, std::span<const ListRequest> requests) {
   Subjects subjects{FactorTable(source.catalog().shape(requests.size())), std::vector<Lack>(requests.size())};
   std::vector<RowIndex> places;
@@ -217,17 +226,29 @@ std::vector<ItemList> make_lists(const FactorSource& source, Side side, std::spa
   };
   const bool has_caps = !source.catalog().caps().empty() ||
                         std::ranges::any_of(requests, [](const ListRequest& one) { return !one.caps.empty(); });
-  return has_caps ? capped_lists(source.catalog(), requests, rank) : rank(requests);
+  std::vector<ListRequest> longer;  // They include the places that are skipped.
+  if (std::ranges::any_of(requests, &ListRequest::skipped)) {
+    longer.assign(requests.begin(), requests.end());
+    for (ListRequest& request : longer) request.top += std::min(request.skipped, UINT32_MAX - request.top);
+    requests = longer;
+  }
+  std::vector<ItemList> lists = has_caps ? capped_lists(source.catalog(), requests, rank) : rank(requests);
+  for (std::size_t k = 0; k < longer.size(); ++k) {
+    const auto skipped = std::min<std::ptrdiff_t>(longer[k].skipped, std::ssize(lists[k].items));
+    lists[k].items.erase(lists[k].items.begin(), lists[k].items.begin() + skipped);
+    lists[k].scores.erase(lists[k].scores.begin(), lists[k].scores.begin() + skipped);
+  }
+  return lists;
 }
 
 void for_each_batch_of_lists(
-    const FactorSource& source, Side side, std::size_t count, std::uint32_t top,
+    const FactorSource& source, Side side, std::size_t count, std::size_t places,
     const std::function<ListRequest(std::size_t)>& request_of,
     const std::function<void(std::size_t, std::span<const ListRequest>, std::span<ItemList>)>& visit,
     const MakeLists& make) {
   constexpr std::size_t kPlaces = std::size_t{1} << 20;
   const std::size_t length =
-      std::clamp<std::size_t>(source.catalog().ids(make ? Side::kUsers : Side::kItems).size(), 1, std::max(top, 1U));
+      std::clamp<std::size_t>(source.catalog().ids(make ? Side::kUsers : Side::kItems).size(), 1, std::max<std::size_t>(places, 1));
   const std::size_t batch = std::clamp<std::size_t>(kPlaces / length, 1, source.batch_size());
   std::vector<ListRequest> requests;
   for (std::size_t first = 0; first < count; first += batch) {

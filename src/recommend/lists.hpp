@@ -26,10 +26,19 @@ struct ListRequest {
       nullptr;  ///< the candidates; null for all. Requests that share it are ranked together.
   std::uint32_t top = 10;
   bool include_seen = false;
-  bool falls_back = false;  ///< whether a user without factors gets the most popular items
+  bool falls_back = false;  ///< whether a request without factors gets the most popular items
   const ItemFilter* where = nullptr;
   std::span<const ItemCap> caps{};  ///< in addition to those of the catalog
+  std::uint32_t skipped = 0;        ///< The list is what follows so many places of a longer one, which the caps apply to.
 };
+
+/// Returns the id of the user or item of a request.
+[[nodiscard]] inline std::string subject_id(const ListRequest& request, const IdMap& ids) {
+  return request.row != kNoRow ? ids.text(request.row) : std::string(request.id);
+}
+
+/// Returns the ascending items that the list of a request must not contain, whatever its filter.
+[[nodiscard]] std::vector<RowIndex> hidden_items(const Catalog& catalog, Side side, const ListRequest& request);
 
 /// Why a request has no factors.
 enum class Lack : std::uint8_t { kNone, kUnknownId, kNoInteractions };
@@ -60,10 +69,10 @@ struct ItemList {
 
 using MakeLists = std::function<std::vector<ItemList>(std::span<const ListRequest>)>;
 
-/// Makes `count` lists in batches of about 8 MiB. `request_of` returns each request, which has at most `top` items, and
+/// Makes `count` lists in batches of about 8 MiB. `request_of` returns each request, which needs at most `places` items, and
 /// `visit` gets each batch with the number of its first list. With `make`, they are the lists of users that it returns.
 void for_each_batch_of_lists(
-    const FactorSource& source, Side side, std::size_t count, std::uint32_t top,
+    const FactorSource& source, Side side, std::size_t count, std::size_t places,
     const std::function<ListRequest(std::size_t)>& request_of,
     const std::function<void(std::size_t, std::span<const ListRequest>, std::span<ItemList>)>& visit,
     const MakeLists& make = {});

@@ -52,6 +52,7 @@ void ModelFactors::preload(std::span<const RowIndex> users) {
   if (!catalog_.model().read_users) return;
   preloaded_ = {};
   preloaded_rows_.assign(users.begin(), users.end());
+  std::erase(preloaded_rows_, kNoRow);
   batch_begin_ = 0;
   preloaded_ = gather_users(catalog_.model(), preloaded_rows_);
 }

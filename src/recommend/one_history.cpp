@@ -70,6 +70,10 @@ FoldedUser fold_in_one(const Catalog& catalog, std::span<const HistoryEntry> his
   std::vector<std::pair<RowIndex, double>> dated;
   for (std::size_t k = 0; k < history.size(); ++k) {
     const auto& [id, value, time] = history[k];
+    if (!value && !catalog.model().objective.is_implicit()) {
+      throw Error(ErrorCode::kBadInput,
+                  R"(this model requires ratings; POST a history whose elements are {"item": ID, "value": NUMBER})");
+    }
     const float weight = weights.empty() ? 1.0F : weights[k];
     const std::optional<RowIndex> item = catalog.find(Side::kItems, id);
     user.unknown_items += item ? 0 : 1;

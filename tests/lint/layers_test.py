@@ -97,7 +97,7 @@ FOLDERS = {
                    "src/data/event_store"]),
     "src/recommend": (ONE_MACHINE, ["fmt"],
                       ["src/data/dataset", "src/data/features", "src/data/lists", "src/model", "src/setup",
-                       "src/compute", "src/data", "src/data/timeline", "src/train/solvers"]),
+                       "src/compute", "src/data", "src/data/event_store", "src/data/timeline", "src/train/solvers"]),
     "src/recommend/update": (ONE_MACHINE, ["fmt"],
                              ["src/compute", "src/data", "src/data/text", "src/model", "src/recommend", "src/setup",
                               "src/train",

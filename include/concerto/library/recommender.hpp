@@ -36,26 +36,39 @@ struct RowLists {
   std::vector<float> scores;    ///< The score of each element of `items`.
 };
 
-/// Restricts a list by the columns of the catalog. See Recommender::set_catalog.
-struct CatalogRules {
-  std::vector<std::string> where{};  ///< Each is "COLUMN=VALUE". Any value of a column may match, and all columns must.
-  std::vector<std::string> cap{};    ///< Each is "COLUMN=N", and allows N items with the same value.
+/// Compares a column of the catalog with values, as in {"price", "<", {"20"}} or {"brand", "!=", {"Acme", "Beta"}}.
+struct CatalogCondition {
+  std::string column;
+  std::string comparison;           ///< =, !=, <, <=, > or >=
+  std::vector<std::string> values;  ///< An item needs any of them for =, and none for !=. A bound has one value.
 };
 
-/// What Recommender::recommend_with and recommend_rows_with may recommend.
+/// Restricts a list by the columns of the catalog. See Recommender::set_catalog.
+struct CatalogRules {
+  /// Conditions such as "genre=Horror", "brand!=Acme" or "price<20". All must hold, except that the values of = in one
+  /// column are alternatives. A value that no item has causes a warning.
+  std::vector<std::string> where{};
+  std::vector<std::string> cap{};    ///< Each is "COLUMN=N", and allows N items with the same value.
+  std::vector<CatalogCondition> conditions{};  ///< They count as further elements of `where`.
+  bool only_in_catalog = false;                ///< Whether to leave out the items that the catalog lacks.
+};
+
+/// What the lists of a Recommender may contain.
 struct RecommendOptions {
   std::size_t count = 10;     ///< The maximum number of items for each user.
   bool include_seen = false;  ///< Whether the items that a user had in the data given to train() may be recommended.
   const Ratings* exclude = nullptr;   ///< Further pairs that are never recommended.
   std::span<const RowIndex> among{};  ///< The rows of the candidate items in ascending order, or empty for all items.
   std::uint32_t min_count = 1;        ///< Leaves out items with fewer training interactions.
-  bool popular_fallback = false;  ///< Whether unknown users get the most popular items, instead of causing an error.
+  bool popular_fallback = false;  ///< Whether unknown ids get the most popular items, instead of causing an error.
   Log log{};                      ///< Gets the warnings that `concerto recommend` would print.
   /// Interactions that are newer than the model, oldest first. They are blended with their users and not recommended.
   /// The model need not know these users.
   const Ratings* recent = nullptr;
   CatalogRules catalog{};
   double overlap = 1.0;  ///< Below 1, a CPU searches approximately, and finds about this fraction of each exact list.
+  std::size_t offset = 0;  ///< The number of best items to skip. Pages are parts of one list, to which the caps apply.
+  std::vector<std::string> exclude_items{};  ///< Items that are never listed. Unknown ids are ignored.
 };
 
 /// How Recommender::evaluate_with measures a model.
@@ -72,6 +85,9 @@ struct EvaluateOptions {
   /// Another system's recommendations, to be scored on the same users. Their values, if any, are ranks or scores.
   const Ratings* other_lists = nullptr;
   bool per_user = false;  ///< Whether to fill MetricValues::users and by_user.
+  /// Ranking metrics score the lists that recommend_with() makes with these options, and the popularity baselines follow
+  /// them too. Their `count`, `include_seen`, `exclude`, `popular_fallback` and `log` are ignored.
+  RecommendOptions recommend{};
 };
 
 /// The metrics of a model and of its baselines, with the numbers of users that they cover.
@@ -248,6 +264,9 @@ class Recommender {
   [[nodiscard]] std::vector<std::pair<std::string, std::vector<ScoredItem>>> recommend_from(const Ratings& histories,
                                                                                             std::size_t count,
                                                                                             const Log& log) const;
+  /// The same with all options. A history replaces the seen items that the model stores, so `include_seen` is ignored.
+  [[nodiscard]] std::vector<std::pair<std::string, std::vector<ScoredItem>>> recommend_from_with(
+      const Ratings& histories, const RecommendOptions& options) const;
 
   /// Finds the items whose factors have the highest cosine similarity to those of an item.
   ///
@@ -259,6 +278,13 @@ class Recommender {
   /// The same among the items that the rules allow.
   [[nodiscard]] std::vector<ScoredItem> similar_with(std::string_view item, std::size_t count,
                                                      const CatalogRules& rules) const;
+  /// The same for a batch of items, with all options but `overlap`.
+  ///
+  /// @param user  if given, the lists leave out what recommend_with() would leave out for this user
+  /// @throws Error{kBadInput} for an unknown item without `popular_fallback`, and for `exclude` or `recent` without a user
+  [[nodiscard]] std::vector<std::vector<ScoredItem>> similar_items(const std::vector<std::string>& items,
+                                                                   const RecommendOptions& options,
+                                                                   const std::optional<std::string>& user = {}) const;
 
   /// Finds the users who score highest for an item. ScoredItem::item holds their ids.
   ///
@@ -354,6 +380,10 @@ class Recommender {
   ///
   /// @throws Error{kBadInput} if a row is out of range
   [[nodiscard]] RowLists similar_rows(Side side, std::span<const RowIndex> rows, std::size_t count) const;
+
+  /// similar_items() with model rows in place of ids, and kNoRow for an item that gets the fallback.
+  [[nodiscard]] RowLists similar_rows_with(std::span<const RowIndex> items, const RecommendOptions& options,
+                                           const std::optional<std::string>& user = {}) const;
 
   /// Returns a view of the training interactions: a CSR matrix of shape (users, items), indexed by model rows.
   ///

@@ -51,7 +51,40 @@ void run_tune(const TuneArguments& arguments, Console& console);
   return files;
 }
 
-struct EvaluateArguments {
+struct CatalogArguments {
+  std::string file;
+  std::vector<std::string> where;
+  std::vector<std::string> cap;
+  bool only_in_catalog = false;
+
+  [[nodiscard]] ListRules added_to(ListRules rules) const {
+    rules.catalog = file;
+    rules.where = parse_filter(where);
+    rules.where.only_in_catalog = only_in_catalog;
+    rules.caps = parse_caps(cap);
+    return rules;
+  }
+};
+
+/// The options that shape the lists of `recommend`, `similar` and `evaluate`.
+struct ListOptions {
+  CatalogArguments catalog;
+  ItemChoice choice;
+  std::uint32_t offset = 0;
+  std::string recent;
+  double overlap = 1.0;
+
+  /// Returns `paths` followed by the files of these options.
+  [[nodiscard]] std::vector<NamedPath> with_files(std::vector<NamedPath> paths) const {
+    paths.insert(paths.end(), {{"--catalog", catalog.file},
+                               {"--recent", recent},
+                               {"--items-file", choice.items_file},
+                               {"--exclude-items-file", choice.exclude_items_file}});
+    return paths;
+  }
+};
+
+struct EvaluateArguments : ListOptions {
   std::string model;
   std::string data;
   std::string exclude;
@@ -71,42 +104,27 @@ struct EvaluateArguments {
 };
 void run_evaluate(const EvaluateArguments& arguments, Console& console);
 
-struct CatalogArguments {
-  std::string file;
-  std::vector<std::string> where;
-  std::vector<std::string> cap;
-
-  [[nodiscard]] ListRules added_to(ListRules rules) const {
-    rules.catalog = file;
-    rules.where = parse_filter(where);
-    rules.caps = parse_caps(cap);
-    return rules;
-  }
-};
-
-struct RecommendArguments {
+/// What `recommend` and `similar` have in common.
+struct ItemListArguments : ListOptions {
   std::string model;
-  std::vector<std::string> users;  ///< lists of ids; one word "all" means every user
   std::string history;
   std::string exclude;
   std::optional<double> min_value;  ///< of the history; absent: as in training
   std::uint32_t top = 10;
   DataConfig files = as_in_training();  ///< how they are laid out
   ComputeConfig compute;
-  std::string items_file;          ///< only these items; empty: all
-  std::string exclude_items_file;  ///< none of these
-  std::string scores;              ///< "rating", "share"; empty: as the model has them
-  std::string users_file;          ///< a list of ids
-  std::string fallback = "none";   ///< "popular": what users get of whom the model has nothing
-  std::string clip = "none";       ///< "range": scores as ratings within the range of training values
-  std::uint32_t min_count = 1;     ///< training entries that an item has at least
-  bool is_strict = false;          ///< as in EvaluateArguments
+  std::string fallback = "none";  ///< "popular": what ids get of which the model has nothing
+  bool is_strict = false;         ///< as in EvaluateArguments
   bool include_seen = false;
-  std::string part = "1/1";  ///< of the users
   ListArguments list;
-  CatalogArguments catalog;
-  std::string recent;
-  double overlap = 1.0;
+};
+
+struct RecommendArguments : ItemListArguments {
+  std::vector<std::string> users;  ///< lists of ids; one word "all" means every user
+  std::string users_file;          ///< a list of ids
+  std::string scores;              ///< "rating", "share"; empty: as the model has them
+  std::string clip = "none";       ///< "range": scores as ratings within the range of training values
+  std::string part = "1/1";        ///< of the users
 };
 void run_recommend(const RecommendArguments& arguments, Console& console);
 
@@ -123,21 +141,13 @@ struct ExplainArguments {
 };
 void run_explain(const ExplainArguments& arguments, Console& console);
 
-struct SimilarArguments {
-  std::string model;
-  std::vector<std::string> items;  ///< lists of ids; one word "all" means every item
-  std::uint32_t top = 10;
-  std::uint32_t min_count = 1;  ///< as in RecommendArguments
-  ListArguments list;
-  ComputeConfig compute;
-  CatalogArguments catalog;
+struct SimilarArguments : ItemListArguments {
+  std::vector<std::string> items;   ///< lists of ids; one word "all" means every item
+  std::optional<std::string> user;  ///< The items that this user has seen are left out.
 };
 void run_similar(const SimilarArguments& arguments, Console& console);
 
-struct AudienceArguments : SimilarArguments {
-  std::string exclude;
-  bool include_seen = false;
-};
+using AudienceArguments = SimilarArguments;
 void run_audience(const AudienceArguments& arguments, Console& console);
 
 struct PruneArguments {

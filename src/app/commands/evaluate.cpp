@@ -14,6 +14,7 @@
 #include "pipeline/baselines/item_to_item.hpp"
 #include "pipeline/baselines/other_lists.hpp"
 #include "pipeline/evaluation.hpp"
+#include "pipeline/lists/list_evaluation.hpp"
 #include "pipeline/updated_pairs.hpp"
 #include "recommend/cold_rows.hpp"
 #include "recommend/histories.hpp"
@@ -45,9 +46,10 @@ void check_arguments(const EvaluateArguments& arguments) {
   if (!arguments.exclude.empty()) require_data(arguments.exclude, "--exclude");
   if (!arguments.history.empty()) require_data(arguments.history, "--history");
   if (!arguments.lists.empty()) require_data(arguments.lists, "--lists");
-  std::vector<NamedPath> others = {{"MODEL", arguments.model},       {"--data", arguments.data},
+  if (!arguments.recent.empty()) require_data(arguments.recent, "--recent");
+  std::vector<NamedPath> others = arguments.with_files({{"MODEL", arguments.model},       {"--data", arguments.data},
                                    {"--exclude", arguments.exclude}, {"--history", arguments.history},
-                                   {"--lists", arguments.lists},     {"--item-features", arguments.item_features}};
+                                   {"--lists", arguments.lists},     {"--item-features", arguments.item_features}});
   for (const NamedPath& output : {NamedPath{"--report", arguments.report}, {"--per-user", arguments.per_user}}) {
     if (!output.path.empty()) require_file_target(output.path, output.what);
     require_apart(output, others);
@@ -81,6 +83,27 @@ void show_results(const EvaluateReport& report, const Model& model, const Evalua
               "--exclude");
 }
 
+/// Evaluates the lists that the list options give, or the model itself if they change nothing.
+Evaluated evaluate_with_options(const EvaluateArguments& arguments, Catalog& catalog, EvaluationTask task,
+                                const FileRules& reading, Engine& engine, const FitLog& fit) {
+  const Model& model = catalog.model();
+  const ListRules rules =
+      arguments.catalog.added_to({.items = arguments.choice, .layout = arguments.files, .include_seen = true});
+  IdFiles files(model, arguments.files, {arguments.data}, fit.log());
+  catalog.apply(rules, files, fit.log());
+  ModelFactors source(catalog, engine.backend());
+  ListInputs inputs;
+  std::optional<RecentByUser> recent;
+  if (!arguments.recent.empty()) {
+    inputs.recent =
+        &recent.emplace(catalog, read_recent(arguments.recent, reading, engine.pool()), arguments.recent, fit.log());
+    inputs.backend = &engine.fold_in_backend(model.items.shape(), model.objective);
+    inputs.solve = fold_in_of_model(source, *inputs.backend);
+  }
+  measure_as_listed(task, source, {.offset = arguments.offset}, inputs, arguments.overlap, engine.pool(), fit.log());
+  return evaluate_model(model, task, engine, fit);
+}
+
 }  // namespace
 
 void run_evaluate(const EvaluateArguments& arguments, Console& console) {
@@ -89,7 +112,8 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
   Model model =
       open_model(arguments.model, "MODEL", 2,
                  arguments.exclude.empty() || arguments.include_seen ? SeenPart::kPairsAndValues : SeenPart::kNone);
-  if (!model.seen && was_updated(model)) model = open_model(arguments.model, "MODEL", 2, SeenPart::kPairsAndValues);
+  const bool needs_priors = !arguments.history.empty() && model.features_of(Side::kUsers).map;
+  if (!model.seen && (was_updated(model) || needs_priors)) model = open_model(arguments.model, "MODEL", 2, SeenPart::kPairsAndValues);
   std::vector<Metric> metrics = parse_metrics(arguments.metrics, model.objective.is_implicit());
   for (Metric& metric : metrics) metric.keeps_users = !arguments.per_user.empty();
   const bool hides_seen = has_ranking(metrics) && !arguments.include_seen.value_or(recommends_repeats(model));
@@ -101,7 +125,7 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
   ThreadPool& pool = engine.pool();
   const FitLog fit(console.log, arguments.is_strict);
 
-  const FileRules rules = file_rules(model, arguments.files, {arguments.data, arguments.exclude, arguments.history},
+  const FileRules rules = file_rules(model, arguments.files, {arguments.data, arguments.exclude, arguments.history, arguments.recent},
                                      arguments.min_value, console.log);
   FileRules measured = rules;  // rankings look at pairs alone
   if (!has_rating_metric(metrics)) measured.reading.need_values = arguments.min_value.has_value();
@@ -149,7 +173,9 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
   set_exclusions(task, model, arguments.include_seen, !arguments.exclude.empty());
   std::optional<RawRatings> lists;
   if (!arguments.lists.empty()) task.other_lists = &lists.emplace(read_other_lists(arguments.lists, rules, pool));
-  const auto [values, baselines, parts] = evaluate_model(model, task, engine, fit);
+  const std::uint32_t rank = model.items.rank();
+  Catalog catalog(std::move(model), rank);
+  const auto [values, baselines, parts] = evaluate_with_options(arguments, catalog, task, rules, engine, fit);
   report.parts = parts;
   report.values = values;
   report.popularity = baselines.popularity;
@@ -165,7 +191,7 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
   report.clip = arguments.clip;
   report.test_entries = held_out.entries();
   report.total_seconds = seconds_since_process_start();
-  show_results(report, model, arguments, console);
+  show_results(report, catalog.model(), arguments, console);
   console.out << std::flush;
   if (!arguments.report.empty()) write_file(arguments.report, to_json(report));
 }

@@ -58,12 +58,6 @@ float euclidean_length(std::span<const float> row) {
 
 }  // namespace
 
-void RecentUser::apply_to(ListRequest& request) const {
-  request.folded = &user.factors;
-  request.folded_row = 0;
-  request.history = user.items;
-}
-
 RecentUser blend_recent(const Catalog& catalog, FactorTable earlier, std::span<const RowIndex> history,
                         std::vector<RecentEntry> entries, const FoldIn& solve, Backend& backend) {
   constexpr float kLargestWeight = 2.0F;
@@ -98,11 +92,8 @@ RecentUser blend_recent(const Catalog& catalog, FactorTable earlier, std::span<c
   return blend;
 }
 
-RecentBatch::RecentBatch(const Catalog& catalog, const RawRatings& recent, const std::string& name, FoldIn solve,
-                         Backend& backend, const Log& log)
+RecentByUser::RecentByUser(const Catalog& catalog, const RawRatings& recent, const std::string& name, const Log& log)
     : catalog_(catalog),
-      backend_(backend),
-      solve_(std::move(solve)),
       ids_(ids_of(recent.users)),
       stored_(catalog.shape(ids_.size())),
       entries_(ids_.size()) {
@@ -128,19 +119,9 @@ RecentBatch::RecentBatch(const Catalog& catalog, const RawRatings& recent, const
   for (RowIndex k = 0; k < known.rows(); ++k) copy_factors(known, k, stored_, known_[rows[k]]);
 }
 
-void RecentBatch::apply_to(ListRequest& request) {
-  const auto known = known_.find(request.row);
-  const std::optional<RowIndex> user = known != known_.end()   ? known->second
-                                       : request.row != kNoRow ? ids_.find(catalog_.ids(Side::kUsers).text(request.row))
-                                                               : ids_.find(request.id);
-  if (!user) return;
-  if (!blended_.contains(*user)) {
-    FactorTable earlier = request.folded != nullptr ? gather_factors(*request.folded, {&request.folded_row, 1})
-                                                    : gather_factors(stored_, {&*user, 1});
-    blended_.emplace(*user, blend_recent(catalog_, std::move(earlier), request.history, std::move(entries_[*user]),
-                                         solve_, backend_));
-  }
-  blended_.at(*user).apply_to(request);
+std::optional<RowIndex> RecentByUser::find(RowIndex row, std::string_view id) const {
+  if (const auto known = known_.find(row); known != known_.end()) return known->second;
+  return row != kNoRow ? ids_.find(catalog_.ids(Side::kUsers).text(row)) : ids_.find(id);
 }
 
 FoldIn fold_in_of_model(const FactorSource& source, Backend& backend) {

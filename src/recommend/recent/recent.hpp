@@ -31,8 +31,6 @@ struct RecentUser {
   /// The weights of the earlier factors and of the folded recent entries in the result.
   float of_earlier = 1.0F;
   float of_recent = 0.0F;
-
-  void apply_to(ListRequest& request) const;
 };
 
 /// `earlier` has one row, which is zero for an unknown user. Throws Error{kBadInput} for values that the model cannot
@@ -40,26 +38,25 @@ struct RecentUser {
 [[nodiscard]] RecentUser blend_recent(const Catalog& catalog, FactorTable earlier, std::span<const RowIndex> history,
                                       std::vector<RecentEntry> entries, const FoldIn& solve, Backend& backend);
 
-/// The same for all users of a file or a table.
-class RecentBatch {
+/// The recent interactions of a file or a table, by user.
+class RecentByUser {
  public:
   /// The catalog's model has its factors. Messages call the interactions `name`.
-  RecentBatch(const Catalog& catalog, const RawRatings& recent, const std::string& name, FoldIn solve, Backend& backend,
-              const Log& log);
+  RecentByUser(const Catalog& catalog, const RawRatings& recent, const std::string& name, const Log& log);
 
-  [[nodiscard]] const IdMap& users() const noexcept { return ids_; }
-  /// Gives a request the blended factors of its user, if the user has recent entries. They last as long as this object.
-  void apply_to(ListRequest& request);
+  [[nodiscard]] const IdMap& ids() const noexcept { return ids_; }
+  /// Returns the row in `ids` of a row of the model, or of `id` if that is kNoRow.
+  [[nodiscard]] std::optional<RowIndex> find(RowIndex row, std::string_view id) const;
+  [[nodiscard]] const std::vector<RecentEntry>& entries(RowIndex user) const { return entries_[user]; }
+  /// Returns the model's factors of a user, which are zero if it has none.
+  [[nodiscard]] FactorTable stored_factors(RowIndex user) const { return gather_factors(stored_, {&user, 1}); }
 
  private:
   const Catalog& catalog_;
-  Backend& backend_;
-  FoldIn solve_;
   IdMap ids_;
   std::map<RowIndex, RowIndex> known_;  // the row in `ids_`, by the model's row
-  FactorTable stored_;                  // by row of `ids_`, like the next two
+  FactorTable stored_;                  // by row of `ids_`, like the next
   std::vector<std::vector<RecentEntry>> entries_;
-  std::map<RowIndex, RecentUser> blended_;
 };
 
 /// prepare_fold_in for a source whose model has its item factors.

@@ -11,8 +11,7 @@
 
 #include "data/event_store/interactions.hpp"
 #include "recommend/audience/audience.hpp"
-#include "recommend/cold_rows.hpp"
-#include "recommend/lists.hpp"
+#include "recommend/request/list_resolver.hpp"
 #include "serve/answers/browsing.hpp"
 #include "serve/answers/json_parts.hpp"
 #include "serve/requests/requests.hpp"
@@ -32,17 +31,19 @@ class Answerer {
   Answerer(const Question& question, Backend& backend, Answer& counts)
       : counts_(counts),
         query_(question.query),
-        live_(question.reading.live),
+        reading_(question.reading),
         view_(*question.reading.view),
         catalog_(view_.catalog()),
         backend_(backend),
         deadline_(question.deadline),
         side_(query_.side()),
-        folded_(query_.asks.size()),
-        recent_(query_.asks.size()) {
-    requests.reserve(query_.asks.size());
+        resolver_(view_, side_, {std::bind_front(&Answerer::fold_in, this), &backend, &reading_.live}) {
+    if (query_.kind == Query::Kind::kHistory) return;
     try {
-      for (RowIndex place = 0; place < query_.asks.size(); ++place) requests.push_back(request_of(place));
+      for (const Ask& ask : query_.asks) {
+        requests.push_back(resolved_.emplace_back(&resolver_.resolve(ask))->request);
+        if (query_.kind == Query::Kind::kAudience) requests.back().exclude = absent_users(ask);
+      }
     } catch (const Error& error) {
       if (error.code() != ErrorCode::kBadInput) throw;
       throw Refusal(422, "invalid", error.what());
@@ -62,10 +63,13 @@ class Answerer {
                     "store; retrain the model");
     }
     if (lists.empty()) subjects_ = subjects_of(view_, side_, requests);
-    if (!query_.is_batch) return result(0);
+    std::string warnings;
+    for (const std::string& warning : resolver_.warnings()) add_element(warnings, json_quote(warning));
+    if (!warnings.empty()) warnings = fmt::format(R"(,"warnings":[{}])", warnings);
+    if (!query_.is_batch) return result(0) + warnings;
     std::string results;
     for (RowIndex place = 0; place < query_.asks.size(); ++place) add_element(results, "{" + result(place) + "}");
-    return fmt::format(R"("results":[{}])", results);
+    return fmt::format(R"("results":[{}]{})", results, warnings);
   }
 
   std::vector<ListRequest> requests;  ///< by ask, like the next
@@ -75,138 +79,46 @@ class Answerer {
   /// The members of one result.
   [[nodiscard]] std::string result(RowIndex place) {
     const Ask& ask = query_.asks[place];
-    const Lack lack = lists.empty() ? subjects_.lacks[place] : lists[place].lack;
     std::string text = fmt::format(R"("{}":{},)", noun(), ask.id ? id_text(*ask.id) : "null");
-    if (query_.kind == Query::Kind::kHistory && (lack != Lack::kUnknownId || !events_of(ask).empty()))
-      return text + history_members(view_, requests[place].row, events_of(ask), ask.top);
-    if (lack != Lack::kNone && !ask.falls_back) {
-      if (!query_.is_batch) throw refusal_for(lack, ask);
-      const Refusal refusal = refusal_for(lack, ask);
-      return text + error_member(refusal.code(), refusal.what());
+    if (query_.kind == Query::Kind::kHistory) {
+      const std::string history = history_members(reading_, ask.id.value_or(""), ask.top);
+      return text + (history.empty() ? error_for(Lack::kUnknownId, ask) : history);
     }
+    const Lack lack = lists.empty() ? subjects_.lacks[place] : lists[place].lack;
+    if (lack != Lack::kNone && !ask.falls_back) return text + error_for(lack, ask);
     text += fmt::format(R"("{}":[{}])", query_.kind == Query::Kind::kAudience ? "users" : "items",
                         lists.empty() ? scores_of(place) : elements_of(lists[place]));
     if (lack != Lack::kNone) text += R"(,"fallback":"popular")";
     counts_.lists += query_.kind == Query::Kind::kRecommend ? 1 : 0;
     counts_.fallbacks += query_.kind == Query::Kind::kRecommend && lack != Lack::kNone ? 1 : 0;
-    const std::size_t unknown = folded_[place].unknown_items + recent_[place].user.unknown_items +
-                                look_up(ask.allow).unknown + look_up(ask.exclude).unknown;
+    const std::size_t unknown = resolved_[place]->unknown_items;
     return unknown > 0 ? fmt::format(R"({},"unknown_items":{})", text, unknown) : text;
   }
 
-  struct FoundItems {
-    std::vector<RowIndex> rows;  ///< ascending, each once
-    std::size_t unknown = 0;
-  };
-
   [[nodiscard]] const char* noun() const { return side_ == Side::kItems ? "item" : "user"; }
 
-  /// A list of ids is looked up once, however many asks share it.
-  [[nodiscard]] const FoundItems& look_up(const Ids& ids) {
-    const auto [at, is_new] = found_.try_emplace(ids.get());
-    FoundItems& found = at->second;
-    if (!is_new || !ids) return found;
-    for (const std::string& id : *ids) {
-      if (const auto row = catalog_.find(Side::kItems, id)) found.rows.push_back(*row);
-    }
-    found.unknown = ids->size() - found.rows.size();
-    std::ranges::sort(found.rows);
-    found.rows.erase(std::unique(found.rows.begin(), found.rows.end()), found.rows.end());
-    return found;
-  }
-
-  [[nodiscard]] ListRequest request_of(RowIndex place) {
-    const Ask& ask = query_.asks[place];
-    ListRequest request{.exclude = look_up(ask.exclude).rows,
-                        .allow = ask.allow ? &look_up(ask.allow).rows : nullptr,
-                        .top = ask.top,
-                        .include_seen = ask.include_seen,
-                        .falls_back = ask.falls_back,
-                        .where = ask.where.get(),
-                        .caps = ask.caps};
-    for (const ItemCap& cap : ask.caps) (void)catalog_.required_table().values(cap.column);
-    for (std::size_t k = 0; ask.where && k < ask.where->size(); ++k)
-      (void)catalog_.required_table().values((*ask.where)[k].column);
-    if (ask.id && !(side_ == Side::kUsers && live_.erased.contains(*ask.id))) {
-      request.row = catalog_.find(side_, *ask.id).value_or(kNoRow);
-      request.id = *ask.id;
-    }
-    if (query_.kind == Query::Kind::kAudience) request.exclude = absent_users(ask);
-    if (side_ == Side::kItems || query_.kind == Query::Kind::kHistory) return request;
-    if (ask.history || (ask.features && !is_warm(catalog_.model(), Side::kUsers, request.row))) fold_in(place, request);
-    if (ask.recent || !events_of(ask).empty()) add_recent(place, request);
-    return request;
-  }
-
-  [[nodiscard]] std::span<const StoredEvent> events_of(const Ask& ask) const {
-    const auto found = ask.id ? live_.events.find(*ask.id) : live_.events.end();
-    return found != live_.events.end() ? found->second : std::span<const StoredEvent>();
-  }
-
-  [[nodiscard]] EventValues event_values() const {
-    return {catalog_.entry_rules(), !catalog_.model().objective.is_implicit()};
-  }
-
-  /// Whether a stored event keeps its item out of its user's list, as a seen item of the model would.
-  [[nodiscard]] bool is_seen(const Ask& ask, std::optional<float> value) const {
-    return value && !ask.include_seen && !catalog_.includes_seen() && hides_item(catalog_.entry_rules(), value);
+  [[nodiscard]] FactorTable fold_in(Backend& backend, const CompressedRows& history, const FactorTable* prior) const {
+    require_time(deadline_);
+    return view_.fold_in(backend)(backend, history, prior);
   }
 
   [[nodiscard]] std::span<const RowIndex> absent_users(const Ask& ask) {
     std::vector<RowIndex>& rows = absent_.emplace_back();
-    const auto add = [&](const std::string& user) { rows.push_back(view_.row_of_stored(Side::kUsers, user)); };
-    std::ranges::for_each(live_.erased, add);
-    const EventValues values = event_values();
-    for (const StoredEvent& event : events_of(ask)) {
-      if (is_seen(ask, values.value_of(event))) add(event.user);
+    const auto add = [&](const std::string& user) { rows.push_back(row_of_stored(catalog_, Side::kUsers, user)); };
+    std::ranges::for_each(reading_.live.erased, add);
+    const EventValues values(catalog_.entry_rules(), !catalog_.model().objective.is_implicit());
+    for (const StoredEvent& event : reading_.live.events_of(ask.id.value_or(""))) {
+      if (counts_as_seen(catalog_, ask, values.value_of(event))) add(event.user);
     }
     std::ranges::sort(rows);
     return rows;
   }
 
-  /// A history replaces the stored user, so the stored events then only count as seen.
-  void add_recent(RowIndex place, ListRequest& request) {
-    require_time(deadline_);
-    const Ask& ask = query_.asks[place];
-    const EventValues values = event_values();
-    const auto entry_of = [&](const StoredEvent& event) {
-      return RecentEntry{catalog_.find(Side::kItems, event.item).value_or(kNoRow), values.value_of(event),
-                         event.time > 0 ? 1e-6 * static_cast<double>(event.time) : RecentEntry::kNow};
-    };
-    std::vector<RecentEntry> entries;
-    std::vector<RowIndex> hidden(request.history.begin(), request.history.end());
-    for (const StoredEvent& event : events_of(ask)) {
-      RecentEntry entry = entry_of(event);
-      if (view_.row_of_stored(Side::kItems, event.item) == kNoRow || !entry.value) continue;
-      if (is_seen(ask, entry.value)) hidden.push_back(entry.item);
-      entry.may_hide = false;
-      if (!ask.history) entries.push_back(entry);
-    }
-    for (const StoredEvent& event : ask.recent ? *ask.recent : std::span<const StoredEvent>()) {
-      if (const std::string problem = values.problem_of(event); !problem.empty())
-        throw Refusal(422, "invalid", "recent: " + problem);
-      if (const RecentEntry entry = entry_of(event); entry.value) entries.push_back(entry);
-    }
-    recent_[place] = blend_recent(catalog_, subjects_of(view_, side_, {&request, 1}).factors, hidden,
-                                  std::move(entries), view_.fold_in(backend_), backend_);
-    recent_[place].apply_to(request);
-  }
-
-  void fold_in(RowIndex place, ListRequest& request) {
-    const Ask& ask = query_.asks[place];
-    const std::span<const HistoryEntry> history = ask.history ? *ask.history : std::span<const HistoryEntry>();
-    require_time(deadline_);
-    const bool is_implicit = catalog_.model().objective.is_implicit();
-    if (!is_implicit && !std::ranges::all_of(history, [](const HistoryEntry& one) { return one.value.has_value(); })) {
-      throw Refusal(422, "invalid",
-                    R"(this model requires ratings; POST a history whose elements are {"item": ID, "value": NUMBER})");
-    }
-    const FoldIn& solve = view_.fold_in(backend_);
-    const FoldIn own =
-        ask.features ? with_user_features(solve, catalog_.model(), *ask.features) : FoldIn(std::cref(solve));
-    folded_[place] = fold_in_one(catalog_, history, own, backend_);
-    request.folded = &folded_[place].factors;
-    request.history = folded_[place].items;
+  /// Only a batch has errors as members. A single query is refused.
+  [[nodiscard]] std::string error_for(Lack lack, const Ask& ask) const {
+    if (!query_.is_batch) throw refusal_for(lack, ask);
+    const Refusal refusal = refusal_for(lack, ask);
+    return error_member(refusal.code(), refusal.what());
   }
 
   [[nodiscard]] Refusal refusal_for(Lack lack, const Ask& ask) const {
@@ -241,12 +153,12 @@ class Answerer {
     require_time(deadline_);
     const double offset = catalog_.model().objective.mean + subjects_.factors.bias(place);
     const Ids& ids = query_.asks[place].items;
-    const std::vector<RowIndex>& rows = look_up(ids).rows;
+    const std::vector<RowIndex>& rows = resolver_.look_up(ids).rows;
     const FactorTable items = view_.factors(Side::kItems, rows);
     const std::span<const float> user = subjects_.factors.row(place);
     std::optional<Reasons> reasons;
     if (query_.kind == Query::Kind::kExplain)
-      reasons.emplace(view_, requests[place].row, folded_[place].row, recent_[place], backend_);
+      reasons.emplace(view_, requests[place].row, resolved_[place]->folded.row, resolved_[place]->recent, backend_);
     std::string text;
     for (const std::string& id : *ids) {
       std::string score = "null";
@@ -265,15 +177,14 @@ class Answerer {
 
   Answer& counts_;
   const Query& query_;
-  const LiveUsers& live_;
+  const Reading& reading_;
   const View& view_;
   const Catalog& catalog_;
   Backend& backend_;
   Deadline deadline_;
   Side side_;
-  std::map<const void*, FoundItems> found_;
-  std::vector<FoldedUser> folded_;  ///< by ask, like the next two
-  std::vector<RecentUser> recent_;
+  ListResolver resolver_;
+  std::vector<const ResolvedList*> resolved_;  ///< by ask
   Subjects subjects_;  ///< for scores
   std::vector<std::vector<RowIndex>> absent_;
 };

@@ -13,6 +13,7 @@
 #include "recommend/explained_score.hpp"
 #include "recommend/histories.hpp"
 #include "serve/answers/json_parts.hpp"
+#include "setup/data/user_items.hpp"
 
 namespace concerto::serve {
 namespace {
@@ -38,11 +39,14 @@ std::string model_members(const Reading& reading) {
   columns.resize(std::min<std::size_t>(columns.size(), kMostShownColumns));
   std::string categories;
   for (const std::string& column : columns) {
-    const std::vector<std::string>& texts = catalog.table()->values(column).texts;
+    const Vocabulary& names = catalog.table()->values(column).names();
+    if (names.size() > kMostShownValues) continue;
+    std::vector<std::string> texts;
+    for (std::uint32_t k = 0; k < names.size(); ++k) texts.emplace_back(names[k]);
     const auto is_amount = [](const std::string& text) {
       return text.find('.') != std::string::npos && number_in_cell(text);
     };
-    if (texts.size() > kMostShownValues || 2 * std::ranges::count_if(texts, is_amount) > std::ssize(texts)) continue;
+    if (2 * std::ranges::count_if(texts, is_amount) > std::ssize(texts)) continue;
     std::string values;
     for (const std::string& text : texts) add_element(values, id_text(text));
     add_element(categories, fmt::format("{}:[{}]", id_text(column), values));
@@ -78,11 +82,15 @@ std::string found_items(const Catalog& catalog, const std::string& search, std::
   return fmt::format(R"("items":[{}],"count":{})", text, found.size());
 }
 
-std::string history_members(const View& view, RowIndex user, std::span<const StoredEvent> events, std::uint32_t top) {
+std::string history_members(const Reading& reading, const std::string& id, std::uint32_t top) {
+  const View& view = *reading.view;
   const Catalog& catalog = view.catalog();
+  const bool is_erased = reading.live.erased.contains(id);
+  const RowIndex user = is_erased ? kNoRow : catalog.find(Side::kUsers, id).value_or(kNoRow);
+  const std::span<const StoredEvent> events = reading.live.events_of(id);
   std::string text;
   for (auto event = events.rbegin(); event != events.rend() && top > 0; ++event, --top) {
-    std::string members = item_members(catalog, view.row_of_stored(Side::kItems, event->item), &event->item);
+    std::string members = item_members(catalog, row_of_stored(catalog, Side::kItems, event->item), &event->item);
     if (!event->type.empty()) members += R"(,"type":)" + id_text(event->type);
     if (event->value) members += R"(,"value":)" + number_text(*event->value);
     add_element(text,
@@ -102,8 +110,17 @@ std::string history_members(const View& view, RowIndex user, std::span<const Sto
     if (time_of(e) > data::kUndated) members += fmt::format(R"(,"time":{})", time_of(e));
     add_element(text, '{' + members + '}');
   }
-  return fmt::format(R"("items":[{}],"count":{},"is_complete":{})", text, events.size() + entries.size(),
-                     model.seen != nullptr);
+  std::size_t count = entries.size();
+  if (model.seen && !is_erased) {  // These are dislikes and the interactions that a split held out.
+    const RowIndex row = model.user_ids.find(id).value_or(kNoRow);
+    for (const RowIndex item : items_of(model.seen->untrained, model.user_ids, row, id)) {
+      if (!entries.empty() && std::ranges::binary_search(all.row_columns(user), item)) continue;
+      if (count++ < top) add_element(text, fmt::format(R"({{{},"trained":false}})", item_members(catalog, item)));
+    }
+  }
+  count += events.size();
+  if (count == 0 && user == kNoRow) return {};
+  return fmt::format(R"("items":[{}],"count":{},"is_complete":{})", text, count, model.seen != nullptr);
 }
 
 Reasons::Reasons(const View& view, RowIndex user, const CompressedMatrix& history, const RecentUser& recent,

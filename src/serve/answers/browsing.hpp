@@ -11,9 +11,8 @@ namespace concerto::serve {
 [[nodiscard]] std::string model_members(const Reading& reading);
 /// The item with this id, and the most popular ones whose titles have all words of `search`.
 [[nodiscard]] std::string found_items(const Catalog& catalog, const std::string& search, std::uint32_t top);
-/// The stored events of a user, newest first, followed by what the model has. `user` may be kNoRow.
-[[nodiscard]] std::string history_members(const View& view, RowIndex user, std::span<const StoredEvent> events,
-                                          std::uint32_t top);
+/// The stored events of a user, newest first, followed by what the model has. Empty if nothing is known of the user.
+[[nodiscard]] std::string history_members(const Reading& reading, const std::string& id, std::uint32_t top);
 
 /// Explains the scores of one user.
 class Reasons {

@@ -2,6 +2,7 @@
 #include "serve/requests/requests.hpp"
 
 #include <algorithm>
+#include <array>
 #include <charconv>
 #include <cmath>
 #include <limits>
@@ -53,24 +54,54 @@ Ids common_ids(const Ids& first, const Ids& second) {
   return std::make_shared<const std::vector<std::string>>(std::move(both));
 }
 
-/// Turns `where` or `cap` into texts of the form COLUMN=VALUE. A column without values gets an empty one.
-std::vector<std::string> column_texts(const Json& json, const char* name) {
-  constexpr std::size_t kMostColumns = 16;
-  constexpr std::size_t kMostValues = 1000;
+/// Returns one value of `where` or `cap`, or an array of them, as texts after `prefix`.
+std::vector<std::string> texts_of(const Json& values, const char* name, const std::string& prefix = "") {
   std::vector<std::string> texts;
-  const auto add = [&](const std::string& prefix, const Json& values) {
-    for (const Json& value : values.is_array() ? values : Json::array({values})) {
-      if (value.is_structured() || value.is_null())
-        throw unfit(fmt::format("a value in {} must be a string, a number or a boolean", name));
-      texts.push_back(prefix + (value.is_string() ? value.get<std::string>() : value.dump()));
-    }
-  };
-  if (!json.is_object()) add("", json);
-  for (auto at = json.begin(); json.is_object() && at != json.end(); ++at)
-    add(at.key().substr(0, 200) + '=', *at == Json::array() ? Json("") : *at);
-  const std::size_t most = name == std::string_view("cap") ? kMostColumns : kMostValues;
-  if (texts.size() > most) throw unfit(fmt::format("{} can have at most {} values", name, most));
+  for (const Json& value : values.is_array() ? values : Json::array({values})) {
+    if (value.is_structured() || value.is_null())
+      throw unfit(fmt::format("a value in {} must be a string, a number or a boolean", name));
+    texts.push_back(prefix + (value.is_string() ? value.get<std::string>() : value.dump()));
+  }
   return texts;
+}
+
+/// Reads texts such as "price<20", or an object such as {"genre": ["a", "b"], "price": {"<": 20}}.
+ItemFilter filter_of(const Json& json) {
+  constexpr std::size_t kMostValues = 1000;
+  const auto require_few = [&](std::size_t count) {
+    if (count > kMostValues) throw unfit(fmt::format("where can have at most {} values", kMostValues));
+  };
+  require_few(json.size());
+  if (!json.is_object()) return parse_filter(texts_of(json, "where"));
+  ItemFilter filter;
+  for (const auto& [column, given] : json.items()) {
+    const Json comparisons = given.is_object() ? given : Json::object({{"=", given}});
+    for (const auto& [comparison, values] : comparisons.items())
+      filter.add(column.substr(0, 200), comparison, texts_of(values, "where"));
+  }
+  require_few(filter.value_count());
+  return filter;
+}
+
+std::vector<ItemCap> caps_of(const Json& json) {
+  constexpr std::size_t kMostCaps = 16;
+  std::vector<std::string> texts = json.is_object() ? std::vector<std::string>() : texts_of(json, "cap");
+  for (auto at = json.begin(); json.is_object() && at != json.end(); ++at)
+    std::ranges::move(texts_of(at->empty() ? Json("") : *at, "cap", at.key().substr(0, 200) + '='), std::back_inserter(texts));
+  if (texts.size() > kMostCaps) throw unfit(fmt::format("cap can have at most {} values", kMostCaps));
+  return parse_caps(texts);
+}
+
+bool flag_of(const Json& json, const char* name) {
+  if (json == true || json == "true" || json == "True" || json == "1") return true;
+  if (json == false || json == "false" || json == "False" || json == "0") return false;
+  throw unfit(fmt::format("{} must be true or false", name));
+}
+
+std::uint32_t count_of(const Json& json, const char* name, std::uint32_t least) {
+  const auto count = whole_number_of(json.is_string() ? json.get<std::string>() : json.is_number() ? json.dump() : "");
+  if (count && *count >= least) return *count;
+  throw unfit(fmt::format("{} must be a {} integer", name, least > 0 ? "positive" : "non-negative"));
 }
 
 void read_freshness(const Json& object, Query& query) {
@@ -97,7 +128,7 @@ void read_freshness(const Json& object, Query& query) {
 Names names_of_ask(Query::Kind kind) {
   switch (kind) {
     case Query::Kind::kSimilar:
-      return {"item", "top", "allow", "exclude", "where", "cap"};
+      return {"item", "user", "history", "recent", "top", "offset", "allow", "exclude", "where", "cap", "only_in_catalog", "min_count", "fallback", "include_seen"};
     case Query::Kind::kScore:
       return {"user", "history", "recent", "items", "features"};
     case Query::Kind::kAudience:
@@ -109,8 +140,7 @@ Names names_of_ask(Query::Kind kind) {
     case Query::Kind::kItems:
       return {"search", "top"};
     default:
-      return {"user",  "history", "recent",   "top",          "allow",   "exclude",
-              "where", "cap",     "fallback", "include_seen", "features"};
+      return {"user", "history", "recent", "top", "offset", "allow", "exclude", "where", "cap", "only_in_catalog", "min_count", "fallback", "include_seen", "features"};
   }
 }
 
@@ -202,23 +232,21 @@ class QueryReader {
     return table;
   }
 
-  [[nodiscard]] std::uint32_t top_of(const Json& json) const {
-    const auto top = whole_number_of(json.is_string() ? json.get<std::string>() : json.is_number() ? json.dump() : "");
-    if (!top || *top == 0) throw unfit("top must be a positive integer");
-    if (*top > most_list_) throw too_long("top exceeds");
-    return *top;
-  }
-
   void add_restrictions(const Json& object, Ask& ask) const try {
     ask.allow = common_ids(ask.allow, ids(object, "allow"));
     ask.exclude = joined_ids(ask.exclude, ids(object, "exclude"));
-    if (const Json* cap = member(object, "cap"))
-      std::ranges::move(parse_caps(column_texts(*cap, "cap")), std::back_inserter(ask.caps));
-    if (const Json* where = member(object, "where")) {
-      ItemFilter filter = ask.where ? *ask.where : ItemFilter();
-      std::ranges::move(parse_filter(column_texts(*where, "where")), std::back_inserter(filter));
-      ask.where = std::make_shared<const ItemFilter>(std::move(filter));
+    if (const Json* cap = member(object, "cap")) std::ranges::move(caps_of(*cap), std::back_inserter(ask.caps));
+    ItemFilter filter;
+    if (const Json* where = member(object, "where")) filter = filter_of(*where);
+    if (const Json* flag = member(object, "only_in_catalog")) filter.only_in_catalog = flag_of(*flag, "only_in_catalog");
+    if (const Json* count = member(object, "min_count")) filter.min_count = count_of(*count, "min_count", 1);
+    if (filter.empty()) return;
+    if (ask.where) {
+      std::ranges::copy(ask.where->conditions, std::back_inserter(filter.conditions));
+      filter.only_in_catalog = filter.only_in_catalog || ask.where->only_in_catalog;
+      filter.min_count = std::max(filter.min_count, ask.where->min_count);
     }
+    ask.where = std::make_shared<const ItemFilter>(std::move(filter));
   } catch (const Error& error) {
     throw unfit(error.what());
   }
@@ -234,7 +262,11 @@ class QueryReader {
     require_names(object, names);
     const char* const subject = names.front().data();
     if (const Json* id = member(object, subject)) ask.id = id_of(*id, subject);
-    if (const Json* top = member(object, "top")) ask.top = top_of(*top);
+    if (const Json* top = member(object, "top")) ask.top = count_of(*top, "top", 1);
+    if (const Json* offset = member(object, "offset")) ask.offset = count_of(*offset, "offset", 0);
+    if ((ask.offset > 0 || member(object, "top") != nullptr) && std::size_t{ask.top} + ask.offset > most_list_) throw too_long(ask.offset > 0 ? "offset + top exceeds" : "top exceeds");
+    if (const Json* user = member(object, "user"); user != nullptr && query_.kind == Query::Kind::kSimilar)
+      ask.viewer = id_of(*user, "user");
     if (member(object, "allow") != nullptr) ask.allow = allowed_by_url_;
     add_restrictions(object, ask);
     if (const Json* recent = list(object, "recent")) {
@@ -256,12 +288,12 @@ class QueryReader {
       if (*fallback != "popular" && *fallback != "none") throw unfit("fallback must be popular or none");
       ask.falls_back = *fallback == "popular";
     }
-    if (const Json* flag = member(object, "include_seen")) {
-      ask.include_seen = *flag == true || *flag == "true" || *flag == "True" || *flag == "1";
-      const bool is_false = *flag == false || *flag == "false" || *flag == "False" || *flag == "0";
-      if (!ask.include_seen && !is_false) throw unfit("include_seen must be true or false");
-    }
+    if (const Json* flag = member(object, "include_seen")) ask.include_seen = flag_of(*flag, "include_seen");
     return ask;
+  }
+
+  [[nodiscard]] bool has_subject(const Ask& ask) const {
+    return ask.id || (query_.side() == Side::kUsers && (ask.history || ask.features || ask.recent));
   }
 
   void add_asks(const Json& object, const char* many, Ask common) {
@@ -269,7 +301,7 @@ class QueryReader {
     const Ids subjects = ids(object, many);
     query_.is_batch = batch != nullptr || subjects;
     if ((batch != nullptr && subjects) ||
-        (query_.is_batch && (common.id || common.history || common.features || common.recent))) {
+        (query_.is_batch && has_subject(common))) {
       throw unfit(fmt::format("a single query, {} and batch cannot be combined; pass only one of them", many));
     }
     if (!query_.is_batch) add(common);
@@ -287,16 +319,16 @@ class QueryReader {
   }
 
   void add(Ask ask) {
-    if (!ask.id && !ask.history && !ask.features && !ask.recent) {
+    if (!has_subject(ask)) {
       throw unfit(query_.side() == Side::kItems          ? "item is required"
                   : query_.kind == Query::Kind::kHistory ? "user is required"
                                                          : "user is required, or history or features for a new user");
     }
     if (takes_items() && !ask.items) throw unfit("items is required; pass the ids of the items to score");
     const auto size_of = [](const auto& given) { return given ? given->size() : 0; };
-    asked_for_ += ask.top + size_of(ask.allow) + size_of(ask.exclude) + size_of(ask.items) + size_of(ask.history) +
+    asked_for_ += ask.top + ask.offset + size_of(ask.allow) + size_of(ask.exclude) + size_of(ask.items) + size_of(ask.history) +
                   size_of(ask.recent);
-    for (std::size_t k = 0; k < size_of(ask.where); ++k) asked_for_ += (*ask.where)[k].values.size();
+    if (ask.where) asked_for_ += ask.where->value_count();
     if (asked_for_ > kListsOfRequest * most_list_)
       throw too_long(fmt::format("the total length of the lists in this batch exceeds {} times", kListsOfRequest));
     answered_ += ask.items ? ask.items->size() * (query_.kind == Query::Kind::kExplain ? ask.top : 1) : ask.top;
@@ -315,12 +347,13 @@ class QueryReader {
 }  // namespace
 
 Query parse_query(Query::Kind kind, std::string_view parameters, std::string_view body, std::size_t most_list) {
+  constexpr std::array kRestrictions{"exclude", "allow", "where", "cap", "only_in_catalog", "min_count"};
   Json object = object_of_body(body);
   const Json in_url = object_of_parameters(parameters);
   Json restrictions = Json::object();
   for (auto at = in_url.begin(); at != in_url.end(); ++at) {
     Json& in_body = object[at.key()];
-    const bool restricts = at.key() == "exclude" || at.key() == "allow" || at.key() == "where" || at.key() == "cap";
+    const bool restricts = std::ranges::count(kRestrictions, at.key()) > 0;
     if (restricts || in_body.is_null()) (restricts ? restrictions[at.key()] : in_body) = at.value();
   }
   return QueryReader(kind, most_list).read(object, restrictions);

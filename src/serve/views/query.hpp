@@ -10,8 +10,7 @@
 #include <utility>
 #include <vector>
 
-#include "data/event_store/event.hpp"
-#include "recommend/one_history.hpp"
+#include "recommend/request/list_query.hpp"
 
 namespace concerto::serve {
 
@@ -44,23 +43,9 @@ struct ReadLevel {
   friend bool operator==(const ReadLevel&, const ReadLevel&) = default;
 };
 
-/// Null: not given. The asks of a batch share what it says for all.
-using Ids = std::shared_ptr<const std::vector<std::string>>;
-
 /// One list, or one user's scores.
-struct Ask {
-  std::optional<std::string> id{};  ///< of the user, or of the item that others are to be like
-  std::shared_ptr<const std::vector<HistoryEntry>> history{};  ///< then the user is folded in
-  std::uint32_t top = 10;
-  Ids allow{};
-  Ids exclude{};
-  Ids items{};              ///< to be scored
-  bool falls_back = false;  ///< to popular items, where the model has nothing of the user
-  bool include_seen = false;
-  std::shared_ptr<const FeatureTable> features{};            ///< of a new user, in one row
-  std::shared_ptr<const std::vector<StoredEvent>> recent{};  ///< They have no user, and a time of 0 stands for now.
-  std::shared_ptr<const ItemFilter> where{};
-  std::vector<ItemCap> caps{};
+struct Ask : ListQuery {
+  Ids items{};  ///< to be scored
 };
 
 struct Query {

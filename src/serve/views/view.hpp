@@ -3,18 +3,15 @@
 
 #include <cstdint>
 #include <functional>
-#include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
-#include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
-#include "data/event_store/event.hpp"
 #include "recommend/factor_source.hpp"
-#include "recommend/one_history.hpp"
+#include "recommend/request/list_query.hpp"
 #include "recommend/segment.hpp"
 
 namespace concerto::serve {
@@ -43,20 +40,12 @@ class View : public FactorSource {
   /// Whether all factors are in memory, with their screens.
   [[nodiscard]] virtual bool is_prepared() const noexcept { return false; }
 
-  /// Returns the row of an id from the event store, or kNoRow.
-  [[nodiscard]] RowIndex row_of_stored(Side side, const std::string& id) const {
-    if (catalog().ids(side).kind() != IdKind::kLabel && has_leading_zero(id)) return kNoRow;
-    return catalog().find(side, id).value_or(kNoRow);
-  }
-
   // The first call of each of these makes its result.
 
   /// It remembers the factors of the latest histories.
   [[nodiscard]] virtual const FoldIn& fold_in(Backend& backend) const;
   /// Of the trained items, without the cold ones.
   [[nodiscard]] virtual const std::vector<double>& gram(Backend& backend) const;
-  /// The model with the values and the times of its seen items, if it stores them.
-  [[nodiscard]] virtual const Model& with_histories() const { return catalog().model(); }
 
   double overlap = 1.0;  ///< of approximate and exact lists, on sampled users
   EventMark mark;
@@ -66,12 +55,6 @@ class View : public FactorSource {
   mutable FoldIn fold_in_;
   mutable std::mutex summing_;
   mutable std::vector<double> gram_;
-};
-
-/// What the event store adds to a view for one request.
-struct LiveUsers {
-  std::set<std::string> erased;                            ///< What the model has of these users must be ignored.
-  std::map<std::string, std::vector<StoredEvent>> events;  ///< that the model lacks, by the id of an ask
 };
 
 /// A view, and how current it is.

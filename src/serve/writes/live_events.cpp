@@ -218,6 +218,7 @@ LiveUsers LiveEvents::gather(const Query& query, const View& view, bool wants_ev
   std::multimap<std::string, std::string> items;
   for (const Ask& ask : query.asks) {
     if (ask.id && query.side() == Side::kUsers) add_user(*ask.id);
+    if (ask.viewer) add_user(*ask.viewer);
     if (query.kind == Query::Kind::kAudience)
       items.emplace(stored_id(view.catalog().ids(Side::kItems), ask.id.value_or("")), ask.id.value_or(""));
   }

@@ -2,7 +2,6 @@
 // users, in batches.
 #include <algorithm>
 #include <charconv>
-#include <deque>
 #include <optional>
 #include <utility>
 
@@ -11,17 +10,9 @@
 #include "concerto/base/error.hpp"
 #include "concerto/model/model.hpp"
 
-#include "app/commands/commands.hpp"
-#include "app/output/list_output.hpp"
+#include "app/commands/lists/list_session.hpp"
 #include "app/output/lists.hpp"
-#include "recommend/histories.hpp"
-#include "recommend/id_files.hpp"
-#include "recommend/lists.hpp"
-#include "recommend/model_factors.hpp"
-#include "recommend/recent/recent.hpp"
 #include "recommend/score_shares.hpp"
-#include "setup/engine.hpp"
-#include "setup/model/model_files.hpp"
 #include "setup/paths.hpp"
 
 namespace concerto {
@@ -29,10 +20,8 @@ namespace {
 
 /// The users to recommend to.
 struct Audience {
-  std::vector<RowIndex> rows;        // of the model, or of `folded`
+  std::vector<RowIndex> rows;        // of the model, or of the histories
   std::vector<std::string> unknown;  // They get a list only with a fallback.
-  std::optional<FoldedUsers> folded;
-  RecentBatch* recent = nullptr;
 };
 
 /// `--part K/N`.
@@ -74,9 +63,6 @@ void check_arguments(const RecommendArguments& arguments) {
     throw Error(ErrorCode::kBadInput, "this option filters the interactions of --history; pass --history too",
                 "--min-value");
   }
-  if (arguments.fallback != "none" && arguments.fallback != "popular") {
-    throw Error(ErrorCode::kBadInput, "must be popular or none", "--fallback " + arguments.fallback);
-  }
   if (arguments.clip != "none" && arguments.clip != "range") {
     throw Error(ErrorCode::kBadInput, "must be none or range", "--clip " + arguments.clip);
   }
@@ -85,9 +71,6 @@ void check_arguments(const RecommendArguments& arguments) {
                 "clipping applies to predicted ratings and cannot be combined with --scores share", "--clip range");
   }
   if (!arguments.users_file.empty()) require_data(arguments.users_file, "--users-file");
-  if (!arguments.recent.empty()) require_data(arguments.recent, "--recent");
-  if (!arguments.exclude.empty()) require_data(arguments.exclude, "--exclude");
-  if (!arguments.history.empty()) require_data(arguments.history, "--history");
 }
 
 /// What is printed as an item's score.
@@ -122,12 +105,11 @@ Audience audience_of_file(const std::string& file, IdFiles& lists, const Model& 
   }
   std::ranges::sort(list.rows, {}, [&](RowIndex user) { return model.user_ids.rank_order()[user]; });
   if (!has_fallback) list.unknown.clear();
-  return {std::move(list.rows), std::move(list.unknown), std::nullopt};
+  return {std::move(list.rows), std::move(list.unknown)};
 }
 
 /// The users of --recent are the default audience. Other unknown users need a fallback.
-void add_recent_users(const RecommendArguments& arguments, const Catalog& catalog, Audience& audience, const Log& log) {
-  const IdMap& recent = audience.recent->users();
+void add_recent_users(const RecommendArguments& arguments, const Catalog& catalog, const IdMap& recent, Audience& audience, const Log& log) {
   if (arguments.users.empty() && arguments.users_file.empty() && arguments.history.empty()) {
     for (const RowIndex user : recent.used_rows()) {
       const std::optional<RowIndex> row = catalog.find(Side::kUsers, recent.text(user));
@@ -150,44 +132,25 @@ void clip_to_ratings(const Model& model, ItemList& list) {
 }
 
 /// Users with factors come first, then those whose factors are zero, and then unknown users.
-void write_recommendations(ModelFactors& source, const Audience& audience, const RecommendArguments& arguments,
-                           ThreadPool& pool, ListOutput& out, const Log& log) {
+void write_recommendations(ListSession& session, Audience audience, const RecommendArguments& arguments,
+                           ListOutput& out, const Log& log) {
+  ModelFactors& source = session.source();
+  ThreadPool& pool = session.pool();
   const Model& model = source.catalog().model();
   const ScoreKind scores = parse_scores(arguments, model);
-  const bool has_fallback = arguments.fallback == "popular";
-  const IdMap& ids = audience.folded ? audience.folded->ids : model.user_ids;
-  std::deque<std::string> names;  // of the batch that is being made
-  const auto request_of = [&](std::size_t k) {
-    const bool has_row = k < audience.rows.size();
-    if (has_row && !audience.folded && k % source.users_at_a_time() == 0) {
-      const auto rest = std::span(audience.rows).subspan(k - names.size());  // from the first of this batch
-      source.preload(rest.first(std::min(rest.size(), names.size() + source.users_at_a_time())));
-    }
-    names.push_back(has_row ? ids.text(audience.rows[k]) : audience.unknown[k - audience.rows.size()]);
-    ListRequest request{.id = names.back(), .top = arguments.top, .falls_back = has_fallback};
-    if (audience.folded) {
-      request.folded = &audience.folded->factors;
-      request.folded_row = audience.rows[k];
-      request.history = audience.folded->history(audience.rows[k]);
-    } else if (has_row) {
-      request.row = audience.rows[k];
-    }
-    if (audience.recent != nullptr) audience.recent->apply_to(request);
-    return request;
-  };
+  const bool has_fallback = session.query.falls_back;
   std::vector<NamedList> ready;
   std::vector<NamedList> postponed;
-  std::size_t without_factors = 0;
   const auto write = [&](std::vector<NamedList>& lists) {
     out.write_lists(lists, model.item_ids, pool, &source.catalog());
     lists.clear();
   };
-  const auto write_batch = [&](std::size_t, std::span<const ListRequest> requests, std::span<ItemList> lists) {
+  const auto write_batch = [&](std::span<const ListRequest> requests, std::span<ItemList> lists) {
     if (scores == ScoreKind::kShare) put_shares(source, requests, lists, pool);
     for (std::size_t k = 0; k < lists.size(); ++k) {
+      std::string name = subject_id(requests[k], model.user_ids);
       if (lists[k].lack == Lack::kNoInteractions) {
-        ++without_factors;
-        if (has_fallback) postponed.push_back({names[k], std::move(lists[k])});
+        if (has_fallback) postponed.push_back({std::move(name), std::move(lists[k])});
         continue;
       }
       if (lists[k].lack == Lack::kUnknownId && !postponed.empty()) {
@@ -195,13 +158,13 @@ void write_recommendations(ModelFactors& source, const Audience& audience, const
         write(postponed);
       }
       if (lists[k].lack == Lack::kNone && scores == ScoreKind::kRating) clip_to_ratings(model, lists[k]);
-      ready.push_back({names[k], std::move(lists[k])});
+      ready.push_back({std::move(name), std::move(lists[k])});
     }
     write(ready);
-    names.clear();
   };
-  for_each_batch_of_lists(source, Side::kUsers, audience.rows.size() + audience.unknown.size(), arguments.top,
-                          request_of, write_batch);
+  audience.rows.insert(audience.rows.end(), audience.unknown.size(), kNoRow);
+  const std::size_t without_factors = answer_for_each(source, Side::kUsers, session.query, session.inputs,
+                                                      {audience.rows, audience.unknown}, log, write_batch);
   write(postponed);
   log_users_without_factors(without_factors, has_fallback, log);
 }
@@ -216,38 +179,16 @@ void run_recommend(const RecommendArguments& arguments, Console& console) {
   // Parts of a text output are concatenated, so only the first has the header.
   if (part.number > 1 && (format == ListFormat::kTsv || format == ListFormat::kCsv)) list.writes_header = false;
   ListOutput out(list, with_title({"user", "item", "score"}, arguments.catalog.file),
-                 {{"--catalog", arguments.catalog.file},
-                  {"--recent", arguments.recent},
-                  {"MODEL", arguments.model},
-                  {"--users-file", arguments.users_file},
-                  {"--history", arguments.history},
-                  {"--exclude", arguments.exclude},
-                  {"--items-file", arguments.items_file},
-                  {"--exclude-items-file", arguments.exclude_items_file}},
-                 console);
+                 checked_inputs(arguments, {"--users-file", arguments.users_file}), console);
   const Log& log = console.log;
-  const ListRules rules =
-      arguments.catalog.added_to({{arguments.items_file, arguments.exclude_items_file, arguments.min_count},
-                                  arguments.exclude,
-                                  arguments.files,
-                                  arguments.compute.threads,
-                                  arguments.include_seen,
-                                  arguments.is_strict,
-                                  !arguments.history.empty()});
-  Model opened = open_model(arguments.model, "MODEL", 2, rules.seen_part());
-  const std::uint32_t rank = opened.items.rank();
-  Catalog catalog(std::move(opened), rank);
-  const Model& model = catalog.model();
+  ListSession session(arguments, arguments.include_seen, log);
+  const Model& model = session.catalog.model();
   out.use_id_types(model, {Side::kUsers, Side::kItems});
   (void)parse_scores(arguments, model);
-  const bool has_fallback = arguments.fallback == "popular";
-  if (has_fallback && arguments.exclude.empty()) require_item_counts(model, "--fallback popular");
-
-  IdFiles lists(model, arguments.files, {arguments.exclude, arguments.history, arguments.recent}, log);
-  const bool keeps_unknown = has_fallback || !arguments.recent.empty();
+  const bool keeps_unknown = session.query.falls_back || !arguments.recent.empty();
   Audience audience;
   if (!arguments.users_file.empty()) {
-    audience = audience_of_file(arguments.users_file, lists, model, keeps_unknown, log);
+    audience = audience_of_file(arguments.users_file, session.files, model, keeps_unknown, log);
   } else if (arguments.users == std::vector<std::string>{"all"}) {
     audience.rows = model.user_ids.used_rows();
   } else if (!arguments.users.empty()) {
@@ -255,31 +196,14 @@ void run_recommend(const RecommendArguments& arguments, Console& console) {
         rows_of(arguments.users, model.user_ids, "--users", "pass a file with their interactions as --history",
                 keeps_unknown ? &audience.unknown : nullptr);
   }
-  catalog.apply(rules, lists, log);
-  Engine engine(arguments.compute, log);
-  engine.settle_for_model(model.items.shape());
-  if (!arguments.history.empty()) {
-    const FileRules reading = file_rules(model, arguments.files, lists.files_to_check(), arguments.min_value, log);
-    Backend& backend = engine.fold_in_backend(model.items.shape(), model.objective);
-    audience.folded = fold_in_file(model, arguments.history, reading, false, backend, engine.pool());
-    log_histories(*audience.folded, arguments.history, log);
-    audience.rows = audience.folded->ids.used_rows();
-  }
-  ModelFactors source(catalog, engine.backend());
-  std::optional<RecentBatch> recent;
-  if (!arguments.recent.empty()) {
-    FileRules reading = file_rules(model, arguments.files, lists.files_to_check(), std::nullopt, log);
-    reading.reading.keep_times = reading.reading.may_lack_times =
-        !recognize(arguments.recent, reading.layouts.fit(reading.reading, arguments.recent)).columns.time.empty();
-    Backend& backend = engine.fold_in_backend(model.items.shape(), model.objective);
-    audience.recent = &recent.emplace(catalog, read_entries(arguments.recent, reading, engine.pool()), arguments.recent,
-                                      fold_in_of_model(source, backend), backend, log);
-    add_recent_users(arguments, catalog, audience, log);
-  }
+  session.read_files();
+  if (session.inputs.histories != nullptr) audience.rows = session.inputs.histories->ids.used_rows();
+  if (session.inputs.recent != nullptr)
+    add_recent_users(arguments, session.catalog, session.inputs.recent->ids(), audience, log);
   keep_part(audience, part);
-  source.set_overlap(arguments.overlap, arguments.top, log);
-  warn_of_rare_items(source, nullptr, log);
-  write_recommendations(source, audience, arguments, engine.pool(), out, log);
+  session.source().set_overlap(arguments.overlap, std::max(arguments.top, arguments.top + arguments.offset), log);
+  warn_of_rare_items(session.source(), nullptr, log);
+  write_recommendations(session, std::move(audience), arguments, out, log);
   out.finish();
 }
 

@@ -1,0 +1,60 @@
+// `concerto similar MODEL --items A,B|all`: the items whose factors point in the most similar direction.
+// `concerto audience MODEL --items A,B|all`: the users who score highest for them.
+#include <utility>
+
+#include "app/commands/lists/list_session.hpp"
+#include "app/output/lists.hpp"
+#include "recommend/audience/audience.hpp"
+
+namespace concerto {
+namespace {
+
+/// `unknown` takes the ids that the model does not know, unless it is null.
+std::vector<RowIndex> given_items(const SimilarArguments& arguments, const IdMap& ids, std::vector<std::string>* unknown) {
+  if (arguments.items == std::vector<std::string>{"all"} && !ids.find("all")) return ids.used_rows();
+  return rows_of(arguments.items, ids, "--items", "train on data that includes this item", unknown);
+}
+
+/// The lists contain ids of the side `listed`.
+VisitLists writer_of_lists(ListSession& session, Side listed, ListOutput& out) {
+  out.use_id_types(session.catalog.model(), {Side::kItems, listed});
+  return [&session, listed, &out](std::span<const ListRequest> requests, std::span<ItemList> lists) {
+    std::vector<NamedList> named(lists.size());
+    for (std::size_t k = 0; k < lists.size(); ++k)
+      named[k] = {subject_id(requests[k], session.catalog.ids(Side::kItems)), std::move(lists[k])};
+    out.write_lists(named, session.catalog.ids(listed), session.pool(), &session.catalog);
+  };
+}
+
+}  // namespace
+
+void run_similar(const SimilarArguments& arguments, Console& console) {
+  ListOutput out(arguments.list, with_title({"item", "similar_item", "cosine"}, arguments.catalog.file),
+                 checked_inputs(arguments), console);
+  ListSession session(arguments, arguments.include_seen || !arguments.user, console.log);
+  session.query.viewer = arguments.user;
+  std::vector<std::string> unknown;
+  std::vector<RowIndex> items =
+      given_items(arguments, session.catalog.ids(Side::kItems), session.query.falls_back ? &unknown : nullptr);
+  items.insert(items.end(), unknown.size(), kNoRow);
+  session.read_files();
+  answer_for_each(session.source(), Side::kItems, session.query, session.inputs, {items, unknown}, console.log,
+                  writer_of_lists(session, Side::kItems, out));
+  out.finish();
+}
+
+void run_audience(const AudienceArguments& arguments, Console& console) {
+  ListOutput out(arguments.list, {"item", "user", "score"}, checked_inputs(arguments), console);
+  ListSession session(arguments, arguments.include_seen, console.log);
+  const std::vector<RowIndex> items = given_items(arguments, session.catalog.ids(Side::kItems), nullptr);
+  session.read_files();
+  const VisitLists write = writer_of_lists(session, Side::kUsers, out);
+  for_each_batch_of_lists(
+      session.source(), Side::kItems, items.size(), arguments.top,
+      [&](std::size_t k) { return ListRequest{.row = items[k], .top = arguments.top}; },
+      [&](std::size_t, std::span<const ListRequest> requests, std::span<ItemList> lists) { write(requests, lists); },
+      [&](std::span<const ListRequest> requests) { return make_audiences(session.source(), requests); });
+  out.finish();
+}
+
+}  // namespace concerto

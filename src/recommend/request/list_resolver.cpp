@@ -1,0 +1,199 @@
+// See list_resolver.hpp.
+#include "recommend/request/list_resolver.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+
+#include "data/event_store/interactions.hpp"
+#include "recommend/cold_rows.hpp"
+#include "setup/data/user_items.hpp"
+
+namespace concerto {
+namespace {
+
+void exclude_more(std::span<const RowIndex> items, ResolvedList& list) {
+  if (items.empty()) return;
+  if (!list.request.exclude.empty()) {
+    std::vector<RowIndex> all;
+    std::ranges::set_union(list.request.exclude, items, std::back_inserter(all));
+    items = list.excluded = std::move(all);
+  }
+  list.request.exclude = items;
+}
+
+}  // namespace
+
+bool counts_as_seen(const Catalog& catalog, const ListQuery& query, std::optional<float> value) {
+  return value && !query.include_seen && !catalog.includes_seen() && hides_item(catalog.entry_rules(), value);
+}
+
+ListResolver::ListResolver(const FactorSource& source, Side side, ListInputs inputs)
+    : source_(source), catalog_(source.catalog()), side_(side), inputs_(std::move(inputs)) {}
+
+const ListResolver::FoundItems& ListResolver::look_up(const Ids& ids) {
+  const auto [at, is_new] = found_.try_emplace(ids.get());
+  FoundItems& found = at->second;
+  if (!is_new || !ids) return found;
+  for (const std::string& id : *ids) {
+    if (const auto row = catalog_.find(Side::kItems, id)) found.rows.push_back(*row);
+  }
+  found.unknown = ids->size() - found.rows.size();
+  std::ranges::sort(found.rows);
+  found.rows.erase(std::ranges::unique(found.rows).begin(), found.rows.end());
+  return found;
+}
+
+const ResolvedList& ListResolver::resolve(const ListQuery& query) {
+  return resolve(query, query.id ? catalog_.find(side_, *query.id).value_or(kNoRow) : kNoRow, query.id.value_or(""));
+}
+
+const ResolvedList& ListResolver::resolve(const ListQuery& query, RowIndex row, std::string id) {
+  for (const ItemCap& cap : query.caps) (void)catalog_.required_table().values(cap.column);
+  if (query.where && std::exchange(checked_filter_, query.where.get()) != query.where.get())
+    catalog_.check(*query.where, warnings_);
+  ResolvedList& list = lists_.emplace_back();
+  list.id = std::move(id);
+  list.request = {.exclude = look_up(query.exclude).rows,
+                  .allow = query.allow ? &look_up(query.allow).rows : inputs_.among,
+                  .top = query.top,
+                  .include_seen = query.include_seen,
+                  .falls_back = query.falls_back,
+                  .where = query.where.get(),
+                  .caps = query.caps,
+                  .skipped = query.offset};
+  if (side_ == Side::kUsers) {
+    add_user(query, row, list.id, list);
+  } else {
+    if (query.viewer || query.history || query.recent) add_viewer(query, list);
+    list.request.row = row;
+    list.request.id = list.id;
+  }
+  list.unknown_items = list.folded.unknown_items + list.recent.user.unknown_items + look_up(query.allow).unknown +
+                       look_up(query.exclude).unknown;
+  return list;
+}
+
+void ListResolver::add_user(const ListQuery& query, RowIndex row, const std::string& id, ResolvedList& list) {
+  ListRequest& request = list.request;
+  if (inputs_.live == nullptr || !inputs_.live->erased.contains(id)) {
+    request.row = row;
+    request.id = id;
+  }
+  if (inputs_.excluded != nullptr)
+    exclude_more(items_of(*inputs_.excluded, catalog_.ids(Side::kUsers), request.row, request.id), list);
+  if (inputs_.seen != nullptr && request.row != kNoRow) exclude_more(inputs_.seen->row_columns(request.row), list);
+  add_history(query, list);
+  add_recent(query, inputs_.live != nullptr ? inputs_.live->events_of(id) : std::span<const StoredEvent>(), list);
+}
+
+/// Leaves out of similar items what a list for the viewer would leave out. The viewer's factors do not matter.
+void ListResolver::add_viewer(const ListQuery& query, ResolvedList& list) {
+  const std::string viewer = query.viewer.value_or("");
+  add_user(query, catalog_.find(Side::kUsers, viewer).value_or(kNoRow), viewer, list);
+  std::vector<RowIndex> hidden = hidden_items(catalog_, Side::kUsers, list.request);
+  const bool is_unknown = list.request.row == kNoRow && list.request.folded == nullptr;
+  if (is_unknown && hidden.size() == look_up(query.exclude).rows.size() && !std::exchange(has_unknown_viewer_, true))
+    warnings_.push_back(fmt::format("the model does not know the user {:.100}, so no seen items are left out", viewer));
+  list.request.exclude = list.excluded = std::move(hidden);
+  list.request.history = {};
+  list.request.folded = nullptr;
+}
+
+FoldIn ListResolver::solver() const {
+  if (side_ == Side::kUsers) return FoldIn(std::cref(inputs_.solve));
+  return [this](Backend&, const CompressedRows&, const FactorTable*) { return FactorTable(catalog_.shape(1)); };
+}
+
+void ListResolver::add_history(const ListQuery& query, ResolvedList& list) const {
+  ListRequest& request = list.request;
+  const Model& model = catalog_.model();
+  if (const auto user = inputs_.histories != nullptr ? inputs_.histories->ids.find(request.id) : std::nullopt) {
+    request.folded = &inputs_.histories->factors;
+    request.folded_row = *user;
+    request.history = inputs_.histories->history(*user);
+  } else if (query.history || (query.features && !is_warm(model, Side::kUsers, request.row))) {
+    const std::span<const HistoryEntry> history = query.history ? *query.history : std::span<const HistoryEntry>();
+    const FoldIn solve = solver();
+    std::optional<FactorTable> prior;
+    if (side_ == Side::kUsers && request.row != kNoRow && !query.features && model.features_of(Side::kUsers).map)
+      prior = stored_priors(source_.with_histories(), Side::kUsers, {&request.row, 1});
+    const FoldIn with_prior = [&](Backend& backend, const CompressedRows& rows, const FactorTable*) {
+      return solve(backend, rows, prior ? &*prior : nullptr);
+    };
+    list.folded = fold_in_one(catalog_, history,
+                              query.features ? with_user_features(solve, model, *query.features) : with_prior,
+                              *inputs_.backend);
+    request.folded = &list.folded.factors;
+    request.history = list.folded.items;
+  }
+}
+
+/// A history replaces the stored user, so the stored events then only count as seen.
+void ListResolver::add_recent(const ListQuery& query, std::span<const StoredEvent> stored, ResolvedList& list) const {
+  ListRequest& request = list.request;
+  const std::optional<RowIndex> user =
+      inputs_.recent != nullptr ? inputs_.recent->find(request.row, request.id) : std::nullopt;
+  if (!user && !query.recent && stored.empty()) return;
+  std::vector<RecentEntry> entries = user ? inputs_.recent->entries(*user) : std::vector<RecentEntry>();
+  std::vector<RowIndex> hidden(request.history.begin(), request.history.end());
+  if (query.recent || !stored.empty()) {
+    const EventValues values(catalog_.entry_rules(), !catalog_.model().objective.is_implicit());
+    const auto entry_of = [&](const StoredEvent& event) {
+      return RecentEntry{catalog_.find(Side::kItems, event.item).value_or(kNoRow), values.value_of(event),
+                         event.time > 0 ? 1e-6 * static_cast<double>(event.time) : RecentEntry::kNow};
+    };
+    for (const StoredEvent& event : stored) {
+      RecentEntry entry = entry_of(event);
+      if (row_of_stored(catalog_, Side::kItems, event.item) == kNoRow || !entry.value) continue;
+      if (counts_as_seen(catalog_, query, entry.value)) hidden.push_back(entry.item);
+      entry.may_hide = false;
+      if (!query.history) entries.push_back(entry);
+    }
+    for (const StoredEvent& event : query.recent ? *query.recent : std::span<const StoredEvent>()) {
+      if (const std::string problem = values.problem_of(event); !problem.empty())
+        throw Error(ErrorCode::kBadInput, problem, "recent");
+      if (const RecentEntry entry = entry_of(event); entry.value) entries.push_back(entry);
+    }
+  }
+  FactorTable earlier = side_ == Side::kItems                ? FactorTable(catalog_.shape(1))
+                        : user && request.folded == nullptr ? inputs_.recent->stored_factors(*user)
+                                                             : subjects_of(source_, side_, {&request, 1}).factors;
+  list.recent = blend_recent(catalog_, std::move(earlier), hidden, std::move(entries), solver(), *inputs_.backend);
+  request.folded = &list.recent.user.factors;
+  request.folded_row = 0;
+  request.history = list.recent.user.items;
+}
+
+std::size_t answer_for_each(ModelFactors& source, Side side, const ListQuery& query, const ListInputs& inputs,
+                            ListSubjects subjects, const Log& log, const VisitLists& visit) {
+  ListResolver resolver(source, side, inputs);
+  const bool are_folded = side == Side::kUsers && inputs.histories != nullptr;
+  const std::size_t places = std::size_t{query.top} + query.offset + resolver.look_up(query.exclude).rows.size();
+  std::size_t next_other = 0;
+  std::size_t without_factors = 0;
+  for (std::span<const RowIndex> rest = subjects.rows; !rest.empty();) {
+    const std::span<const RowIndex> rows = rest.first(std::min(rest.size(), source.users_at_a_time()));
+    rest = rest.subspan(rows.size());
+    if (side == Side::kUsers && !are_folded) source.preload(rows);
+    const auto request_of = [&](std::size_t k) {
+      if (are_folded) return resolver.resolve(query, kNoRow, inputs.histories->ids.text(rows[k])).request;
+      const bool has_id = rows[k] == kNoRow && next_other < subjects.other_ids.size();
+      return resolver.resolve(query, rows[k], has_id ? subjects.other_ids[next_other++] : "").request;
+    };
+    for_each_batch_of_lists(source, side, rows.size(), places, request_of,
+                            [&](std::size_t, std::span<const ListRequest> requests, std::span<ItemList> lists) {
+                              without_factors += static_cast<std::size_t>(
+                                  std::ranges::count(lists, Lack::kNoInteractions, &ItemList::lack));
+                              visit(requests, lists);
+                              resolver.release();
+                            });
+  }
+  for (const std::string& warning : resolver.warnings()) log.warn(warning);
+  return without_factors;
+}
+
+}  // namespace concerto

@@ -1,0 +1,65 @@
+// An index of one column of a catalog, which answers filters and groups the items for caps.
+#pragma once
+
+#include <mutex>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "data/features/column_numbers.hpp"
+#include "recommend/table/category_paths.hpp"
+#include "recommend/table/item_filter.hpp"
+
+namespace concerto {
+
+/// A cell has these values: its whole text, each element of a list, each level of a path, and each beginning of a path
+/// with or without the root that all paths share. Thread-safe.
+class ColumnValues {
+ public:
+  /// `column` must outlive the index.
+  ColumnValues(const FeatureColumn& column, RowIndex rows);
+
+  /// Returns the distinct elements and levels, each in its first spelling.
+  [[nodiscard]] const Vocabulary& names() const noexcept { return names_; }
+  /// Returns for each row the groups that a cap counts. They are its elements and whole paths, without those that lie
+  /// above another of its paths, and without an element that is in all lists.
+  [[nodiscard]] CompressedRows groups() const noexcept { return groups_.view(); }
+
+  // These two throw Error{kBadInput} for a bound that cannot be compared with the column.
+
+  /// Adds a warning for each value that no item has and for ambiguous numbers, unless `warnings` has it or is long.
+  void check(const ItemCondition& condition, std::vector<std::string>& warnings) const;
+  /// Clears the rows that do not satisfy the condition.
+  void keep_passing(const ItemCondition& condition, std::vector<bool>& passes) const;
+
+ private:
+  // Here, a cell is the number of one of the column's distinct texts.
+
+  struct Numbers {
+    NumberReading reading;
+    std::vector<std::pair<double, std::uint32_t>> cells;  ///< They ascend by number.
+    bool are_amounts = false;                             ///< Whether = compares numbers too.
+  };
+
+  void for_each_element(const auto& visit) const;
+  std::uint32_t add_value(std::uint32_t cell, std::span<const std::string_view> levels);
+  [[nodiscard]] const Numbers& numbers() const;
+  [[nodiscard]] std::optional<double> number_of(const std::string& value) const;
+  [[nodiscard]] double limit_of(const ItemBound& bound) const;
+  /// Calls `visit` with cells that have the value until it returns true, and returns whether it did.
+  bool find_cells(const std::string& value, const auto& visit) const;
+  [[nodiscard]] std::string suggestion_for(const std::string& value) const;
+
+  const FeatureColumn& column_;
+  CellSyntax syntax_;
+  Vocabulary keys_;                                             // See path_key.
+  std::vector<std::string> spellings_;                          // by key
+  std::vector<std::pair<std::uint32_t, std::uint32_t>> cells_;  // the ascending pairs of a key and a cell that has it
+  Vocabulary names_;
+  CompressedMatrix groups_;
+  mutable std::once_flag reading_numbers_;
+  mutable Numbers numbers_;
+};
+
+}  // namespace concerto
