@@ -214,8 +214,8 @@ nb::tuple evaluate_ratings(const Recommender& self, const Ratings& held_out,
                            bool clip, bool item_to_item, std::optional<bool> include_seen,
                            const std::optional<const Ratings*>& lists, bool per_user, nb::handle given) {
   const Evaluation evaluation = with_options(given, [&](const RecommendOptions& options) {
-    return self.evaluate_with(held_out, {metrics, trained.value_or(nullptr), clip, item_to_item, options.log, include_seen,
-                                         lists.value_or(nullptr), per_user, options});
+    return self.evaluate_with(held_out, {metrics, trained.value_or(nullptr), clip, item_to_item, options.log,
+                                         include_seen, lists.value_or(nullptr), per_user, options});
   });
   nb::dict columns;
   const auto add_columns = [&](const std::string& prefix, const MetricValues& values) {

@@ -23,6 +23,9 @@ pytestmark = pytest.mark.skipif(not LIBRARY.exists(), reason="needs the programs
 
 USERS = ["u0", "u1", "u17", "u119"]
 METRICS = ["recall@5", "ndcg@5", "map@5", "mrr@5"]
+RULES = {"catalog": "catalog.csv", "cap": {"category": 2}, "offset": 1, "exclude_items": ["i4", "i5"],
+         "where": {"price": {">=": ["5"], "<": ["50.5"]}, "category": {"=": ["Shop > K0", "K1", "Shop > K22"]},
+                   "brand": {"!=": ["b3"]}}}
 QUESTIONS = {
     "plain": {"users": USERS, "top": 5},
     "all items": {"users": USERS[:1], "top": 500},
@@ -36,6 +39,14 @@ QUESTIONS = {
     "similar": {"similar": "i3", "top": 5},
     "evaluation": {"test": "test.csv", "metrics": METRICS},
     "evaluation on training data": {"test": "train.csv", "metrics": METRICS},
+    "recent items": {"users": ["u0"], "top": 5, "recent": "recent.csv", "offset": 2},
+    "similar for a user": {"similar": "i3", "user": "u0", "top": 5, "exclude": "exclude.csv", "recent": "recent.csv"},
+    "similar to an unknown item": {"similar": "new", "top": 5, "fallback": True, "min_count": 20, "offset": 2},
+    "rules": {"users": ["u1", "stranger"], "top": 5, "fallback": True, **RULES},
+    "rules for new users": {"history": "history.csv", "top": 5, **RULES},
+    "rules for similar items": {"similar": "i3", "top": 5, **RULES},
+    "rules in an evaluation": {"test": "test.csv", "metrics": METRICS, "recent": "recent.csv", **RULES},
+    "only the catalog": {"users": USERS[:1], "top": 500, "catalog": "catalog.csv", "only_in_catalog": True},
 }
 IMPLICIT = {"model.objective": "implicit"}
 # The settings, extra lines of data, and a part of each warning that training must give.
@@ -44,6 +55,7 @@ MODELS = {
     "one wild rating": ({"model.objective": "explicit", "model.regularization": 0.3}, [("u5", "i59", 9999, 0)],
                         ["9999 of user u5 and item i59"]),
     "liked items": ({**IMPLICIT, "data.min_value": 3, "data.split.test": 0.2, "data.split.by": "time"}, [], []),
+    "user features": ({**IMPLICIT, "data.user_features": "users.csv"}, [], []),
     "confidences": ({**IMPLICIT, "model.alpha": 2}, [], []),
     "softmax": ({**IMPLICIT, "model.loss": "softmax", "model.values": "weight"}, [], []),
     "refit": ({**IMPLICIT, "data.validation": 0.2, "solver.stop_after": 2, "solver.refit": True, "solver.slice": 2},
@@ -66,6 +78,11 @@ def write_data(more):
     pd.concat([frame[is_test], frame[:1].assign(user="stranger")]).to_csv("test.csv", index=False)
     history = frame[frame.user.isin(["u0", "u1"])].groupby("user").head(8)
     history.assign(user="new " + history.user).drop(columns="timestamp").to_csv("history.csv", index=False)
+    pd.DataFrame([(user, f"k{number % 3}") for number, user in enumerate([*frame.user.unique()[:120], "new u0"])],
+                 columns=["user", "kind"]).to_csv("users.csv", index=False)
+    pd.DataFrame({"user": "u0", "item": ["i6", "i7"], "rating": 5}).to_csv("recent.csv", index=False)
+    pd.DataFrame([(f"i{item}", f"Shop > K{item % 3} > S{item % 4}", f"{item}.50", f"b{item % 5}") for item in range(60)],
+                 columns=["item", "category", "price", "brand"]).to_csv("catalog.csv", index=False)
     pd.DataFrame([(user, f"i{item}") for user in [*USERS, "stranger"] for item in range(0, 58, 5)],
                  columns=["user", "item"]).to_csv("exclude.csv", index=False)
 
@@ -80,27 +97,33 @@ def run(*words):
     return done.stdout, warnings_in(done.stderr)
 
 
-def filter_options(question):
-    return [*(["--exclude", question["exclude"]] if "exclude" in question else []),
-            *(["--min-count", str(question["min_count"])] if "min_count" in question else [])]
+def options_of(question, *names):
+    return [f"--{name.replace('_', '-')}={question[name]}" for name in names if name in question]
+
+
+def list_options(question):
+    words = options_of(question, "exclude", "min_count", "catalog", "offset", "recent", "user", "history")
+    words += [f"--cap={column}={most}" for column, most in question.get("cap", {}).items()]
+    words += [f"--where={column}{comparison}{value}" for column, given in question.get("where", {}).items()
+              for comparison, values in given.items() for value in values]
+    for name, option in (("allow", "--items-file"), ("exclude_items", "--exclude-items-file")):
+        if name in question:
+            pathlib.Path(f"{name}.txt").write_text("\n".join(question[name]))
+            words += [option, f"{name}.txt"]
+    return words + ["--only-in-catalog"] * ("only_in_catalog" in question)
 
 
 def ask_command(question):
     if "test" in question:
-        _, said = run("evaluate", "m", "--data", question["test"], "--metrics", ",".join(METRICS), "--report", "r.json")
+        _, said = run("evaluate", "m", "--data", question["test"], "--metrics", ",".join(METRICS), "--report", "r.json",
+                      *list_options(question))
         final = json.loads(pathlib.Path("r.json").read_text())["final"]
         return {**final["metrics"], **{f"popularity {name}": value for name, value in final["popularity"].items()},
                 **{name: final["evaluated"][name] for name in ("users_evaluated", "unknown_users")}}, said
-    words = ["recommend", "m", *filter_options(question)]
-    if "similar" in question:
-        words = ["similar", "m", "--items", question["similar"]]
-    if "history" in question:
-        words += ["--history", question["history"]]
+    words = ["similar", "m", "--items", question["similar"]] if "similar" in question else ["recommend", "m"]
+    words += list_options(question)
     if "users" in question:
         words += ["--users", ",".join(question["users"])]
-    if "allow" in question:
-        pathlib.Path("allow.txt").write_text("\n".join(question["allow"]))
-        words += ["--items-file", "allow.txt"]
     words += ["--include-seen"] * ("include_seen" in question) + ["--fallback", "popular"] * ("fallback" in question)
     out, said = run(*words, "--top", question["top"], "--format", "json")
     return {line["id"]: [(one["item"], one["score"]) for one in line["items"]]
@@ -116,24 +139,37 @@ def with_warnings(call):
 
 
 def ask_python(model, question):
+    options = {name: question[name] for name in ("exclude", "include_seen", "min_count", "recent", "where", "cap",
+                                                 "offset", "exclude_items", "only_in_catalog") if name in question}
+    options |= {"items": question["allow"]} if "allow" in question else {}
+    options |= {"fallback": "popular"} if "fallback" in question else {}
+    if "catalog" in question:
+        model.set_catalog(question["catalog"])
     if "test" in question:
-        metrics = model.evaluate(question["test"], metrics=METRICS)
+        metrics = model.evaluate(question["test"], metrics=METRICS, **options)
         return {**metrics, **{f"popularity {name}": value for name, value in metrics.baselines["popularity"].items()},
                 **{name: metrics.counts[name] for name in ("users_evaluated", "unknown_users")}}
     if "similar" in question:
-        return {question["similar"]: model.similar(question["similar"], question["top"])}
+        options["user"] = question.get("user")
+        best = model.similar(question["similar"], question["top"], **options)
+        assert model.similar_items(question["similar"], question["top"], **options)[0].tolist() == list(dict(best))
+        return {question["similar"]: best}
     if "history" in question:
-        return model.recommend_from(question["history"], question["top"])
-    items, scores = model.recommend(question["users"], question["top"], exclude=question.get("exclude", True),
-                                    items=question.get("allow"), include_seen="include_seen" in question,
-                                    min_count=question.get("min_count", 1),
-                                    fallback="popular" if "fallback" in question else None)
+        return model.recommend_from(question["history"], question["top"], **options)
+    items, scores = model.recommend(question["users"], question["top"], **options)
     return {user: [pair for pair in zip(*pairs, strict=True) if pair[0] is not None]
             for user, *pairs in zip(question["users"], items, scores, strict=True)}
 
 
 def ask_server(question):
-    body = {name: question[name] for name in ("top", "users", "allow", "include_seen") if name in question}
+    body = {name: question[name] for name in ("top", "users", "user", "allow", "include_seen", "where", "cap", "offset",
+                                              "only_in_catalog", "min_count") if name in question}
+    body["exclude"] = question.get("exclude_items")
+    if "recent" in question:
+        body["recent"] = [{"item": line.item, "value": line.rating}
+                          for line in pd.read_csv(question["recent"]).itertuples()]
+        if "users" in body:
+            body["batch"] = [{"user": body.pop("users")[0], "recent": body.pop("recent")}]
     if "fallback" in question:
         body["fallback"] = "popular"
     if "history" in question:
@@ -143,17 +179,18 @@ def ask_server(question):
     route, subject = "/recommend", "user"
     if "similar" in question:
         route, subject, body["items"] = "/similar", "item", [question["similar"]]
-    with subprocess.Popen([PROGRAM, "serve", "m", "--listen", "127.0.0.1:0", *filter_options(question)], text=True,
+    options = options_of(question, "exclude", "catalog")
+    with subprocess.Popen([PROGRAM, "serve", "m", "--listen", "127.0.0.1:0", *options], text=True,
                           stdout=subprocess.PIPE, stderr=subprocess.PIPE) as server:
         try:
             port = urllib.parse.urlparse(server.stdout.readline().split()[-1]).port
             with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=60)) as connection:
                 connection.request("POST", route, json.dumps(body))
-                results = json.load(connection.getresponse())["results"]
+                answer = json.load(connection.getresponse())
         finally:
             server.kill()
         return {result[subject]: [(one["item"], one["score"]) for one in result["items"]]
-                for result in results}, warnings_in(server.stderr.read())
+                for result in answer["results"]}, warnings_in(server.stderr.read()) + answer.get("warnings", [])
 
 
 def assert_same(got, wanted, what):
@@ -201,4 +238,6 @@ def test_all_front_ends_agree(name, tmp_path, monkeypatch):
             assert {item for item, _ in answers["command"][0]["u0"]} == set(model.item_ids_) - set(seen)
         if what == "evaluation on training data":
             assert "also in the training set" in " ".join(answers["command"][1])
+    assert any('did you mean "Shop > K2"?' in line for line in heard["command"])
+    assert any("the catalog lacks 1 of the model's items, such as gem" in line for line in heard["command"])
     assert all(lines == heard["command"] for lines in heard.values()), heard

@@ -44,8 +44,9 @@ void add_item_lists(CLI::App& command, ItemListArguments& arguments, const char*
       ->type_name("FILE");
   command.add_flag("--include-seen", arguments.include_seen,
                    "Allow the items that the model stores as seen by the user");
-  command.add_option("--fallback", arguments.fallback,
-                     fmt::format("Set to popular to list the most popular items for {} that the model does not know", ids));
+  command.add_option(
+      "--fallback", arguments.fallback,
+      fmt::format("Set to popular to list the most popular items for {} that the model does not know", ids));
   add_list_output(command, arguments.list);
   add_strict(command, arguments.is_strict);
   add_backend(command, arguments.compute);
@@ -100,7 +101,8 @@ void add_similar(CLI::App& program, SimilarArguments& arguments) {
   command.add_option("--history", arguments.history, "Take the user's seen items from this file instead of the model")
       ->type_name("FILE");
   add_item_lists(command, arguments, "items");
-  for (const char* name : {"--history", "--recent", "--exclude", "--include-seen"}) command.get_option(name)->needs(user);
+  for (const char* name : {"--history", "--recent", "--exclude", "--include-seen"})
+    command.get_option(name)->needs(user);
   command.footer(
       "Each line of the output has an item, a similar item, and the cosine of their embeddings.\n\n"
       "Example:\n"

@@ -101,7 +101,8 @@ void Recommender::State::translate(const RecommendOptions& options, const Log& w
   query.top = list_length(options.count, among.empty() ? model().item_ids.used() : among.size());
   query.offset = list_length(options.offset, model().item_ids.used());
   query.falls_back = options.popular_fallback;
-  if (!options.exclude_items.empty()) query.exclude = std::make_shared<const std::vector<std::string>>(options.exclude_items);
+  if (!options.exclude_items.empty())
+    query.exclude = std::make_shared<const std::vector<std::string>>(options.exclude_items);
   query.where = filter_of(options.catalog);
   query.caps = parse_caps(options.catalog.cap);
   if (catalog->table() && !options.catalog.only_in_catalog && !std::exchange(has_checked_catalog, true))
@@ -146,7 +147,8 @@ void Recommender::State::answer(Side side, ListSubjects subjects, const Recommen
 }
 
 std::vector<std::vector<ScoredItem>> Recommender::State::answer_ids(Side side, const std::vector<std::string>& ids,
-                                                                    const RecommendOptions& options, Question question) {
+                                                                    const RecommendOptions& options,
+                                                                    Question question) {
   std::vector<RowIndex> rows;
   std::vector<std::string> other_ids;
   for (const std::string& id : ids) {
@@ -155,13 +157,15 @@ std::vector<std::vector<ScoredItem>> Recommender::State::answer_ids(Side side, c
     if (rows.back() == kNoRow) other_ids.push_back(id);
   }
   std::vector<std::vector<ScoredItem>> lists;
-  answer(side, {rows, other_ids}, options, std::move(question), [&](std::size_t, const ListRequest&, const ItemList& list) {
-    lists.push_back(scored_items(list, model().item_ids));
-  });
+  answer(side, {rows, other_ids}, options, std::move(question),
+         [&](std::size_t, const ListRequest&, const ItemList& list) {
+           lists.push_back(scored_items(list, model().item_ids));
+         });
   return lists;
 }
 
-RowLists Recommender::State::answer_rows(Side side, ListSubjects subjects, const RecommendOptions& options, Question question) {
+RowLists Recommender::State::answer_rows(Side side, ListSubjects subjects, const RecommendOptions& options,
+                                         Question question) {
   require_rows(subjects.rows, catalog->ids(side).size(), options.popular_fallback || options.recent != nullptr,
                side == Side::kUsers ? "users" : "items");
   RowLists lists;
@@ -195,7 +199,8 @@ RowLists Recommender::recommend_rows_with(std::span<const RowIndex> users, const
 RowLists Recommender::recommend_rows(std::span<const RowIndex> users, std::size_t count, const CompressedRows* seen,
                                      std::span<const RowIndex> among) const {
   const std::scoped_lock lock(state_->lock);
-  return state_->answer_rows(Side::kUsers, {users}, {.count = count, .include_seen = true, .among = among}, {.inputs = {.seen = seen}});
+  return state_->answer_rows(Side::kUsers, {users}, {.count = count, .include_seen = true, .among = among},
+                             {.inputs = {.seen = seen}});
 }
 
 CompressedMatrix Recommender::rows_of(const Ratings& entries) const {
@@ -252,7 +257,8 @@ RowLists Recommender::similar_rows_with(std::span<const RowIndex> items, const R
                                         const std::optional<std::string>& user) const {
   const std::scoped_lock lock(state_->lock);
   RecommendOptions bounded = options;  // No list contains its own item.
-  if (!options.popular_fallback) bounded.count = list_length(options.count, std::max<RowIndex>(model().item_ids.used(), 1) - 1);
+  if (!options.popular_fallback)
+    bounded.count = list_length(options.count, std::max<RowIndex>(model().item_ids.used(), 1) - 1);
   return state_->answer_rows(Side::kItems, {items}, bounded, {.query = {.viewer = user}});
 }
 
@@ -306,8 +312,8 @@ RowLists Recommender::similar_rows(Side side, std::span<const RowIndex> rows, st
   const std::uint32_t top = list_length(count, std::max<RowIndex>(ids.used(), 1) - 1);
   RowLists lists;
   lists.count = top;
-  answer_for_each(side == Side::kUsers ? *state_->user_factors : *state_->factors, Side::kItems, {.top = top}, {}, {rows},
-                  {}, [&](std::span<const ListRequest>, std::span<ItemList> batch) {
+  answer_for_each(side == Side::kUsers ? *state_->user_factors : *state_->factors, Side::kItems, {.top = top}, {},
+                  {rows}, {}, [&](std::span<const ListRequest>, std::span<ItemList> batch) {
                     for (const ItemList& list : batch) append_list(lists, top, list);
                   });
   return lists;

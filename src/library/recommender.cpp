@@ -298,7 +298,8 @@ Evaluation Recommender::evaluate_with(const Ratings& held_out, const EvaluateOpt
   if (options.other_lists != nullptr) task.other_lists = &lists;
   State::Question question;
   state_->translate(options.recommend, options.log, question);
-  measure_as_listed(task, *state_->factors, question.query, question.inputs, options.recommend.overlap, pool, options.log);
+  measure_as_listed(task, *state_->factors, question.query, question.inputs, options.recommend.overlap, pool,
+                    options.log);
   Evaluated evaluated = evaluate_model(model(), task, state_->engine, fit);
   return {std::move(evaluated.values),
           std::move(evaluated.baselines.popularity),

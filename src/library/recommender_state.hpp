@@ -52,10 +52,12 @@ struct Recommender::State {
   /// Translates all options but `exclude`, `include_seen` and `overlap`.
   void translate(const RecommendOptions& options, const Log& warnings, Question& question);
   /// Calls `visit` with the list of each subject, in order. `question` has what the options cannot say.
-  void answer(Side side, ListSubjects subjects, const RecommendOptions& options, Question question, const VisitList& visit);
+  void answer(Side side, ListSubjects subjects, const RecommendOptions& options, Question question,
+              const VisitList& visit);
   [[nodiscard]] std::vector<std::vector<ScoredItem>> answer_ids(Side side, const std::vector<std::string>& ids,
                                                                 const RecommendOptions& options, Question question);
-  [[nodiscard]] RowLists answer_rows(Side side, ListSubjects subjects, const RecommendOptions& options, Question question);
+  [[nodiscard]] RowLists answer_rows(Side side, ListSubjects subjects, const RecommendOptions& options,
+                                     Question question);
 
   /// The run that made the model.
   struct Run {

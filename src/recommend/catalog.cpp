@@ -72,8 +72,9 @@ void Catalog::set_table(std::shared_ptr<const ItemTable> table) {
 
 const ItemTable& Catalog::required_table() const {
   if (table_) return *table_;
-  throw Error(ErrorCode::kBadInput,
-              "where, cap and only_in_catalog need a catalog; pass --catalog to the command, or call set_catalog in a program");
+  throw Error(
+      ErrorCode::kBadInput,
+      "where, cap and only_in_catalog need a catalog; pass --catalog to the command, or call set_catalog in a program");
 }
 
 void Catalog::check(const ItemFilter& filter, std::vector<std::string>& warnings) const {

@@ -243,7 +243,7 @@ std::optional<FactorTable> stored_priors(const Model& model, Side side, std::spa
   if (!features.rows.owner || !takes_priors(options_of(model).solver)) return std::nullopt;
   CompressedMatrix scaled = gather_rows(features.rows.rows, rows);
   for (float& value : scaled.values) value *= features.map->strength;
-  FactorTable priors({scaled.rows, model.items.rank(), model.objective.biases});
+  FactorTable priors({scaled.rows, features.map->weights.rank(), model.objective.biases});
   for (RowIndex k = 0; k < scaled.rows; ++k) apply_map(*features.map, scaled.view(), k, priors, k);
   return priors;
 }

@@ -247,8 +247,8 @@ void for_each_batch_of_lists(
     const std::function<void(std::size_t, std::span<const ListRequest>, std::span<ItemList>)>& visit,
     const MakeLists& make) {
   constexpr std::size_t kPlaces = std::size_t{1} << 20;
-  const std::size_t length =
-      std::clamp<std::size_t>(source.catalog().ids(make ? Side::kUsers : Side::kItems).size(), 1, std::max<std::size_t>(places, 1));
+  const std::size_t length = std::clamp<std::size_t>(source.catalog().ids(make ? Side::kUsers : Side::kItems).size(), 1,
+                                                     std::max<std::size_t>(places, 1));
   const std::size_t batch = std::clamp<std::size_t>(kPlaces / length, 1, source.batch_size());
   std::vector<ListRequest> requests;
   for (std::size_t first = 0; first < count; first += batch) {

@@ -29,7 +29,7 @@ struct ListRequest {
   bool falls_back = false;  ///< whether a request without factors gets the most popular items
   const ItemFilter* where = nullptr;
   std::span<const ItemCap> caps{};  ///< in addition to those of the catalog
-  std::uint32_t skipped = 0;        ///< The list is what follows so many places of a longer one, which the caps apply to.
+  std::uint32_t skipped = 0;  ///< The list is what follows so many places of a longer one, which the caps apply to.
 };
 
 /// Returns the id of the user or item of a request.
@@ -69,8 +69,9 @@ struct ItemList {
 
 using MakeLists = std::function<std::vector<ItemList>(std::span<const ListRequest>)>;
 
-/// Makes `count` lists in batches of about 8 MiB. `request_of` returns each request, which needs at most `places` items, and
-/// `visit` gets each batch with the number of its first list. With `make`, they are the lists of users that it returns.
+/// Makes `count` lists in batches of about 8 MiB. `request_of` returns each request, which needs at most `places`
+/// items, and `visit` gets each batch with the number of its first list. With `make`, they are the lists of users that
+/// it returns.
 void for_each_batch_of_lists(
     const FactorSource& source, Side side, std::size_t count, std::size_t places,
     const std::function<ListRequest(std::size_t)>& request_of,

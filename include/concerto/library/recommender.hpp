@@ -48,7 +48,7 @@ struct CatalogRules {
   /// Conditions such as "genre=Horror", "brand!=Acme" or "price<20". All must hold, except that the values of = in one
   /// column are alternatives. A value that no item has causes a warning.
   std::vector<std::string> where{};
-  std::vector<std::string> cap{};    ///< Each is "COLUMN=N", and allows N items with the same value.
+  std::vector<std::string> cap{};              ///< Each is "COLUMN=N", and allows N items with the same value.
   std::vector<CatalogCondition> conditions{};  ///< They count as further elements of `where`.
   bool only_in_catalog = false;                ///< Whether to leave out the items that the catalog lacks.
 };
@@ -60,13 +60,13 @@ struct RecommendOptions {
   const Ratings* exclude = nullptr;   ///< Further pairs that are never recommended.
   std::span<const RowIndex> among{};  ///< The rows of the candidate items in ascending order, or empty for all items.
   std::uint32_t min_count = 1;        ///< Leaves out items with fewer training interactions.
-  bool popular_fallback = false;  ///< Whether unknown ids get the most popular items, instead of causing an error.
-  Log log{};                      ///< Gets the warnings that `concerto recommend` would print.
+  bool popular_fallback = false;      ///< Whether unknown ids get the most popular items, instead of causing an error.
+  Log log{};                          ///< Gets the warnings that `concerto recommend` would print.
   /// Interactions that are newer than the model, oldest first. They are blended with their users and not recommended.
   /// The model need not know these users.
   const Ratings* recent = nullptr;
   CatalogRules catalog{};
-  double overlap = 1.0;  ///< Below 1, a CPU searches approximately, and finds about this fraction of each exact list.
+  double overlap = 1.0;    ///< Below 1, a CPU searches approximately, and finds about this fraction of each exact list.
   std::size_t offset = 0;  ///< The number of best items to skip. Pages are parts of one list, to which the caps apply.
   std::vector<std::string> exclude_items{};  ///< Items that are never listed. Unknown ids are ignored.
 };
@@ -85,8 +85,8 @@ struct EvaluateOptions {
   /// Another system's recommendations, to be scored on the same users. Their values, if any, are ranks or scores.
   const Ratings* other_lists = nullptr;
   bool per_user = false;  ///< Whether to fill MetricValues::users and by_user.
-  /// Ranking metrics score the lists that recommend_with() makes with these options, and the popularity baselines follow
-  /// them too. Their `count`, `include_seen`, `exclude`, `popular_fallback` and `log` are ignored.
+  /// Ranking metrics score the lists that recommend_with() makes with these options, and the popularity baselines
+  /// follow them too. Their `count`, `include_seen`, `exclude`, `popular_fallback` and `log` are ignored.
   RecommendOptions recommend{};
 };
 
@@ -281,7 +281,8 @@ class Recommender {
   /// The same for a batch of items, with all options but `overlap`.
   ///
   /// @param user  if given, the lists leave out what recommend_with() would leave out for this user
-  /// @throws Error{kBadInput} for an unknown item without `popular_fallback`, and for `exclude` or `recent` without a user
+  /// @throws Error{kBadInput} for an unknown item without `popular_fallback`, and for `exclude` or `recent` without a
+  /// user
   [[nodiscard]] std::vector<std::vector<ScoredItem>> similar_items(const std::vector<std::string>& items,
                                                                    const RecommendOptions& options,
                                                                    const std::optional<std::string>& user = {}) const;

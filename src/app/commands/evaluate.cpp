@@ -47,9 +47,12 @@ void check_arguments(const EvaluateArguments& arguments) {
   if (!arguments.history.empty()) require_data(arguments.history, "--history");
   if (!arguments.lists.empty()) require_data(arguments.lists, "--lists");
   if (!arguments.recent.empty()) require_data(arguments.recent, "--recent");
-  std::vector<NamedPath> others = arguments.with_files({{"MODEL", arguments.model},       {"--data", arguments.data},
-                                   {"--exclude", arguments.exclude}, {"--history", arguments.history},
-                                   {"--lists", arguments.lists},     {"--item-features", arguments.item_features}});
+  std::vector<NamedPath> others = arguments.with_files({{"MODEL", arguments.model},
+                                                        {"--data", arguments.data},
+                                                        {"--exclude", arguments.exclude},
+                                                        {"--history", arguments.history},
+                                                        {"--lists", arguments.lists},
+                                                        {"--item-features", arguments.item_features}});
   for (const NamedPath& output : {NamedPath{"--report", arguments.report}, {"--per-user", arguments.per_user}}) {
     if (!output.path.empty()) require_file_target(output.path, output.what);
     require_apart(output, others);
@@ -113,7 +116,8 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
       open_model(arguments.model, "MODEL", 2,
                  arguments.exclude.empty() || arguments.include_seen ? SeenPart::kPairsAndValues : SeenPart::kNone);
   const bool needs_priors = !arguments.history.empty() && model.features_of(Side::kUsers).map;
-  if (!model.seen && (was_updated(model) || needs_priors)) model = open_model(arguments.model, "MODEL", 2, SeenPart::kPairsAndValues);
+  if (!model.seen && (was_updated(model) || needs_priors))
+    model = open_model(arguments.model, "MODEL", 2, SeenPart::kPairsAndValues);
   std::vector<Metric> metrics = parse_metrics(arguments.metrics, model.objective.is_implicit());
   for (Metric& metric : metrics) metric.keeps_users = !arguments.per_user.empty();
   const bool hides_seen = has_ranking(metrics) && !arguments.include_seen.value_or(recommends_repeats(model));
@@ -125,8 +129,9 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
   ThreadPool& pool = engine.pool();
   const FitLog fit(console.log, arguments.is_strict);
 
-  const FileRules rules = file_rules(model, arguments.files, {arguments.data, arguments.exclude, arguments.history, arguments.recent},
-                                     arguments.min_value, console.log);
+  const FileRules rules =
+      file_rules(model, arguments.files, {arguments.data, arguments.exclude, arguments.history, arguments.recent},
+                 arguments.min_value, console.log);
   FileRules measured = rules;  // rankings look at pairs alone
   if (!has_rating_metric(metrics)) measured.reading.need_values = arguments.min_value.has_value();
   std::optional<SharedRows> trained = model.seen ? std::optional(model.seen->trained) : std::nullopt;

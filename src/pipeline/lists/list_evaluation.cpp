@@ -43,13 +43,15 @@ std::vector<PopularLists> popular_baselines(const Catalog& catalog, const Evalua
   if (query.where) catalog.keep_passing(*query.where, items);
   const auto add = [&](std::optional<MetricValues> Baselines::*result, const auto& counts) {
     const std::span<const RowIndex> order = catalog.ids(Side::kItems).rank_order();
-    std::ranges::sort(items, {}, [&](RowIndex item) { return std::pair(-static_cast<double>(counts[item]), order[item]); });
+    std::ranges::sort(items, {},
+                      [&](RowIndex item) { return std::pair(-static_cast<double>(counts[item]), order[item]); });
     baselines.push_back({result, items, empty});
   };
   std::vector<EntryIndex> counts(task.trained->column_count);
   for (const RowIndex item : task.trained->columns) ++counts[item];
   add(&Baselines::popularity, counts);
-  if (const auto& recent = adjustments_of(catalog.model()).recent; !recent.empty()) add(&Baselines::recent_popularity, recent);
+  if (const auto& recent = adjustments_of(catalog.model()).recent; !recent.empty())
+    add(&Baselines::recent_popularity, recent);
   return baselines;
 }
 

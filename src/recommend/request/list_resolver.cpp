@@ -124,9 +124,9 @@ void ListResolver::add_history(const ListQuery& query, ResolvedList& list) const
     const FoldIn with_prior = [&](Backend& backend, const CompressedRows& rows, const FactorTable*) {
       return solve(backend, rows, prior ? &*prior : nullptr);
     };
-    list.folded = fold_in_one(catalog_, history,
-                              query.features ? with_user_features(solve, model, *query.features) : with_prior,
-                              *inputs_.backend);
+    list.folded =
+        fold_in_one(catalog_, history, query.features ? with_user_features(solve, model, *query.features) : with_prior,
+                    *inputs_.backend);
     request.folded = &list.folded.factors;
     request.history = list.folded.items;
   }
@@ -159,9 +159,9 @@ void ListResolver::add_recent(const ListQuery& query, std::span<const StoredEven
       if (const RecentEntry entry = entry_of(event); entry.value) entries.push_back(entry);
     }
   }
-  FactorTable earlier = side_ == Side::kItems                ? FactorTable(catalog_.shape(1))
+  FactorTable earlier = side_ == Side::kItems               ? FactorTable(catalog_.shape(1))
                         : user && request.folded == nullptr ? inputs_.recent->stored_factors(*user)
-                                                             : subjects_of(source_, side_, {&request, 1}).factors;
+                                                            : subjects_of(source_, side_, {&request, 1}).factors;
   list.recent = blend_recent(catalog_, std::move(earlier), hidden, std::move(entries), solver(), *inputs_.backend);
   request.folded = &list.recent.user.factors;
   request.folded_row = 0;

@@ -146,8 +146,8 @@ std::optional<double> ColumnValues::number_of(const std::string& value) const {
 double ColumnValues::limit_of(const ItemBound& bound) const {
   const std::string name = quoted_name(column_.name);
   if (numbers().cells.empty() && !column_.cells.empty()) {
-    throw Error(ErrorCode::kBadInput, fmt::format("the column {} has no numbers or dates; compare it with = or !=", name),
-                "where");
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("the column {} has no numbers or dates; compare it with = or !=", name), "where");
   }
   if (const std::optional<double> limit = number_of(bound.value)) return *limit;
   throw Error(ErrorCode::kBadInput,

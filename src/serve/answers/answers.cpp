@@ -185,7 +185,7 @@ class Answerer {
   Side side_;
   ListResolver resolver_;
   std::vector<const ResolvedList*> resolved_;  ///< by ask
-  Subjects subjects_;  ///< for scores
+  Subjects subjects_;                          ///< for scores
   std::vector<std::vector<RowIndex>> absent_;
 };
 

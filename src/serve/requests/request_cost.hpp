@@ -17,7 +17,8 @@ namespace concerto::serve {
   constexpr std::size_t kMostSmallIds = 1'000;
   std::size_t ids = query.users.size() + query.items.size();
   const auto size_of = [](const auto&... given) { return ((given ? given->size() : 0) + ...); };
-  for (const Ask& ask : query.asks) ids += ask.top + ask.offset + size_of(ask.items, ask.allow, ask.history, ask.recent);
+  for (const Ask& ask : query.asks)
+    ids += ask.top + ask.offset + size_of(ask.items, ask.allow, ask.history, ask.recent);
   return query.kind >= Query::Kind::kAudience || query.asks.size() > kMostSmallAsks || ids > kMostSmallIds;
 }
 
@@ -27,7 +28,8 @@ namespace concerto::serve {
   if (query.kind != Query::Kind::kRecommend || query.level.kind != ReadLevel::Kind::kEventual || query.asks.size() != 1)
     return false;
   const Ask& ask = query.asks.front();
-  return ask.top + ask.offset <= kLongest && !ask.history && !ask.recent && !ask.allow && !ask.where && ask.caps.empty();
+  return ask.top + ask.offset <= kLongest && !ask.history && !ask.recent && !ask.allow && !ask.where &&
+         ask.caps.empty();
 }
 
 /// Whether a plain query is for a trained user of a model in memory. Nothing is read, solved or prepared for such a

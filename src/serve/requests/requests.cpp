@@ -87,7 +87,8 @@ std::vector<ItemCap> caps_of(const Json& json) {
   constexpr std::size_t kMostCaps = 16;
   std::vector<std::string> texts = json.is_object() ? std::vector<std::string>() : texts_of(json, "cap");
   for (auto at = json.begin(); json.is_object() && at != json.end(); ++at)
-    std::ranges::move(texts_of(at->empty() ? Json("") : *at, "cap", at.key().substr(0, 200) + '='), std::back_inserter(texts));
+    std::ranges::move(texts_of(at->empty() ? Json("") : *at, "cap", at.key().substr(0, 200) + '='),
+                      std::back_inserter(texts));
   if (texts.size() > kMostCaps) throw unfit(fmt::format("cap can have at most {} values", kMostCaps));
   return parse_caps(texts);
 }
@@ -128,7 +129,8 @@ void read_freshness(const Json& object, Query& query) {
 Names names_of_ask(Query::Kind kind) {
   switch (kind) {
     case Query::Kind::kSimilar:
-      return {"item", "user", "history", "recent", "top", "offset", "allow", "exclude", "where", "cap", "only_in_catalog", "min_count", "fallback", "include_seen"};
+      return {"item",    "user",  "history", "recent",          "top",       "offset",   "allow",
+              "exclude", "where", "cap",     "only_in_catalog", "min_count", "fallback", "include_seen"};
     case Query::Kind::kScore:
       return {"user", "history", "recent", "items", "features"};
     case Query::Kind::kAudience:
@@ -140,7 +142,8 @@ Names names_of_ask(Query::Kind kind) {
     case Query::Kind::kItems:
       return {"search", "top"};
     default:
-      return {"user", "history", "recent", "top", "offset", "allow", "exclude", "where", "cap", "only_in_catalog", "min_count", "fallback", "include_seen", "features"};
+      return {"user",  "history", "recent",          "top",       "offset",   "allow",        "exclude",
+              "where", "cap",     "only_in_catalog", "min_count", "fallback", "include_seen", "features"};
   }
 }
 
@@ -238,7 +241,8 @@ class QueryReader {
     if (const Json* cap = member(object, "cap")) std::ranges::move(caps_of(*cap), std::back_inserter(ask.caps));
     ItemFilter filter;
     if (const Json* where = member(object, "where")) filter = filter_of(*where);
-    if (const Json* flag = member(object, "only_in_catalog")) filter.only_in_catalog = flag_of(*flag, "only_in_catalog");
+    if (const Json* flag = member(object, "only_in_catalog"))
+      filter.only_in_catalog = flag_of(*flag, "only_in_catalog");
     if (const Json* count = member(object, "min_count")) filter.min_count = count_of(*count, "min_count", 1);
     if (filter.empty()) return;
     if (ask.where) {
@@ -264,7 +268,8 @@ class QueryReader {
     if (const Json* id = member(object, subject)) ask.id = id_of(*id, subject);
     if (const Json* top = member(object, "top")) ask.top = count_of(*top, "top", 1);
     if (const Json* offset = member(object, "offset")) ask.offset = count_of(*offset, "offset", 0);
-    if ((ask.offset > 0 || member(object, "top") != nullptr) && std::size_t{ask.top} + ask.offset > most_list_) throw too_long(ask.offset > 0 ? "offset + top exceeds" : "top exceeds");
+    if ((ask.offset > 0 || member(object, "top") != nullptr) && std::size_t{ask.top} + ask.offset > most_list_)
+      throw too_long(ask.offset > 0 ? "offset + top exceeds" : "top exceeds");
     if (const Json* user = member(object, "user"); user != nullptr && query_.kind == Query::Kind::kSimilar)
       ask.viewer = id_of(*user, "user");
     if (member(object, "allow") != nullptr) ask.allow = allowed_by_url_;
@@ -300,8 +305,7 @@ class QueryReader {
     const Json* const batch = list(object, "batch");
     const Ids subjects = ids(object, many);
     query_.is_batch = batch != nullptr || subjects;
-    if ((batch != nullptr && subjects) ||
-        (query_.is_batch && has_subject(common))) {
+    if ((batch != nullptr && subjects) || (query_.is_batch && has_subject(common))) {
       throw unfit(fmt::format("a single query, {} and batch cannot be combined; pass only one of them", many));
     }
     if (!query_.is_batch) add(common);
@@ -326,8 +330,8 @@ class QueryReader {
     }
     if (takes_items() && !ask.items) throw unfit("items is required; pass the ids of the items to score");
     const auto size_of = [](const auto& given) { return given ? given->size() : 0; };
-    asked_for_ += ask.top + ask.offset + size_of(ask.allow) + size_of(ask.exclude) + size_of(ask.items) + size_of(ask.history) +
-                  size_of(ask.recent);
+    asked_for_ += ask.top + ask.offset + size_of(ask.allow) + size_of(ask.exclude) + size_of(ask.items) +
+                  size_of(ask.history) + size_of(ask.recent);
     if (ask.where) asked_for_ += ask.where->value_count();
     if (asked_for_ > kListsOfRequest * most_list_)
       throw too_long(fmt::format("the total length of the lists in this batch exceeds {} times", kListsOfRequest));

@@ -24,32 +24,61 @@ Json json_of(const std::vector<concerto::ScoredItem>& list) {
   return pairs;
 }
 
-Json answer(const concerto::Recommender& model, const Json& question, const concerto::Log& log) {
-  const auto file = [&](const char* key) { return model.read(question.at(key).get<std::string>()); };
+/// The result refers to `among`, `excluded` and `recent`.
+concerto::RecommendOptions options_of(const Json& question, std::span<const concerto::RowIndex> among,
+                                      const concerto::Ratings* excluded, const concerto::Ratings* recent) {
+  using Texts = std::vector<std::string>;
+  concerto::RecommendOptions options{.count = question.value("top", 10U),
+                                     .include_seen = question.value("include_seen", false),
+                                     .exclude = question.contains("exclude") ? excluded : nullptr,
+                                     .among = among,
+                                     .min_count = question.value("min_count", 1U),
+                                     .popular_fallback = question.value("fallback", false),
+                                     .recent = question.contains("recent") ? recent : nullptr,
+                                     .catalog = {.only_in_catalog = question.value("only_in_catalog", false)},
+                                     .offset = question.value("offset", 0U),
+                                     .exclude_items = question.value("exclude_items", Texts())};
+  const Json where = question.value("where", Json::object());
+  for (const auto& [column, comparisons] : where.items()) {
+    for (const auto& [comparison, values] : comparisons.items())
+      options.catalog.conditions.push_back({column, comparison, values.get<Texts>()});
+  }
+  const Json caps = question.value("cap", Json::object());
+  for (const auto& [column, most] : caps.items()) options.catalog.cap.push_back(column + '=' + most.dump());
+  return options;
+}
+
+Json answer(concerto::Recommender& model, const Json& question, const concerto::Log& log) {
+  const auto file = [&](const char* key) {
+    return question.contains(key) ? model.read(question.at(key).get<std::string>()) : concerto::Ratings();
+  };
+  if (question.contains("catalog")) model.set_catalog(question.at("catalog").get<std::string>(), log);
+  const concerto::Ratings excluded = file("exclude");
+  const concerto::Ratings recent = file("recent");
+  std::vector<concerto::RowIndex> among;
+  for (const std::string& item : question.value("allow", std::vector<std::string>()))
+    among.push_back(model.model().item_ids.find(item).value());
+  std::ranges::sort(among);
+  concerto::RecommendOptions options = options_of(question, among, &excluded, &recent);
+  options.log = log;
   Json result = Json::object();
   if (question.contains("test")) {
     const concerto::Evaluation evaluation =
-        model.evaluate_with(file("test"), {.metrics = question.at("metrics"), .log = log});
+        model.evaluate_with(file("test"), {.metrics = question.at("metrics"), .log = log, .recommend = options});
     for (const auto& [name, value] : evaluation.model.values) result[name] = value;
     for (const auto& [name, value] : evaluation.popularity.value().values) result["popularity " + name] = value;
     result["users_evaluated"] = evaluation.model.users_evaluated;
     result["unknown_users"] = evaluation.model.unknown_users;
   } else if (question.contains("similar")) {
     const std::string item = question.at("similar");
-    result[item] = json_of(model.similar(item, question.at("top")));
+    std::optional<std::string> user;
+    if (question.contains("user")) user = question.at("user").get<std::string>();
+    result[item] = json_of(model.similar_items({item}, options, user).front());
   } else if (question.contains("history")) {
-    for (const auto& [user, list] : model.recommend_from(file("history"), question.at("top"), log))
-      result[user] = json_of(list);
+    for (const auto& [user, list] : model.recommend_from_with(file("history"), options)) result[user] = json_of(list);
   } else {
-    const concerto::Ratings excluded = question.contains("exclude") ? file("exclude") : concerto::Ratings();
-    std::vector<concerto::RowIndex> among;
-    for (const std::string& item : question.value("allow", std::vector<std::string>()))
-      among.push_back(model.model().item_ids.find(item).value());
-    std::ranges::sort(among);
     const std::vector<std::string> users = question.at("users");
-    const auto lists =
-        model.recommend_with(users, {question.at("top"), question.value("include_seen", false), &excluded, among,
-                                     question.value("min_count", 1U), question.value("fallback", false), log});
+    const auto lists = model.recommend_with(users, options);
     for (std::size_t k = 0; k < users.size(); ++k) result[users[k]] = json_of(lists[k]);
   }
   return result;
@@ -66,7 +95,7 @@ int main() try {
     if (level == concerto::LogLevel::kWarning) warnings.push_back(line);
   });
   const concerto::Config config = concerto::make_config(settings);
-  const concerto::Recommender model =
+  concerto::Recommender model =
       concerto::train(concerto::Ratings::read_for(task.at("data").get<std::string>(), config), config, {}, {}, log);
   Json results = Json::array({Json::array({nullptr, warnings})});
   for (const Json& question : task.at("questions")) {

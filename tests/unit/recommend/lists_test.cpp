@@ -108,6 +108,20 @@ TEST_F(ListsTest, UsersWithoutFactorsGetPopularItemsThatTheyHaveNotSeen) {
   EXPECT_THAT(lists[2].items, testing::ElementsAre(39, 37));
 }
 
+TEST_F(ListsTest, APageIsAPartOfALongerList) {
+  const std::vector<RowIndex> whole = by_hand({.row = 1, .top = kItems});
+  const std::vector<ListRequest> requests = {{.row = 1, .top = 3, .skipped = 2},
+                                             {.row = 1, .top = 2},
+                                             {.row = 1, .top = 5, .skipped = UINT32_MAX},
+                                             {.top = 2, .falls_back = true, .skipped = 1}};
+  const std::vector<ItemList> lists = make_lists(source_, Side::kUsers, requests);
+  EXPECT_THAT(lists[0].items, testing::ElementsAre(whole[2], whole[3], whole[4]));
+  EXPECT_THAT(lists[0].scores, testing::SizeIs(3));
+  EXPECT_THAT(lists[1].items, testing::ElementsAre(whole[0], whole[1]));
+  EXPECT_THAT(lists[2].items, testing::IsEmpty());
+  EXPECT_THAT(lists[3].items, testing::ElementsAre(38, 37));
+}
+
 TEST_F(ListsTest, AnItemIsNotItsOwnNeighbor) {
   const ListRequest request{.row = 9, .top = kItems};
   const ItemList list = make_lists(source_, Side::kItems, {&request, 1}).front();

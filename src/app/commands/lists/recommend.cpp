@@ -109,7 +109,8 @@ Audience audience_of_file(const std::string& file, IdFiles& lists, const Model& 
 }
 
 /// The users of --recent are the default audience. Other unknown users need a fallback.
-void add_recent_users(const RecommendArguments& arguments, const Catalog& catalog, const IdMap& recent, Audience& audience, const Log& log) {
+void add_recent_users(const RecommendArguments& arguments, const Catalog& catalog, const IdMap& recent,
+                      Audience& audience, const Log& log) {
   if (arguments.users.empty() && arguments.users_file.empty() && arguments.history.empty()) {
     for (const RowIndex user : recent.used_rows()) {
       const std::optional<RowIndex> row = catalog.find(Side::kUsers, recent.text(user));

@@ -10,7 +10,8 @@ namespace concerto {
 namespace {
 
 /// `unknown` takes the ids that the model does not know, unless it is null.
-std::vector<RowIndex> given_items(const SimilarArguments& arguments, const IdMap& ids, std::vector<std::string>* unknown) {
+std::vector<RowIndex> given_items(const SimilarArguments& arguments, const IdMap& ids,
+                                  std::vector<std::string>* unknown) {
   if (arguments.items == std::vector<std::string>{"all"} && !ids.find("all")) return ids.used_rows();
   return rows_of(arguments.items, ids, "--items", "train on data that includes this item", unknown);
 }
