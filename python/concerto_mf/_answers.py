@@ -13,11 +13,10 @@ from ._entries import Reading, pairs_of, read_entries
 from ._features import feature_files
 from ._fitted import FittedModel
 from ._frames import library_of, recommendation_frame
-from ._list_options import ListOptions, caps_of, conditions_of
 from ._metrics import Metrics, metrics_of
 from ._settings import KEYS, chosen_settings, column_settings, columns_among, engine_settings, layout_of
 from ._tables import labels_of
-from ._trained import as_id, id_type, list_length, listed
+from ._trained import ListOptions, as_id, caps_of, conditions_of, id_type, list_length, listed
 
 
 class Answers(FittedModel):

@@ -7,7 +7,7 @@ from typing import Any, overload
 import numpy as np
 import numpy.typing as npt
 
-from ._list_options import ListOptions
+from ._trained import ListOptions
 
 __version__: str
 

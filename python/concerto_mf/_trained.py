@@ -1,22 +1,40 @@
-"""Helpers of `Factorization` for a trained model of the engine: ids and rows, predictions, and pickling."""
+"""Helpers of `Factorization` for a trained model of the engine: ids, list options, predictions and pickling."""
 
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterable, Mapping
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
 import numpy.typing as npt
 
 from ._cells import is_missing
-from ._engine import Recommender
+from ._engine import Ratings, Recommender
 
 if TYPE_CHECKING:
     from ._engine import SettingValue
 
 NO_ROW = np.uint32(2**32 - 1)
 _PAIRS = 1 << 18  # predicted at a time
+
+
+class ListOptions(NamedTuple):
+    """The engine reads these fields by name. See RecommendOptions in concerto/library/recommender.hpp."""
+
+    top: int
+    offset: int
+    include_seen: bool
+    exclude: Ratings | None
+    among: npt.NDArray[np.uint32]
+    exclude_items: list[str]
+    min_count: int
+    falls_back: bool
+    recent: Ratings | None
+    conditions: list[tuple[str, str, list[str]]]
+    caps: list[str]
+    only_in_catalog: bool
+    overlap: float
 
 
 def rows_of(model: Recommender, of_users: bool, ids: Any) -> npt.NDArray[np.uint32]:
@@ -153,6 +171,24 @@ def list_length(n: Any, name: str = "n") -> int:
     if n != int(n) or n < 0:
         raise ValueError(f"{name} must be a non-negative integer, not {n}")
     return int(n)
+
+
+def conditions_of(where: Mapping[str, Any] | None) -> list[tuple[str, str, list[str]]]:
+    """Returns a column, a comparison and its values for each condition."""
+    return [(str(column), str(comparison), texts_of([None] if values is None else values))
+            for column, given in _by_column(where, "where").items()
+            for comparison, values in (given if isinstance(given, Mapping) else {"=": given}).items()]
+
+
+def caps_of(cap: Mapping[str, int] | None) -> list[str]:
+    """Returns COLUMN=N for each cap."""
+    return [f"{column}={most}" for column, most in _by_column(cap, "cap").items()]
+
+
+def _by_column(columns: Mapping[str, Any] | None, name: str) -> Mapping[str, Any]:
+    if columns is not None and not isinstance(columns, Mapping):
+        raise ValueError(f"{name} must be a dict whose keys are columns of the catalog")
+    return columns or {}
 
 
 def _numbers(texts: list[str]) -> npt.NDArray[Any]:

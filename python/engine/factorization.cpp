@@ -132,7 +132,7 @@ Recommender recommender_of(const FactorArray& user_factors, const std::optional<
   return unlocked([&] { return Recommender::from_factors(users, items, config, mean); });
 }
 
-/// Reads a _list_options.ListOptions, which must outlive the result.
+/// Reads a _trained.ListOptions, which must outlive the result.
 RecommendOptions options_of(nb::handle given) {
   const auto ratings = [given](const char* name) {
     return given.attr(name).is_none() ? nullptr : nb::cast<const Ratings*>(given.attr(name));

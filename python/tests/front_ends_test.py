@@ -81,8 +81,8 @@ def write_data(more):
     pd.DataFrame([(user, f"k{number % 3}") for number, user in enumerate([*frame.user.unique()[:120], "new u0"])],
                  columns=["user", "kind"]).to_csv("users.csv", index=False)
     pd.DataFrame({"user": "u0", "item": ["i6", "i7"], "rating": 5}).to_csv("recent.csv", index=False)
-    pd.DataFrame([(f"i{item}", f"Shop > K{item % 3} > S{item % 4}", f"{item}.50", f"b{item % 5}") for item in range(60)],
-                 columns=["item", "category", "price", "brand"]).to_csv("catalog.csv", index=False)
+    pd.DataFrame([(f"i{item}", f"Shop > K{item % 3} > S{item % 4}", f"{item}.50", f"b{item % 5}")
+                  for item in range(60)], columns=["item", "category", "price", "brand"]).to_csv("catalog.csv", index=False)
     pd.DataFrame([(user, f"i{item}") for user in [*USERS, "stranger"] for item in range(0, 58, 5)],
                  columns=["user", "item"]).to_csv("exclude.csv", index=False)
 
@@ -232,7 +232,7 @@ def test_all_front_ends_agree(name, tmp_path, monkeypatch):
             if "test" in question:
                 assert lines == answers["command"][1], (what, front_end)
             else:
-                heard[front_end] |= set(lines)
+                heard[front_end] |= {line.split(", such as item ")[0] for line in lines}  # Filters change that item.
         if what == "all items":
             seen = pd.read_csv("train.csv").query("user == 'u0'").item
             assert {item for item, _ in answers["command"][0]["u0"]} == set(model.item_ids_) - set(seen)

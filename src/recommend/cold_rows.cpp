@@ -18,6 +18,7 @@
 #include "setup/data/training_features.hpp"
 #include "setup/json_text.hpp"
 #include "setup/model/fitted_settings.hpp"
+#include "setup/model/model_files.hpp"
 #include "setup/model/more_rows.hpp"
 #include "setup/paths.hpp"
 #include "setup/provenance.hpp"
@@ -246,6 +247,23 @@ std::optional<FactorTable> stored_priors(const Model& model, Side side, std::spa
   FactorTable priors({scaled.rows, features.map->weights.rank(), model.objective.biases});
   for (RowIndex k = 0; k < scaled.rows; ++k) apply_map(*features.map, scaled.view(), k, priors, k);
   return priors;
+}
+
+std::optional<FactorTable> priors_of_users(const Model& model, const IdMap& users) {
+  if (!model.features_of(Side::kUsers).map) return std::nullopt;
+  std::vector<RowIndex> rows(users.size());
+  for (RowIndex user = 0; user < rows.size(); ++user)
+    rows[user] = model.user_ids.find(users.text(user)).value_or(kNoRow);
+  return stored_priors(model, Side::kUsers, rows);
+}
+
+Model open_for_fold_in(const std::filesystem::path& path, SeenPart seen) {
+  Model model = open_model(path, "MODEL", 2, seen);
+  if (!model.features_of(Side::kUsers).map || seen == SeenPart::kPairsAndValues) return model;
+  model = {};
+  model = open_model(path, "MODEL", 2, SeenPart::kPairsAndValues);
+  if (seen == SeenPart::kNone) model.seen = nullptr;
+  return model;
 }
 
 FixedItems fixed_items(const Model& model) {

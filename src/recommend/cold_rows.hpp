@@ -47,6 +47,12 @@ void add_feature_files(Model& model, const std::filesystem::path& items, const s
 /// Returns the priors of rows, which are zero for rows beyond the model's. Returns nothing if the side has none.
 [[nodiscard]] std::optional<FactorTable> stored_priors(const Model& model, Side side, std::span<const RowIndex> rows);
 
+/// Returns stored_priors for each row of `users`, whom the model need not know.
+[[nodiscard]] std::optional<FactorTable> priors_of_users(const Model& model, const IdMap& users);
+
+/// Like open_model, but it also loads the features of the users, if the model has any, for their priors.
+[[nodiscard]] Model open_for_fold_in(const std::filesystem::path& path, SeenPart seen);
+
 /// Returns the labels and texts that `inspect` shows.
 [[nodiscard]] std::vector<std::pair<std::string, std::string>> describe_features(const Model& model);
 

@@ -86,13 +86,7 @@ FoldedUsers with_factors(FoldedUsers users, const Model& model, Backend& backend
   users.factors = FactorTable({0, model.items.rank(), model.objective.biases});
   if (users.seen.rows == 0) return users;
   const FoldIn solve = make_row_solver(fold_in_options_of(model))->fold_in(backend, fixed_items(model));
-  std::optional<FactorTable> priors;
-  if (model.features_of(Side::kUsers).map) {
-    std::vector<RowIndex> rows(users.ids.size());
-    for (RowIndex user = 0; user < rows.size(); ++user)
-      rows[user] = model.user_ids.find(users.ids.text(user)).value_or(kNoRow);
-    priors = stored_priors(model, Side::kUsers, rows);
-  }
+  const std::optional<FactorTable> priors = priors_of_users(model, users.ids);
   users.factors = solve(backend, users.seen.view(), priors ? &*priors : nullptr);
   return users;
 }

@@ -112,12 +112,11 @@ Evaluated evaluate_with_options(const EvaluateArguments& arguments, Catalog& cat
 void run_evaluate(const EvaluateArguments& arguments, Console& console) {
   require_model(arguments.model, "MODEL");
   check_arguments(arguments);
-  Model model =
-      open_model(arguments.model, "MODEL", 2,
-                 arguments.exclude.empty() || arguments.include_seen ? SeenPart::kPairsAndValues : SeenPart::kNone);
-  const bool needs_priors = !arguments.history.empty() && model.features_of(Side::kUsers).map;
-  if (!model.seen && (was_updated(model) || needs_priors))
-    model = open_model(arguments.model, "MODEL", 2, SeenPart::kPairsAndValues);
+  const SeenPart seen =
+      arguments.exclude.empty() || arguments.include_seen ? SeenPart::kPairsAndValues : SeenPart::kNone;
+  Model model = arguments.history.empty() ? open_model(arguments.model, "MODEL", 2, seen)
+                                          : open_for_fold_in(arguments.model, seen);
+  if (!model.seen && was_updated(model)) model = open_model(arguments.model, "MODEL", 2, SeenPart::kPairsAndValues);
   std::vector<Metric> metrics = parse_metrics(arguments.metrics, model.objective.is_implicit());
   for (Metric& metric : metrics) metric.keeps_users = !arguments.per_user.empty();
   const bool hides_seen = has_ranking(metrics) && !arguments.include_seen.value_or(recommends_repeats(model));

@@ -25,13 +25,14 @@ std::string first_level(std::string_view path, char mark) {
 
 /// Slashes also occur in dates and in names such as "AC/DC", so they must be common and the first levels must repeat.
 char level_mark_of(const Vocabulary& texts) {
-  if (!cells_with(texts, '>').empty()) return '>';
+  const std::size_t with_arrows = cells_with(texts, '>').size();
+  const char otherwise = with_arrows > 0 ? '>' : '\0';
   std::vector<std::string_view> paths = cells_with(texts, '/');
   std::erase_if(paths, [](std::string_view path) { return path.front() >= '0' && path.front() <= '9'; });
-  if (3 * paths.size() < texts.size()) return '\0';
+  if (paths.size() <= 2 * with_arrows || 3 * paths.size() < texts.size()) return otherwise;
   Vocabulary roots;
   for (std::uint32_t k = 0; k < texts.size(); ++k) roots.add(first_level(texts[k], '/'));
-  return roots.size() < texts.size() ? '/' : '\0';
+  return roots.size() < texts.size() ? '/' : otherwise;
 }
 
 /// Tells "Home > Lights, Sale" from "Food, Drink > Tea". In a list, what follows the separator begins like some cell,

@@ -89,7 +89,8 @@ std::string history_members(const Reading& reading, const std::string& id, std::
   const RowIndex user = is_erased ? kNoRow : catalog.find(Side::kUsers, id).value_or(kNoRow);
   const std::span<const StoredEvent> events = reading.live.events_of(id);
   std::string text;
-  for (auto event = events.rbegin(); event != events.rend() && top > 0; ++event, --top) {
+  std::uint32_t room = top;
+  for (auto event = events.rbegin(); event != events.rend() && room > 0; ++event, --room) {
     std::string members = item_members(catalog, row_of_stored(catalog, Side::kItems, event->item), &event->item);
     if (!event->type.empty()) members += R"(,"type":)" + id_text(event->type);
     if (event->value) members += R"(,"value":)" + number_text(*event->value);
@@ -104,23 +105,23 @@ std::string history_members(const Reading& reading, const std::string& id, std::
     return seconds ? (*seconds)[e] : data::kUndated;
   };
   std::ranges::stable_sort(entries, std::greater(), [&](EntryIndex e) { return std::pair(time_of(e), all.value(e)); });
-  for (const EntryIndex e : std::span(entries).first(std::min<std::size_t>(top, entries.size()))) {
+  for (const EntryIndex e : std::span(entries).first(std::min<std::size_t>(room, entries.size()))) {
     std::string members = item_members(catalog, all.columns[e]);
     if (!model.values_ignored) members += R"(,"value":)" + number_text(all.value(e));
     if (time_of(e) > data::kUndated) members += fmt::format(R"(,"time":{})", time_of(e));
     add_element(text, '{' + members + '}');
   }
-  std::size_t count = entries.size();
-  if (model.seen && !is_erased) {  // These are dislikes and the interactions that a split held out.
+  std::vector<std::string> untrained;  // These are dislikes and the interactions that a split held out.
+  if (model.seen && !is_erased) {
     const RowIndex row = model.user_ids.find(id).value_or(kNoRow);
     for (const RowIndex item : items_of(model.seen->untrained, model.user_ids, row, id)) {
-      if (!entries.empty() && std::ranges::binary_search(all.row_columns(user), item)) continue;
-      if (count++ < top) add_element(text, fmt::format(R"({{{},"trained":false}})", item_members(catalog, item)));
+      if (untrained.size() < top && (entries.empty() || !std::ranges::binary_search(all.row_columns(user), item)))
+        untrained.push_back('{' + item_members(catalog, item) + '}');
     }
   }
-  count += events.size();
-  if (count == 0 && user == kNoRow) return {};
-  return fmt::format(R"("items":[{}],"count":{},"is_complete":{})", text, count, model.seen != nullptr);
+  if (user == kNoRow && events.empty() && untrained.empty()) return {};
+  return fmt::format(R"("items":[{}],"count":{},"is_complete":{},"untrained_items":[{}])", text,
+                     events.size() + entries.size(), model.seen != nullptr, fmt::join(untrained, ","));
 }
 
 Reasons::Reasons(const View& view, RowIndex user, const CompressedMatrix& history, const RecentUser& recent,

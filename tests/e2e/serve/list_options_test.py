@@ -28,7 +28,7 @@ class ListOptionsTest(ProgramTest):
             csv.writer(file).writerows([header.split(","), *rows])
 
     def assert_filters(self, cells, *cases):
-        """Item k gets the cell k modulo their number. A case has conditions and the positions of the cells that pass."""
+        """The items get the cells in turn. A case has conditions and the positions of the cells that pass."""
         self.write_table("c.csv", "item,title,z", [(f"i{k}", f"No. {k}", cells[k % len(cells)]) for k in range(WARM)])
         server = Server(self, "m", "--catalog", "c.csv")
         for conditions, passing in cases:
@@ -40,7 +40,8 @@ class ListOptionsTest(ProgramTest):
         return server
 
     def test_numbers_and_negation(self):
-        for cells in (["2.50", "10", "20.5", "1299.00", "", "50.02"], ["$2.50", "$10", "$20.50", "$1,299", "", "$50.02"],
+        for cells in (["2.50", "10", "20.5", "1299.00", "", "50.02"],
+                      ["$2.50", "$10", "$20.50", "$1,299", "", "$50.02"],
                       ["2,50 \u20ac", "10 \u20ac", "20,50 \u20ac", "1.299,00 \u20ac", "", "50,02 \u20ac"],
                       ["2,50", "10,00", "20,50", "1299,00", "", "50,02"]):
             server = self.assert_filters(
@@ -69,7 +70,8 @@ class ListOptionsTest(ProgramTest):
             self.assertEqual(sorted(int(item[1:]) % 5 for item in capped), [0, 0, 1, 1, 2, 2, 3, 3, 4, 4])
         self.assert_filters(["Food, Drink > Tea", "Food, Drink > Tea > Green", "Toys > Balls"],
                             ("z=Food, Drink > Tea", {0, 1}))
-        self.assert_filters(["Men > Shoes, Sale", "Men > Shoes", "Men > Hats"], ("z=Sale", {0}), ("z=Men>Shoes", {0, 1}))
+        self.assert_filters(["Men > Shoes, Sale", "Men > Shoes", "Men > Hats"],
+                            ("z=Sale", {0}), ("z=Men>Shoes", {0, 1}))
         server = self.assert_filters(["All|Hats", "All|Shoes", "All|Ties"])
         self.assertEqual(len(items(server.answer("/recommend?user=u1&cap=z=2"))), 6)
 
@@ -83,7 +85,7 @@ class ListOptionsTest(ProgramTest):
             self.assertEqual(len(whole), 24)
             for offset in (0, 10, 20, 30):
                 self.assertEqual(items(server.answer(f"{path}&cap=genre=2&offset={offset}")), whole[offset:offset + 10])
-            self.assertEqual(self.listed(*command.split(), "--catalog", "items.csv", "--cap", "genre=2", "--offset", 20),
+            self.assertEqual(self.listed(*command.split(), "--catalog=items.csv", "--cap=genre=2", "--offset=20"),
                              whole[20:])
         self.assertEqual(server.ask("/recommend?user=u1&offset=91").body["error"]["code"], "list_too_long")
         self.assertEqual(server.ask("/recommend?user=u1&offset=-1").status, 422)
@@ -99,7 +101,8 @@ class ListOptionsTest(ProgramTest):
         self.assertEqual(items(server.answer("/similar?item=i1&user=u1&top=40&include_seen=true")), ranked[:40])
         self.write("more.csv", f"user,item\nu1,{fresh[0]}\nu2,{fresh[1]}\n")
         for option in ("--exclude", "--recent"):
-            self.assertEqual(self.listed("similar", "m", "--items", "i1", "--user", "u1", option, "more.csv"), fresh[1:11])
+            self.assertEqual(self.listed("similar", "m", "--items", "i1", "--user", "u1", option, "more.csv"),
+                             fresh[1:11])
         server.answer("/interactions", {"user": "u1", "item": fresh[0]})
         answer = server.answer(f"/similar?items=i1&user=u1&recent={fresh[1]}&strong")
         self.assertEqual(items(answer["results"][0]), fresh[2:12])
@@ -158,13 +161,18 @@ class ListOptionsTest(ProgramTest):
                                    strict=True):
                 self.assertAlmostEqual(got["score"], wanted["score"], places=4)
         self.assertNotAlmostEqual(lists["u1203"][0]["score"], lists["stranger"][0]["score"], places=3)
+        self.write("test.csv", f"user,item\nu1203,{lists['u1203'][0]['item']}\n")
+        self.assertNotEqual(lists["u1203"][0]["item"], lists["stranger"][0]["item"])
+        self.run_well("evaluate", "f", "--data", "test.csv", "--history", "h.csv", "--exclude", "train.csv",
+                      "--metrics", "recall@1", "--report", "r.json")
+        self.assertEqual(json.loads((self.scratch / "r.json").read_text())["final"]["metrics"], {"recall@1": 1})
 
     def test_a_history_shows_dislikes(self):
         self.write("r.csv", (self.scratch / "ratings.csv").read_text() + "critic,i1,1\nfan,i1,1\nfan,i2,5\n")
         self.run_well("train", "r.csv", "--objective", "implicit", "--min-value", 2, "--factors", 4, "--out", "liked")
         critic, fan = Server(self, "liked").answer("/history?users=critic,fan")["results"]
-        self.assertEqual(critic["items"], [{"item": "i1", "trained": False}])
-        self.assertEqual((items(fan), fan["count"]), (["i2", "i1"], 2))
+        self.assertEqual((items(critic), critic["untrained_items"]), ([], [{"item": "i1"}]))
+        self.assertEqual((items(fan), fan["untrained_items"]), (["i2"], [{"item": "i1"}]))
 
 
 if __name__ == "__main__":

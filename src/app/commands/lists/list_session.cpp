@@ -5,17 +5,15 @@
 
 #include "concerto/base/error.hpp"
 
+#include "recommend/cold_rows.hpp"
 #include "setup/model/model_files.hpp"
 
 namespace concerto {
 namespace {
 
 Catalog open_catalog(const std::string& path, const ListRules& rules) {
-  Model model = open_model(path, "MODEL", 2, rules.seen_part());
-  if (rules.has_histories && model.features_of(Side::kUsers).map) {
-    model = open_model(path, "MODEL", 2, SeenPart::kPairsAndValues);  // Only this loads the features of the users.
-    model.seen = nullptr;
-  }
+  Model model =
+      rules.has_histories ? open_for_fold_in(path, rules.seen_part()) : open_model(path, "MODEL", 2, rules.seen_part());
   const std::uint32_t rank = model.items.rank();
   return {std::move(model), rank};
 }
