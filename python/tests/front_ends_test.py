@@ -82,7 +82,8 @@ def write_data(more):
                  columns=["user", "kind"]).to_csv("users.csv", index=False)
     pd.DataFrame({"user": "u0", "item": ["i6", "i7"], "rating": 5}).to_csv("recent.csv", index=False)
     pd.DataFrame([(f"i{item}", f"Shop > K{item % 3} > S{item % 4}", f"{item}.50", f"b{item % 5}")
-                  for item in range(60)], columns=["item", "category", "price", "brand"]).to_csv("catalog.csv", index=False)
+                  for item in range(60)],
+                 columns=["item", "category", "price", "brand"]).to_csv("catalog.csv", index=False)
     pd.DataFrame([(user, f"i{item}") for user in [*USERS, "stranger"] for item in range(0, 58, 5)],
                  columns=["user", "item"]).to_csv("exclude.csv", index=False)
 

@@ -249,12 +249,14 @@ std::optional<FactorTable> stored_priors(const Model& model, Side side, std::spa
   return priors;
 }
 
-std::optional<FactorTable> priors_of_users(const Model& model, const IdMap& users) {
-  if (!model.features_of(Side::kUsers).map) return std::nullopt;
+FactorTable fold_in_with_priors(const FoldIn& solve, Backend& backend, const Model& model, const IdMap& users,
+                                const CompressedRows& histories) {
+  if (!model.features_of(Side::kUsers).map) return solve(backend, histories, nullptr);
   std::vector<RowIndex> rows(users.size());
   for (RowIndex user = 0; user < rows.size(); ++user)
     rows[user] = model.user_ids.find(users.text(user)).value_or(kNoRow);
-  return stored_priors(model, Side::kUsers, rows);
+  const std::optional<FactorTable> priors = stored_priors(model, Side::kUsers, rows);
+  return solve(backend, histories, priors ? &*priors : nullptr);
 }
 
 Model open_for_fold_in(const std::filesystem::path& path, SeenPart seen) {

@@ -47,8 +47,9 @@ void add_feature_files(Model& model, const std::filesystem::path& items, const s
 /// Returns the priors of rows, which are zero for rows beyond the model's. Returns nothing if the side has none.
 [[nodiscard]] std::optional<FactorTable> stored_priors(const Model& model, Side side, std::span<const RowIndex> rows);
 
-/// Returns stored_priors for each row of `users`, whom the model need not know.
-[[nodiscard]] std::optional<FactorTable> priors_of_users(const Model& model, const IdMap& users);
+/// Folds in a history for each row of `users`, with the stored priors of those whom the model knows.
+[[nodiscard]] FactorTable fold_in_with_priors(const FoldIn& solve, Backend& backend, const Model& model,
+                                              const IdMap& users, const CompressedRows& histories);
 
 /// Like open_model, but it also loads the features of the users, if the model has any, for their priors.
 [[nodiscard]] Model open_for_fold_in(const std::filesystem::path& path, SeenPart seen);

@@ -86,8 +86,7 @@ FoldedUsers with_factors(FoldedUsers users, const Model& model, Backend& backend
   users.factors = FactorTable({0, model.items.rank(), model.objective.biases});
   if (users.seen.rows == 0) return users;
   const FoldIn solve = make_row_solver(fold_in_options_of(model))->fold_in(backend, fixed_items(model));
-  const std::optional<FactorTable> priors = priors_of_users(model, users.ids);
-  users.factors = solve(backend, users.seen.view(), priors ? &*priors : nullptr);
+  users.factors = fold_in_with_priors(solve, backend, model, users.ids, users.seen.view());
   return users;
 }
 

@@ -11,6 +11,7 @@
 namespace {
 
 using namespace concerto::serve;
+using concerto::Ids;
 
 constexpr std::size_t kMostBody = 1024;
 constexpr std::size_t kMostList = 8;

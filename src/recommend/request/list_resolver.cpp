@@ -51,6 +51,16 @@ const ResolvedList& ListResolver::resolve(const ListQuery& query) {
   return resolve(query, query.id ? catalog_.find(side_, *query.id).value_or(kNoRow) : kNoRow, query.id.value_or(""));
 }
 
+ListRequest ListResolver::request_for(const ListQuery& query, RowIndex row, std::string id) {
+  const ResolvedList& list = resolve(query, row, std::move(id));
+  ListRequest request = list.request;
+  if (list.id.empty() && list.excluded.empty() && request.folded == nullptr) {  // Most requests refer to nothing here.
+    request.id = {};
+    lists_.pop_back();
+  }
+  return request;
+}
+
 const ResolvedList& ListResolver::resolve(const ListQuery& query, RowIndex row, std::string id) {
   for (const ItemCap& cap : query.caps) (void)catalog_.required_table().values(cap.column);
   if (query.where && std::exchange(checked_filter_, query.where.get()) != query.where.get())
@@ -180,9 +190,9 @@ std::size_t answer_for_each(ModelFactors& source, Side side, const ListQuery& qu
     rest = rest.subspan(rows.size());
     if (side == Side::kUsers && !are_folded) source.preload(rows);
     const auto request_of = [&](std::size_t k) {
-      if (are_folded) return resolver.resolve(query, kNoRow, inputs.histories->ids.text(rows[k])).request;
+      if (are_folded) return resolver.request_for(query, kNoRow, inputs.histories->ids.text(rows[k]));
       const bool has_id = rows[k] == kNoRow && next_other < subjects.other_ids.size();
-      return resolver.resolve(query, rows[k], has_id ? subjects.other_ids[next_other++] : "").request;
+      return resolver.request_for(query, rows[k], has_id ? subjects.other_ids[next_other++] : "");
     };
     for_each_batch_of_lists(source, side, rows.size(), places, request_of,
                             [&](std::size_t, std::span<const ListRequest> requests, std::span<ItemList> lists) {

@@ -46,8 +46,8 @@ class ListResolver {
 
   /// The result lasts until `release`. Throws Error{kBadInput} for a query that does not fit the model or the catalog.
   const ResolvedList& resolve(const ListQuery& query);
-  /// The same for another subject than the query's. `id` is needed only if `row` is kNoRow.
-  const ResolvedList& resolve(const ListQuery& query, RowIndex row, std::string id);
+  /// Returns only the request, for another subject than the query's. `id` is needed only if `row` is kNoRow.
+  [[nodiscard]] ListRequest request_for(const ListQuery& query, RowIndex row, std::string id);
   void release() { lists_.clear(); }
 
   struct FoundItems {
@@ -61,6 +61,7 @@ class ListResolver {
   [[nodiscard]] const std::vector<std::string>& warnings() const noexcept { return warnings_; }
 
  private:
+  const ResolvedList& resolve(const ListQuery& query, RowIndex row, std::string id);
   void add_user(const ListQuery& query, RowIndex row, const std::string& id, ResolvedList& list);
   void add_viewer(const ListQuery& query, ResolvedList& list);
   [[nodiscard]] FoldIn solver() const;
