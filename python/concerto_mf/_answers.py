@@ -357,6 +357,25 @@ class Answers(FittedModel):
         kind = id_type(self._ids(False))
         return [(as_id(kind, name), adds) for name, adds in self._fitted().explain(str(user), str(item), given)]
 
+    def own_counts(self, user: Any) -> list[tuple[Any, float]]:
+        """Return what a user's own counts add to the scores in their list.
+
+        With `auto` and `repeats`, a list combines the ranking of the factors with the number of days on which the user
+        had each item. `explain`, `predict` and the factors cover only the first part.
+
+        Parameters
+        ----------
+        user : str or int
+            The user id.
+
+        Returns
+        -------
+        contributions : list of tuple
+            `(item, contribution)` pairs, largest first. The list is empty if the model has no `model.repeat_weight`.
+        """
+        kind = id_type(self._ids(False))
+        return [(as_id(kind, name), adds) for name, adds in self._fitted().own_counts(str(user))]
+
     def predict(self, X: Any) -> npt.NDArray[np.float32]:  # noqa: N803
         """Predict the score of user-item pairs. For a rating model, the score is the predicted rating.
 

@@ -133,7 +133,8 @@ class FittedModel:
         -------
         vectors : ndarray of float32 of shape (n_items, rank) or (n_items, rank + 2)
             A new contiguous array, in the order of `item_ids_`. Inner products with `user_vectors` rank the items as
-            `recommend` does. For a model with biases, they are the predicted ratings.
+            `recommend` does, except that they lack the `own_counts` of a model with repeats. For a model with biases,
+            they are the predicted ratings.
         """
         return self._ordered(False, self._fitted().index_vectors(False))
 

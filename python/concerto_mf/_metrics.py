@@ -15,8 +15,9 @@ class Metrics(dict[str, float]):
     Attributes
     ----------
     baselines : dict
-        The same metrics for "popularity", for "recent_popularity" if training has read timestamps, and on request for
-        "item_to_item" and "other_lists". Empty if the training set is unknown.
+        The same metrics for "popularity", for "recent_popularity" if training has read timestamps, for
+        "own_most_frequent" if it also had `repeats`, and on request for "item_to_item" and "other_lists". Empty
+        if the training set is unknown.
     standard_errors : dict
         The standard error of each metric except coverage.
     per_user : dict
@@ -29,7 +30,8 @@ class Metrics(dict[str, float]):
     parts : dict
         If the test set has cold users or items, the `Metrics` of its parts "warm", "cold_items" and "cold_users". The
         baselines of a cold part are "without_features" and, for the items of a test set that `fit` held out,
-        "content_only".
+        "content_only". The part "new_users" covers users without training interactions, whose first three items are
+        folded in to predict their others. Its baselines are "popularity" and "recent_popularity".
     """
 
     baselines: dict[str, dict[str, float]]
@@ -56,7 +58,8 @@ def metrics_of(values: Pairs, baselines: Mapping[str, Pairs], counts: dict[str, 
 def metrics_of_report(final: Mapping[str, Any]) -> Metrics:
     """Converts the final results in the report of `concerto train`."""
     def part_of(results: Mapping[str, Any]) -> Part:
-        names = ("popularity", "recent_popularity", "item_to_item", "without_features", "content_only")
+        names = ("popularity", "recent_popularity", "item_to_item", "without_features", "content_only",
+                 "own_most_frequent")
         baselines = {name: results[name].items() for name in names if results.get(name)}
         return results["metrics"].items(), baselines, results["evaluated"], results.get("standard_errors", {}).items()
 

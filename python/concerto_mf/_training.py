@@ -131,7 +131,7 @@ def _train_by_command(request: Request, settings: dict[str, _engine.SettingValue
         _engine.attach_test_set(model, [*settings.items(), ("data.train", data)])
     final = report["final"]
     return Result(model, [_flat({**epoch, "test": epoch["metrics"]}) for epoch in report["epochs"]],
-                  metrics_of_report(final) if final["metrics"] else None,
+                  metrics_of_report(final) if final["metrics"] or final.get("parts") else None,
                   [choice["text"] for choice in report.get("choices", [])])
 
 

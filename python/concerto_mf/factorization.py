@@ -352,7 +352,7 @@ class Factorization(Answers, FittedModel):
         return self
 
     def partial_fit(self, X: Any = None, y: Any = None, *, history: Any = None,  # noqa: N803
-                    event_store: Any = None) -> Factorization:
+                    event_store: Any = None, again: bool = False) -> Factorization:
         """Add new interactions, users and items to the model. Without a fitted model, this is `fit`.
 
         Only the users and items in `X` are computed again, each from all of its interactions, with the hyperparameters
@@ -368,6 +368,8 @@ class Factorization(Answers, FittedModel):
             All earlier interactions. Required for the first update of a model that was saved with `keep_seen=False`.
         event_store : path, URL or None, default=None
             The event store of a server. Its new events are learned too, and its erased users are removed.
+        again : bool, default=False
+            Whether to learn timed interactions that the model was already updated with. Otherwise they are skipped.
 
         Returns
         -------
@@ -389,12 +391,12 @@ class Factorization(Answers, FittedModel):
         self._warn_of_ignored_values(X, y)
         earlier = None if history is None else self._entries(history, None, "history")
         added = _engine.Ratings() if X is None and event_store else self._entries(X, y, "X")
-        self._model = self._fitted().updated(added, earlier, os.fsdecode(event_store or ""))
+        self._model = self._fitted().updated(added, earlier, os.fsdecode(event_store or ""), bool(again))
         self._known_ids, self._metrics = {}, None
         return self
 
     def add(self, *, item_features: Any = None, user_features: Any = None) -> Factorization:
-        """Add new items or users from their features, without training. No other score changes.
+        """Add new items or users from their features, without training. Ids with interactions keep their scores.
 
         The model must have been fitted with features that have the same columns. Ids that have interactions keep
         their factors.

@@ -187,7 +187,8 @@ nb::dict counts_of(const MetricValues& values) {
 
 constexpr std::array kBaselines{
     std::pair("popularity", &Evaluation::popularity), std::pair("recent_popularity", &Evaluation::recent_popularity),
-    std::pair("item_to_item", &Evaluation::item_to_item), std::pair("other_lists", &Evaluation::other_lists)};
+    std::pair("item_to_item", &Evaluation::item_to_item), std::pair("other_lists", &Evaluation::other_lists),
+    std::pair("own_most_frequent", &Evaluation::own_most_frequent)};
 
 /// (metrics, baselines by name, counts by name, standard errors, the same four for each part by name)
 nb::tuple tuple_of(const Evaluation& evaluation) {
@@ -280,12 +281,12 @@ void bind_answers(nb::class_<Recommender>& model) {
       .def(
           "updated",
           [](const Recommender& self, const Ratings& added, const std::optional<const Ratings*>& history,
-             const std::string& store) {
+             const std::string& store, bool again) {
             return with_messages([&](const Log& log) {
-              return self.updated(added, {history.value_or(nullptr), log, store});
+              return self.updated(added, {history.value_or(nullptr), log, store, again});
             });
           },
-          "added"_a, "history"_a.none(), "event_store"_a)
+          "added"_a, "history"_a.none(), "event_store"_a, "again"_a)
       .def(
           "with_added",
           [](const Recommender& self, const std::string& items, const std::string& users) {
@@ -304,6 +305,10 @@ void bind_answers(nb::class_<Recommender>& model) {
                 unlocked([&] { return entries ? self.explain(user, item, **entries) : self.explain(user, item); }));
           },
           "user"_a, "item"_a, "entries"_a.none())
+      .def("own_counts",
+           [](const Recommender& self, const std::string& user) {
+             return pairs_of(unlocked([&] { return self.own_counts(user); }));
+           })
       .def("evaluate", &evaluate_ratings, "held_out"_a, "trained"_a.none(), "metrics"_a, "clip"_a, "item_to_item"_a,
            "include_seen"_a.none(), "lists"_a.none(), "per_user"_a, "options"_a)
       .def("read_lists", [](const Recommender& self,

@@ -237,6 +237,19 @@ std::vector<std::pair<std::string, std::vector<ScoredItem>>> Recommender::recomm
   return recommend_from(histories, count, {});
 }
 
+std::vector<ScoredItem> Recommender::own_counts(std::string_view user) const {
+  std::vector<WeightedItem> own;
+  own_counts_of(model(), {.row = state_->known_row(Side::kUsers, user)}, own);
+  std::vector<ScoredItem> scored;
+  const double weight = adjustments_of(model()).repeats.weight;
+  for (std::size_t k = 0; k < own.size() && weight > 0.0; ++k) {
+    if (k == 0 || own[k].item != own[k - 1].item) scored.push_back({model().item_ids.text(own[k].item), 0.0});
+    scored.back().score += weight * own[k].weight;
+  }
+  std::ranges::stable_sort(scored, std::greater(), &ScoredItem::score);
+  return scored;
+}
+
 std::vector<ScoredItem> Recommender::similar(std::string_view item, std::size_t count) const {
   return similar_with(item, count, {});
 }

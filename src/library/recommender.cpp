@@ -96,7 +96,8 @@ Recommender Recommender::updated(const Ratings& added, const UpdateOptions& opti
   }
   const RawRatings raw = added.entries_->all();
   const RawRatings history = options.history != nullptr ? options.history->entries_->all() : RawRatings{};
-  const UpdateData data{raw, added.entries_->name_or("the new interactions"), history.size() > 0 ? &history : nullptr};
+  const UpdateData data{raw, added.entries_->name_or("the new interactions"), history.size() > 0 ? &history : nullptr,
+                        options.again};
   ThreadPool& pool = state_->engine.pool();
   return state_->successor(options.event_store.empty()
                                ? updated_model(model(), data, pool, options.log)
@@ -236,7 +237,9 @@ void Recommender::publish(const std::filesystem::path& model, const PublishOptio
   TrainingOutcome outcome = run->outcome;
   require_test_set_for_conditions(output, outcome.test.has_value());
   setup.options = train_options(setup.config);
-  if (outcome.test && output.publish_if != run->setup.config.output.publish_if) {  // They may need other metrics.
+  // Other conditions may need other metrics.
+  if (outcome.test && outcome.test->facts().has_known_user &&
+      output.publish_if != run->setup.config.output.publish_if) {
     const EvaluationTask task{
         *outcome.test, "the test set", trained(), {}, setup.options.metrics, setup.options.clip_to_range};
     const Log silent;
@@ -244,6 +247,7 @@ void Recommender::publish(const std::filesystem::path& model, const PublishOptio
     outcome.result.final_test = std::move(again.values);
     outcome.popularity = std::move(again.baselines.popularity);
     outcome.recent_popularity = std::move(again.baselines.recent_popularity);
+    outcome.own_most_frequent = std::move(again.baselines.own_most_frequent);
   }
   const Publication publication = publish_locally(setup, own, outcome, false, state_->engine, options.log);
   if (publication.fate == Fate::kRefused) {
@@ -293,6 +297,7 @@ Evaluation Recommender::evaluate_with(const Ratings& held_out, const EvaluateOpt
                            file_rules(model(), {}, {}, std::nullopt, options.log), PreparedPart::kTest, pool)
           : in_rows_of(model(), raw, pool, options.other_lists != nullptr);
   EvaluationTask task{test, name, training_set, "the training set", metrics, options.clip, options.item_to_item};
+  task.lines = &raw;
   set_exclusions(task, model(), options.include_seen, options.trained != nullptr);
   const RawRatings lists = options.other_lists != nullptr ? options.other_lists->entries_->all() : RawRatings();
   if (options.other_lists != nullptr) task.other_lists = &lists;
@@ -306,7 +311,8 @@ Evaluation Recommender::evaluate_with(const Ratings& held_out, const EvaluateOpt
           std::move(evaluated.baselines.item_to_item),
           std::move(evaluated.parts),
           std::move(evaluated.baselines.recent_popularity),
-          std::move(evaluated.baselines.other_lists)};
+          std::move(evaluated.baselines.other_lists),
+          std::move(evaluated.baselines.own_most_frequent)};
 }
 
 std::vector<std::pair<std::string, double>> Recommender::evaluate(const Ratings& held_out, const Ratings& trained,
@@ -322,8 +328,13 @@ std::vector<std::pair<std::string, double>> Recommender::evaluate(const Ratings&
 Evaluation Recommender::test_evaluation() const {
   Evaluation evaluation;
   if (const std::optional<State::Run>& run = state_->run) {
-    evaluation = {run->outcome.result.final_test.value_or(MetricValues()), run->outcome.popularity, run->item_to_item,
-                  run->outcome.parts, run->outcome.recent_popularity};
+    evaluation = {run->outcome.result.final_test.value_or(MetricValues()),
+                  run->outcome.popularity,
+                  run->item_to_item,
+                  run->outcome.parts,
+                  run->outcome.recent_popularity,
+                  std::nullopt,
+                  run->outcome.own_most_frequent};
   }
   evaluation.model.values = metrics();
   return evaluation;

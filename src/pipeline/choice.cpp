@@ -181,7 +181,7 @@ class CandidateScorer {
       scored.score = values.values.front().second;
       if (!values.by_user.empty()) scored.by_user = std::move(values.by_user.front().second);
     }
-    if (const auto visits = evaluate_visits(model, data_.visits, {metric_}, engine_.backend(), own.team)) {
+    if (const auto visits = evaluate_visits(model, data_.visits, {metric_}, engine_, own.team)) {
       const MetricValues& more = visits->model;
       const auto users = static_cast<double>(std::max<std::uint64_t>(values.users_evaluated + more.users_evaluated, 1));
       scored.score += (more.values.front().second - scored.score) * static_cast<double>(more.users_evaluated) / users;

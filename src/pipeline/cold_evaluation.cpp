@@ -184,7 +184,7 @@ struct VisitRows {
 }  // namespace
 
 std::optional<PartMetrics> evaluate_visits(const Model& model, std::span<const VisitEntry> visits,
-                                           std::vector<Metric> metrics, Backend& backend, const data::Team& team) {
+                                           std::vector<Metric> metrics, Engine& engine, const data::Team& team) {
   std::erase_if(metrics, [](const Metric& metric) { return !metric.is_ranking(); });
   if (visits.empty() || metrics.empty() || !model.objective.is_implicit()) return std::nullopt;
   for (Metric& metric : metrics) std::tie(metric.sampled_users, metric.includes_shown) = std::pair(0U, false);
@@ -193,8 +193,9 @@ std::optional<PartMetrics> evaluate_visits(const Model& model, std::span<const V
   const VisitRows own(model, visits, rows);
   const HeldOutFacts whole = data::facts_of_team(own.later, team);
 
-  BatchMeasures measures(model, metrics, whole, false, backend);
+  BatchMeasures measures(model, metrics, whole, false, engine.backend());
   if (rows.size() > 0) {
+    Backend& backend = engine.fold_in_backend(model.items.shape(), model.objective);
     CompressedMatrix weights = own.given;
     if (const double recency = adjustments_of(model).recency; recency > 0.0)
       data::weigh_by_recency(weights, own.places, recency);

@@ -19,7 +19,7 @@ namespace concerto {
 /// Folds in the given items of each visit, as `recommend --history` would, and ranks its later ones. Returns nothing
 /// unless there are visits, a ranking metric and an implicit model. All members of a team pass the same visits.
 [[nodiscard]] std::optional<PartMetrics> evaluate_visits(const Model& model, std::span<const VisitEntry> visits,
-                                                         std::vector<Metric> metrics, Backend& backend,
+                                                         std::vector<Metric> metrics, Engine& engine,
                                                          const data::Team& team = {});
 
 }  // namespace concerto

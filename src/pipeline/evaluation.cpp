@@ -6,6 +6,7 @@
 
 #include <fmt/format.h>
 
+#include "data/timeline/timeline.hpp"
 #include "model/adjustments.hpp"
 #include "pipeline/baselines/item_to_item.hpp"
 #include "pipeline/baselines/other_lists.hpp"
@@ -20,6 +21,38 @@
 
 namespace concerto {
 namespace {
+
+/// If more of the pairs are known, they are the training data.
+constexpr double kMoreThanRepeats = 0.95;
+
+/// With repeats, a known pair is no leak, unless its line is from before the end of the model's log. Returns false if
+/// the times cannot tell.
+bool check_for_early_lines(const Model& model, const EvaluationTask& task, ThreadPool& pool, const FitLog& log) try {
+  constexpr std::size_t kMoreThanChance = 10;
+  const Model& stored = task.stored != nullptr ? *task.stored : model;
+  const double end = end_of_log(stored).seconds;
+  if (task.lines == nullptr || task.lines->times.empty() || !stored.seen || end <= data::kUndated) return false;
+  const std::vector<data::DatedPair> lines = data::dated_pairs(*task.lines, stored.user_ids, stored.item_ids,
+                                                               history_rules(stored, *task.lines), end + 1.0, pool);
+  std::size_t early = 0;
+  std::size_t known = 0;
+  for (const auto& [user, item, time] : lines) {
+    if (time > end || user == kNoRow || item == kNoRow) continue;
+    ++early;
+    known += data::entries_of_pair(stored.seen->trained.rows, user, item).empty() ? 0 : 1;
+  }
+  if (known >= kMoreThanChance && static_cast<double>(known) > kMoreThanRepeats * static_cast<double>(early)) {
+    log.misfit(
+        fmt::format("the model was trained on {} of the {} interactions in {}, so the metrics are too optimistic; "
+                    "evaluate only those after the end of its log, {}",
+                    known, lines.size(), task.test_name, data::TimeScale(task.lines->times).text(end)),
+        2 * known > lines.size());
+  }
+  return true;
+} catch (const Error& error) {
+  if (error.where() != "data.columns.time") throw;
+  return false;
+}
 
 void check_test_set(const Model& model, const EvaluationTask& task, ThreadPool& pool, const FitLog& log) {
   const HeldOut& test = task.test;
@@ -52,8 +85,7 @@ void check_test_set(const Model& model, const EvaluationTask& task, ThreadPool& 
   if ((trained == 0 && !scores_repeats) || has_rating_metric(task.metrics)) {
     warn_of_trained_entries(task.test_name, test.known.view(), model.user_ids, model.item_ids, model.trained_pairs,
                             "the model", pool, log);
-  } else if (scores_repeats && trained == 0) {
-    constexpr double kMoreThanRepeats = 0.95;
+  } else if (scores_repeats && trained == 0 && !check_for_early_lines(model, task, pool, log)) {
     const Overlap shared = overlap(model.trained_pairs, test.known.view(), model.user_ids, model.item_ids, pool);
     if (shared.of_entries() > kMoreThanRepeats) warn_of_trained_entries(task.test_name, shared, "the model", log);
   }
@@ -87,11 +119,28 @@ MetricValues popularity_baseline(const HeldOut& test, const CompressedRows& trai
                          own);
 }
 
+Evaluated without_empty_rankings(Evaluated evaluated, const EvaluationTask& task) {
+  if (!drop_empty_rankings(evaluated.values)) return evaluated;
+  if (evaluated.values.values.empty() && evaluated.parts.empty())
+    throw Error(ErrorCode::kBadInput,
+                "there is nothing to evaluate, because the model has seen all of these pairs; pass later interactions, "
+                "or score repeats with --include-seen",
+                task.test_name);
+  std::optional<MetricValues> popularity = std::exchange(evaluated.baselines, {}).popularity;
+  if (popularity && drop_empty_rankings(*popularity) && !popularity->values.empty())
+    evaluated.baselines.popularity = popularity;
+  return evaluated;
+}
+
 Evaluated evaluate_as_given(const Model& model, const EvaluationTask& task, Engine& engine, const FitLog& log) {
+  std::optional<PartMetrics> visits;
+  if (!task.measure && !task.test.visits.empty())
+    visits = evaluate_visits(model, task.test.visits, task.metrics, engine);
+  if (visits && !task.test.facts().has_known_user) return {{}, {}, {*std::move(visits)}};
   check_test_set(model, task, engine.pool(), log);
   const CompressedMatrix nothing = task.trained ? CompressedMatrix() : nothing_seen(model);
   const CompressedRows hidden = task.hidden().value_or(nothing.view());
-  if (task.measure) return task.measure(task, hidden);
+  if (task.measure) return without_empty_rankings(task.measure(task, hidden), task);
   std::vector<Metric> metrics = task.metrics;
   for (Metric& metric : metrics) metric.keeps_users = metric.keeps_users || task.other_lists != nullptr;
   MetricValues values = measure_model(model, task.test, hidden, metrics, task.clips, engine.backend());
@@ -101,7 +150,9 @@ Evaluated evaluate_as_given(const Model& model, const EvaluationTask& task, Engi
   if (task.other_lists != nullptr)
     baselines.other_lists =
         evaluate_other_lists(*task.other_lists, model, task.test, hidden, metrics, engine.pool(), log.log());
-  return {std::move(values), std::move(baselines), evaluate_parts(model, task, engine.backend(), engine.pool())};
+  std::vector<PartMetrics> parts = evaluate_parts(model, task, engine.backend(), engine.pool());
+  if (visits) parts.push_back(*std::move(visits));
+  return without_empty_rankings({std::move(values), std::move(baselines), std::move(parts)}, task);
 }
 
 }  // namespace
@@ -115,14 +166,17 @@ bool has_rating_metric(const std::vector<Metric>& metrics) {
 }
 
 void set_exclusions(EvaluationTask& task, const Model& model, std::optional<bool> include_seen, bool has_given_pairs) {
+  const DatasetOptions rules = entry_rules(model, std::nullopt);
+  const bool shows_events = !rules.keeps_repeats && rules.shows_events();
+  if (!include_seen && shows_events && task.trained) task.excluded = SharedRows(pairs_not_shown(*task.trained));
   if (!include_seen || (*include_seen && !has_given_pairs)) {
-    for (Metric& metric : task.metrics) metric.includes_seen = include_seen || recommends_repeats(model);
+    for (Metric& metric : task.metrics) metric.includes_seen = include_seen || rules.keeps_repeats;
     return;
   }
   UserItems excluded{nothing_seen(model), {}};
   if (has_given_pairs && task.trained) add_pairs(excluded, *task.trained);
   if (!*include_seen && model.seen) {
-    if (!recommends_repeats(model)) add_pairs(excluded, model.seen->trained.rows);
+    if (!rules.keeps_repeats && !shows_events) add_pairs(excluded, model.seen->trained.rows);
     CompressedRows untrained = model.seen->untrained.items.view();
     untrained.rows = std::min(untrained.rows, model.users.rows());
     if (untrained.rows > 0) add_pairs(excluded, untrained);

@@ -39,6 +39,7 @@ struct EvaluationTask {
   data::OwnUsers own{};
   /// If this is set, it measures the checked task in place of the usual rankings. See lists/list_evaluation.hpp.
   std::function<Evaluated(const EvaluationTask&, const CompressedRows& hidden)> measure{};
+  const RawRatings* lines = nullptr;  ///< Those of the test set. Their times show whether the model has learned them.
 
   [[nodiscard]] std::optional<CompressedRows> hidden() const { return excluded ? excluded->rows : trained; }
 };

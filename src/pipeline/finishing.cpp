@@ -139,7 +139,7 @@ void complete_metrics(Model& model, const TrainingSetup& setup, const LoadedData
   }
   std::erase_if(outcome.parts, [](const PartMetrics& part) { return part.name == kNewUsersPart; });
   if (team.any(outcome.result.was_stopped || model.read_items != nullptr)) return;
-  if (auto part = evaluate_visits(model, data.test_visits, setup.options.metrics, engine.backend(), team))
+  if (auto part = evaluate_visits(model, data.test_visits, setup.options.metrics, engine, team))
     outcome.parts.push_back(*std::move(part));
 }
 

@@ -19,6 +19,7 @@ Catalog::Catalog(Model model, std::uint32_t rank)
     : model_(std::move(model)),
       rank_(rank),
       entry_rules_(concerto::entry_rules(model_, std::nullopt)),
+      days_(day_counting_of(model_)),
       is_listed_(model_.item_ids.size()) {
   for (RowIndex item = 0; item < is_listed_.size(); ++item) is_listed_[item] = model_.item_ids.is_used(item) ? 1 : 0;
 }
@@ -159,7 +160,7 @@ void Catalog::for_each_hidden(RowIndex row, std::string_view id, bool include_se
   if (row == kNoRow && !id.empty()) row = model_.user_ids.find(id).value_or(kNoRow);
   hide(items_of(*excluded_, model_.user_ids, row, id));
   if (include_seen || !model_.seen) return;
-  if (row != kNoRow && !entry_rules_.keeps_repeats) hide(model_.seen->trained.rows.row_columns(row));
+  if (row != kNoRow && hides_trained_) hide(model_.seen->trained.rows.row_columns(row));
   hide(items_of(model_.seen->untrained, model_.user_ids, row, id));
 }
 

@@ -18,6 +18,7 @@
 #include "concerto/data/dataset.hpp"
 #include "concerto/model/model.hpp"
 
+#include "data/timeline/timeline.hpp"
 #include "recommend/item_choice.hpp"
 #include "recommend/popular_items.hpp"
 #include "recommend/table/item_table.hpp"
@@ -82,6 +83,8 @@ class Catalog {
   [[nodiscard]] std::uint64_t hidden_per_user() const noexcept;
   /// How the interactions of a history count.
   [[nodiscard]] const DatasetOptions& entry_rules() const noexcept { return entry_rules_; }
+  /// How a request's interactions add to the own counts. It is missing unless the lists have such counts.
+  [[nodiscard]] const std::optional<data::DayCounting>& days() const noexcept { return days_; }
   /// The listed items by popularity, which the first call sorts.
   [[nodiscard]] const PopularItems& popular() const;
 
@@ -108,6 +111,8 @@ class Catalog {
   Model model_;
   std::uint32_t rank_;
   DatasetOptions entry_rules_;
+  bool hides_trained_ = !entry_rules_.keeps_repeats && !entry_rules_.shows_events();
+  std::optional<data::DayCounting> days_;
   std::vector<std::uint8_t> is_listed_;
   RowIndex listed_count_ = model_.item_ids.used();
   std::shared_ptr<const UserItems> excluded_ = std::make_shared<UserItems>();

@@ -8,11 +8,15 @@
 
 #include <fmt/format.h>
 
+#include "concerto/train/metrics.hpp"
+
 #include "compute/row_copies.hpp"
 #include "data/dataset/age_weights.hpp"
+#include "data/dataset/repeats.hpp"
 #include "data/timeline/timeline.hpp"
 #include "model/adjustments.hpp"
 #include "recommend/cold_rows.hpp"
+#include "recommend/repeats/own_counts.hpp"
 #include "setup/data/built_file.hpp"
 #include "setup/data/reading_rules.hpp"
 #include "setup/data/user_items.hpp"
@@ -48,6 +52,28 @@ std::vector<std::string> outliers_among(const RawRatings& raw, const DatasetOpti
   return found;
 }
 
+/// Counts the days of the pairs that `seen` has with a positive weight.
+CompressedMatrix counts_of_histories(std::vector<data::DatedPair> dated, const CompressedRows& seen,
+                                     const data::DayCounting& days) {
+  std::ranges::sort(dated, {}, &data::DatedPair::user);
+  CompressedMatrix counts{seen.rows, seen.column_count, {0}, {}, {}};
+  auto next = dated.begin();
+  for (RowIndex user = 0; user < seen.rows; ++user) {
+    std::vector<std::pair<RowIndex, double>> own;
+    for (; next != dated.end() && next->user == user; ++next) {
+      const std::span<const RowIndex> pair = data::entries_of_pair(seen, user, next->item);
+      if (!pair.empty() && seen.value(static_cast<EntryIndex>(pair.data() - seen.columns.data())) >= 0.0F)
+        own.emplace_back(next->item, next->time);
+    }
+    for (const auto& [item, count] : count_days_of_history(std::move(own), days)) {
+      counts.columns.push_back(item);
+      counts.values.push_back(count);
+    }
+    counts.offsets.push_back(counts.columns.size());
+  }
+  return counts;
+}
+
 /// `build` puts the interactions into the rows of `ids`. Errors name `where`.
 template <class Build>
 FoldedUsers users_with(IdMap ids, const RawRatings& raw, const DatasetOptions& rules, const Model& model,
@@ -55,20 +81,24 @@ FoldedUsers users_with(IdMap ids, const RawRatings& raw, const DatasetOptions& r
   FoldedUsers users;
   users.ids = std::move(ids);
   users.outliers = outliers_among(raw, rules, model);
-  if (rules.keeps_repeats) {
+  const bool shows_events = !rules.keeps_repeats && !raw.values.empty() && rules.shows_events();
+  if (rules.keeps_repeats || shows_events) {
     users.hidden = rejected_pairs(raw, rules, users.ids, model.item_ids, pool);
-  } else if (rules.filters_values()) {
+  } else if (rules.filters_values() || has_returns(raw.values, rules)) {
     users.hidden = pairs_in_rows(raw, users.ids, model.item_ids, pool).known;
   }
   const double recency = raw.times.empty() ? 0.0 : adjustments_of(model).recency;
   std::vector<data::DatedPair> dated;  // `build` may consume `raw`.
-  if (recency > 0.0) dated = data::dated_pairs(raw, users.ids, model.item_ids, rules, data::kUndated, pool);
+  const std::optional<data::DayCounting> days = day_counting_of(model);
+  if (recency > 0.0 || days) dated = data::dated_pairs(raw, users.ids, model.item_ids, rules, data::kUndated, pool);
   HeldOut entries = build(users.ids);
   require_weights(entries.known.view(), model.objective, where);
   users.seen = std::move(entries.known);
   users.item_ids = entries.item_ids;
   if (rules.keeps_repeats && !rules.hides_rejected())
     users.hidden = without_pairs(users.hidden.view(), users.seen.view());
+  if (shows_events) users.hidden = union_of_pairs(users.hidden.view(), pairs_not_shown(users.seen.view()).view());
+  if (days) users.counts = counts_of_histories(dated, users.seen.view(), *days);
   if (recency > 0.0) {
     std::vector<double> seconds(users.seen.columns.size(), data::kUndated);
     for (const auto& [user, item, time] : dated) data::note_time(users.seen.view(), user, item, time, seconds);
@@ -116,8 +146,14 @@ bool recommends_repeats(const Model& model) {
   return json_flag(model.config_json, "/model/repeats").value_or(false);
 }
 
+std::optional<data::DayCounting> day_counting_of(const Model& model) {
+  const Adjustments& adjustments = adjustments_of(model);
+  if (!adjustments.merges_counts()) return std::nullopt;
+  return data::DayCounting{end_of_log(model).seconds, adjustments.repeats.half_life};
+}
+
 bool weighs_times(const Model& model) {
-  return half_life_of(model) > 0.0 || adjustments_of(model).recency > 0.0;
+  return half_life_of(model) > 0.0 || adjustments_of(model).recency > 0.0 || adjustments_of(model).merges_counts();
 }
 
 CompressedMatrix stored_history(const Model& model, RowIndex user) {
@@ -181,6 +217,7 @@ FoldedUsers fold_in(const Model& model, const RawRatings& entries, Backend& back
 }
 
 FileRules with_ages(const Model& model, FileRules rules, const std::filesystem::path& history) {
+  rules.wants_times = rules.building.hides_rejected();  // They tell whether a purchase follows a dislike.
   if (!weighs_times(model)) return rules;
   if (recognize(history, rules.layouts.fit(rules.reading, history)).columns.time.empty()) return rules;
   rules.reading.keep_times = true;
@@ -229,6 +266,15 @@ Model with_users(Model model, const FoldedUsers& added) {
   std::erase_if(cold, [&](RowIndex row) { return added.ids.find(model.user_ids.text(row)).has_value(); });
   for (RowIndex& row : cold) row = all.find(model.user_ids.text(row)).value();
   std::ranges::sort(cold);
+  if (const CompressedRows before = adjustments_of(model).own_counts.rows; before.rows > 0) {
+    CompressedMatrix counts{0, before.column_count, {0}, {}, {}};
+    for (RowIndex row = 0; row < all.size(); ++row) {
+      const std::optional<RowIndex> folded = added.ids.find(all.text(row));
+      folded ? append_row(added.counts.view(), *folded, counts)
+             : append_row(before, model.user_ids.find(all.text(row)).value(), counts);
+    }
+    change_adjustments(model).own_counts = SharedRows(std::move(counts));
+  }
   model.users = std::move(users);
   model.user_ids = std::move(all);
   model.seen = nullptr;

@@ -13,6 +13,7 @@
 #include "concerto/data/dataset.hpp"
 #include "concerto/model/model.hpp"
 
+#include "data/timeline/timeline.hpp"
 #include "setup/data/entry_files.hpp"
 
 namespace concerto {
@@ -41,6 +42,7 @@ struct FoldedUsers {
   IdMatch item_ids;                        ///< of the file
   CompressedMatrix hidden = {};            ///< The rows of history(), if they differ from those of `seen`.
   std::vector<std::string> outliers = {};  ///< descriptions of odd timestamps and ratings
+  CompressedMatrix counts = {};            ///< The users' own counts, if the model's lists have such counts.
 
   /// The ascending items of a user's history that are not to be recommended.
   [[nodiscard]] std::span<const RowIndex> history(RowIndex user) const {
@@ -53,7 +55,10 @@ void log_histories(const FoldedUsers& users, const std::string& name, const Log&
 
 [[nodiscard]] bool recommends_repeats(const Model& model);
 
-/// Whether the times of a user's interactions affect their factors.
+/// Returns nothing unless the model's lists have own counts.
+[[nodiscard]] std::optional<data::DayCounting> day_counting_of(const Model& model);
+
+/// Whether the times of a user's interactions affect their factors or their own counts.
 [[nodiscard]] bool weighs_times(const Model& model);
 
 /// Returns the stored interactions of a user as one row, with the weights that the user's factors came from.

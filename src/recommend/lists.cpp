@@ -2,6 +2,7 @@
 #include "recommend/lists.hpp"
 
 #include <algorithm>
+#include <array>
 #include <map>
 #include <numeric>
 #include <optional>
@@ -134,20 +135,48 @@ class ListMaker {
         copy_factors(subjects_.factors, batch[k], queries, k);
         if (trained_ != nullptr) copy_factors(*trained_, requests_[batch[k]].row, queries, k);
       });
-      std::uint32_t top = 0;
-      for (const RowIndex place : batch) top = std::max(top, requests_[place].top);
+      const bool merges_counts = side_ == Side::kUsers && catalog_.days();
+      const std::uint32_t top = std::max(requests_[batch.front()].top, merges_counts ? kMergedPlaces : 0);
       const auto rank = [&](const Candidates& part) {
         if (before_step_) before_step_();
         const std::uint32_t count = std::min(top, part.size());
         const TopKResult best =
             part.best({queries, hidden, count, side_ == Side::kItems, is_listed, 2 * listed >= part.size()});
         for_each_place(batch.size(), [&](std::size_t k) {
-          lists_[batch[k]].merge(best, k * count, (k + 1) * count, requests_[batch[k]].top,
-                                 catalog_.ids(Side::kItems).rank_order());
+          lists_[batch[k]].merge(best, k * count, (k + 1) * count, top, catalog_.ids(Side::kItems).rank_order());
         });
       };
       only != nullptr ? rank(*only) : source_.for_each_part(rank);
+      if (merges_counts)
+        for_each_place(batch.size(),
+                       [&](RowIndex k) { add_own_counts(batch[k], subset.get(), hidden.row_columns(k)); });
     }
+  }
+
+  void add_own_counts(RowIndex place, const ItemSubset* subset, std::span<const RowIndex> hidden) {
+    thread_local std::vector<WeightedItem> own;
+    const RepeatSettings& settings = adjustments_of(catalog_.model()).repeats;
+    const auto is_left_out = [&](RowIndex item) {
+      return (subset != nullptr ? !std::ranges::binary_search(subset->rows, item) : catalog_.is_listed()[item] == 0) ||
+             std::ranges::binary_search(hidden, item);
+    };
+    own_counts_of(catalog_.model(), requests_[place], own);
+    std::erase_if(own, [&](const WeightedItem& one) { return is_left_out(one.item); });
+    std::array<RowIndex, kMergedPlaces> bestsellers{};
+    std::size_t found = 0;
+    for (const RowIndex item :
+         settings.bestseller_weight > 0.0 ? catalog_.popular().ranking() : std::span<const RowIndex>()) {
+      if (found == bestsellers.size()) break;
+      if (!is_left_out(item)) bestsellers[found++] = item;
+    }
+    ItemList& list = lists_[place];
+    merge_own_counts(settings, list.items, std::span(bestsellers).first(found), requests_[place].top,
+                     catalog_.ids(Side::kItems).rank_order(), own);
+    list.items.resize(own.size());
+    list.scores.resize(own.size());
+    for (std::size_t k = 0; k < own.size(); ++k)
+      std::tie(list.items[k], list.scores[k]) = std::pair(own[k].item, own[k].weight);
+    list.offset = 0.0;
   }
 
   const FactorSource& source_;
@@ -182,6 +211,12 @@ void ItemList::merge(const TopKResult& best, std::size_t next, std::size_t end, 
     items.push_back(takes_old ? old_items[old] : best.candidates[next]);
     scores.push_back(takes_old ? old_scores[old++] : best.scores[next++]);
   }
+}
+
+void own_counts_of(const Model& model, const ListRequest& request, std::vector<WeightedItem>& own) {
+  own.assign(request.counts.begin(), request.counts.end());
+  if (request.has_stored_counts) append_counts(adjustments_of(model).own_counts.rows, request.row, own);
+  if (!request.counts.empty()) std::ranges::stable_sort(own, {}, &WeightedItem::item);
 }
 
 std::vector<RowIndex> hidden_items(const Catalog& catalog, Side side, const ListRequest& request) {

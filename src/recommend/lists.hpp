@@ -11,6 +11,7 @@
 #include "concerto/base/log.hpp"
 
 #include "recommend/factor_source.hpp"
+#include "recommend/repeats/own_counts.hpp"
 
 namespace concerto {
 
@@ -30,7 +31,12 @@ struct ListRequest {
   const ItemFilter* where = nullptr;
   std::span<const ItemCap> caps{};  ///< in addition to those of the catalog
   std::uint32_t skipped = 0;  ///< The list is what follows so many places of a longer one, which the caps apply to.
+  std::span<const WeightedItem> counts{};  ///< The own counts of a history and of recent interactions, in any order.
+  bool has_stored_counts = true;           ///< Whether those that the model has of the user count too.
 };
+
+/// Replaces `own` with all own counts of a request, ascending by item. An item may repeat.
+void own_counts_of(const Model& model, const ListRequest& request, std::vector<WeightedItem>& own);
 
 /// Returns the id of the user or item of a request.
 [[nodiscard]] inline std::string subject_id(const ListRequest& request, const IdMap& ids) {

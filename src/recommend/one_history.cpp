@@ -2,6 +2,8 @@
 #include "recommend/one_history.hpp"
 
 #include <algorithm>
+#include <map>
+#include <numeric>
 #include <utility>
 
 #include "concerto/base/error.hpp"
@@ -19,10 +21,10 @@
 namespace concerto {
 namespace {
 
-/// Returns the times of a history, or none unless it has them and the model uses them.
-std::vector<std::int64_t> times_of_history(const Model& model, std::span<const HistoryEntry> history) {
+/// Returns the times of a history, or none unless it has them and they are wanted or the model needs them.
+std::vector<std::int64_t> times_of_history(const Model& model, std::span<const HistoryEntry> history, bool are_wanted) {
   const auto undated = std::ranges::count(history, "", &HistoryEntry::time);
-  if (undated == std::ssize(history) || !weighs_times(model)) return {};
+  if (undated == std::ssize(history) || !(weighs_times(model) || (are_wanted && undated == 0))) return {};
   if (undated > 0) throw Error(ErrorCode::kBadInput, "give a time for every element, or for none", "history");
   std::vector<std::string_view> texts;
   for (const HistoryEntry& entry : history) texts.emplace_back(entry.time);
@@ -64,11 +66,16 @@ FoldedUser fold_in_one(const Catalog& catalog, std::span<const HistoryEntry> his
   const DatasetOptions& rules = catalog.entry_rules();
   FoldedUser user{FactorTable(catalog.shape(1)), {}, 0};
   std::vector<std::pair<RowIndex, float>> entries;
-  const std::vector<std::int64_t> times = times_of_history(catalog.model(), history);
+  const std::vector<std::int64_t> times = times_of_history(catalog.model(), history, rules.hides_rejected());
   const std::vector<float> weights = age_weights_of(catalog.model(), times);
   const std::vector<double> seconds = data::seconds_of(times);
   std::vector<std::pair<RowIndex, double>> dated;
-  for (std::size_t k = 0; k < history.size(); ++k) {
+  std::vector<std::size_t> order(history.size());
+  std::iota(order.begin(), order.end(), std::size_t{0});
+  if (rules.hides_rejected() && !seconds.empty())
+    std::ranges::stable_sort(order, {}, [&](std::size_t k) { return seconds[k]; });
+  std::map<RowIndex, float> returned;
+  for (const std::size_t k : order) {
     const auto& [id, value, time] = history[k];
     if (!value && !catalog.model().objective.is_implicit()) {
       throw Error(ErrorCode::kBadInput,
@@ -79,9 +86,13 @@ FoldedUser fold_in_one(const Catalog& catalog, std::span<const HistoryEntry> his
     user.unknown_items += item ? 0 : 1;
     if (!item) continue;
     const bool counts = !value || rules.accepts(*value);
-    if (!counts || !rules.keeps_repeats) user.items.push_back(*item);
+    const bool is_return =
+        counts && rules.nets_returns && rules.duplicates == Duplicates::kSum && value.value_or(0.0F) < 0.0F;
+    if (hides_item(rules, value) || is_return || (!counts && rules.events.empty())) user.items.push_back(*item);
+    if (brings_back_item(rules, value)) std::erase(user.items, *item);
     if (!counts) continue;
-    if (!seconds.empty()) dated.emplace_back(*item, seconds[k]);
+    if (is_return) returned[*item] -= *value;
+    if (value.value_or(1.0F) >= 0.0F) dated.emplace_back(*item, seconds.empty() ? data::kUndated : seconds[k]);
     entries.emplace_back(*item, weight * (rules.use_values ? value.value_or(1.0F) : 1.0F));
   }
   std::ranges::sort(user.items);
@@ -101,6 +112,14 @@ FoldedUser fold_in_one(const Catalog& catalog, std::span<const HistoryEntry> his
       row.values.back() = rules.duplicates == Duplicates::kSum ? row.values.back() + value : value;
     }
   }
+  for (const auto& [item, quantity] : returned) {
+    constexpr float kRounding = 1e-6F;
+    const auto place = std::ranges::lower_bound(items, item) - items.begin();
+    if (row.values.begin()[place] > kRounding * quantity) continue;
+    items.erase(items.begin() + place);
+    row.values.erase(row.values.begin() + place);
+    std::erase_if(dated, [gone = item](const auto& one) { return one.first == gone; });
+  }
   if (!rules.use_values && weights.empty()) row.values.clear();
   row.rows = 1;
   row.column_count = catalog.ids(Side::kItems).size();
@@ -108,11 +127,12 @@ FoldedUser fold_in_one(const Catalog& catalog, std::span<const HistoryEntry> his
   if (rules.keeps_repeats && !rules.hides_rejected())
     std::erase_if(user.items, [&items](RowIndex item) { return std::ranges::binary_search(items, item); });
   require_weights(row.view(), catalog.model().objective, "history");
-  if (const double recency = adjustments_of(catalog.model()).recency; recency > 0.0 && !dated.empty()) {
+  if (const double recency = adjustments_of(catalog.model()).recency; recency > 0.0 && !seconds.empty()) {
     std::vector<double> latest(items.size(), data::kUndated);
     for (const auto& [item, time] : dated) data::note_time(row.view(), 0, item, time, latest);
     data::weigh_by_recency(row, latest, recency);
   }
+  if (const auto& days = catalog.days()) user.counts = count_days_of_history(std::move(dated), *days);
   user.factors = solve(backend, row.view(), nullptr);
   return user;
 }

@@ -9,6 +9,7 @@
 
 #include "data/features/feature_table.hpp"
 #include "recommend/factor_source.hpp"
+#include "recommend/repeats/own_counts.hpp"
 #include "train/solvers/row_solver.hpp"
 
 namespace concerto {
@@ -23,8 +24,20 @@ struct FoldedUser {
   FactorTable factors;          ///< one row, which is zero if no interaction counts
   std::vector<RowIndex> items;  ///< the ascending items of the history that are not to be recommended
   std::size_t unknown_items = 0;
-  CompressedMatrix row{};  ///< The interactions that count, with their weights.
+  CompressedMatrix row{};              ///< The interactions that count, with their weights.
+  std::vector<WeightedItem> counts{};  ///< Their own counts, if the model's lists have such counts.
 };
+
+/// Whether an interaction keeps its item out of the user's list. With model.repeats, only a dislike does.
+[[nodiscard]] inline bool hides_item(const DatasetOptions& rules, std::optional<float> value) {
+  if (value && EventWeights::is_shown(*value) && rules.shows_events()) return false;
+  return !rules.keeps_repeats || (value && !rules.accepts(*value) && rules.hides_rejected());
+}
+
+/// Whether an interaction brings back an item that an earlier dislike has hidden.
+[[nodiscard]] inline bool brings_back_item(const DatasetOptions& rules, std::optional<float> value) {
+  return rules.hides_rejected() && rules.overrides_dislike(value.value_or(1.0F));
+}
 
 [[nodiscard]] std::vector<double> gram_without(FactorTable items, std::span<const RowIndex> cold_items,
                                                Backend& backend);

@@ -18,6 +18,9 @@ class PopularItems {
   /// `items`: rows of the model's items, each once. `model` outlives this. `option` asks for it, in errors.
   PopularItems(const Model& model, std::span<const RowIndex> items, const std::string& option);
 
+  /// The most popular item comes first.
+  [[nodiscard]] std::span<const RowIndex> ranking() const noexcept { return ranking_; }
+
   struct List {
     std::vector<RowIndex> items;
     std::vector<float> scores;  ///< training entries for each user

@@ -30,6 +30,12 @@ void put_shares(const FactorSource& source, std::span<const ListRequest> request
       const std::span<const float> user = users.row(static_cast<RowIndex>(i));
       const std::size_t count = lists[i].items.size();
       lists[i].offset = 0.0;
+      if (source.catalog().days()) {  // Own counts give no score to the other items, so the places stand in.
+        for (std::size_t place = 0; place < count; ++place)
+          lists[i].scores[place] =
+              1.0F - static_cast<float>(requests[i].skipped + place + 1) / static_cast<float>(all.size());
+        continue;
+      }
       listed.resize(count);
       std::ranges::transform(lists[i].items, listed.begin(),
                              [&](RowIndex item) { return score_of(user, model, item); });

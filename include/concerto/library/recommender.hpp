@@ -95,9 +95,10 @@ struct Evaluation {
   MetricValues model;
   std::optional<MetricValues> popularity;  ///< Missing if the training set is unknown.
   std::optional<MetricValues> item_to_item;
-  std::vector<PartMetrics> parts{};  ///< The warm and cold parts of the test set, if it has cold users or items.
+  std::vector<PartMetrics> parts{};  ///< The parts of the test set, if it has new or cold users, or cold items.
   std::optional<MetricValues> recent_popularity{};  ///< Missing unless training has read the times.
   std::optional<MetricValues> other_lists{};
+  std::optional<MetricValues> own_most_frequent{};  ///< Missing unless the model has repeats and has read the times.
 };
 
 /// The new users and items of Recommender::with_added.
@@ -130,6 +131,8 @@ struct UpdateOptions {
   /// The event store of a server. Its new events are learned too, and its erased users are removed. The interactions
   /// that are passed may then be empty.
   std::string event_store{};
+  /// Whether to learn timed interactions that the model was already updated with. Otherwise they are skipped.
+  bool again = false;
 };
 
 /// The factors of the users or the items, for Recommender::from_factors. The arrays are copied.
@@ -186,8 +189,8 @@ class Recommender {
   /// @throws Error{kBadInput} if no user or no item would remain
   [[nodiscard]] Recommender without(const RemoveOptions& options) const;
 
-  /// Returns a copy with more users or items, whose factors are computed from their features. No other score changes.
-  /// An id that has interactions keeps its factors, and a cold one gets new factors.
+  /// Returns a copy with more users or items, whose factors are computed from their features. Only cold items may get
+  /// lower scores, to keep their share. An id that has interactions keeps its factors, and a cold one gets new factors.
   ///
   /// @throws Error{kBadInput} if the model was trained without such features, or if a file does not match them
   [[nodiscard]] Recommender with_added(const AddOptions& options) const;
@@ -321,6 +324,12 @@ class Recommender {
   ///         from these interactions, minus the mean and the item's bias.
   /// @throws Error{kBadInput} if the model does not know the user or the item, or if it has no training data
   [[nodiscard]] std::vector<ScoredItem> explain(std::string_view user, std::string_view item) const;
+
+  /// Returns what a user's own counts add to the scores in their list, largest first. It is empty unless the model has
+  /// a model.repeat_weight.
+  ///
+  /// @throws Error{kBadInput} if the model does not know the user
+  [[nodiscard]] std::vector<ScoredItem> own_counts(std::string_view user) const;
 
   /// Computes metrics on held-out interactions.
   ///

@@ -19,6 +19,7 @@
 #include "recommend/cold_rows.hpp"
 #include "recommend/histories.hpp"
 #include "setup/data/entry_files.hpp"
+#include "setup/data/large_entries.hpp"
 #include "setup/data/overlaps.hpp"
 #include "setup/data/prepared_source.hpp"
 #include "setup/engine.hpp"
@@ -65,9 +66,10 @@ void show_results(const EvaluateReport& report, const Model& model, const Evalua
   const auto measured = [](const std::optional<MetricValues>& values) { return values ? &*values : nullptr; };
   const std::vector<Baseline> baselines = {{"popularity", measured(report.popularity)},
                                            {"recent popularity", measured(report.recent_popularity), false},
+                                           {"own most frequent", measured(report.own_most_frequent), false},
                                            {"item-to-item", measured(report.item_to_item)},
                                            {"other lists", measured(report.other_lists), false}};
-  print_metrics(console.out, report.values, baselines);
+  if (!report.values.values.empty()) print_metrics(console.out, report.values, baselines);
   if (report.other_lists) print_differences(console.out, report.values, *report.other_lists);
   print_parts(console.out, report.parts);
   if (!arguments.per_user.empty())
@@ -162,6 +164,7 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
       if (trained) trained = SharedRows(with_seen(trained->rows, trained_ids, model, folded));
     }
   }
+  measured.wants_times = model.objective.is_implicit();  // They order the visits of new users.
   measured.building.names_unknown = !arguments.lists.empty();
   const HeldOut held_out =
       load_into_rows(arguments.data, model.user_ids, model.item_ids, measured, PreparedPart::kTest, pool);
@@ -175,6 +178,11 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
   task.item_content = [content = read_item_content(model, arguments.item_features, console.log)] { return content; };
   task.stored = stored ? &*stored : nullptr;
   set_exclusions(task, model, arguments.include_seen, !arguments.exclude.empty());
+  std::optional<RawRatings> lines;
+  measured.log = {};
+  if ((task.excluded || task.metrics.front().includes_seen) && !Dataset::is_prepared(arguments.data) &&
+      !is_large_text(arguments.data, model.user_ids, measured))
+    task.lines = &lines.emplace(read_entries(arguments.data, measured, pool));
   std::optional<RawRatings> lists;
   if (!arguments.lists.empty()) task.other_lists = &lists.emplace(read_other_lists(arguments.lists, rules, pool));
   const std::uint32_t rank = model.items.rank();
@@ -184,6 +192,7 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
   report.values = values;
   report.popularity = baselines.popularity;
   report.recent_popularity = baselines.recent_popularity;
+  report.own_most_frequent = baselines.own_most_frequent;
   report.other_lists = baselines.other_lists;
   report.item_to_item = baselines.item_to_item;
   report.model = arguments.model;

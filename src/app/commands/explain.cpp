@@ -19,6 +19,7 @@
 #include "recommend/explained_score.hpp"
 #include "recommend/histories.hpp"
 #include "recommend/list_caps.hpp"
+#include "recommend/repeats/own_counts.hpp"
 #include "setup/data/entry_files.hpp"
 #include "setup/engine.hpp"
 #include "setup/json_text.hpp"
@@ -51,6 +52,7 @@ std::string history_of(const Model& model, const std::string& given) {
 struct UserEntries {
   std::vector<RowIndex> items;
   std::vector<float> values;  // empty: each is 1
+  std::vector<WeightedItem> counts{};
 };
 
 UserEntries entries_of(const Model& model, const ExplainArguments& arguments, Engine& engine, const Log& log) {
@@ -62,13 +64,16 @@ UserEntries entries_of(const Model& model, const ExplainArguments& arguments, En
   if (model.seen) {
     const RowIndex user =
         rows_of({arguments.user}, model.user_ids, "--user", "pass their interactions as --history").front();
-    return of_row(stored_history(model, user).view(), 0);
+    UserEntries entries = of_row(stored_history(model, user).view(), 0);
+    append_counts(adjustments_of(model).own_counts.rows, user, entries.counts);
+    return entries;
   }
   const std::string file = history_of(model, arguments.history);
   const FileRules rules = file_rules(model, arguments.files, {file}, std::nullopt, log);
   CompressedMatrix all;
+  CompressedMatrix counts;
   std::optional<RowIndex> row = model.user_ids.find(arguments.user);
-  if (row && adjustments_of(model).recency == 0.0) {
+  if (row && adjustments_of(model).recency == 0.0 && !adjustments_of(model).merges_counts()) {
     all = load_into_rows(file, model.user_ids, model.item_ids, with_ages(model, rules, file), PreparedPart::kTraining,
                          engine.pool())
               .known;
@@ -77,6 +82,7 @@ UserEntries entries_of(const Model& model, const ExplainArguments& arguments, En
     FoldedUsers folded = fold_in_file(model, file, rules, !row, backend, engine.pool());
     row = folded.ids.find(arguments.user);
     all = std::move(folded.seen);
+    counts = std::move(folded.counts);
   }
   const CompressedRows rows = all.view();
   if (!row || rows.count(*row) == 0) {
@@ -85,7 +91,9 @@ UserEntries entries_of(const Model& model, const ExplainArguments& arguments, En
         fmt::format("{} has no interactions of user {}; pass a file that has some as --history", file, arguments.user),
         "--user");
   }
-  return of_row(rows, *row);
+  UserEntries entries = of_row(rows, *row);
+  append_counts(counts.view(), *row, entries.counts);
+  return entries;
 }
 
 const char* name_of_parts(const Model& model) {
@@ -93,7 +101,8 @@ const char* name_of_parts(const Model& model) {
 }
 
 void write_entries(ListOutput& out, const ExplainArguments& arguments, const Catalog& catalog,
-                   const ExplainedScore& explained, std::span<const ExplainedScore::Entry> shown) {
+                   const ExplainedScore& explained, std::span<const ExplainedScore::Entry> shown,
+                   const std::string& more_members) {
   const Model& model = catalog.model();
   const bool is_json = out.format() == ListFormat::kJson;
   std::string text;
@@ -110,8 +119,8 @@ void write_entries(ListOutput& out, const ExplainArguments& arguments, const Cat
   }
   if (is_json) {
     out.stream() << fmt::format(
-        "{{\"user\": {}, \"item\": {}, \"score\": {:.6g}, \"base\": {:.6g}, \"entries\": [{}]}}\n",
-        json_quote(arguments.user), json_quote(arguments.item), explained.score, explained.base, text);
+        "{{\"user\": {}, \"item\": {}, \"score\": {:.6g}, \"base\": {:.6g}, \"entries\": [{}]{}}}\n",
+        json_quote(arguments.user), json_quote(arguments.item), explained.score, explained.base, text, more_members);
   }
   out.finish();
 }
@@ -143,7 +152,17 @@ void run_explain(const ExplainArguments& arguments, Console& console) {
     if (shown.size() < arguments.top && catalog.is_listed()[entry.item] != 0 && caps.take(entry.item))
       shown.push_back(entry);
   }
-  write_entries(out, arguments, catalog, explained, shown);
+  std::string own_members;
+  if (catalog.days()) {
+    const float days = count_of(entries.counts, item);
+    const double adds = adjustments_of(model).repeats.weight * days;
+    own_members = fmt::format(R"(, "own_count": {:.6g}, "own_count_adds": {:.6g})", days, adds);
+    console.log.info(
+        fmt::format("in a list, the user's own count of {:.2f} adds {:.2f}, and the factors add up to 1 for the rank "
+                    "of their score",
+                    days, adds));
+  }
+  write_entries(out, arguments, catalog, explained, shown, own_members);
   if (const LossInfo& loss = loss_of(model.objective); !loss.explanations_add_up) {
     return console.log.info(
         fmt::format("score {:.6g}; these are the {} of the user's {} items that are most similar to the item; with the "

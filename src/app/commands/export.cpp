@@ -7,6 +7,7 @@
 #include "app/commands/commands.hpp"
 #include "app/output/list_output.hpp"
 #include "base/storage/storage.hpp"
+#include "model/adjustments.hpp"
 #include "model/index_vectors.hpp"
 #include "setup/model/model_files.hpp"
 #include "setup/paths.hpp"
@@ -35,6 +36,10 @@ void run_export(const ExportArguments& arguments, Console& console) {
                                     : require_output_parent(arguments.out, "--out");
   require_apart({"--out", arguments.out}, {{"MODEL", arguments.model}});
   Model model = open_model(arguments.model, "MODEL", arguments.is_for_index ? 2 : 1);
+  if (adjustments_of(model).merges_counts())
+    console.log.warn(
+        "the exported factors lack the users' own counts, so they rank items differently than the model does; for its "
+        "lists, use `concerto recommend`");
   if (arguments.is_for_index) model = with_index_vectors(std::move(model));
   export_model(model, format, arguments.out);
   if (model.key)

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <cmath>
 #include <numeric>
+#include <set>
 
 #include <fmt/format.h>
 
@@ -18,13 +19,37 @@
 namespace concerto {
 namespace {
 
-/// Fills the items and the row of `user`.
-void merge_recent(const Catalog& catalog, std::vector<RecentEntry> entries, FoldedUser& user) {
+/// Notes which items `entries` hide or bring back, and adds up their own counts. They are in the order of time.
+void note_recent_items(const Catalog& catalog, std::span<const RecentEntry> entries, RecentUser& blend) {
+  const DatasetOptions& rules = catalog.entry_rules();
+  std::set<RowIndex> hidden(blend.user.items.begin(), blend.user.items.end());
+  std::set<RowIndex> brought_back;
+  std::vector<std::pair<RowIndex, double>> dated;
+  for (const auto& [item, value, seconds, may_hide] : entries) {
+    if (brings_back_item(rules, value)) {
+      hidden.erase(item);
+      brought_back.insert(item);
+    } else if (may_hide && hides_item(rules, value)) {
+      hidden.insert(item);
+    }
+    const auto& days = catalog.days();
+    if (days && (!value || (rules.accepts(*value) && *value >= 0.0F)))
+      dated.emplace_back(item, seconds == RecentEntry::kNow ? days->end : seconds);
+  }
+  blend.user.items.assign(hidden.begin(), hidden.end());
+  blend.brought_back.assign(brought_back.begin(), brought_back.end());
+  if (const auto& days = catalog.days()) blend.user.counts = count_days(std::move(dated), *days);
+}
+
+/// Fills everything but the factors.
+void merge_recent(const Catalog& catalog, std::vector<RecentEntry> entries, RecentUser& blend) {
   constexpr std::size_t kMostRecentItems = 100;
+  FoldedUser& user = blend.user;
   const DatasetOptions& rules = catalog.entry_rules();
   const bool is_implicit = catalog.model().objective.is_implicit();
   user.unknown_items = std::erase_if(entries, [](const RecentEntry& entry) { return entry.item == kNoRow; });
   std::ranges::stable_sort(entries, {}, &RecentEntry::seconds);
+  note_recent_items(catalog, entries, blend);
   std::map<RowIndex, std::pair<float, double>> merged;  // the value and the place in time, by item
   double place = 0.0;
   for (std::size_t k = entries.size(); k-- > 0;) {
@@ -33,13 +58,12 @@ void merge_recent(const Catalog& catalog, std::vector<RecentEntry> entries, Fold
       throw Error(ErrorCode::kBadInput, "a rating model needs a value for each interaction", "recent");
     if (k + 1 < entries.size() && (seconds == RecentEntry::kNow || seconds < entries[k + 1].seconds)) --place;
     const bool counts = !value || rules.accepts(*value);
-    if (may_hide && hides_item(rules, value)) user.items.push_back(item);
     if (!counts || (is_implicit && merged.size() == kMostRecentItems)) continue;
     const float weight = rules.use_values ? value.value_or(1.0F) : 1.0F;
     const auto [at, is_new] = merged.try_emplace(item, weight, place);
     if (!is_new && rules.use_values && rules.duplicates == Duplicates::kSum) at->second.first += weight;
   }
-  std::ranges::sort(user.items);
+  if (rules.nets_returns) std::erase_if(merged, [](const auto& one) { return one.second.first <= 0.0F; });
   user.row = {1, catalog.ids(Side::kItems).size(), {0, merged.size()}, {}, {}};
   std::vector<double> places;
   for (const auto& [item, entry] : merged) {
@@ -63,7 +87,7 @@ RecentUser blend_recent(const Catalog& catalog, FactorTable earlier, std::span<c
   constexpr float kLargestWeight = 2.0F;
   constexpr float kRatingsOfHalfWeight = 10.0F;
   RecentUser blend{{std::move(earlier), {history.begin(), history.end()}}};
-  merge_recent(catalog, std::move(entries), blend.user);
+  merge_recent(catalog, std::move(entries), blend);
   const auto count = static_cast<float>(blend.user.row.columns.size());
   if (count == 0.0F) return blend;
 

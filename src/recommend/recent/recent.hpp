@@ -21,16 +21,12 @@ struct RecentEntry {
   bool may_hide = true;
 };
 
-/// Whether an interaction keeps its item out of the user's list. With model.repeats, only a dislike does.
-[[nodiscard]] inline bool hides_item(const DatasetOptions& rules, std::optional<float> value) {
-  return !rules.keeps_repeats || (value && !rules.accepts(*value) && rules.hides_rejected());
-}
-
 struct RecentUser {
   FoldedUser user;  ///< Its items include those of the request's history, and its row has the recent entries.
   /// The weights of the earlier factors and of the folded recent entries in the result.
   float of_earlier = 1.0F;
   float of_recent = 0.0F;
+  std::vector<RowIndex> brought_back{};  ///< The ascending items that no earlier dislike hides any more.
 };
 
 /// `earlier` has one row, which is zero for an unknown user. Throws Error{kBadInput} for values that the model cannot

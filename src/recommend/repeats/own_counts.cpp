@@ -19,6 +19,33 @@ void append_counts(const CompressedRows& counts, RowIndex row, std::vector<Weigh
   }
 }
 
+std::vector<WeightedItem> count_days(std::vector<std::pair<RowIndex, double>> interactions,
+                                     const data::DayCounting& days) {
+  std::ranges::sort(interactions);
+  std::vector<WeightedItem> counts;
+  double before = data::kUndated;
+  for (const auto& [item, seconds] : interactions) {
+    if (counts.empty() || counts.back().item != item) {
+      counts.push_back({item, 0.0F});
+      before = data::kUndated;
+    }
+    counts.back().weight += seconds > data::kUndated ? days.added(std::exchange(before, seconds), seconds) : 1.0F;
+  }
+  return counts;
+}
+
+std::vector<WeightedItem> count_days_of_history(std::vector<std::pair<RowIndex, double>> interactions,
+                                                data::DayCounting days) {
+  for (const auto& [item, seconds] : interactions) days.end = std::max(days.end, seconds);
+  return count_days(std::move(interactions), days);
+}
+
+float count_of(std::span<const WeightedItem> own, RowIndex item) {
+  float sum = 0.0F;
+  for (const WeightedItem& one : own) sum += one.item == item ? one.weight : 0.0F;
+  return sum;
+}
+
 void merge_own_counts(const RepeatSettings& settings, std::span<const RowIndex> ranked,
                       std::span<const RowIndex> bestsellers, std::uint32_t top, std::span<const RowIndex> order,
                       std::vector<WeightedItem>& own) {

@@ -7,8 +7,10 @@
 
 #include <cstdint>
 #include <span>
+#include <utility>
 #include <vector>
 
+#include "data/timeline/timeline.hpp"
 #include "model/adjustments.hpp"
 
 namespace concerto {
@@ -24,6 +26,18 @@ struct WeightedItem {
 
 /// Appends the counts of a row, which may be beyond the last one.
 void append_counts(const CompressedRows& counts, RowIndex row, std::vector<WeightedItem>& own);
+
+/// Returns the counts of one user's interactions, ascending by item. Each is an item and its time in seconds. One
+/// without a time counts 1.
+[[nodiscard]] std::vector<WeightedItem> count_days(std::vector<std::pair<RowIndex, double>> interactions,
+                                                   const data::DayCounting& days);
+
+/// The same for a history that replaces the stored user. It may continue beyond the end of the model's log.
+[[nodiscard]] std::vector<WeightedItem> count_days_of_history(std::vector<std::pair<RowIndex, double>> interactions,
+                                                              data::DayCounting days);
+
+/// Returns the sum of the counts of one item.
+[[nodiscard]] float count_of(std::span<const WeightedItem> own, RowIndex item);
 
 /// Replaces `own` with the best `top` items and their scores, best first. On entry it has the counts of the items that
 /// the list may contain, ascending by item, and an item may repeat. `ranked` and `bestsellers` are best first, and end

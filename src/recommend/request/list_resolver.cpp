@@ -125,6 +125,7 @@ void ListResolver::add_history(const ListQuery& query, ResolvedList& list) const
     request.folded = &inputs_.histories->factors;
     request.folded_row = *user;
     request.history = inputs_.histories->history(*user);
+    append_counts(inputs_.histories->counts.view(), *user, list.counts);
   } else if (query.history || (query.features && !is_warm(model, Side::kUsers, request.row))) {
     const std::span<const HistoryEntry> history = query.history ? *query.history : std::span<const HistoryEntry>();
     const FoldIn solve = solver();
@@ -139,7 +140,10 @@ void ListResolver::add_history(const ListQuery& query, ResolvedList& list) const
                     *inputs_.backend);
     request.folded = &list.folded.factors;
     request.history = list.folded.items;
+    list.counts = list.folded.counts;
   }
+  request.counts = list.counts;
+  request.has_stored_counts = request.folded == nullptr;
 }
 
 /// A history replaces the stored user, so the stored events then only count as seen.
@@ -159,9 +163,9 @@ void ListResolver::add_recent(const ListQuery& query, std::span<const StoredEven
     for (const StoredEvent& event : stored) {
       RecentEntry entry = entry_of(event);
       if (row_of_stored(catalog_, Side::kItems, event.item) == kNoRow || !entry.value) continue;
-      if (counts_as_seen(catalog_, query, entry.value)) hidden.push_back(entry.item);
-      entry.may_hide = false;
+      entry.may_hide = counts_as_seen(catalog_, query, entry.value);
       if (!query.history) entries.push_back(entry);
+      if (query.history && entry.may_hide) hidden.push_back(entry.item);
     }
     for (const StoredEvent& event : query.recent ? *query.recent : std::span<const StoredEvent>()) {
       if (const std::string problem = values.problem_of(event); !problem.empty())
@@ -176,6 +180,19 @@ void ListResolver::add_recent(const ListQuery& query, std::span<const StoredEven
   request.folded = &list.recent.user.factors;
   request.folded_row = 0;
   request.history = list.recent.user.items;
+  list.counts.insert(list.counts.end(), list.recent.user.counts.begin(), list.recent.user.counts.end());
+  request.counts = list.counts;
+  const Model& model = catalog_.model();
+  if (list.recent.brought_back.empty() || request.include_seen || catalog_.includes_seen() || !model.seen) return;
+  const RowIndex row = request.row != kNoRow ? request.row : model.user_ids.find(request.id).value_or(kNoRow);
+  std::vector<RowIndex> disliked;
+  std::ranges::set_difference(items_of(model.seen->untrained, model.user_ids, row, request.id),
+                              list.recent.brought_back, std::back_inserter(disliked));
+  request.include_seen = true;  // With repeats, the stored dislikes are all that this leaves out.
+  if (disliked.empty()) return;
+  std::ranges::copy(request.exclude, std::back_inserter(disliked));
+  std::ranges::sort(disliked);
+  request.exclude = list.excluded = std::move(disliked);
 }
 
 std::size_t answer_for_each(ModelFactors& source, Side side, const ListQuery& query, const ListInputs& inputs,

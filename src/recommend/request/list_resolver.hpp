@@ -33,6 +33,7 @@ struct ResolvedList {
   FoldedUser folded;
   RecentUser recent;
   std::vector<RowIndex> excluded;
+  std::vector<WeightedItem> counts;
   std::size_t unknown_items = 0;  ///< The number of ids in the query that the model does not know.
 };
 

@@ -159,6 +159,8 @@ class Answerer {
     std::optional<Reasons> reasons;
     if (query_.kind == Query::Kind::kExplain)
       reasons.emplace(view_, requests[place].row, resolved_[place]->folded.row, resolved_[place]->recent, backend_);
+    std::vector<WeightedItem> own;
+    if (reasons && catalog_.days()) own_counts_of(catalog_.model(), requests[place], own);
     std::string text;
     for (const std::string& id : *ids) {
       std::string score = "null";
@@ -168,6 +170,11 @@ class Answerer {
         double sum = offset + items.bias(at);
         for (std::size_t k = 0; k < user.size(); ++k) sum += static_cast<double>(user[k]) * items.row(at)[k];
         score = number_text(static_cast<float>(sum));
+        if (const float count = reasons ? count_of(own, *row) : 0.0F; count > 0.0F) {
+          const double adds = adjustments_of(catalog_.model()).repeats.weight * count;
+          score += fmt::format(R"(,"own_count":{},"own_count_adds":{})", number_text(count),
+                               number_text(static_cast<float>(adds)));
+        }
         if (reasons) score += reasons->member_for(*row, query_.asks[place].top, deadline_);
       }
       add_element(text, fmt::format(R"({{{},"score":{}}})", item_members(catalog_, row.value_or(kNoRow), &id), score));

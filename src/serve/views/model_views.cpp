@@ -242,7 +242,7 @@ std::shared_ptr<const View> view_of_model(const std::shared_ptr<const ModelReade
   require_memory((is_paged ? cache_bytes : whole) + reader.seen_bytes(rules.seen_part()), {}, "serving the model",
                  is_paged ? "lower --cache" : "use --cache to keep only a part of it in memory");
   Model model = reader.without_factors();
-  model.seen = reader.seen(rules.seen_part());
+  reader.read_training_data(rules.seen_part(), model);
   auto catalog = std::make_shared<const Catalog>(std::move(model), items.rank);
   if (is_paged) {
     require_small_pieces(reader, cache_bytes);
