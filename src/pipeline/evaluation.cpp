@@ -18,6 +18,7 @@
 #include "setup/data/value_checks.hpp"
 #include "setup/json_text.hpp"
 #include "setup/provenance.hpp"
+#include "train/metrics/ranking.hpp"
 
 namespace concerto {
 namespace {

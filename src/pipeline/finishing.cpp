@@ -18,6 +18,7 @@
 #include "setup/model/more_rows.hpp"
 #include "setup/model/own_rows.hpp"
 #include "setup/train_options.hpp"
+#include "train/metrics/ranking.hpp"
 
 namespace concerto {
 

@@ -164,14 +164,6 @@ MetricValues measure_model(const Model& model, const HeldOut& held_out, const Co
   return measures.values(whole, own.team);
 }
 
-bool drop_empty_rankings(MetricValues& values) {
-  if (values.users_evaluated > 0) return false;
-  const auto is_ranking = [](const auto& named) { return parse_metric(named.first).is_ranking(); };
-  std::erase_if(values.standard_errors, is_ranking);
-  std::erase_if(values.by_user, is_ranking);
-  return std::erase_if(values.values, is_ranking) > 0;
-}
-
 void warn_of_unranked_users(const MetricValues& values, const Log& log) {
   const std::uint64_t known = values.users_evaluated * values.ranked_one_in;
   if (known == 0 || values.unknown_users <= known) return;

@@ -22,9 +22,6 @@ namespace concerto {
                                          const std::vector<Metric>& metrics, bool clips, Backend& backend,
                                          const data::OwnUsers& own = {});
 
-/// Removes the ranking metrics if they cover no user, and returns whether it did.
-bool drop_empty_rankings(MetricValues& values);
-
 /// Makes the lists of a model with own counts from lists that know nothing of them.
 class CountMerger {
  public:

@@ -14,6 +14,7 @@
 #include "concerto/data/partition.hpp"
 
 #include "train/convergence.hpp"
+#include "train/metrics/ranking.hpp"
 
 namespace concerto {
 namespace {
@@ -172,7 +173,9 @@ bool Training::decide(std::uint32_t epoch) {
   std::optional<MetricValues> test = measures_.test();
   std::optional<MetricValues> validation = measures_.validation();
   if (test) {
-    record_.test = test->values;
+    MetricValues shown = *test;
+    drop_empty_rankings(shown);
+    record_.test = std::move(shown.values);
     record_.ranked_one_in = std::max(record_.ranked_one_in, test->ranked_one_in);
   }
   if (validation) record_.validation = validation->values;

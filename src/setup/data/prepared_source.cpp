@@ -240,7 +240,7 @@ const char* PreparedSource::why_built_again(const DataConfig& data, const Readin
   for_each_stored_setting(compare, data, record.settings);
   if (key != nullptr || only_needs) return key;
   if (caps_differently(record, data, rules)) return "data.outliers";
-  const bool hides_some = record.counts.held_out > 0 || (record.dropped() > 0 && data.events.empty());
+  const bool hides_some = record.counts.held_out > 0 || record.dropped() > 0;
   return rules.keeps_repeats != record.keeps_repeats && hides_some ? "model.repeats" : nullptr;
 }
 

@@ -284,4 +284,12 @@ void require_measurable(const HeldOutFacts& held_out, const std::vector<Metric>&
   }
 }
 
+bool drop_empty_rankings(MetricValues& values) {
+  if (values.users_evaluated > 0) return false;
+  const auto is_ranking = [](const auto& named) { return parse_metric(named.first).is_ranking(); };
+  std::erase_if(values.standard_errors, is_ranking);
+  std::erase_if(values.by_user, is_ranking);
+  return std::erase_if(values.values, is_ranking) > 0;
+}
+
 }  // namespace concerto

@@ -110,4 +110,7 @@ void rank_by_popularity(const ItemPopularity& popularity, const HeldOut& part, c
 [[nodiscard]] MetricValues evaluate_lists(const CompressedRows& lists, const HeldOut& held_out,
                                           const CompressedRows& seen, const std::vector<Metric>& metrics);
 
+/// Removes the ranking metrics if they cover no user, and returns whether it did.
+bool drop_empty_rankings(MetricValues& values);
+
 }  // namespace concerto

@@ -13,6 +13,7 @@
 
 #include "train/epoch_measures.hpp"
 #include "train/metrics/item_penalty.hpp"
+#include "train/metrics/ranking.hpp"
 #include "train/solvers/row_solver.hpp"
 #include "train/start.hpp"
 #include "train/sums/packed_gram.hpp"
@@ -255,7 +256,9 @@ std::optional<EpochRecord> SweepMeasures::add_up(std::uint32_t epoch, std::span<
   const MetricValues validated = validation.values(setup_.validation.facts());
   if (evaluates || setup_.options.tolerance > 0.0) record.loss = loss;
   if (evaluates) {
-    record.test = test.values(setup_.test.facts()).values;
+    MetricValues tested = test.values(setup_.test.facts());
+    drop_empty_rankings(tested);
+    record.test = std::move(tested.values);
     record.validation = validated.values;
     record.ranked_one_in = rules_->plan.test_one_in;
   } else if (stop_metric_) {
