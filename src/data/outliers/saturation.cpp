@@ -12,6 +12,27 @@
 
 namespace concerto::data {
 
+namespace {
+
+float total_of(std::span<const float> sums) {
+  const double total = std::transform_reduce(sums.begin(), sums.end(), 0.0, std::plus(),
+                                             [](float sum) { return std::max(double{sum}, 0.0); });
+  return static_cast<float>(std::min<double>(total, std::numeric_limits<float>::max()));
+}
+
+}  // namespace
+
+void Saturation::Histogram::add(float number) noexcept {
+  const std::uint32_t bin = std::bit_cast<std::uint32_t>(number) >> kBinShift;
+  ++users[bin];
+  largest[bin] = std::max(largest[bin], number);
+}
+
+void Saturation::Histogram::combine(const Team& team) {
+  team.reduce(std::span<std::uint64_t>(users));
+  team.reduce(std::span<float>(largest), [](float one, float other) { return std::max(one, other); });
+}
+
 Saturation::Saturation(const DatasetOptions& options, Team team)
     : action_(options.outliers), keeps_marks_(options.shows_events()), team_(std::move(team)) {}
 
@@ -28,26 +49,52 @@ void Saturation::survey_sums(const CompressedRows& by_user) {
     if (by_user.count(user) == 0) continue;
     const float most = by_user.values.empty() ? 1.0F : std::ranges::max(by_user.row_values(user));
     if (most <= 0.0F) continue;
-    const std::uint32_t bin = std::bit_cast<std::uint32_t>(most) >> kBinShift;
-    ++users_[bin];
-    largest_[bin] = std::max(largest_[bin], most);
+    largest_sums_.add(most);
+    totals_.add(by_user.values.empty() ? static_cast<float>(by_user.count(user)) : total_of(by_user.row_values(user)));
+  }
+}
+
+void Saturation::continue_from(const CompressedRows& earlier, float highest) {
+  earlier_ = earlier;
+  highest_earlier_ = highest;
+}
+
+void Saturation::find_crawlers(std::uint64_t users) {
+  constexpr std::uint64_t kLeastUsers = 100;
+  constexpr std::uint64_t kMostCrawlers = 3;
+  constexpr double kLeastShare = 0.05;
+  constexpr float kLeastGap = 4.0F;
+  if (users < kLeastUsers) return;
+  double all = 0.0;
+  for (std::size_t bin = 0; bin < kBins; ++bin) all += static_cast<double>(totals_.users[bin]) * totals_.largest[bin];
+  float heavier = 0.0F;
+  std::uint64_t above = 0;
+  for (std::size_t bin = kBins; bin-- > 0 && above <= kMostCrawlers;) {
+    if (totals_.users[bin] == 0) continue;
+    const float total = totals_.largest[bin];
+    if (heavier > kLeastShare * all && heavier > kLeastGap * total) ordinary_total_ = total;
+    heavier = total;
+    above += totals_.users[bin];
   }
 }
 
 bool Saturation::finds_extremes() {
   constexpr float kTimesTheUsers = 10.0F;
   constexpr float kLeastLines = 50.0F;
-  team_.reduce(std::span<std::uint64_t>(users_));
-  team_.reduce(std::span<float>(largest_), [](float one, float other) { return std::max(one, other); });
-  const std::uint64_t users = std::reduce(users_.begin(), users_.end());
+  largest_sums_.combine(team_);
+  totals_.combine(team_);
+  const auto& [counts, largest] = largest_sums_;
+  const std::uint64_t users = std::reduce(counts.begin(), counts.end());
   if (users == 0) return false;
   const std::uint64_t most_above = std::min(std::max<std::uint64_t>(users / 100, 3), (users - 1) / 2);
-  std::size_t bin = users_.size() - 1;
-  for (std::uint64_t above = users_[bin]; above <= most_above;) above += users_[--bin];
-  ordinary_ = team_.most(largest_line_);
-  limit_ = std::max({kTimesTheUsers * largest_[bin], kLeastLines * team_.least(smallest_line_), ordinary_});
-  for (const float sum : largest_) ordinary_ = sum > limit_ ? ordinary_ : std::max(ordinary_, sum);
-  return std::ranges::max(largest_) > limit_;
+  std::size_t bin = kBins - 1;
+  for (std::uint64_t above = counts[bin]; above <= most_above;) above += counts[--bin];
+  largest_line_ = team_.most(largest_line_);
+  ordinary_ = std::max(largest_line_, highest_earlier_);
+  limit_ = std::max({kTimesTheUsers * largest[bin], kLeastLines * team_.least(smallest_line_), ordinary_});
+  for (const float sum : largest) ordinary_ = sum > limit_ ? ordinary_ : std::max(ordinary_, sum);
+  find_crawlers(users);
+  return std::ranges::max(largest) > limit_ || std::ranges::max(totals_.largest) > ordinary_total_;
 }
 
 void Saturation::Capped::add(const Capped& more) noexcept {
@@ -59,10 +106,23 @@ void Saturation::Capped::add(const Capped& more) noexcept {
 Saturation::Capped Saturation::cap(const CompressedRows& by_user, std::span<float> sums, RowIndex first) const {
   Capped capped;
   for (RowIndex user = 0; user < by_user.rows && !sums.empty(); ++user) {
-    for (EntryIndex e = by_user.offsets[user]; e < by_user.offsets[user + 1]; ++e) {
-      if (sums[e] <= limit_) continue;
-      capped.add({1, sums[e], first + user, by_user.columns[e]});
-      sums[e] = keeps_marks_ ? EventWeights::marked(ordinary_, EventWeights::is_shown(sums[e])) : ordinary_;
+    const std::span<float> own = sums.subspan(by_user.offsets[user], by_user.count(user));
+    const float of_crawler = total_of(own) > ordinary_total_
+                                 ? std::max(ordinary_total_ / static_cast<float>(own.size()), largest_line_)
+                                 : std::numeric_limits<float>::infinity();
+    for (std::size_t k = 0; k < own.size(); ++k) {
+      float kept = std::min(own[k] > limit_ ? ordinary_ : own[k], of_crawler);
+      if (kept == own[k]) continue;
+      const RowIndex item = by_user.row_columns(user)[k];
+      if (user < earlier_.rows) {
+        const std::span<const RowIndex> items = earlier_.row_columns(user);
+        if (const auto found = std::ranges::lower_bound(items, item); found != items.end() && *found == item)
+          kept =
+              std::max(kept, earlier_.value(earlier_.offsets[user] + static_cast<EntryIndex>(found - items.begin())));
+      }
+      if (kept >= own[k]) continue;
+      capped.add({1, own[k], first + user, item, kept});
+      own[k] = keeps_marks_ ? EventWeights::marked(kept, EventWeights::is_shown(own[k])) : kept;
     }
   }
   return capped;
@@ -74,15 +134,16 @@ void Saturation::report(const Capped& own, const IdText& id_text, BuildCounts& c
   const EntryIndex count = most.count;
   if (count == 0) return;
   const std::string user = id_text(Side::kUsers, most.user);
-  const std::string fact = fmt::format(
-      "the weights of user {:.100} and item {:.100} add up to {:g}, far more than the {:g} of any ordinary pair{}",
-      user, id_text(Side::kItems, most.item), most.sum, ordinary_,
-      count > 1 ? fmt::format(", and {} more pairs have such sums", count - 1) : "");
+  const std::string why = most.sum > limit_ ? fmt::format("far more than the {:g} of any ordinary pair", ordinary_)
+                                            : "and this user has far more weight in total than any other";
+  const std::string fact = fmt::format("the weights of user {:.100} and item {:.100} add up to {:g}, {}{}", user,
+                                       id_text(Side::kItems, most.item), most.sum, why,
+                                       count > 1 ? fmt::format(", and {} more pairs have such sums", count - 1) : "");
   if (action_ == OutlierAction::kError)
     throw Error(ErrorCode::kBadInput, fact + R"(; remove such users, or set data.outliers = "cap")", "data.outliers");
   counts.capped += count;
   counts.outliers.push_back(fmt::format(
-      R"({}; such sums count as {:g}. If this user is not a bot, set data.outliers = "keep")", fact, ordinary_));
+      R"({}; such sums count as {:g}. If this user is not a bot, set data.outliers = "keep")", fact, most.replacement));
 }
 
 }  // namespace concerto::data

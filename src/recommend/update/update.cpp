@@ -173,7 +173,8 @@ void handle_outliers(std::span<float> values, const Model& model, const std::str
 }
 
 /// Limits the sums of pairs as training does. No weight that the model already has counts as extreme.
-void saturate_sums(CompressedMatrix& all, const Model& model, const UpdateData& data, const Log& log) {
+void saturate_sums(CompressedMatrix& all, const CompressedRows& before, const Model& model, const UpdateData& data,
+                   const Log& log) {
   DatasetOptions rules = entry_rules(model, std::nullopt);
   const std::string action = json_text(model.config_json, "/data/outliers").value_or("cap");
   rules.outliers = action == "keep"  ? OutlierAction::kKeep
@@ -183,7 +184,7 @@ void saturate_sums(CompressedMatrix& all, const Model& model, const UpdateData& 
   if (!data::Saturation::is_wanted(rules)) return;
   data::Saturation saturation(rules);
   saturation.survey_lines(data.added.values);
-  saturation.survey_lines({&model.highest_value, 1});
+  saturation.continue_from(before, model.highest_value);
   saturation.survey_sums(all.view());
   if (!saturation.finds_extremes()) return;
   BuildCounts counts;
@@ -320,7 +321,7 @@ Model learn_interactions(const Model& old, const UpdateData& given, const std::s
   model.reference_time = aging.reference_time;
   const auto all = std::make_shared<CompressedMatrix>(merged(before, added.view(), nets, aging, old, model));
   handle_outliers(all->values, model, data.name, log);
-  saturate_sums(*all, model, data, log);
+  saturate_sums(*all, before, model, data, log);
   const CompressedRows by_user = all->view();
   if (nets) {  // A return without a purchase changes no row.
     added = select_entries(added.view(), added.column_count, [&](RowIndex user, RowIndex item) {

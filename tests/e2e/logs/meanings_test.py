@@ -95,6 +95,18 @@ class BotsTest(LogTest):
         self.train("bot.csv", *self.OPTIONS, "--set=data.outliers=error", status=2)
         self.assert_same_in_every_preparation("bot.csv", *self.OPTIONS[:2], preparing=self.OPTIONS[:2])
 
+    def test_a_crawler_weighs_as_much_as_the_heaviest_customer(self):
+        options = ("--events", "view=1,buy=1")
+        crawler = [("bot", f"p{item}", "view", day(119)) for item in range(240)]
+        self.train(self.log("once.csv", views_and_purchases() + crawler, EVENTS), *options, out="once")
+        self.assertNotIn("warning", self.said)
+        self.train(self.log("often.csv", views_and_purchases() + 30 * crawler, EVENTS), *options)
+        self.assertRegex(self.said, "user bot .* far more weight in total than any other, and 239 more pairs")
+        self.assertEqual(self.factors(), self.factors("once"))
+        self.assertIn("far more weight", self.update(self.log("new.csv", 30 * crawler, EVENTS), model="once"))
+        self.assertNotIn("warning", self.update(self.log("new.csv", [("c1", "p1", "buy", day(120))], EVENTS), model="once"))
+        self.assert_same_in_every_preparation("often.csv", *options, preparing=options)
+
 
 class HidingTest(LogTest):
     def assert_only_purchases_are_hidden(self, rows, *whom):

@@ -17,7 +17,7 @@ def visits(count=3000):
         today, shelf = 30 * visit // count, draw.randrange(20)
         items = [f"basic{shelf}", *(f"{'new' if today >= 24 else 'old'}{shelf}_{k}"
                                     for k in draw.sample(range(8), draw.randrange(6)))]
-        rows += [(f"v{visit}", item, f"{day(today)} 10:0{k}:00") for k, item in enumerate(items)]
+        rows += [(f"v{visit}", item, f"{day(today)} {10 + visit % 10}:0{visit // 10 % 10}:0{k}") for k, item in enumerate(items)]
     draw.shuffle(rows)
     return rows
 
@@ -54,7 +54,7 @@ class VisitsTest(LogTest):
         finals = [self.train("earlier.csv", *options, "--set=data.test=later.csv", workers=n)["final"] for n in (1, 2)]
         for other in (*finals, self.evaluate("later.csv", model="alone")):
             self.assertAlmostEqual(other["parts"]["new_users"]["metrics"]["ndcg@20"], expected, delta=0.01)
-        self.assertNotIn("0.0000", self.said)
+        self.assertEqual(self.said.count("ndcg@20"), 1)
 
     def test_auto_validates_on_visits_and_conditions_apply_to_them(self):
         gate = '--set=output.publish_if=["ndcg@20 > recent_popularity", "ndcg@20 > 0.9 * previous"]'
