@@ -106,3 +106,47 @@ def test_other_lists_and_metrics_for_each_user(orders, include_seen):
     assert set(table.user) <= set(later.customer_id)
     assert table["other_lists_ndcg@20"].mean() == pytest.approx(metrics["ndcg@20"])
     assert table["ndcg@20"].sem() == pytest.approx(metrics.standard_errors["ndcg@20"], rel=0.01)
+
+
+def test_own_counts_of_frames_jobs_and_pickles(orders):
+    staple = pd.DataFrame({"customer_id": "c1", "product_id": "p3", "date": sorted(set(orders.date))[-9:]})
+    earlier, later = split_by_time(pd.concat([orders, staple]), "4d")
+    settings = {"model.repeat_weight": 0.5}
+    for workers in 1, 2:
+        model = Factorization("implicit", rank=8, repeats=True, settings=settings, workers=workers).fit(earlier)
+        model = pickle.loads(pickle.dumps(model))
+        item, adds = model.own_counts("c1")[0]
+        assert (item, adds) == ("p3", 0.5 * earlier.query("customer_id == 'c1' and product_id == 'p3'").date.nunique())
+        assert model.recommend("c1")[0][0] == "p3"
+        assert "own_most_frequent" in model.evaluate(later).baselines
+    assert model.partial_fit(later).own_counts("c1")[0] == ("p3", adds + 2)
+
+
+def test_known_input_is_skipped(orders):
+    earlier, later = split_by_time(orders, "4d")
+    model = Factorization("implicit", rank=8, alpha=2).fit(earlier).partial_fit(later)
+    once = model.user_factors_.copy()
+    with pytest.warns(UserWarning, match="already updated"):
+        assert np.array_equal(model.partial_fit(later[::-1]).user_factors_, once)
+    assert not np.array_equal(model.partial_fit(later, again=True).user_factors_, once)
+
+
+@pytest.mark.parametrize("workers", [1, 2])
+def test_visits_are_scored_as_new_users(orders, workers):
+    visits = orders.assign(customer_id=orders.customer_id + orders.date)
+    earlier, later = split_by_time(visits, "14d")
+    model = Factorization("implicit", rank=8, workers=workers, settings={"data.split.test": "14d"}).fit(visits)
+    for metrics in model.metrics_, model.evaluate(later):
+        assert not metrics
+        part = metrics.parts["new_users"]
+        assert part["ndcg@20"] > part.baselines["popularity"]["ndcg@20"]
+
+
+def test_a_matrix_of_low_rank_is_recovered():
+    draw = np.random.default_rng(3)
+    truth = draw.normal(size=(600, 5)) @ draw.normal(size=(5, 200)) / 5 ** 0.5
+    known = draw.random(truth.shape) < 0.2
+    rows = (*known.nonzero(), (truth + 0.1 * draw.normal(size=truth.shape))[known])
+    for settings in {"auto": True}, {"rank": 5, "regularization": 0.01}:
+        predicted = Factorization("explicit", **settings).fit(rows).predict(np.argwhere(~known))
+        assert np.sqrt(np.mean((predicted - truth[~known]) ** 2)) < 0.12

@@ -82,6 +82,8 @@ class ScaleTest(TrainingJobsTest):
                 long=[[], [*SHOP, "security.at_rest_key=key", "data.split.test=0.1", "data.split.by=time"],
                       ["data.split.test=0.1", "data.split.by=last", "data.min_count=5", "data.min_value=2"],
                       ["model.half_life=30d", "model.values=weight", "model.repeats=true"],
+                      ["model.repeats=true", "model.repeat_weight=1", "data.split.test=7d"],
+                      ["data.columns.event=rating", "data.events=1=1:show,2=0,*=2", *FILES],
                       ["model.loss=softmax", "solver.negatives=32", *SHOP],
                       ["data.validation=0.1", "solver.stop_after=1", "solver.refit=true"],
                       [*FILES, "solver.refit=true"],

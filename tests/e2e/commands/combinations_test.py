@@ -241,6 +241,31 @@ class CombinationsTest(ProgramTest):
         for item, status in ((rows[0][1], 0), ("3", 2)):
             self.assertEqual(self.call("similar", "m", "--items", item).returncode, status)
 
+    def test_an_untidy_log_gives_the_same_lists_in_every_job(self):
+        rows = [line.split(",") for line in (self.scratch / "dated.csv").read_text().split()[1:]]
+        returned = rows[0][1]
+        lines = [f"{user},{item},1,{date}" for user, item, date in rows]
+        lines += [f"{user},{item},-1,{date}" for user, item, date in rows if item == returned]
+        lines += [f"u3,i15,1,2026-01-{day:02}" for day in range(1, 26)] + ["bot,i7,1,2026-01-05"] * 3000
+        lines += [f"u{k},i{k},1,2026-1{k % 3}-01" for k in range(20, 26)]
+        lines += [f"u{9000 + k},i{(k + 12 * step) % 480},1,2026-01-30" for k in range(60) for step in range(5)]
+        self.write("untidy.csv", "\n".join(["user,item,quantity,date", *lines]))
+        shop = [CLICKS[1], "data.train=untidy.csv", "model.values=weight", "model.repeats=true", "model.trend=30d",
+                "model.repeat_weight=1", "data.split.test=2026-01-29"]
+        for loss in variants(["model.loss=squared"], long=[["model.loss=softmax", "solver.epochs=12"]]):
+            self.train(*shop, *loss)
+            alone, counts = self.report(), self.digests("m")["adjustment_counts.bin"]
+            for job in variants(JOBS["partitioned"], JOBS["deadlines"], long=JOBS.values()):
+                with self.subTest(loss=loss, job=job):
+                    self.train(*shop, *loss, *job)
+                    self.assertEqual(self.digests("m")["adjustment_counts.bin"], counts)
+                    self.assertEqual(self.report()["data"]["capped_outliers"], 7)
+                    self.assertEqual(self.lines("recommend", "m", "--users", "u3")[0][1], "i15")
+                    self.assertNotIn(returned, {line[1] for line in self.lines("recommend", "m", "--users", "all")})
+                    ours, expected = (one["final"]["parts"]["new_users"] for one in (self.report(), alone))
+                    self.assertEqual(ours["evaluated"], expected["evaluated"])
+                    self.assertAlmostEqual(ours["metrics"]["ndcg@20"], expected["metrics"]["ndcg@20"], delta=0.1)
+
     def test_prepared_data_gives_the_model_of_its_file(self):
         self.run_well("prepare", "ratings.csv", "--implicit", "--out", "prepared")
         self.write("more.csv", "user,item,rating\nu1,i9000,3\nu9000,i1,2\nu2,i479,4\n")

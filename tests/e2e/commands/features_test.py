@@ -91,6 +91,16 @@ class FeaturesTest(ProgramTest):
             self.assertEqual(answers("m"), answers("all"))
             self.assertEqual(self.lists("u1", "--top", ITEMS), self.lists("u1", "--top", ITEMS, model="all"))
 
+    def test_repeated_additions_keep_the_share_of_new_items(self):
+        header, *items = (self.scratch / "items.csv").read_text().splitlines()
+        self.write("first.csv", "\n".join([header, *items[:WARM + GROUPS]]))
+        self.train(*IMPLICIT, "--item-features", "first.csv", "--set", "model.cold_share=0.04")
+        for start in range(WARM + GROUPS, ITEMS, GROUPS):
+            self.write("new.csv", "\n".join([header, *items[start:start + GROUPS]]))
+            self.run_well("add", "m", "--item-features", "new.csv")
+        listed = [int(item[1:]) >= WARM for item, _ in self.lists("all", "--top", 20)]
+        self.assertAlmostEqual(sum(listed) / len(listed), 0.04, delta=0.015)
+
     def test_calibration_brings_cold_items_into_the_lists(self):
         recalls = [self.train(*IMPLICIT, *FEATURES, "--test", "cold.csv", "--set", f"model.{setting}")
                    ["metrics"]["recall@20"] for setting in ("calibrate=false", "cold_share=0.3")]
