@@ -85,8 +85,9 @@ void plan_own_counts(const Config& config, const ChoiceData& data, tune::Plan& p
   if (!config.model.automatic || !config.model.repeats || config.model.objective != "implicit") return;
   plan.tries_repeat_weight = is_open_key(config, "model.repeat_weight");
   if (plan.tries_repeat_weight && (!data.seconds || !config.output.keep_seen)) {
-    log.warn(fmt::format("the users' own counts are not tried, because they need {}",
-                         data.seconds ? "output.keep_seen = true" : "timestamps and a split by time"));
+    log.warn(fmt::format(
+        "the users' own counts are not tried, because they need {}",
+        data.seconds ? "output.keep_seen = true" : "timestamps, and a split by time that leaves 30 users to score"));
     plan.tries_repeat_weight = false;
   }
   plan.tries_bestsellers = is_open_key(config, "model.bestseller_weight");

@@ -2,6 +2,7 @@
 #include "pipeline/choice_data.hpp"
 
 #include <algorithm>
+#include <numeric>
 
 #include <fmt/format.h>
 
@@ -100,6 +101,33 @@ std::vector<VisitEntry> visits_after_cut(const DatedSample& sample, const HeldCo
   return visits;
 }
 
+/// A bot can fill the latest lines, so the cut is moved back until it holds out its share of the other users' lines.
+void cut_without_bots(const RawRatings& events, RowIndex users, double share, std::vector<Part>& parts) {
+  constexpr RowIndex kLeastUsers = 100;
+  constexpr int kMostBots = 3;
+  std::vector<bool> is_bot(users);
+  for (int bots = 0; bots < kMostBots && users >= kLeastUsers; ++bots) {
+    std::vector<EntryIndex> held(users);
+    for (std::size_t k = 0; k < parts.size(); ++k) {
+      const RowIndex user = events.users.values[k];
+      held[user] += parts[k] != Part::kTrain && !is_bot[user] ? 1 : 0;
+    }
+    const auto busiest = std::ranges::max_element(held);
+    if (4 * *busiest <= std::reduce(held.begin(), held.end())) return;
+    is_bot[static_cast<std::size_t>(busiest - held.begin())] = true;
+    std::vector<std::int64_t> times;
+    for (std::size_t k = 0; k < parts.size(); ++k) {
+      if (!is_bot[events.users.values[k]]) times.push_back(events.times[k]);
+    }
+    if (times.empty()) return;
+    const auto first_held =
+        times.begin() + static_cast<std::ptrdiff_t>((1.0 - share) * static_cast<double>(times.size()));
+    std::ranges::nth_element(times, first_held);
+    for (std::size_t k = 0; k < parts.size(); ++k)
+      parts[k] = events.times[k] < *first_held ? Part::kTrain : Part::kValidation;
+  }
+}
+
 /// Returns nothing if the times leave neither enough users on both sides of the cut, nor enough visits after it.
 HeldCounts hold_out_latest(const DatedSample& sample, const SplitOptions& split, ThreadPool& pool) {
   const CompressedRows& pairs = sample.pairs;
@@ -114,7 +142,8 @@ HeldCounts hold_out_latest(const DatedSample& sample, const SplitOptions& split,
   }
   if (std::ranges::min(events.times) == std::ranges::max(events.times)) return {};
   BuildCounts counts;
-  const std::vector<Part> parts = assign_parts(events, {}, counts, std::nullopt, split, pool);
+  std::vector<Part> parts = assign_parts(events, {}, counts, std::nullopt, split, pool);
+  if (split.by == SplitBy::kTime) cut_without_bots(events, pairs.rows, split.share, parts);
   HeldCounts cut;
   auto part = parts.begin();
   RowIndex users = 0;

@@ -127,7 +127,11 @@ TrainedFacts TrainedFacts::of(const TrainingOutcome& outcome, const std::string&
   TrainedFacts facts{outcome.last_epochs(), result.kept_epoch, result.final_loss,         result.final_test,
                      outcome.popularity,    trained_json,      outcome.recent_popularity, outcome.own_most_frequent};
   const auto visits = std::ranges::find(outcome.parts, kNewUsersPart, &PartMetrics::name);
-  if (result.final_test || visits == outcome.parts.end()) return facts;
+  if (visits == outcome.parts.end()) return facts;
+  // In a log of visits, the few known users are those whose visit happened to cross the cut.
+  constexpr std::uint64_t kEnoughUsers = 100;
+  const std::uint64_t known = result.final_test ? result.final_test->users_evaluated : 0;
+  if (known >= kEnoughUsers || (known > 0 && visits->model.users_evaluated < 10 * known)) return facts;
   facts.test = visits->model;
   facts.popularity = facts.own_most_frequent = visits->popularity;
   facts.recent_popularity = visits->recent_popularity;

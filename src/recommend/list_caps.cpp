@@ -2,6 +2,7 @@
 #include "recommend/list_caps.hpp"
 
 #include <algorithm>
+#include <optional>
 #include <utility>
 
 namespace concerto {
@@ -31,11 +32,11 @@ std::vector<ItemList> capped_lists(const Catalog& catalog, std::span<const ListR
   std::vector<ItemList> lists = rank(deeper);
   for (std::size_t k = 0; k < lists.size(); ++k) {
     if (!is_capped(requests[k])) continue;
-    CapCounter counter(catalog, requests[k]);
+    std::optional<CapCounter> counter(std::in_place, catalog, requests[k]);
     ItemList& list = lists[k];
     for (ItemList ranked = std::exchange(list, {list.lack, {}, {}, list.offset});;) {
       for (std::size_t next = 0; next < ranked.items.size() && list.items.size() < requests[k].top; ++next) {
-        if (!counter.take(ranked.items[next])) continue;
+        if (!counter->take(ranked.items[next])) continue;
         list.items.push_back(ranked.items[next]);
         list.scores.push_back(ranked.scores[next]);
       }
@@ -43,15 +44,22 @@ std::vector<ItemList> capped_lists(const Catalog& catalog, std::span<const ListR
       std::vector<bool> is_excluded(items);
       for (const RowIndex item : requests[k].exclude) is_excluded[item] = true;
       for (const RowIndex item : list.items) is_excluded[item] = true;
-      const std::vector<std::uint8_t> is_full = counter.full_rows();
+      const std::vector<std::uint8_t> is_full = counter->full_rows();
       std::vector<RowIndex> excluded;
       for (RowIndex item = 0; item < items; ++item) {
         const RowIndex row = catalog.table_row(item);
         if (is_excluded[item] || (row != kNoRow && is_full[row] != 0)) excluded.push_back(item);
       }
       if (excluded.size() == items) break;
-      deeper[k].top = std::max(deeper[k].top, kSecondDepth);
-      deeper[k].exclude = excluded;
+      if (catalog.days()) {  // Scores with own counts depend on what is excluded, so start again with a longer list.
+        if (deeper[k].top >= items) break;
+        deeper[k].top = static_cast<std::uint32_t>(std::min<std::uint64_t>(kDepth * deeper[k].top, items));
+        list = {list.lack, {}, {}, list.offset};
+        counter.emplace(catalog, requests[k]);
+      } else {
+        deeper[k].top = std::max(deeper[k].top, kSecondDepth);
+        deeper[k].exclude = excluded;
+      }
       ranked = std::move(rank({&deeper[k], 1}).front());
     }
     sort_by_score(list);

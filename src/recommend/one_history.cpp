@@ -76,7 +76,8 @@ FoldedUser fold_in_one(const Catalog& catalog, std::span<const HistoryEntry> his
     std::ranges::stable_sort(order, {}, [&](std::size_t k) { return seconds[k]; });
   std::map<RowIndex, float> returned;
   for (const std::size_t k : order) {
-    const auto& [id, value, time] = history[k];
+    auto [id, value, time] = history[k];
+    if (value && rules.shows_events()) value = EventWeights::marked(*value, false);  // It has no event type.
     if (!value && !catalog.model().objective.is_implicit()) {
       throw Error(ErrorCode::kBadInput,
                   R"(this model requires ratings; POST a history whose elements are {"item": ID, "value": NUMBER})");

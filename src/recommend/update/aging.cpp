@@ -3,6 +3,9 @@
 
 #include <algorithm>
 #include <cmath>
+#include <ctime>
+#include <limits>
+#include <set>
 #include <utility>
 
 #include <fmt/format.h>
@@ -25,13 +28,62 @@ namespace {
 /// In an update, pre-orders can be a large part of the lines.
 constexpr data::LateShare kLateInUpdate{0.25, 4};
 
-/// Whether new lines that end at `added` continue a log, although they may follow a pause.
-bool continues_log(const data::LogEnd& log, const data::LogEnd& added, std::size_t lines) {
-  constexpr std::uint64_t kEnoughLines = 10;
+/// Returns the longest time without lines that is usual for a log.
+double usual_pause(const data::LogEnd& log) {
   const double weeks_of_hundred = log.last_week > 0 ? 100.0 / static_cast<double>(log.last_week) : 0.0;
-  if (added.seconds - log.seconds <= std::max(1.0, 10.0 * weeks_of_hundred) * data::kWeekInSeconds) return true;
-  const bool is_as_busy = log.last_week > 0 && 20 * added.last_week >= log.last_week;
-  return added.last_week >= kEnoughLines && (is_as_busy || 2 * added.last_week >= lines);
+  return std::max(1.0, 10.0 * weeks_of_hundred) * data::kWeekInSeconds;
+}
+
+/// Returns the end of those new lines that are neither a backfill of earlier days nor after `until`.
+data::LogEnd end_of_new_lines(const data::LogEnd& log, std::vector<double> seconds, double until) {
+  std::erase_if(seconds, [&](double time) { return time < log.seconds - data::kDayInSeconds || time > until; });
+  return data::HourlyCounts(seconds).end(kLateInUpdate);
+}
+
+/// Whether lines that end at `added`, long after the log, are its ordinary activity. Pre-orders are too few, have few
+/// users or items, or come with more lines from before the pause.
+bool resumes_log(const data::LogEnd& log, const data::LogEnd& added, const RawRatings& lines,
+                 std::vector<double> seconds) {
+  constexpr std::uint64_t kEnoughLines = 10;
+  constexpr std::size_t kEnoughIds = 5;
+  std::set<std::uint32_t> users;
+  std::set<std::uint32_t> items;
+  for (std::size_t k = 0; k < seconds.size() && std::min(users.size(), items.size()) < kEnoughIds; ++k) {
+    if (seconds[k] > added.seconds || seconds[k] <= added.seconds - data::kWeekInSeconds) continue;
+    users.insert(lines.users.values[k]);
+    items.insert(lines.items.values[k]);
+  }
+  if (std::min(users.size(), items.size()) < kEnoughIds || added.last_week < kEnoughLines) return false;
+  if (log.last_week > 0 ? 20 * added.last_week < log.last_week : 2 * added.last_week < seconds.size()) return false;
+
+  std::erase_if(seconds, [&](double time) { return time < log.seconds - data::kDayInSeconds || time > added.seconds; });
+  std::ranges::sort(seconds, std::greater());
+  const auto is_pause = [pause = usual_pause(log)](double later, double earlier) { return later - earlier > pause; };
+  const auto after_pause = std::ranges::adjacent_find(seconds, is_pause) - seconds.begin() + 1;
+  const bool is_as_busy = log.last_week > 0 && 2 * added.last_week >= log.last_week;
+  return is_as_busy || 2 * after_pause > std::ssize(seconds);
+}
+
+/// Returns the end of a log after new lines, and counts the updates in a row that lay far after it.
+UpdateEnd moved_end(const data::LogEnd& log, unsigned doubts, const RawRatings& lines,
+                    const std::vector<double>& seconds) {
+  constexpr unsigned kMostDoubts = 2;
+  const data::LogEnd added = end_of_new_lines(log, seconds, std::numeric_limits<double>::max());
+  if (added.seconds <= data::kUndated) return {log, doubts};
+  if (log.seconds <= data::kUndated) return {{added.seconds, 0}};
+  const auto at = [&log](double end) { return UpdateEnd{{std::max(log.seconds, end), log.last_week}}; };
+  const double soon = log.seconds + usual_pause(log);
+  if (added.seconds <= soon || resumes_log(log, added, lines, seconds)) return at(added.seconds);
+  const auto is_far = [soon](double time) { return time > soon; };
+  const data::LogEnd near = end_of_new_lines(log, seconds, soon);
+  if (near.seconds > data::kUndated &&
+      4 * near.last_week >= static_cast<std::uint64_t>(std::ranges::count_if(seconds, is_far)))
+    return at(near.seconds);
+  // A quiet shop may resume with single lines. Unlike pre-orders, these are not in the future.
+  const double tomorrow = static_cast<double>(std::time(nullptr)) + data::kDayInSeconds;
+  const bool is_foreseen = added.seconds > tomorrow && log.seconds <= tomorrow;
+  if (is_foreseen) return {log, doubts};
+  return doubts >= kMostDoubts ? at(added.seconds) : UpdateEnd{log, doubts + 1};
 }
 
 /// Returns the counts of the earlier interactions at the new end.
@@ -94,31 +146,29 @@ std::vector<double> earlier_times(const Model& old, const Model& model, const Co
 }  // namespace
 
 UpdateEnd end_after_update(const Model& old, const UpdateData& data, const Log& log) {
-  constexpr unsigned kMostDoubts = 2;
-  UpdateEnd result{end_of_log(old),
-                   static_cast<unsigned>(json_number(old.trained_json, "/log_end/doubts").value_or(0.0))};
-  if (result.end.seconds <= data::kUndated && !old.seen)
-    result.end = data::HourlyCounts(data::seconds_of(data.history->times)).end();
+  data::LogEnd before = end_of_log(old);
+  if (before.seconds <= data::kUndated && !old.seen)
+    before = data::HourlyCounts(data::seconds_of(data.history->times)).end();
+  const auto doubts = static_cast<unsigned>(json_number(old.trained_json, "/log_end/doubts").value_or(0.0));
   const std::vector<double> seconds = data::seconds_of(data.added.times);
-  const data::LogEnd added = data::HourlyCounts(seconds).end(kLateInUpdate);
-  if (added.seconds <= data::kUndated) return result;
-  if (result.end.seconds <= data::kUndated) {
-    result.end = {added.seconds, 0};
-  } else if (continues_log(result.end, added, seconds.size()) || result.doubts >= kMostDoubts) {
-    result = {{std::max(result.end.seconds, added.seconds), result.end.last_week}};
-  } else {
-    ++result.doubts;
-  }
+  UpdateEnd result = moved_end(before, doubts, data.added, seconds);
+  if (result.end.seconds <= data::kUndated ||
+      (!adjustments_of(old).uses_times() && !weighs_times(old) && !adjustments_of(old).own_counts.owner))
+    return result;
+  if (const double jump = result.end.seconds - before.seconds;
+      before.seconds > data::kUndated && jump > usual_pause(before))
+    log.info(fmt::format("{} moves the end of the log on by {:.0f} days", data.name, jump / data::kDayInSeconds));
 
   const double end = result.end.seconds;
   const auto late = std::ranges::count_if(seconds, [end](double time) { return time > end; });
-  if (late == 0 || (!adjustments_of(old).uses_times() && !weighs_times(old))) return result;
+  if (late == 0) return result;
   const data::TimeScale scale(data.added.times);
   log.warn(fmt::format(
       "{}: {} of the {} timestamps, such as {}, lie far after the end of the log, so they count as {}; correct them{}",
       data.name, late, seconds.size(), scale.text(std::ranges::max(seconds)), scale.text(end),
-      result.doubts > 0 ? ", or ignore this if the log has paused, because the third such update in a row moves its end"
-                        : ""));
+      result.doubts > doubts
+          ? ", or ignore this if the log has paused, because the third such update in a row moves its end"
+          : ""));
   // They get the latest ordinary time of the update, or all the same time.
   std::size_t latest = 0;
   const auto place = [&](std::size_t k) { return std::pair(seconds[k] <= end, seconds[k]); };
@@ -196,9 +246,7 @@ std::vector<float> update_times(const Model& old, const Model& model, const Upda
   }
   if (seconds.empty()) return counts;
   if (has_undated) {
-    log.warn(data.name +
-             ": interactions without a timestamp count as the newest ones; add their times for model.trend and "
-             "model.recency");
+    log.warn(data.name + ": interactions without a timestamp count as the newest ones; add their times");
   } else if (!added.empty()) {
     const auto [first, last] = std::ranges::minmax(added, {}, &data::DatedPair::time);
     const double oldest = data::start_of_latest(seconds, 1.0);

@@ -15,28 +15,36 @@
 namespace concerto {
 namespace {
 
-void warn_of_overlap(const Model& model, const UpdateData& data, ThreadPool& pool, const Log& log) {
+/// Returns true if the lines are the model's whole log, as its training file is. Otherwise warns of an overlap.
+bool is_whole_log(const Model& model, const UpdateData& data, ThreadPool& pool, const Log& log) {
   constexpr std::size_t kMoreThanChance = 10;
   const double end = end_of_log(model).seconds;
-  if (!model.seen || end <= data::kUndated) return;
+  if (!model.seen || end <= data::kUndated) return false;
   const CompressedRows& trained = model.seen->trained.rows;
   const SharedSeconds& seconds = adjustments_of(model).seconds;
   std::size_t early = 0;
   std::size_t known = 0;
+  std::size_t later = 0;
+  std::vector<std::size_t> entries;
   for (const auto& [user, item, time] : data::dated_pairs(data.added, model.user_ids, model.item_ids,
                                                           history_rules(model, data.added), end + 1.0, pool)) {
+    ++(time > end ? later : early);
     if (time > end) continue;
-    ++early;
     const std::span<const RowIndex> pair = data::entries_of_pair(trained, user, item);
     if (pair.empty()) continue;
     const auto latest = static_cast<std::size_t>(&pair.back() - trained.columns.data());
     known += !seconds || time <= (*seconds)[latest] ? 1 : 0;
+    entries.push_back(latest);
   }
-  if (known < kMoreThanChance || 2 * known < early) return;
+  std::ranges::sort(entries);
+  entries.erase(std::ranges::unique(entries).begin(), entries.end());
+  if (later == 0 && known == early && entries.size() == trained.entries()) return true;
+  if (known < kMoreThanChance || 2 * known < early) return false;
   log.warn(
       fmt::format("{}: the model seems to have {} of these {} interactions already, so they now count twice; pass only "
                   "the interactions since the last update",
                   data.name, known, data.added.size()));
+  return false;
 }
 
 }  // namespace
@@ -57,12 +65,10 @@ std::string digest_of_input(const RawRatings& lines) {
 bool skips_known_input(const Model& model, const UpdateData& data, const std::string& digest, ThreadPool& pool,
                        const Log& log) {
   if (digest.empty() || data.learns_again) return false;
-  if (std::ranges::count(inputs_of_updates(model.trained_json), digest) == 0) {
-    warn_of_overlap(model, data, pool, log);
+  if (std::ranges::count(inputs_of_updates(model.trained_json), digest) == 0 && !is_whole_log(model, data, pool, log))
     return false;
-  }
   log.warn(data.name +
-           ": the model was already updated with these interactions, so they are skipped; to count them twice, pass "
+           ": the model has already learned these interactions, so they are skipped; to count them twice, pass "
            "--again (again=True in Python)");
   return true;
 }

@@ -11,8 +11,8 @@ namespace concerto {
 /// same lines may then be new events.
 [[nodiscard]] std::string digest_of_input(const RawRatings& lines);
 
-/// Returns whether the model was updated with the same lines, and they are to be skipped. Warns then, and also if the
-/// model seems to have some of them.
+/// Returns whether the model was trained or updated with the same lines, and they are to be skipped. Warns then, and
+/// also if the model seems to have some of them.
 [[nodiscard]] bool skips_known_input(const Model& model, const UpdateData& data, const std::string& digest,
                                      ThreadPool& pool, const Log& log);
 
