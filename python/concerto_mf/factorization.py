@@ -369,7 +369,7 @@ class Factorization(Answers, FittedModel):
         event_store : path, URL or None, default=None
             The event store of a server. Its new events are learned too, and its erased users are removed.
         again : bool, default=False
-            Whether to learn timed interactions that the model was already updated with. Otherwise they are skipped.
+            Whether to learn timed interactions that the model has already learned. Otherwise they are skipped.
 
         Returns
         -------

@@ -213,7 +213,7 @@ void add_update(CLI::App& program, UpdateArguments& arguments) {
       .add_option("--history", arguments.history,
                   "All earlier interactions. Required unless the model was trained with output.keep_seen")
       ->type_name("FILE");
-  command.add_flag("--again", arguments.learns_again, "Learn DATA even if the model was already updated with it");
+  command.add_flag("--again", arguments.learns_again, "Learn DATA even if the model has already learned it");
   command
       .add_option("--event-store", arguments.event_store,
                   "Learn the new events of this store, and remove its erased users")

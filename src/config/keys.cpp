@@ -40,22 +40,6 @@ constexpr std::array<Words, 4> kCollectives{"auto", "gloo", "channel", "nccl"};
 
 /// The highest port, less ranks.
 constexpr std::uint32_t kMostPort = 60'000;
-constexpr double kInfinity = std::numeric_limits<double>::infinity();
-constexpr Range kShare{0.0, 1.0, true, true, "a number above 0 and below 1"};
-constexpr Range kNotNegative{0.0, kInfinity, false, true, "a finite number of at least 0"};
-constexpr Range kPositive{0.0, kInfinity, true, true, "a finite number above 0"};
-constexpr Range kFinite{-kInfinity, kInfinity, true, true, "a finite number"};
-constexpr Range kExponent{0.0, 10.0, false, false, "a number from 0 to 10"};
-constexpr Range kAtLeastOne{1.0, kInfinity, false, true, "a finite number of at least 1"};
-constexpr Range kShareOrAll{0.0, 1.0, true, false, "a number above 0 and at most 1"};
-constexpr Range kUpToHalf{0.0, 0.5, false, false, "a fraction from 0 to 0.5"};
-constexpr Range kTemperature{0.03, 2.0, false, false, "a number from 0.03 to 2"};
-constexpr Range kBalance{0.1, 10.0, false, false, "a number from 0.1 to 10"};
-constexpr Range kListWeight{0.0, 1000.0, false, false, "a number from 0 to 1000"};
-constexpr Range kRecency{0.0, 3.0, false, false, "a number from 0 to 3"};
-constexpr Range kUpToOne{0.0, 1.0, false, false, "a number from 0 to 1"};
-constexpr Range kBelowOne{0.0, 1.0, false, true, "a number of at least 0 and below 1"};
-
 constexpr std::uint32_t kMostEpochs = 1'000'000;
 constexpr std::uint32_t kMostCount = 1'000'000'000;
 constexpr std::uint32_t kMostWindowKib = 1U << 20;  // a GiB

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <limits>
 #include <optional>
 #include <span>
 #include <string>
@@ -68,6 +69,22 @@ struct Range {
   bool highest_open = false;
   std::string_view text;
 };
+
+inline constexpr double kInfinity = std::numeric_limits<double>::infinity();
+inline constexpr Range kShare{0.0, 1.0, true, true, "a number above 0 and below 1"};
+inline constexpr Range kNotNegative{0.0, kInfinity, false, true, "a finite number of at least 0"};
+inline constexpr Range kPositive{0.0, kInfinity, true, true, "a finite number above 0"};
+inline constexpr Range kFinite{-kInfinity, kInfinity, true, true, "a finite number"};
+inline constexpr Range kExponent{0.0, 10.0, false, false, "a number from 0 to 10"};
+inline constexpr Range kAtLeastOne{1.0, kInfinity, false, true, "a finite number of at least 1"};
+inline constexpr Range kShareOrAll{0.0, 1.0, true, false, "a number above 0 and at most 1"};
+inline constexpr Range kUpToHalf{0.0, 0.5, false, false, "a fraction from 0 to 0.5"};
+inline constexpr Range kTemperature{0.03, 2.0, false, false, "a number from 0.03 to 2"};
+inline constexpr Range kBalance{0.1, 10.0, false, false, "a number from 0.1 to 10"};
+inline constexpr Range kListWeight{0.0, 1000.0, false, false, "a number from 0 to 1000"};
+inline constexpr Range kRecency{0.0, 3.0, false, false, "a number from 0 to 3"};
+inline constexpr Range kUpToOne{0.0, 1.0, false, false, "a number from 0 to 1"};
+inline constexpr Range kBelowOne{0.0, 1.0, false, true, "a number of at least 0 and below 1"};
 struct RealKey {
   double& (*at)(Config&);
   Range range;

@@ -167,6 +167,7 @@ struct VisitRows {
   }
 
   void add(const VisitEntry& entry, RowIndex row, bool has_values) {
+    if (has_values && entry.value <= 0.0F) return;
     if (entry.place == VisitEntry::kHeldOut) {
       entry.item == kNoRow ? later.unknown.push_back({row}) : later.known.columns.push_back(entry.item);
     } else if (entry.item != kNoRow) {

@@ -158,8 +158,8 @@ void run_explain(const ExplainArguments& arguments, Console& console) {
     const double adds = adjustments_of(model).repeats.weight * days;
     own_members = fmt::format(R"(, "own_count": {:.6g}, "own_count_adds": {:.6g})", days, adds);
     console.log.info(
-        fmt::format("in a list, the user's own count of {:.2f} adds {:.2f}, and the factors add up to 1 for the rank "
-                    "of their score",
+        fmt::format("in a list, the user's own count of {:.2f} adds {:.2f}; the score below only decides the item's "
+                    "place in the ranking of the factors, which adds at most 1",
                     days, adds));
   }
   write_entries(out, arguments, catalog, explained, shown, own_members);

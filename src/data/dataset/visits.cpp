@@ -23,7 +23,6 @@ std::vector<std::uint64_t> users_of_visits(std::span<const VisitEntry> visits) {
 void add_visit(std::uint64_t user, std::vector<VisitEvent> events, std::vector<VisitEntry>& visits) {
   constexpr std::size_t kGivenItems = 3;
   constexpr std::size_t kMostEvents = 200;
-  std::erase_if(events, [](const VisitEvent& event) { return event.value <= 0.0F; });
   std::ranges::stable_sort(events, {}, &VisitEvent::time);
   if (events.size() > kMostEvents) events.resize(kMostEvents);
   std::set<std::uint32_t> ids;
@@ -42,7 +41,7 @@ void add_visit(std::uint64_t user, std::vector<VisitEvent> events, std::vector<V
   }
   ids.clear();
   for (const VisitEvent& event : std::span(events).subspan(firsts.back() + 1)) {
-    if (ids.insert(event.id).second) visits.push_back({user, event.item, 1.0F, VisitEntry::kHeldOut});
+    if (ids.insert(event.id).second) visits.push_back({user, event.item, event.value, VisitEntry::kHeldOut});
   }
 }
 

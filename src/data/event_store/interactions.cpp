@@ -133,6 +133,7 @@ std::string EventValues::problem_of(const StoredEvent& event) const {
 }
 
 std::optional<float> EventValues::value_of(const StoredEvent& event) const {
+  if (event.type.empty() && event.value && weights_.shows_some()) return EventWeights::marked(*event.value, false);
   if (weights_.empty() || event.type.empty()) return event.value || needs_ratings_ ? event.value : usual_value_;
   const std::optional<float> weight = weights_.weight_of(event.type);
   return weight == EventWeights::kSkip ? std::nullopt : weight;

@@ -121,6 +121,13 @@ bool begins_with_header(const TextLayout& layout, const char* at, const char* en
 }  // namespace
 
 void TextParser::parse(const TextChunk& chunk) {
+  parse_chunk(chunk);
+  if (!rules_.events.shows_some() || rules_.layout.places.has_events || !rules_.layout.has_values()) return;
+  // A plain value must not pass for the weight of a shown event.
+  for (float& value : std::span(values_.get(), count_)) value = EventWeights::marked(value, false);
+}
+
+void TextParser::parse_chunk(const TextChunk& chunk) {
   if (chunk.load_batch) {
     batch_ = {};
     batch_ = chunk.load_batch();

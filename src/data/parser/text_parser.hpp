@@ -97,6 +97,7 @@ class TextParser {
   /// Makes room for `most` entries.
   void reset(std::size_t most);
   void parse_batch(const RowBatch& batch);
+  void parse_chunk(const TextChunk& chunk);
   template <bool kTwoCharacters, bool kHasValue>
   void parse_rows(const char* at, const char* end);
   template <bool kTwoCharacters>
