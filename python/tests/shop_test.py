@@ -126,7 +126,7 @@ def test_known_input_is_skipped(orders):
     earlier, later = split_by_time(orders, "4d")
     model = Factorization("implicit", rank=8, alpha=2).fit(earlier).partial_fit(later)
     once = model.user_factors_.copy()
-    with pytest.warns(UserWarning, match="already updated"):
+    with pytest.warns(UserWarning, match="already learned"):
         assert np.array_equal(model.partial_fit(later[::-1]).user_factors_, once)
     assert not np.array_equal(model.partial_fit(later, again=True).user_factors_, once)
 
@@ -134,7 +134,7 @@ def test_known_input_is_skipped(orders):
 @pytest.mark.parametrize("workers", [1, 2])
 def test_visits_are_scored_as_new_users(orders, workers):
     visits = orders.assign(customer_id=orders.customer_id + orders.date)
-    earlier, later = split_by_time(visits, "14d")
+    _, later = split_by_time(visits, "14d")
     model = Factorization("implicit", rank=8, workers=workers, settings={"data.split.test": "14d"}).fit(visits)
     for metrics in model.metrics_, model.evaluate(later):
         assert not metrics

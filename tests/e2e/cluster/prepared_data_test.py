@@ -61,6 +61,8 @@ class PreparedDataTest(TrainingJobsTest):
             expected, _ = self.outcome("log.csv", f"{both} {keys} {at_train}")
             self.prepare(f"{both} {at_prepare} {extra}")
             found, said = self.outcome("p", f"{both} {at_train}", workers)
+            if is_built_again and "--test" in at_prepare and expected["parts"]:
+                expected["parts"].pop("new_users", None)  # The directory does not store the times of a test file.
             self.assertEqual(found, expected)
             self.assertEqual("built again" in said, is_built_again, said)
 
@@ -156,6 +158,7 @@ class PreparedDataTest(TrainingJobsTest):
         self.assertIn("for data.duplicates, so it is used as it was prepared", self.run_on("p", limited))
         self.prepare(f"{IMPLICIT} --split 0.1 --split-by last")
         self.assertIn("for data.columns.time, so it is used as it was prepared", self.run_on("p", f"{limited} --auto"))
+        self.prepare(f"{IMPLICIT} --split 0.1 --split-by last --keep-times")
         self.assertIn("for model.repeats, so it is used as it was prepared", self.run_on("p", f"{limited} --repeats"))
 
     def test_dropped_lines_count_as_seen_beside_a_model(self):

@@ -108,8 +108,9 @@ class ManualTest(ProgramTest):
 
     def test_shop_tutorial(self):
         outputs = self.follow("docs/shop.md", has_shape_of)
-        self.assertEqual(outputs[-2].count("a-new-visitor"), 3)
-        self.assertIn("shop.model", outputs[-1])
+        self.assertEqual(outputs[-3].count("a-new-visitor"), 3)
+        self.assertIn("shop.model", outputs[-2])
+        self.assertEqual(outputs[-1].count("cart\t"), 3)
 
     @long_only
     def test_job_tutorial(self):

@@ -55,7 +55,7 @@ class ObjectiveTest(ModelTest):
     def test_weights_age_as_in_a_retraining(self):
         header = "user,item,timestamp"
         old = [f"{row},{START - k % 9 * DAY}" for k, row in enumerate(self.clicks)]
-        batches = [[f"u1,i2,{START + 10 * DAY}", f"{self.clicks[0]},{START + 5 * DAY}"],
+        batches = [[f"u1,i2,{START + 3 * DAY}", f"{self.clicks[0]},{START + 2 * DAY}"],
                    [f"u1,i2,{START + DAY}", f"u2,i3,{START}"]]  # These arrive late.
         for values in ("ignore", "weight"):
             if values == "weight":
@@ -69,7 +69,8 @@ class ObjectiveTest(ModelTest):
             weights = (struct.iter_unpack("<f", (self.scratch / model / "seen_trained_values.bin").read_bytes())
                        for model in ("m", "again"))
             self.assertLess(max(abs(a / b - 1) for (a,), (b,) in zip(*weights, strict=True)), 1e-5)
-        done = self.call("update", "m", self.data("typo.csv", ["u1,i2,2099-01-01,1"], header), "--out", "m")
+        done = self.call("update", "m", self.data("typo.csv", [f"{row},2099-01-01,1" for row in self.clicks], header),
+                         "--out", "m")
         self.assertEqual(done.returncode, 2)
         self.assertIn("would forget all earlier interactions", done.stderr)
 
@@ -122,7 +123,8 @@ class ObjectiveTest(ModelTest):
         self.run_well("update", "m", "train.csv", "--out", "m")
         done = self.call(*gated, "output.publish_if=recall@20 >= 0.9 * previous")
         self.assertEqual(done.returncode, 0)
-        self.assertIn("are not checked, because it was updated with most of the test set", done.stderr)
+        self.assertIn("is not measured, because it was updated with most of the test set", done.stderr)
+        self.assertIn("the better popularity baseline takes the place of the previous model", done.stderr)
 
     def test_a_history_is_split_as_in_training(self):
         self.data("new.csv", ["u1,i2", "x,i3"])

@@ -103,15 +103,18 @@ class ValuesTest(ProgramTest):
         self.write("untimed.csv", "user,item,rating\n1,2,3\n2,2,4\n")
         self.refuse(self.call("prepare", "untimed.csv", "--out", "none", "--keep-times"), "untimed.csv", "time")
 
-    def test_returns_are_no_weights(self):
+    def test_returns_are_netted(self):
         sales = ratings()
         self.table("sales.csv", [*sales, (1, 99, -7)], "customer,sku,quantity")
         implicit = {"objective": "implicit"}
-        self.refuse(self.train("sales.csv", model={**implicit, "values": "weight"}), "negative", "-7", "data.min_value")
-        self.train_well("sales.csv", model={**implicit, "values": "weight"}, data={"min_value": 0})
+        weighted = {**implicit, "values": "weight"}
+        self.assertIn("dropped 1 interactions that are returns", self.train_well("sales.csv", model=weighted))
+        self.train_well("sales.csv", model=weighted, data={"min_value": 0})
         self.table("returns.csv", [(500, 3, 2), (500, 4, -2)], "customer,sku,quantity")
-        finished = self.call("recommend", "model", "--history", "returns.csv", "--min-value", "-5")
-        self.refuse(finished, "returns.csv", "-2")
+        self.table("kept.csv", [(500, 3, 2)], "customer,sku,quantity")
+        self.assertEqual(*(self.call("recommend", "model", "--history", name, "--min-value", "-5", "--top", 1,
+                                     "--exclude", "returns.csv").stdout.split()[1]
+                           for name in ("returns.csv", "kept.csv")))
         self.train_well("sales.csv", model={**implicit, "alpha": 10})  # dislikes
 
     def test_values_that_say_nothing_are_named(self):

@@ -39,7 +39,8 @@ class LogEndTest(LogTest):
     def test_a_log_that_thins_out_keeps_its_end(self):
         draw = random.Random(3)
         start = datetime.date.fromisoformat(day(50))
-        rows = [row for row in orders() if draw.random() < 0.5 ** ((datetime.date.fromisoformat(row[2]) - start).days / 7)]
+        rows = [row for row in orders()
+                if draw.random() < 0.5 ** ((datetime.date.fromisoformat(row[2]) - start).days / 7)]
         self.train(self.log("thin.csv", rows), TREND)
         self.assertNotIn("warning", self.said)
         self.assertEqual(self.end(), rows[-1][2])
@@ -52,6 +53,10 @@ class LogEndTest(LogTest):
                                         ("one late line", [("c1", "p1", day(300))], 119, 1),
                                         ("a day with pre-orders", [*today, *late_lines(9, 130)], 120, 9),
                                         ("only pre-orders", late_lines(12, 130), 119, 12),
+                                        ("a basket years ahead",
+                                         [*today[:10], *(("c1", f"p{k}", day(9000)) for k in range(10))], 120, 10),
+                                        ("a launch", [(f"c{k}", "p1", day(300)) for k in range(99)], 119, 99),
+                                        ("a backfill", [*orders(61)[len(orders(60)):], *today[:20]], 120, 0),
                                         ("a day after a pause", after_pause, 300, 0)):
             with self.subTest(name):
                 said = self.update(self.log("new.csv", rows), out="n")
@@ -69,19 +74,25 @@ class LogEndTest(LogTest):
             self.update(self.log("new.csv", [(f"c{user}", "p1", day(300))]))
             ends.append(self.end())
         self.assertEqual(ends, [day(119), day(119), day(300)])
+        for user in range(3):
+            self.update(self.log("new.csv", [(f"c{user}", "p1", "2099-01-01")]), model="m" if user == 0 else "n",
+                        out="n")
+        self.assertEqual(self.end("n"), day(300))
         # One line does not become the whole trend.
         now = self.lists("--users", "new", "--fallback", "popular")["new"]
         self.assertLess(max(now.values()), 1.5 * max(popular.values()))
 
     def test_known_input_is_skipped_and_an_overlap_is_reported(self):
         self.train(self.log("log.csv", orders()), TREND, "--set=model.alpha=2")
+        self.assertIn("already learned", self.update("log.csv", out="n"))
+        self.assertEqual(self.factors("n"), self.factors())
         week = orders(127)[len(orders()):]
         self.assertNotIn("warning", self.update(self.log("week.csv", week)))
         once = self.factors()
         self.assertNotIn("warning", self.update(self.log("next.csv", orders(128)[len(orders(127)):]), out="later"))
         self.log("reversed.csv", [(date, item, user) for user, item, date in reversed(week)], "date,item,user")
         for name, model in ("week.csv", "m"), ("reversed.csv", "m"), ("week.csv", "later"):
-            self.assertIn("already updated with these interactions", self.update(name, model=model, out="n"))
+            self.assertIn("already learned these interactions", self.update(name, model=model, out="n"))
             self.assertEqual(self.factors("n"), self.factors(model))
         self.assertNotIn("warning", self.update("week.csv", "--again", out="n"))
         self.assertNotEqual(self.factors("n"), once)
@@ -94,7 +105,7 @@ class LogEndTest(LogTest):
         for header, is_skipped in ("user,item,date", True), ("user,item", False):
             self.log("new.csv", [("c1", "p1", day(120))[:header.count(",") + 1]], header)
             self.update("new.csv")
-            self.assertEqual("already updated" in self.update("new.csv"), is_skipped)
+            self.assertEqual("already learned" in self.update("new.csv"), is_skipped)
 
     def test_trained_days_in_a_test_set_are_reported_with_repeats(self):
         self.train(self.log("log.csv", orders(117)), "--repeats")

@@ -28,7 +28,8 @@ class ReturnsTest(LogTest):
         partly = ("c0", "p7", 5, day(3)), ("c0", "p7", -3, day(9))
         unmatched = ("c0", "never-sold", -1, day(0))
         self.log("all.csv", [unmatched, *self.bought, *self.returns, *partly], QUANTITIES)
-        self.log("net.csv", [*(row for row in self.bought if row[1] != self.faulty), ("c0", "p7", 2, day(3))], QUANTITIES)
+        self.log("net.csv", [*(row for row in self.bought if row[1] != self.faulty), ("c0", "p7", 2, day(3))],
+                 QUANTITIES)
         for loss in "squared", "softmax":
             self.train("net.csv", WEIGHTS, TREND, "--loss", loss, out="net")
             self.train("all.csv", WEIGHTS, TREND, "--loss", loss)
@@ -38,7 +39,8 @@ class ReturnsTest(LogTest):
 
     def test_a_minimum_and_dislikes_keep_their_meaning(self):
         self.log("all.csv", self.bought + self.returns, QUANTITIES)
-        entries = self.train(self.log("bought.csv", self.bought, QUANTITIES), WEIGHTS, out="bought")["data"]["train_entries"]
+        entries = self.train(self.log("bought.csv", self.bought, QUANTITIES), WEIGHTS,
+                             out="bought")["data"]["train_entries"]
         self.train("all.csv", WEIGHTS, "--min-value", "1")
         self.assertEqual(self.factors(), self.factors("bought"))
         self.assertEqual(self.train("all.csv", "--set=model.alpha=2")["data"]["train_entries"], entries)
@@ -60,14 +62,25 @@ class ReturnsTest(LogTest):
         self.assertNotIn(self.faulty, self.lists("--users", min(buyers), "--top", 240)[min(buyers)])
 
         rows = [("x", "p0", 1, day(119)), ("x", "p6", 3, day(119)), ("x", "p5", 1, day(119))]
-        net = self.lists("--history", self.log("net.csv", [rows[0], ("x", "p6", 2, day(119))], QUANTITIES), "--top", 240)
+        net = self.lists("--history", self.log("net.csv", [rows[0], ("x", "p6", 2, day(119))], QUANTITIES), "--top",
+                         240)
         del net["x"]["p5"]
         self.log("history.csv", [*rows, ("x", "p6", -1, day(119)), ("x", "p5", -4, day(119))], QUANTITIES)
         self.assertEqual(self.lists("--history", "history.csv", "--top", 240), net)
-        history = [{"item": item, "value": value} for item, value in [("p0", 1), ("p6", 3), ("p5", 1), ("p6", -1), ("p5", -4)]]
+        history = [{"item": item, "value": value}
+                   for item, value in [("p0", 1), ("p6", 3), ("p5", 1), ("p6", -1), ("p5", -4)]]
         served = Server(self, "m").answer("/recommend", {"history": history, "top": 240})["items"]
         self.assertEqual([one["item"] for one in served][:20], list(net["x"])[:20])
         self.assertNotIn("p5", [one["item"] for one in served])
+
+    def test_posted_returns_are_netted_by_the_next_update(self):
+        entries = self.train(self.log("bought.csv", self.bought, QUANTITIES), WEIGHTS)["data"]["train_entries"]
+        user, item, *_ = self.bought[0]
+        server = Server(self, "m", "--events", "events.db")
+        server.answer("/interactions", [{"user": user, "item": item, "value": -500}])
+        self.assertEqual(len(server.answer(f"/recommend?user={user}&level=strong")["items"]), 10)
+        self.run_well("update", "m", "--events", "events.db", "--out", "m")
+        self.assertEqual(self.json("m/manifest.json")["trained"]["entries"], entries - 1)
 
 
 class BotsTest(LogTest):
@@ -104,7 +117,8 @@ class BotsTest(LogTest):
         self.assertRegex(self.said, "user bot .* far more weight in total than any other, and 239 more pairs")
         self.assertEqual(self.factors(), self.factors("once"))
         self.assertIn("far more weight", self.update(self.log("new.csv", 30 * crawler, EVENTS), model="once"))
-        self.assertNotIn("warning", self.update(self.log("new.csv", [("c1", "p1", "buy", day(120))], EVENTS), model="once"))
+        self.assertNotIn("warning",
+                         self.update(self.log("new.csv", [("c1", "p1", "buy", day(120))], EVENTS), model="once"))
         self.assert_same_in_every_preparation("often.csv", *options, preparing=options)
 
 
@@ -130,7 +144,11 @@ class HidingTest(LogTest):
         new = [("c1", item, "buy" if k % 2 else "view", day(120)) for k, item in enumerate(ours)]
         self.log("new.csv", new, EVENTS)
         self.assert_only_purchases_are_hidden(rows + new, "--users", "c1", "--recent", "new.csv")
-        self.assert_only_purchases_are_hidden([("", item, "", "") for _, item, *_ in rows] + new, "--history", "new.csv")
+        self.assert_only_purchases_are_hidden([("", item, "", "") for _, item, *_ in rows] + new, "--history",
+                                              "new.csv")
+        values = [("x", f"p{k}", k / 10) for k in range(1, 9)]
+        listed = self.lists("--history", self.log("values.csv", values, "user,item,weight"), "--top", 240)["x"]
+        self.assertFalse({item for _, item, _ in values} & set(listed))
         self.update("new.csv")
         self.assert_only_purchases_are_hidden(rows + new, "--users", "c1,c2")
         self.assert_same_in_every_preparation("log.csv", *SHOWN, "--split", "14d", preparing=SHOWN)

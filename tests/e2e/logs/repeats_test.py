@@ -101,11 +101,27 @@ class RepeatsTest(LogTest):
         first = self.train("log.csv", "--auto", *options)
         self.assertIn("own counts", [one["name"] for one in first["choices"] if one["chosen"]])
         for workers in 1, 2:
-            report = self.train("log.csv", "--auto", *options[:-1], '--set=output.publish_if=["ndcg@20 > 0.9 * previous"]',
+            report = self.train("log.csv", "--auto", *options[:-1],
+                                '--set=output.publish_if=["ndcg@20 > 0.9 * previous"]',
                                 workers=workers)
             self.assertEqual([one["chosen"] for one in report["choices"]], [one["chosen"] for one in first["choices"]])
             self.assertAlmostEqual(report["final"]["previous"]["ndcg@20"], first["final"]["metrics"]["ndcg@20"],
                                    places=5)
+
+    def test_a_bot_on_the_last_day_leaves_the_validation_by_time(self):
+        self.log("bot.csv", [*orders(), *[("bot", "p1", day(120))] * 3000])
+        report = self.train("bot.csv", "--auto", "--repeats", "--loss", "squared")
+        self.assertIn("from the latest tenth", self.said)
+        self.assertGreater(report["config"]["model"]["repeat_weight"], 0)
+
+    def test_capped_pages_are_parts_of_one_list(self):
+        self.train("log.csv", *COUNTS)
+        self.write("brands.csv", "item,brand\n" + "".join(f"p{k},b{k if k % 20 == 0 else 0}\n" for k in range(240)))
+        options = ("--users", "all", "--catalog", "brands.csv", "--cap", "brand=1")
+        whole = self.lists(*options, "--top", 8)
+        for offset in 0, 2:
+            for user, page in self.lists(*options, "--top", 2, "--offset", offset).items():
+                self.assertEqual(list(page.items()), list(whole[user].items())[offset:offset + 2])
 
     def test_counts_need_repeats_and_times(self):
         self.train("log.csv", COUNTS[1], status=2)

@@ -17,7 +17,8 @@ def visits(count=3000):
         today, shelf = 30 * visit // count, draw.randrange(20)
         items = [f"basic{shelf}", *(f"{'new' if today >= 24 else 'old'}{shelf}_{k}"
                                     for k in draw.sample(range(8), draw.randrange(6)))]
-        rows += [(f"v{visit}", item, f"{day(today)} {10 + visit % 10}:0{visit // 10 % 10}:0{k}") for k, item in enumerate(items)]
+        rows += [(f"v{visit}", item, f"{day(today)} {10 + visit % 10}:0{visit // 10 % 10}:0{k}")
+                 for k, item in enumerate(items)]
     draw.shuffle(rows)
     return rows
 
@@ -65,6 +66,12 @@ class VisitsTest(LogTest):
             self.assertTrue(report["config"]["model"]["trend"])
             self.assertEqual("baseline takes the place of the previous model" in self.said, workers == 2)
         self.train("log.csv", "--split", "2d", '--set=output.publish_if=["ndcg@20 > 0.99"]', status=3)
+        # A few visits that cross the cut do not decide.
+        self.log("crossing.csv", self.rows + [(f"v{k}", "new19_7", f"{day(29)} 09:00:00") for k in range(5)],
+                 "session_id,item_id,timestamp")
+        final = self.train("crossing.csv", "--split", "2d", '--set=output.publish_if=["ndcg@20 > 0.01"]')["final"]
+        self.assertEqual(final["conditions"][0]["value"], final["parts"]["new_users"]["metrics"]["ndcg@20"])
+        self.assertEqual(final["evaluated"]["users_evaluated"], 5)
 
     def test_nothing_to_score_gives_no_zeros(self):
         self.train("log.csv")

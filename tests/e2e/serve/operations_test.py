@@ -118,9 +118,11 @@ class OperationsTest(ElasticJobsTest):
         self.assertEqual(days_left(), 1)
         server.tls = self.make_certificate(30)
         self.await_that(lambda: days_left() == 30, "the new certificate")  # The old connection stays open.
+        earlier = len(server.said())
         (self.scratch / "key.pem").write_text("broken")
-        server.process.send_signal(signal.SIGHUP)
-        self.await_that(lambda: "previous certificate" in server.said().partition("SIGHUP")[2], "a warning")
+        server.process.send_signal(signal.SIGHUP)  # The server may notice the file before the signal.
+        self.await_that(lambda: "SIGHUP" in server.said() and "previous certificate" in server.said()[earlier:],
+                        "a warning")
         server.tls.set_alpn_protocols(["h2", "http/1.1"])
         with server.tls.wrap_socket(socket.create_connection(("127.0.0.1", server.port), SECONDS),
                                     server_hostname="localhost", suppress_ragged_eofs=False) as client:

@@ -67,7 +67,8 @@ TEST(Condition, HoldsAtTheLimitOnlyWhereItSaysSo) {
 TEST(Condition, WhatIsWrongIsNamed) {
   EXPECT_THAT(refusal("recall@20 0.2"), HasSubstr("expected <, <=, > or >= after the metric"));
   EXPECT_THAT(refusal("rmse < yesterday"), HasSubstr("found \"yesterday\""));
-  EXPECT_THAT(refusal("rmse < 0.9 * 2"), HasSubstr("expected a number, previous, popularity or recent_popularity"));
+  EXPECT_THAT(refusal("rmse < 0.9 * 2"),
+              HasSubstr("expected a number, previous, popularity, recent_popularity or own_most_frequent"));
   EXPECT_THAT(refusal("rmse < previous +"), HasSubstr("expected a number after +"));
   EXPECT_THAT(refusal("rmse < 0.9 please"), HasSubstr("unexpected \"please\" at the end"));
   EXPECT_THAT(refusal("loss < 0.9"), HasSubstr("loss"));

@@ -135,8 +135,8 @@ TEST_F(OddLineTest, AgesAreMeasuredFromTheNewestOrdinaryTime) {
   EXPECT_NEAR(value_of_user(late, 16), 0.5F, 1e-6F);
   EXPECT_THAT(late.counts.outliers,
               testing::ElementsAre(testing::HasSubstr("2038-01-19 03:14:07 (2147483647) of user 77 and item 88")));
-  const BuiltDataset soon = built_with(1, kStart + (399 + 240) * kHour);
-  EXPECT_NEAR(value_of_user(soon, 40), 0.5F, 1e-6F);
+  const BuiltDataset soon = built_with(1, kStart + (399 + 120) * kHour);
+  EXPECT_NEAR(value_of_user(soon, 40), std::sqrt(0.5F), 1e-6F);
   EXPECT_THAT(soon.counts.outliers, testing::IsEmpty());
 }
 
