@@ -2,6 +2,7 @@
 #include "recommend/repeats/own_counts.hpp"
 
 #include <algorithm>
+#include <bit>
 
 namespace concerto {
 namespace {
@@ -9,6 +10,30 @@ namespace {
 constexpr float score_of_place(std::size_t place) {
   return 10.0F / (10.0F + static_cast<float>(place));
 }
+
+constexpr float kUnranked = score_of_place(kMergedPlaces);
+
+/// Finds the items of a list by hashing, because binary searches take most of the time of a merge.
+class ItemIndex {
+ public:
+  void reset(std::size_t most_items) {
+    bits_ = static_cast<unsigned>(std::bit_width(2 * most_items + 1));
+    slots_.assign(std::size_t{1} << bits_, kEmpty);
+  }
+
+  /// Returns the slot of an item, which has its position in `items`, or kEmpty if it is not there.
+  std::uint32_t& slot_of(RowIndex item, std::span<const WeightedItem> items) {
+    std::size_t slot = (item * 0x9e3779b97f4a7c15ULL) >> (64U - bits_);
+    while (slots_[slot] != kEmpty && items[slots_[slot]].item != item) slot = (slot + 1) & (slots_.size() - 1);
+    return slots_[slot];
+  }
+
+  static constexpr std::uint32_t kEmpty = UINT32_MAX;
+
+ private:
+  std::vector<std::uint32_t> slots_;
+  unsigned bits_ = 1;
+};
 
 }  // namespace
 
@@ -49,35 +74,26 @@ float count_of(std::span<const WeightedItem> own, RowIndex item) {
 void merge_own_counts(const RepeatSettings& settings, std::span<const RowIndex> ranked,
                       std::span<const RowIndex> bestsellers, std::uint32_t top, std::span<const RowIndex> order,
                       std::vector<WeightedItem>& own) {
-  constexpr float kUnranked = score_of_place(kMergedPlaces);
-  std::size_t counted = 0;
-  for (const auto [item, count] : own) {
-    if (counted == 0 || own[counted - 1].item != item) own[counted++] = {item, kUnranked};
-    own[counted - 1].weight += static_cast<float>(settings.weight) * count;
-  }
-  own.resize(counted);
-
-  // Looks among the counted items, and then among the next ones up to `end`.
-  const auto find = [&](RowIndex item, std::size_t end) -> WeightedItem* {
-    const std::span<WeightedItem> sorted = std::span(own).first(counted);
-    if (const auto found = std::ranges::lower_bound(sorted, item, {}, &WeightedItem::item);
-        found != sorted.end() && found->item == item)
-      return &*found;
-    const std::span<WeightedItem> others = std::span(own).first(end).subspan(counted);
-    const auto found = std::ranges::find(others, item, &WeightedItem::item);
-    return found != others.end() ? &*found : nullptr;
+  thread_local ItemIndex index;
+  index.reset(own.size() + kMergedPlaces);
+  const std::size_t counts = own.size();
+  own.resize(counts + kMergedPlaces);
+  std::uint32_t scored = 0;
+  const auto add = [&](RowIndex item, float score) {
+    std::uint32_t& slot = index.slot_of(item, own);
+    if (slot == ItemIndex::kEmpty) own[slot = scored++] = {item, kUnranked};
+    own[slot].weight += score;
   };
+  for (std::size_t k = 0; k < counts; ++k) add(own[k].item, static_cast<float>(settings.weight) * own[k].weight);
   for (std::size_t place = 0; place < std::min<std::size_t>(bestsellers.size(), kMergedPlaces); ++place) {
     if (bestsellers[place] == kNoRow) break;
-    WeightedItem* const found = find(bestsellers[place], counted);
-    (found != nullptr ? *found : own.emplace_back(WeightedItem{bestsellers[place], kUnranked})).weight +=
-        static_cast<float>(settings.bestseller_weight) * score_of_place(place);
+    add(bestsellers[place], static_cast<float>(settings.bestseller_weight) * score_of_place(place));
   }
-  const std::size_t scored = own.size();
+  own.resize(scored);
   for (std::size_t place = 0; place < ranked.size() && ranked[place] != kNoRow; ++place) {
-    if (WeightedItem* const found = find(ranked[place], scored)) {
-      found->weight += std::max(score_of_place(place) - kUnranked, 0.0F);
-    } else {
+    if (const std::uint32_t slot = index.slot_of(ranked[place], own); slot != ItemIndex::kEmpty) {
+      own[slot].weight += std::max(score_of_place(place) - kUnranked, 0.0F);
+    } else if (place < top) {
       own.push_back({ranked[place], score_of_place(place)});
     }
   }
