@@ -95,7 +95,10 @@ class Chooser {
       return try_change(fmt::format("{}{} {}", is_first ? "" : "far ", factor > 1.0 ? "more" : "less", name),
                         [&](Candidate& next) { scale(next, factor); });
     };
-    if (!try_step(step, true) && !try_step(step = 1.0 / step, true)) return;
+    if (!try_step(step, true)) {
+      step = 1.0 / step;
+      if (!try_step(step, true)) return;
+    }
     for (int steps = 1; steps < kMostSteps; ++steps) {
       const double longer = std::pow(step, steps == 1 ? 1.0 : 1.5);
       if (try_step(longer, false)) {

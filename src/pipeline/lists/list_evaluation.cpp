@@ -92,8 +92,8 @@ Evaluated measure_lists(const EvaluationTask& task, const CompressedRows& hidden
 
 }  // namespace
 
-void measure_as_listed(EvaluationTask& task, ModelFactors& source, ListQuery query, ListInputs inputs, double overlap,
-                       ThreadPool& pool, const Log& log) {
+void measure_as_listed(EvaluationTask& task, ModelFactors& source, ListQuery query, const ListInputs& inputs,
+                       double overlap, ThreadPool& pool, const Log& log) {
   const Catalog& catalog = source.catalog();
   const bool has_rules = catalog.listed_count() < catalog.ids(Side::kItems).used() || !catalog.caps().empty();
   if (!has_rules && !query.where && query.caps.empty() && !query.exclude && query.offset == 0 &&

@@ -12,7 +12,7 @@ namespace concerto {
 /// The test set stays whole, so an item that the rules leave out is a miss. The popularity baselines follow the same
 /// rules, and the cold parts are not evaluated. Throws Error{kBadInput} for a rating metric and for the item-to-item
 /// baseline. All references, and what `inputs` points to, must outlive the task.
-void measure_as_listed(EvaluationTask& task, ModelFactors& source, ListQuery query, ListInputs inputs, double overlap,
-                       ThreadPool& pool, const Log& log);
+void measure_as_listed(EvaluationTask& task, ModelFactors& source, ListQuery query, const ListInputs& inputs,
+                       double overlap, ThreadPool& pool, const Log& log);
 
 }  // namespace concerto

@@ -114,7 +114,7 @@ void ListResolver::add_viewer(const ListQuery& query, ResolvedList& list) {
 }
 
 FoldIn ListResolver::solver() const {
-  if (side_ == Side::kUsers) return FoldIn(std::cref(inputs_.solve));
+  if (side_ == Side::kUsers) return {std::cref(inputs_.solve)};
   return [this](Backend&, const CompressedRows&, const FactorTable*) { return FactorTable(catalog_.shape(1)); };
 }
 

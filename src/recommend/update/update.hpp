@@ -31,7 +31,7 @@ struct UpdateData {
 [[nodiscard]] Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, const Log& log);
 
 /// The same without the check for known input. The model remembers `digest`, unless it is empty.
-[[nodiscard]] Model learn_interactions(const Model& old, const UpdateData& data, const std::string& digest,
+[[nodiscard]] Model learn_interactions(const Model& old, const UpdateData& given, const std::string& digest,
                                        ThreadPool& pool, const Log& log);
 
 }  // namespace concerto

@@ -42,6 +42,7 @@ std::string model_members(const Reading& reading) {
     const Vocabulary& names = catalog.table()->values(column).names();
     if (names.size() > kMostShownValues) continue;
     std::vector<std::string> texts;
+    texts.reserve(names.size());
     for (std::uint32_t k = 0; k < names.size(); ++k) texts.emplace_back(names[k]);
     const auto is_amount = [](const std::string& text) {
       return text.find('.') != std::string::npos && number_in_cell(text);
