@@ -480,12 +480,13 @@ class Answers(FittedModel):
         Returns
         -------
         score : float
-            For ratings, the negative RMSE. For implicit feedback, recall@20 with the training interactions excluded.
+            For ratings, the negative RMSE. For implicit feedback, recall@20 with the training interactions excluded,
+            or NaN if no others are left.
         """
         if hasattr(X, "tocoo"):
             raise ValueError("X: a slice of a sparse matrix loses its user ids; pass (user, item) rows instead")
         if self._fitted().is_implicit():
-            return self.evaluate(X, y, metrics=["recall@20"], item_to_item=False)["recall@20"]
+            return self.evaluate(X, y, metrics=["recall@20"], item_to_item=False).get("recall@20", float("nan"))
         return -self.evaluate(X, y, metrics=["rmse"])["rmse"]
 
     def _settings(self) -> list[tuple[str, _engine.SettingValue]]:

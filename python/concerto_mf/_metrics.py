@@ -61,6 +61,7 @@ def metrics_of_report(final: Mapping[str, Any]) -> Metrics:
         names = ("popularity", "recent_popularity", "item_to_item", "without_features", "content_only",
                  "own_most_frequent")
         baselines = {name: results[name].items() for name in names if results.get(name)}
-        return results["metrics"].items(), baselines, results["evaluated"], results.get("standard_errors", {}).items()
+        counts = results.get("evaluated", {})
+        return results["metrics"].items(), baselines, counts, results.get("standard_errors", {}).items()
 
     return metrics_of(*part_of(final), {name: part_of(part) for name, part in final.get("parts", {}).items()})

@@ -111,9 +111,9 @@ def test_other_lists_and_metrics_for_each_user(orders, include_seen):
 def test_own_counts_of_frames_jobs_and_pickles(orders):
     staple = pd.DataFrame({"customer_id": "c1", "product_id": "p3", "date": sorted(set(orders.date))[-9:]})
     earlier, later = split_by_time(pd.concat([orders, staple]), "4d")
-    settings = {"model.repeat_weight": 0.5}
+    settings = {"model.repeats": True, "model.repeat_weight": 0.5}
     for workers in 1, 2:
-        model = Factorization("implicit", rank=8, repeats=True, settings=settings, workers=workers).fit(earlier)
+        model = Factorization("implicit", rank=8, settings=settings, workers=workers).fit(earlier)
         model = pickle.loads(pickle.dumps(model))
         item, adds = model.own_counts("c1")[0]
         assert (item, adds) == ("p3", 0.5 * earlier.query("customer_id == 'c1' and product_id == 'p3'").date.nunique())

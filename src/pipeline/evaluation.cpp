@@ -120,16 +120,14 @@ MetricValues popularity_baseline(const HeldOut& test, const CompressedRows& trai
                          own);
 }
 
-Evaluated without_empty_rankings(Evaluated evaluated, const EvaluationTask& task) {
+Evaluated without_empty_rankings(Evaluated evaluated, const EvaluationTask& task, const Log& log) {
   if (!drop_empty_rankings(evaluated.values)) return evaluated;
-  if (evaluated.values.values.empty() && evaluated.parts.empty())
-    throw Error(ErrorCode::kBadInput,
-                "there is nothing to evaluate, because the model has seen all of these pairs; pass later interactions, "
-                "or score repeats with --include-seen",
-                task.test_name);
+  log.warn(task.test_name +
+           ": there are no ranking metrics, because the model has seen all pairs of its users; pass later "
+           "interactions, or score repeats with --include-seen");
   std::optional<MetricValues> popularity = std::exchange(evaluated.baselines, {}).popularity;
-  if (popularity && drop_empty_rankings(*popularity) && !popularity->values.empty())
-    evaluated.baselines.popularity = popularity;
+  if (popularity) drop_empty_rankings(*popularity);
+  evaluated.baselines.popularity = std::move(popularity);
   return evaluated;
 }
 
@@ -141,7 +139,7 @@ Evaluated evaluate_as_given(const Model& model, const EvaluationTask& task, Engi
   check_test_set(model, task, engine.pool(), log);
   const CompressedMatrix nothing = task.trained ? CompressedMatrix() : nothing_seen(model);
   const CompressedRows hidden = task.hidden().value_or(nothing.view());
-  if (task.measure) return without_empty_rankings(task.measure(task, hidden), task);
+  if (task.measure) return without_empty_rankings(task.measure(task, hidden), task, log.log());
   std::vector<Metric> metrics = task.metrics;
   for (Metric& metric : metrics) metric.keeps_users = metric.keeps_users || task.other_lists != nullptr;
   MetricValues values = measure_model(model, task.test, hidden, metrics, task.clips, engine.backend());
@@ -153,7 +151,7 @@ Evaluated evaluate_as_given(const Model& model, const EvaluationTask& task, Engi
         evaluate_other_lists(*task.other_lists, model, task.test, hidden, metrics, engine.pool(), log.log());
   std::vector<PartMetrics> parts = evaluate_parts(model, task, engine.backend(), engine.pool());
   if (visits) parts.push_back(*std::move(visits));
-  return without_empty_rankings({std::move(values), std::move(baselines), std::move(parts)}, task);
+  return without_empty_rankings({std::move(values), std::move(baselines), std::move(parts)}, task, log.log());
 }
 
 }  // namespace

@@ -76,8 +76,8 @@ class VisitsTest(LogTest):
     def test_nothing_to_score_gives_no_zeros(self):
         self.train("log.csv")
         done = self.call("evaluate", "m", "--data", "log.csv")
-        self.assertEqual((done.returncode, done.stdout), (2, ""))
-        self.assertIn("nothing to evaluate", done.stderr)
+        self.assertEqual((done.returncode, done.stdout), (0, ""))
+        self.assertIn("there are no ranking metrics", done.stderr)
         self.assertFalse(self.train("log.csv", "--set=data.test=log.csv")["final"].get("metrics"))
         self.assertNotIn("0.0000", self.said)
 

@@ -284,8 +284,7 @@ TEST_F(CliTest, ValuesAreNotAskedForWhereNoneAreUsed) {
       run({"recommend", path("model"), "--users", "0", "--top", "20", "--exclude", path("clicks.txt")});
   EXPECT_EQ(std::count(lists.out.begin(), lists.out.end(), '\n'), 18) << lists.err;
   const std::vector<std::string> evaluate = {"evaluate",  path("model"),       "--data",    path("clicks.txt"),
-                                             "--exclude", path("earlier.txt"), "--metrics", "recall@5"};
-  write("earlier.txt", "0 1\n3 5\n");
+                                             "--exclude", path("ratings.txt"), "--metrics", "recall@5"};
   EXPECT_EQ(run(evaluate).status, 0) << run(evaluate).err;
   std::vector<std::string> rating = evaluate;
   rating.back() = "recall@5,rmse";
