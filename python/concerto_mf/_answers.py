@@ -360,7 +360,7 @@ class Answers(FittedModel):
     def own_counts(self, user: Any) -> list[tuple[Any, float]]:
         """Return what a user's own counts add to the scores in their list.
 
-        With `auto` and `repeats`, a list combines the ranking of the factors with the number of days on which the user
+        With `auto` and "model.repeats", a list combines the ranking of the factors with the days on which the user
         had each item. `explain`, `predict` and the factors cover only the first part.
 
         Parameters

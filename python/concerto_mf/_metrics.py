@@ -16,7 +16,7 @@ class Metrics(dict[str, float]):
     ----------
     baselines : dict
         The same metrics for "popularity", for "recent_popularity" if training has read timestamps, for
-        "own_most_frequent" if it also had `repeats`, and on request for "item_to_item" and "other_lists". Empty
+        "own_most_frequent" if it also had "model.repeats", and on request for "item_to_item" and "other_lists". Empty
         if the training set is unknown.
     standard_errors : dict
         The standard error of each metric except coverage.
