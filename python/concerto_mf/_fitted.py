@@ -87,7 +87,7 @@ class FittedModel:
     @property
     def metrics_(self) -> Metrics:
         """The test metrics. Empty unless a test set is held out, as with `settings={"data.split.test": 0.1}`."""
-        return self._metrics or metrics_of(*self._fitted().test_evaluation())
+        return metrics_of(*self._fitted().test_evaluation()) if self._metrics is None else self._metrics
 
     @property
     def settings_(self) -> dict[str, Any]:
