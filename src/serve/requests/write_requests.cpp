@@ -38,7 +38,8 @@ void require_usable_value(const Catalog& catalog, float value) {
   const Model& model = catalog.model();
   if (!catalog.entry_rules().accepts(value)) return;
   const float width = model.highest_value - model.lowest_value;
-  if (model.objective.is_implicit() && value < 0.0F && !catalog.entry_rules().nets_returns)
+  const bool takes_returns = catalog.entry_rules().nets_returns && catalog.entry_rules().events.empty();
+  if (model.objective.is_implicit() && value < 0.0F && !takes_returns)
     throw unfit("value must not be negative; for a dislike, use an event type with the weight 0");
   if (!model.objective.is_implicit() && width > 0.0F &&
       (value > model.highest_value + width || value < model.lowest_value - width))

@@ -59,8 +59,8 @@ TEST_F(ProgramOnCuda, EverySolverTrainsAsOnTheCpu) {
       // The order of SGD's steps differs, which matters more at the default rate of so few factors.
       const std::string rate = solver == "solver.kind=sgd" ? "solver.learning_rate=0.08" : solver;
       const Finished finished =
-          train({solver, rate, "solver.epochs=5", "compute.gather=fp32", "compute.backend=" + backend,
-                 "data.split={test = 0.2}", "output.report=" + path(backend + ".json")});
+          train({solver, rate, "model.defaults=auto", "solver.epochs=5", "compute.gather=fp32",
+                 "compute.backend=" + backend, "data.split={test = 0.2}", "output.report=" + path(backend + ".json")});
       ASSERT_EQ(finished.status, 0) << solver << finished.err;
     }
     const auto rmse = [&](const std::string& backend) {
