@@ -396,7 +396,7 @@ class Factorization(Answers, FittedModel):
         return self
 
     def add(self, *, item_features: Any = None, user_features: Any = None) -> Factorization:
-        """Add new items or users from their features, without training. Ids with interactions keep their scores.
+        """Add new items or users from their features, without training. No other score changes.
 
         The model must have been fitted with features that have the same columns. Ids that have interactions keep
         their factors.

@@ -155,7 +155,7 @@ double ColdExposure::share_at(float scale) const {
     for (const auto& [score, rare] : std::span(list).first(top_)) {
       if (rare == nullptr) continue;
       const RareItem& item = blend_.items[rare->place];
-      places += item.is_counted && (item.is_cold || rare->trained < last->first) ? 1 : 0;
+      places += item.is_counted && (item.is_cold || item.is_fixed || rare->trained < last->first) ? 1 : 0;
     }
   }
   return static_cast<double>(team_.sum(places)) / static_cast<double>(std::max<std::size_t>(sampled_ * top_, 1));

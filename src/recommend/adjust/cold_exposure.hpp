@@ -13,9 +13,10 @@ namespace concerto {
 /// An item whose score comes from its features, wholly or in part.
 struct RareItem {
   RowIndex row;
-  float coldness;   ///< Falls from 1 to 0 as the item gets interactions.
-  bool is_cold;     ///< The item has no trained factors.
-  bool is_counted;  ///< Its places in lists count towards the share of new items.
+  float coldness;         ///< Falls from 1 to 0 as the item gets interactions.
+  bool is_cold;           ///< The item has no trained factors.
+  bool is_counted;        ///< Its places in lists count towards the share of new items.
+  bool is_fixed = false;  ///< It is a cold item that keeps its present factors.
 };
 
 /// The cold factors of rare items, and their weights against the trained ones.

@@ -198,23 +198,34 @@ void limit_added_items(Model& model, const Model& before) {
   const SideFeatures& features = model.features_of(Side::kItems);
   if (!share || !features.rows.owner) return;
   std::vector<RowIndex> rows;
-  std::vector<RareItem> cold;
+  std::vector<RareItem> all_scaled;
+  std::vector<RareItem> added_scaled;
   for (const RowIndex item : features.cold_rows) {
-    cold.push_back({item, 1.0F, true, true});
-    if (item >= before.items.rows() || !std::ranges::equal(model.items.row(item), before.items.row(item)))
-      rows.push_back(item);
+    const bool is_added =
+        item >= before.items.rows() || !std::ranges::equal(model.items.row(item), before.items.row(item));
+    if (is_added) rows.push_back(item);
+    all_scaled.push_back({item, 1.0F, true, true});
+    added_scaled.push_back(is_added ? all_scaled.back() : RareItem{item, 0.0F, false, true, true});
   }
   note_new_items(model, rows);
   if (rows.empty() || ColdExposure::lists_have_most_items(model)) return;
-  set_cold_items(model, *features.map, features.cold_rows);  // An earlier call may have shortened them.
+  const auto exposure_of = [&model](std::vector<RareItem> cold) {
+    return ColdExposure(
+        model, std::move(cold), [&model](RowIndex user) { return is_warm(model, Side::kUsers, user); },
+        model.seen && !recommends_repeats(model) ? model.seen->trained.rows : CompressedRows());
+  };
   // The share is that of the items before model.cold_scale multiplies them.
   const auto given = static_cast<float>(json_number(model.config_json, "/model/cold_scale").value_or(1.0));
-  const ColdExposure exposure(
-      model, std::move(cold), [&model](RowIndex user) { return is_warm(model, Side::kUsers, user); },
-      model.seen && !recommends_repeats(model) ? model.seen->trained.rows : CompressedRows());
+  const float usual = given * exposure_of(std::move(all_scaled)).largest_scale(*share, 1.0F / given);
+  // The earlier items may already fill the share, so each call may take a part of a small reserve.
+  constexpr double kWithReserve = 1.25;
+  constexpr double kPartOfReserve = 0.25;
+  const ColdExposure exposure = exposure_of(std::move(added_scaled));
+  const double filled = exposure.share_at(0.0F);
+  const double allowed = std::max({*share, filled, filled + kPartOfReserve * (kWithReserve * *share - filled)});
   FeatureMap map = *features.map;
-  map.scale *= given * exposure.largest_scale(*share, 1.0F / given);
-  set_cold_items(model, map, features.cold_rows);
+  map.scale *= given > 1.0F ? usual : exposure.largest_scale(allowed, usual);
+  set_cold_items(model, map, rows);
 }
 
 }  // namespace concerto

@@ -19,8 +19,8 @@ void calibrate_cold_items(Model& model, const Config& config, const DatedRows& d
 /// Moves the items that have few interactions towards their cold factors, if the model is calibrated.
 void blend_rare_items(Model& model);
 
-/// If some cold items differ from those in `before`, shortens all cold items until together they fill at most the
-/// model's share. Many small additions thus end like one large one.
+/// Shortens the cold items that differ from those in `before`, until all cold items together fill little more than the
+/// model's share. The others keep their scores.
 void limit_added_items(Model& model, const Model& before);
 
 }  // namespace concerto
