@@ -41,8 +41,8 @@ struct PreviousModel {
   std::string caveats;  ///< "; " and a sentence, for each thing that speaks against the comparison
 };
 
-PreviousModel look_at_previous(const fs::path& path, const std::vector<Condition>& conditions, const Compare& compare,
-                               const Log& log) {
+PreviousModel look_at_previous(const fs::path& path, const std::vector<Condition>& conditions,
+                               const TrainedFacts& facts, const Compare& compare, const Log& log) {
   const auto asks_for = [&](bool size) {
     return std::ranges::any_of(conditions, [size](const Condition& one) {
       return one.reference == Condition::Reference::kPrevious && one.is_of_size() == size;
@@ -57,7 +57,13 @@ PreviousModel look_at_previous(const fs::path& path, const std::vector<Condition
   });
   try {
     if (asks_for(true)) previous.manifest = read_manifest(path);
-    if (asks_for(false)) previous.comparison = compare(noting);
+    if (asks_for(false) && facts.is_of_new_users) {
+      noting.warn(fmt::format("the previous model {} is not measured, because the conditions apply to new users",
+                              path.string()));
+      previous.comparison.is_waived = true;
+    } else if (asks_for(false)) {
+      previous.comparison = compare(noting);
+    }
   } catch (const Error& error) {
     noting.warn(std::string("cannot read the previous model: ") + error.what());
     previous.comparison.is_waived = error.code() == ErrorCode::kCorrupt;
@@ -132,6 +138,7 @@ TrainedFacts TrainedFacts::of(const TrainingOutcome& outcome, const std::string&
   constexpr std::uint64_t kEnoughUsers = 100;
   const std::uint64_t known = result.final_test ? result.final_test->users_evaluated : 0;
   if (known >= kEnoughUsers || (known > 0 && visits->model.users_evaluated < 10 * known)) return facts;
+  facts.is_of_new_users = true;
   facts.test = visits->model;
   facts.popularity = facts.own_most_frequent = visits->popularity;
   facts.recent_popularity = visits->recent_popularity;
@@ -190,7 +197,7 @@ Publication decide_publication(const OutputConfig& output, const TrainedFacts& f
   std::vector<Condition> conditions;
   conditions.reserve(output.publish_if.size());
   for (const std::string& text : output.publish_if) conditions.push_back(parse_condition(text));
-  PreviousModel previous = look_at_previous(output.model, conditions, compare, log);
+  PreviousModel previous = look_at_previous(output.model, conditions, facts, compare, log);
   constexpr double kErrorsOfNoise = 1.64;
   publication.reasons = doubts_about(facts, options, kErrorsOfNoise);
   for (const std::string& doubt : doubts) {

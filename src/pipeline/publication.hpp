@@ -58,8 +58,9 @@ struct TrainedFacts {
   const std::string& trained_json;  ///< as the model has it (setup/provenance.hpp)
   std::optional<MetricValues> recent_popularity;
   std::optional<MetricValues> own_most_frequent;
+  bool is_of_new_users = false;
 
-  /// If the test set has no known user, its new users stand in for it.
+  /// If the test set has hardly any known users, its new users stand in for it.
   [[nodiscard]] static TrainedFacts of(const TrainingOutcome& outcome, const std::string& trained_json);
 };
 

@@ -72,6 +72,9 @@ class VisitsTest(LogTest):
         final = self.train("crossing.csv", "--split", "2d", '--set=output.publish_if=["ndcg@20 > 0.01"]')["final"]
         self.assertEqual(final["conditions"][0]["value"], final["parts"]["new_users"]["metrics"]["ndcg@20"])
         self.assertEqual(final["evaluated"]["users_evaluated"], 5)
+        # Neither do they give the previous model's value.
+        self.train("crossing.csv", "--split", "2d", '--set=output.publish_if=["ndcg@20 > 0.01 * previous"]')
+        self.assertIn("baseline takes the place of the previous model", self.said)
 
     def test_nothing_to_score_gives_no_zeros(self):
         self.train("log.csv")
