@@ -25,12 +25,14 @@ bool is_whole_log(const Model& model, const UpdateData& data, ThreadPool& pool, 
   const SharedSeconds& seconds = adjustments_of(model).seconds;
   std::size_t early = 0;
   std::size_t known = 0;
-  std::size_t later = 0;
+  // Returns and dislikes count too, although dated_pairs leaves them out.
+  bool has_later = std::ranges::any_of(data::seconds_of(data.added.times), [end](double time) { return time > end; });
   std::vector<std::size_t> entries;
   for (const auto& [user, item, time] : data::dated_pairs(data.added, model.user_ids, model.item_ids,
                                                           history_rules(model, data.added), end + 1.0, pool)) {
-    ++(time > end ? later : early);
+    has_later = has_later || time > end;
     if (time > end) continue;
+    ++early;
     const std::span<const RowIndex> pair = data::entries_of_pair(trained, user, item);
     if (pair.empty()) continue;
     const auto latest = static_cast<std::size_t>(&pair.back() - trained.columns.data());
@@ -39,7 +41,7 @@ bool is_whole_log(const Model& model, const UpdateData& data, ThreadPool& pool, 
   }
   std::ranges::sort(entries);
   entries.erase(std::ranges::unique(entries).begin(), entries.end());
-  if (later == 0 && known == early && entries.size() == trained.entries()) return true;
+  if (!has_later && known == early && entries.size() == trained.entries()) return true;
   if (known < kMoreThanChance || 2 * known < early) return false;
   log.warn(
       fmt::format("{}: the model seems to have {} of these {} interactions already, so they now count twice; pass only "

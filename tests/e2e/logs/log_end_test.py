@@ -100,6 +100,13 @@ class LogEndTest(LogTest):
         self.assertIn("seems to have 120 of these 240 interactions already", said)
         self.assertNotEqual(self.factors("n"), once)
 
+    def test_a_known_log_with_a_later_return_is_not_skipped(self):
+        header, bought = "user,item,quantity,date", [(user, item, 2, date) for user, item, date in orders()]
+        self.train(self.log("log.csv", bought, header), TREND, "--set=model.values=weight")
+        self.assertIn("already learned", self.update("log.csv", out="n"))
+        said = self.update(self.log("more.csv", [*bought, (*bought[0][:2], -1, day(121))], header), out="n")
+        self.assertIn("so they now count twice", said)
+
     def test_input_is_recognized_by_any_model_but_only_with_times(self):
         self.train(self.log("log.csv", orders()))
         for header, is_skipped in ("user,item,date", True), ("user,item", False):
