@@ -105,9 +105,13 @@ void ListResolver::add_viewer(const ListQuery& query, ResolvedList& list) {
   const std::string viewer = query.viewer.value_or("");
   add_user(query, catalog_.find(Side::kUsers, viewer).value_or(kNoRow), viewer, list);
   std::vector<RowIndex> hidden = hidden_items(catalog_, Side::kUsers, list.request);
-  const bool is_unknown = list.request.row == kNoRow && list.request.folded == nullptr;
-  if (is_unknown && hidden.size() == look_up(query.exclude).rows.size() && !std::exchange(has_unknown_viewer_, true))
-    warnings_.push_back(fmt::format("the model does not know the user {:.100}, so no seen items are left out", viewer));
+  const bool has_histories = inputs_.histories != nullptr && inputs_.histories->ids.size() > 0;
+  const bool is_unknown = (has_histories || list.request.row == kNoRow) && list.request.folded == nullptr;
+  if (is_unknown && hidden.size() == look_up(query.exclude).rows.size() && !std::exchange(has_unknown_viewer_, true)) {
+    warnings_.push_back(fmt::format("{} the user {:.100}, so no seen items are left out",
+                                    has_histories ? "the history does not contain" : "the model does not know",
+                                    viewer));
+  }
   list.request.exclude = list.excluded = std::move(hidden);
   list.request.history = {};
   list.request.folded = nullptr;

@@ -103,6 +103,8 @@ class ListOptionsTest(ProgramTest):
         for option in ("--exclude", "--recent"):
             self.assertEqual(self.listed("similar", "m", "--items", "i1", "--user", "u1", option, "more.csv"),
                              fresh[1:11])
+        done = self.call("similar", "m", "--items", "i1", "--user", "u3", "--history", "more.csv")
+        self.assertIn("the history does not contain the user u3", done.stderr)
         server.answer("/interactions", {"user": "u1", "item": fresh[0]})
         answer = server.answer(f"/similar?items=i1&user=u1&recent={fresh[1]}&strong")
         self.assertEqual(items(answer["results"][0]), fresh[2:12])
