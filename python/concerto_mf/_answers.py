@@ -255,7 +255,8 @@ class Answers(FittedModel):
         return {as_id(user, name): [(as_id(item, one), score) for one, score in best] for name, best in lists}
 
     def similar(self, item: Any, n: int = 10, *, where: Mapping[str, Any] | None = None,
-                cap: Mapping[str, int] | None = None, user: Any = None, **options: Any) -> list[tuple[Any, float]]:
+                cap: Mapping[str, int] | None = None, user: Any = None, history: Any = None,
+                **options: Any) -> list[tuple[Any, float]]:
         """Find the items with the highest cosine similarity to an item.
 
         Parameters
@@ -270,6 +271,8 @@ class Answers(FittedModel):
             Maps columns of the catalog to the most items with one value, such as {"brand": 2}.
         user : id or None, default=None
             If given, the items that `recommend` would leave out for this user are left out.
+        history : interactions or None, default=None
+            If given, the seen items of `user` come from here instead of the model. This may be a list of item ids.
         **options : dict
             Further keyword arguments of `recommend`, such as `offset` or `fallback`.
 
@@ -281,11 +284,11 @@ class Answers(FittedModel):
         if np.ndim(listed(item)) != 0:
             raise ValueError("item must be a single id")
         kind = id_type(self._ids(False))
-        given = self._list_options(user, n, where=where, cap=cap, **options)
+        given = self._list_options(user, n, history, where=where, cap=cap, **options)
         best = self._fitted().similar(str(item), given, None if user is None else str(user))
         return [(as_id(kind, name), cosine) for name, cosine in best]
 
-    def similar_items(self, items: Any, n: int = 10, *, user: Any = None,
+    def similar_items(self, items: Any, n: int = 10, *, user: Any = None, history: Any = None,
                       **options: Any) -> tuple[npt.NDArray[Any], npt.NDArray[np.float32]]:
         """Find the most similar items by cosine, for one item or a batch. A batch is much faster than a loop.
 
@@ -297,6 +300,8 @@ class Answers(FittedModel):
             The maximum number of neighbors of each item.
         user : id or None, default=None
             If given, the items that `recommend` would leave out for this user are left out.
+        history : interactions or None, default=None
+            If given, the seen items of `user` come from here instead of the model. This may be a list of item ids.
         **options : dict
             Further keyword arguments of `recommend`, such as `offset` or `fallback`.
 
@@ -307,7 +312,7 @@ class Answers(FittedModel):
         similarities : ndarray of float32, with the shape of `ids`
             The cosine similarities.
         """
-        model, items, given = self._fitted(), listed(items), self._list_options(user, n, **options)
+        model, items, given = self._fitted(), listed(items), self._list_options(user, n, history, **options)
         rows = _trained.rows_of(model, False, items) if given.falls_back else _trained.known_rows(model, False, items)
         places, cosines = model.similar_items(rows, given, None if user is None else str(user))
         return _trained.ids_in_lists(self._ids(False), places, cosines, np.ndim(items) == 0)
@@ -407,7 +412,7 @@ class Answers(FittedModel):
     def evaluate(self, X: Any, y: Any = None, *, exclude: Any = True,  # noqa: N803
                  metrics: str | Iterable[str] = (), item_to_item: bool | None = None,
                  include_seen: bool | None = None, lists: Any = None, per_user: bool = False,
-                 **options: Any) -> Metrics:
+                 history: Any = None, **options: Any) -> Metrics:
         """Compute metrics on held-out interactions, and compare them with baselines.
 
         Parameters
@@ -432,6 +437,8 @@ class Answers(FittedModel):
             item and perhaps a rank or a score. Without either, the rows are in the order of the lists.
         per_user : bool, default=False
             Whether to fill the attribute `per_user` of the result.
+        history : interactions or None, default=None
+            Interactions from which the users who are new to the model are folded in. The model does not change.
         **options : dict
             Keyword arguments of `recommend` other than `fallback`, such as `where` or `cap`. The model and the
             popularity baselines are then scored on the lists that these give.
@@ -458,13 +465,15 @@ class Answers(FittedModel):
                 trained = self._entries(exclude, None, "exclude", only_pairs=True)
         if include_seen is not None:
             include_seen = bool(include_seen) or exclude is False
-        evaluation, rows, columns = model.evaluate(
+        evaluation, rows, names, columns = model.evaluate(
             self._entries(X, y, "X"), trained, wanted, settings.get("evaluate.clip") == "range", bool(item_to_item),
             include_seen, None if lists is None else self._other_lists(lists), bool(per_user),
-            self._list_options(None, 0, **options))
+            self._list_options(None, 0, history, **options))
         result = metrics_of(*evaluation)
         if per_user:
-            result.per_user = {"user": self._ids(True)[rows]} | {key: np.asarray(one) for key, one in columns.items()}
+            kind = id_type(self._ids(True))
+            users = np.array([as_id(kind, name) for name in names], dtype=object) if names else self._ids(True)[rows]
+            result.per_user = {"user": users} | {key: np.asarray(one) for key, one in columns.items()}
         return result
 
     def score(self, X: Any, y: Any = None) -> float:  # noqa: N803
@@ -499,7 +508,7 @@ class Answers(FittedModel):
             settings.setdefault("data.validation", 1e-6)  # These keys need one, which may be an argument of `fit`.
         return settings
 
-    def _list_options(self, users: Any, n: int, /, *, exclude: Any = True, items: Any = None,
+    def _list_options(self, users: Any, n: int, history: Any = None, /, *, exclude: Any = True, items: Any = None,
                       include_seen: bool = False, min_count: int = 1, fallback: str | None = None, recent: Any = None,
                       where: Mapping[str, Any] | None = None, cap: Mapping[str, int] | None = None,
                       overlap: float = 1.0, offset: int = 0, exclude_items: Any = None,
@@ -510,22 +519,28 @@ class Answers(FittedModel):
         if min_count != int(min_count) or not 1 <= min_count < 2**32:
             raise ValueError(f"min_count must be a positive integer, not {min_count}")
         is_all = exclude is None or isinstance(exclude, bool) or (isinstance(exclude, list) and not exclude)
+        recent_entries = self._entries_of_users(recent, users, "recent")
+        histories = None
+        if history is not None:  # For the user of similar items, ratings do not matter.
+            only_pairs = users is not None and not self._fitted().is_implicit()
+            histories = self._entries_of_users(history, users, "history", only_pairs) or _engine.Ratings()
         return ListOptions(
             list_length(n), list_length(offset, "offset"), bool(include_seen) or exclude is False,
             None if is_all else self._entries(exclude, None, "exclude", only_pairs=True),
             _trained.candidate_rows(self._fitted(), items), _trained.texts_of(exclude_items), int(min_count),
-            fallback == "popular", self._recent_entries(recent, users), conditions_of(where), caps_of(cap),
-            bool(only_in_catalog), float(overlap))
+            fallback == "popular", recent_entries, conditions_of(where), caps_of(cap),
+            bool(only_in_catalog), float(overlap), histories)
 
-    def _recent_entries(self, recent: Any, users: Any) -> _engine.Ratings | None:
-        is_sequence = isinstance(recent, (list, tuple, np.ndarray)) or getattr(recent, "ndim", None) == 1
-        if recent is None or ((is_sequence or hasattr(recent, "iloc")) and len(recent) == 0):
+    def _entries_of_users(self, data: Any, users: Any, name: str, only_pairs: bool = False) -> _engine.Ratings | None:
+        """Reads interactions, or a list of the items of a single user. Returns None if there are none."""
+        is_sequence = isinstance(data, (list, tuple, np.ndarray)) or getattr(data, "ndim", None) == 1
+        if data is None or ((is_sequence or hasattr(data, "iloc")) and len(data) == 0):
             return None
-        if is_sequence and all(np.isscalar(item) for item in recent):
+        if is_sequence and all(np.isscalar(item) for item in data):
             if users is None or np.size(users) != 1:
-                raise ValueError("recent must have (user, item) rows, unless there is exactly one user")
-            recent = [(np.ravel(users).tolist()[0], item) for item in recent]
-        return self._entries(recent, None, "recent")
+                raise ValueError(f"{name} must have (user, item) rows, unless there is exactly one user")
+            data = [(np.ravel(users).tolist()[0], item) for item in data]
+        return self._entries(data, None, name, only_pairs)
 
     def _other_lists(self, lists: Any) -> _engine.Ratings:
         labels = labels_of(lists)

@@ -35,6 +35,7 @@ class ListOptions(NamedTuple):
     caps: list[str]
     only_in_catalog: bool
     overlap: float
+    history: Ratings | None = None
 
 
 def rows_of(model: Recommender, of_users: bool, ids: Any) -> npt.NDArray[np.uint32]:

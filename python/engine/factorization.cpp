@@ -149,7 +149,8 @@ RecommendOptions options_of(nb::handle given) {
                                        .only_in_catalog = nb::cast<bool>(given.attr("only_in_catalog"))},
                            .overlap = nb::cast<double>(given.attr("overlap")),
                            .offset = nb::cast<std::size_t>(given.attr("offset")),
-                           .exclude_items = nb::cast<Texts>(given.attr("exclude_items"))};
+                           .exclude_items = nb::cast<Texts>(given.attr("exclude_items")),
+                           .history = ratings("history")};
   for (const nb::handle one : given.attr("conditions")) {
     options.catalog.conditions.push_back(
         {nb::cast<std::string>(one[0]), nb::cast<std::string>(one[1]), nb::cast<Texts>(one[2])});
@@ -209,7 +210,8 @@ nb::tuple tuple_of(const Evaluation& evaluation) {
                         evaluation.model.standard_errors, parts);
 }
 
-/// Returns the evaluation, the rows of the evaluated users, and a dict with their values of each metric.
+/// Returns the evaluation, the rows of the evaluated users, Evaluation::user_ids, and a dict with the users' values of
+/// each metric.
 nb::tuple evaluate_ratings(const Recommender& self, const Ratings& held_out,
                            const std::optional<const Ratings*>& trained, const std::vector<std::string>& metrics,
                            bool clip, bool item_to_item, std::optional<bool> include_seen,
@@ -227,7 +229,7 @@ nb::tuple evaluate_ratings(const Recommender& self, const Ratings& held_out,
   for (const auto& [name, member] : kBaselines) {
     if (const auto& baseline = evaluation.*member) add_columns(name + std::string("_"), *baseline);
   }
-  return nb::make_tuple(tuple_of(evaluation), evaluation.model.users, columns);
+  return nb::make_tuple(tuple_of(evaluation), evaluation.model.users, evaluation.user_ids, columns);
 }
 
 void bind_lists(nb::class_<Recommender>& model) {

@@ -39,6 +39,10 @@ QUESTIONS = {
     "similar": {"similar": "i3", "top": 5},
     "evaluation": {"test": "test.csv", "metrics": METRICS},
     "evaluation on training data": {"test": "train.csv", "metrics": METRICS},
+    "evaluation with new users": {"test": "later.csv", "metrics": METRICS, "history": "history.csv"},
+    "rules in an evaluation with new users": {"test": "later.csv", "metrics": METRICS, "history": "history.csv",
+                                              "offset": 1, "exclude_items": ["i4"]},
+    "similar for a new user": {"similar": "i3", "user": "new u0", "top": 30, "history": "history.csv"},
     "recent items": {"users": ["u0"], "top": 5, "recent": "recent.csv", "offset": 2},
     "similar for a user": {"similar": "i3", "user": "u0", "top": 5, "exclude": "exclude.csv", "recent": "recent.csv"},
     "similar to an unknown item": {"similar": "new", "top": 5, "fallback": True, "min_count": 20, "offset": 2},
@@ -78,6 +82,8 @@ def write_data(more):
     pd.concat([frame[is_test], frame[:1].assign(user="stranger")]).to_csv("test.csv", index=False)
     history = frame[frame.user.isin(["u0", "u1"])].groupby("user").head(8)
     history.assign(user="new " + history.user).drop(columns="timestamp").to_csv("history.csv", index=False)
+    rest = frame[frame.user.isin(["u0", "u1"])].drop(history.index)
+    pd.concat([frame[is_test], rest.assign(user="new " + rest.user)]).to_csv("later.csv", index=False)
     pd.DataFrame([(user, f"k{number % 3}") for number, user in enumerate([*frame.user.unique()[:120], "new u0"])],
                  columns=["user", "kind"]).to_csv("users.csv", index=False)
     pd.DataFrame({"user": "u0", "item": ["i6", "i7"], "rating": 5}).to_csv("recent.csv", index=False)
@@ -147,11 +153,13 @@ def ask_python(model, question):
     if "catalog" in question:
         model.set_catalog(question["catalog"])
     if "test" in question:
-        metrics = model.evaluate(question["test"], metrics=METRICS, **options)
+        metrics = model.evaluate(question["test"], metrics=METRICS, history=question.get("history"), per_user=True,
+                                 **options)
+        assert ({"new u0", "new u1"} <= set(metrics.per_user["user"])) == ("history" in question)
         return {**metrics, **{f"popularity {name}": value for name, value in metrics.baselines["popularity"].items()},
                 **{name: metrics.counts[name] for name in ("users_evaluated", "unknown_users")}}
     if "similar" in question:
-        options["user"] = question.get("user")
+        options |= {"user": question.get("user"), "history": question.get("history")}
         best = model.similar(question["similar"], question["top"], **options)
         assert model.similar_items(question["similar"], question["top"], **options)[0].tolist() == list(dict(best))
         return {question["similar"]: best}
@@ -174,9 +182,12 @@ def ask_server(question):
     if "fallback" in question:
         body["fallback"] = "popular"
     if "history" in question:
-        body["batch"] = [{"user": user, "history": [{"item": line.item, "value": line.rating}
-                                                    for line in lines.itertuples()]}
-                         for user, lines in pd.read_csv(question["history"]).groupby("user")]
+        histories = {user: [{"item": line.item, "value": line.rating} for line in lines.itertuples()]
+                     for user, lines in pd.read_csv(question["history"]).groupby("user")}
+        if "similar" in question:
+            body["history"] = histories[question["user"]]
+        else:
+            body["batch"] = [{"user": user, "history": history} for user, history in histories.items()]
     route, subject = "/recommend", "user"
     if "similar" in question:
         route, subject, body["items"] = "/similar", "item", [question["similar"]]
@@ -242,3 +253,18 @@ def test_all_front_ends_agree(name, tmp_path, monkeypatch):
     assert any('did you mean "Shop > K2"?' in line for line in heard["command"])
     assert any("the catalog lacks 1 of the model's items, such as gem" in line for line in heard["command"])
     assert all(lines == heard["command"] for lines in heard.values()), heard
+
+
+def test_a_history_without_ratings_hides_similar_items_but_folds_in_nobody(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    write_data([])
+    model = Factorization("explicit", rank=4).fit("train.csv")
+    ranked = [item for item, _ in model.similar("i3", 5)]
+    assert [item for item, _ in model.similar("i3", 3, user="u0", history=ranked[:2])] == ranked[2:]
+    assert [item for item, _ in model.similar("i3", 5, user="u0", history=[])] == ranked
+    with pytest.raises(ValueError, match="pass a user too"):
+        model.similar("i3", history="history.csv")
+    with pytest.raises(ValueError, match="has no values"):
+        model.evaluate("later.csv", history="exclude.csv")
+    with pytest.raises(ValueError, match="include_seen"):
+        model.evaluate("later.csv", history="history.csv", include_seen=False)

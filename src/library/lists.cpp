@@ -89,6 +89,21 @@ const UserItems& Recommender::State::pairs_of(const RecommendOptions& options) {
   return excluded;
 }
 
+FoldedUsers Recommender::State::folded_in(const Ratings& histories, bool only_unknown, const Log& warnings) {
+  if (histories.size() == 0) return {};
+  const RawRatings raw = histories.entries_->all();
+  if (!model().objective.is_implicit() && raw.values.empty())
+    throw Error(ErrorCode::kBadInput,
+                "a model of ratings folds in users from their ratings, but the data has no values",
+                histories.entries_->name_or("histories"));
+  const std::optional<Error>& time_error = histories.entries_->origin.time_error;
+  if (time_error && weighs_times(model())) throw Error(*time_error);
+  Backend& backend = engine.fold_in_backend(model().items.shape(), model().objective);
+  FoldedUsers folded = concerto::fold_in(model(), raw, only_unknown, backend, engine.pool());
+  log_histories(folded, histories.entries_->name_or("histories"), warnings);
+  return folded;
+}
+
 void Recommender::State::translate(const RecommendOptions& options, const Log& warnings, Question& question) {
   auto& [query, inputs, among, recent] = question;
   require_rows(options.among, model().items.rows(), false, "among");
@@ -120,8 +135,21 @@ void Recommender::State::answer(Side side, ListSubjects subjects, const Recommen
                                 const VisitList& visit) {
   ListQuery& query = question.query;
   const bool has_user = side == Side::kUsers || query.viewer;
-  if (!has_user && (options.exclude != nullptr || options.recent != nullptr))
-    throw Error(ErrorCode::kBadInput, "exclude and recent hold the interactions of users; pass a user too", "similar");
+  if (!has_user && (options.exclude != nullptr || options.recent != nullptr || options.history != nullptr)) {
+    throw Error(ErrorCode::kBadInput, "exclude, recent and history hold the interactions of users; pass a user too",
+                "similar");
+  }
+  FoldedUsers viewers;  // Similar items need only their items, and not their factors.
+  if (options.history != nullptr) {
+    if (side == Side::kUsers)
+      throw Error(
+          ErrorCode::kBadInput,
+          "this option is for similar items and evaluation; recommend_from_with takes histories as its first argument",
+          "history");
+    if (options.history->size() > 0) viewers = histories_of(model(), options.history->entries_->all(), engine.pool());
+    log_histories(viewers, options.history->entries_->name_or("history"), options.log);
+    question.inputs.histories = &viewers;
+  }
   query.include_seen = options.include_seen || question.inputs.histories != nullptr;
   if (has_user && !query.include_seen && options.exclude == nullptr && !model().seen && !recommends_repeats(model())) {
     throw Error(
@@ -213,11 +241,7 @@ std::vector<std::pair<std::string, std::vector<ScoredItem>>> Recommender::recomm
     const Ratings& histories, const RecommendOptions& options) const {
   const std::scoped_lock lock(state_->lock);
   if (histories.size() == 0) throw Error(ErrorCode::kBadInput, "there are no interactions", "histories");
-  const std::optional<Error>& time_error = histories.entries_->origin.time_error;
-  if (time_error && weighs_times(model())) throw Error(*time_error);
-  Backend& backend = state_->engine.fold_in_backend(model().items.shape(), model().objective);
-  const FoldedUsers folded = fold_in(model(), histories.entries_->all(), backend, state_->engine.pool());
-  log_histories(folded, histories.entries_->name_or("histories"), options.log);
+  const FoldedUsers folded = state_->folded_in(histories, false, options.log);
   std::vector<std::pair<std::string, std::vector<ScoredItem>>> named;
   state_->answer(Side::kUsers, {folded.ids.used_rows()}, options, {.inputs = {.histories = &folded}},
                  [&](std::size_t, const ListRequest& request, const ItemList& list) {

@@ -285,6 +285,30 @@ Evaluation Recommender::evaluate_with(const Ratings& held_out, const EvaluateOpt
                 "the item-to-item baseline is built from the training set, so that must be excluded", "item_to_item");
   }
   if (held_out.size() == 0) throw Error(ErrorCode::kBadInput, "there are no interactions", "held_out");
+  const Ratings* const history = options.recommend.history;
+  if (history != nullptr && options.include_seen == false)
+    throw Error(ErrorCode::kBadInput, "cannot be false with a history; leave it unset", "include_seen");
+  const FoldedUsers folded = history != nullptr ? state_->folded_in(*history, true, options.log) : FoldedUsers();
+  if (folded.ids.size() == 0) return state_->evaluate(held_out, options, metrics, training_set, nullptr);
+
+  Model copy = model();
+  load_all_users(copy);
+  const Recommender extended = state_->successor(with_users(std::move(copy), folded));
+  CompressedMatrix seen;
+  if (training_set) {
+    seen = with_seen(*training_set, model().user_ids, extended.model(), folded);
+    training_set = seen.view();
+  }
+  Evaluation evaluation = extended.state_->evaluate(held_out, options, metrics, training_set, &model());
+  for (const RowIndex user : evaluation.model.users)
+    evaluation.user_ids.push_back(extended.model().user_ids.text(user));
+  return evaluation;
+}
+
+Evaluation Recommender::State::evaluate(const Ratings& held_out, const EvaluateOptions& options,
+                                        const std::vector<Metric>& metrics, std::optional<CompressedRows> trained,
+                                        const Model* stored) {
+  ThreadPool& pool = engine.pool();
   const std::string name = held_out.entries_->name_or("the test set");
   const RawRatings raw = held_out.entries_->all();
   if (raw.values.empty() && has_rating_metric(metrics) && !model().objective.is_implicit()) {
@@ -296,16 +320,17 @@ Evaluation Recommender::evaluate_with(const Ratings& held_out, const EvaluateOpt
           ? load_into_rows(file, model().user_ids, model().item_ids,
                            file_rules(model(), {}, {}, std::nullopt, options.log), PreparedPart::kTest, pool)
           : in_rows_of(model(), raw, pool, options.other_lists != nullptr);
-  EvaluationTask task{test, name, training_set, "the training set", metrics, options.clip, options.item_to_item};
+  const char* const trained_name = stored != nullptr ? "the training set or the history" : "the training set";
+  EvaluationTask task{test, name, trained, trained_name, metrics, options.clip, options.item_to_item};
   task.lines = &raw;
+  task.stored = stored;
   set_exclusions(task, model(), options.include_seen, options.trained != nullptr);
   const RawRatings lists = options.other_lists != nullptr ? options.other_lists->entries_->all() : RawRatings();
   if (options.other_lists != nullptr) task.other_lists = &lists;
-  State::Question question;
-  state_->translate(options.recommend, options.log, question);
-  measure_as_listed(task, *state_->factors, question.query, question.inputs, options.recommend.overlap, pool,
-                    options.log);
-  Evaluated evaluated = evaluate_model(model(), task, state_->engine, fit);
+  Question question;
+  translate(options.recommend, options.log, question);
+  measure_as_listed(task, *factors, question.query, question.inputs, options.recommend.overlap, pool, options.log);
+  Evaluated evaluated = evaluate_model(model(), task, engine, FitLog(options.log));
   return {std::move(evaluated.values),
           std::move(evaluated.baselines.popularity),
           std::move(evaluated.baselines.item_to_item),

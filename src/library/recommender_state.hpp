@@ -49,7 +49,9 @@ struct Recommender::State {
 
   /// Returns the pairs of `options.exclude` by user. The last ones are cached.
   const UserItems& pairs_of(const RecommendOptions& options);
-  /// Translates all options but `exclude`, `include_seen` and `overlap`.
+  /// Folds in the users of `histories`, or with `only_unknown` those without training interactions.
+  [[nodiscard]] FoldedUsers folded_in(const Ratings& histories, bool only_unknown, const Log& warnings);
+  /// Translates all options but `exclude`, `history`, `include_seen` and `overlap`.
   void translate(const RecommendOptions& options, const Log& warnings, Question& question);
   /// Calls `visit` with the list of each subject, in order. `question` has what the options cannot say.
   void answer(Side side, ListSubjects subjects, const RecommendOptions& options, Question question,
@@ -58,6 +60,11 @@ struct Recommender::State {
                                                                 const RecommendOptions& options, Question question);
   [[nodiscard]] RowLists answer_rows(Side side, ListSubjects subjects, const RecommendOptions& options,
                                      Question question);
+
+  /// `trained` is in the rows of this model. `stored` is the model from before users were folded in, or null.
+  [[nodiscard]] Evaluation evaluate(const Ratings& held_out, const EvaluateOptions& options,
+                                    const std::vector<Metric>& metrics, std::optional<CompressedRows> trained,
+                                    const Model* stored);
 
   /// The run that made the model.
   struct Run {

@@ -112,6 +112,19 @@ double half_life_of(const Model& model) {
   return half_life.empty() ? 0.0 : parse_duration(half_life, "model.half_life");
 }
 
+IdMap users_to_fold_in(const Model& model, const RawRatings& raw, bool only_unknown) {
+  return ids_of(raw.users, [&](const std::string& id) {
+    const auto row = only_unknown ? model.user_ids.find(id) : std::nullopt;
+    return row && is_warm(model, Side::kUsers, *row);
+  });
+}
+
+FoldedUsers users_in_memory(IdMap users, const Model& model, const RawRatings& entries, ThreadPool& pool) {
+  const DatasetOptions rules = history_rules(model, entries);
+  return users_with(std::move(users), entries, rules, model, "histories", pool,
+                    [&](const IdMap& ids) { return build_held_out(entries, ids, model.item_ids, rules, pool); });
+}
+
 FoldedUsers with_factors(FoldedUsers users, const Model& model, Backend& backend) {
   users.factors = FactorTable({0, model.items.rank(), model.objective.biases});
   if (users.seen.rows == 0) return users;
@@ -207,13 +220,13 @@ DatasetOptions history_rules(const Model& model, const RawRatings& entries) {
 }
 
 FoldedUsers histories_of(const Model& model, const RawRatings& entries, ThreadPool& pool) {
-  const DatasetOptions rules = history_rules(model, entries);
-  return users_with(ids_of(entries.users), entries, rules, model, "histories", pool,
-                    [&](const IdMap& ids) { return build_held_out(entries, ids, model.item_ids, rules, pool); });
+  return users_in_memory(ids_of(entries.users), model, entries, pool);
 }
 
-FoldedUsers fold_in(const Model& model, const RawRatings& entries, Backend& backend, ThreadPool& pool) {
-  return with_factors(histories_of(model, entries, pool), model, backend);
+FoldedUsers fold_in(const Model& model, const RawRatings& entries, bool only_unknown, Backend& backend,
+                    ThreadPool& pool) {
+  return with_factors(users_in_memory(users_to_fold_in(model, entries, only_unknown), model, entries, pool), model,
+                      backend);
 }
 
 FileRules with_ages(const Model& model, FileRules rules, const std::filesystem::path& history) {
@@ -230,16 +243,12 @@ FoldedUsers fold_in_file(const Model& model, const std::filesystem::path& histor
                          bool only_unknown, Backend& backend, ThreadPool& pool) {
   const FileRules rules = with_ages(model, given_rules, history);
   RawRatings raw = read_entries(history, rules, pool);
-  const auto is_left_out = [&](const std::string& id) {
-    const auto row = only_unknown ? model.user_ids.find(id) : std::nullopt;
-    return row && is_warm(model, Side::kUsers, *row);
-  };
   const auto build = [&](const IdMap& ids) {
     return build_in_rows(history, std::move(raw), ids, model.item_ids, rules, pool);
   };
   return with_factors(
-      users_with(ids_of(raw.users, is_left_out), raw, rules.building, model, history.string(), pool, build), model,
-      backend);
+      users_with(users_to_fold_in(model, raw, only_unknown), raw, rules.building, model, history.string(), pool, build),
+      model, backend);
 }
 
 Model with_users(Model model, const FoldedUsers& added) {
@@ -290,11 +299,20 @@ CompressedMatrix with_seen(const CompressedRows& seen, const IdMap& trained_ids,
   merged.offsets.reserve(merged.rows + std::size_t{1});
   merged.offsets.push_back(0);
   const CompressedRows histories = added.seen.view();
+  const bool keeps_values = entry_rules(extended, std::nullopt).shows_events();
   for (RowIndex row = 0; row < merged.rows; ++row) {
     const std::string id = extended.user_ids.text(row);
     const auto added_row = added.ids.find(id);
-    const auto items = added_row ? histories.row_columns(*added_row) : seen.row_columns(*trained_ids.find(id));
-    merged.columns.insert(merged.columns.end(), items.begin(), items.end());
+    const CompressedRows& from = added_row ? histories : seen;
+    const RowIndex own = added_row ? *added_row : *trained_ids.find(id);
+    for (EntryIndex e = from.offsets[own]; e < from.offsets[own + 1]; ++e) {
+      merged.columns.push_back(from.columns[e]);
+      if (!keeps_values) continue;
+      // Recency may have changed the marks of the histories.
+      const bool is_shown = added_row ? !std::ranges::binary_search(added.history(own), from.columns[e])
+                                      : EventWeights::is_shown(from.value(e));
+      merged.values.push_back(EventWeights::marked(from.value(e), is_shown));
+    }
     merged.offsets.push_back(merged.columns.size());
   }
   return merged;

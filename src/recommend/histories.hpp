@@ -73,7 +73,9 @@ void log_histories(const FoldedUsers& users, const std::string& name, const Log&
 /// The users of entries in memory and what they have met, without factors.
 [[nodiscard]] FoldedUsers histories_of(const Model& model, const RawRatings& entries, ThreadPool& pool);
 /// The same, folded in. A user whose features the model has loaded (SeenPart::kPairsAndValues) keeps their prior.
-[[nodiscard]] FoldedUsers fold_in(const Model& model, const RawRatings& entries, Backend& backend, ThreadPool& pool);
+/// With `only_unknown`, the users who have training interactions are left out.
+[[nodiscard]] FoldedUsers fold_in(const Model& model, const RawRatings& entries, bool only_unknown, Backend& backend,
+                                  ThreadPool& pool);
 
 /// Every user of the history file, folded in; with `only_unknown` those that the model does not know.
 [[nodiscard]] FoldedUsers fold_in_file(const Model& model, const std::filesystem::path& history, const FileRules& rules,
@@ -84,7 +86,7 @@ void log_histories(const FoldedUsers& users, const std::string& name, const Log&
 [[nodiscard]] Model with_users(Model model, const FoldedUsers& added);
 
 /// `seen` (rows = `trained_ids`) in the rows of the extended model, with the histories of the added users put in.
-/// Values are left out.
+/// Values are left out, unless they mark the events that do not hide their items.
 [[nodiscard]] CompressedMatrix with_seen(const CompressedRows& seen, const IdMap& trained_ids, const Model& extended,
                                          const FoldedUsers& added);
 

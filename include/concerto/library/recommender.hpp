@@ -69,6 +69,9 @@ struct RecommendOptions {
   double overlap = 1.0;    ///< Below 1, a CPU searches approximately, and finds about this fraction of each exact list.
   std::size_t offset = 0;  ///< The number of best items to skip. Pages are parts of one list, to which the caps apply.
   std::vector<std::string> exclude_items{};  ///< Items that are never listed. Unknown ids are ignored.
+  /// For similar items, the user's seen items come from these interactions instead of the model. An evaluation folds in
+  /// their users who are new to the model. To recommend from a history, call Recommender::recommend_from_with.
+  const Ratings* history = nullptr;
 };
 
 /// How Recommender::evaluate_with measures a model.
@@ -99,6 +102,8 @@ struct Evaluation {
   std::optional<MetricValues> recent_popularity{};  ///< Missing unless training has read the times.
   std::optional<MetricValues> other_lists{};
   std::optional<MetricValues> own_most_frequent{};  ///< Missing unless the model has repeats and has read the times.
+  /// The id of each of `model.users`, if users were folded in from a history. Those are then not rows of the model.
+  std::vector<std::string> user_ids{};
 };
 
 /// The new users and items of Recommender::with_added.
@@ -284,8 +289,8 @@ class Recommender {
   /// The same for a batch of items, with all options but `overlap`.
   ///
   /// @param user  if given, the lists leave out what recommend_with() would leave out for this user
-  /// @throws Error{kBadInput} for an unknown item without `popular_fallback`, and for `exclude` or `recent` without a
-  /// user
+  /// @throws Error{kBadInput} for an unknown item without `popular_fallback`, and for `exclude`, `recent` or `history`
+  ///         without a user
   [[nodiscard]] std::vector<std::vector<ScoredItem>> similar_items(const std::vector<std::string>& items,
                                                                    const RecommendOptions& options,
                                                                    const std::optional<std::string>& user = {}) const;
@@ -356,8 +361,7 @@ class Recommender {
   /// Computes metrics and baselines on held-out interactions, as `concerto evaluate` does.
   ///
   /// @throws Error{kBadInput} if the metrics are unknown or cannot be computed on `held_out`, or if they need the
-  /// training
-  ///         set and neither the model nor `options` has it
+  ///         training set and neither the model nor `options` has it
   [[nodiscard]] Evaluation evaluate_with(const Ratings& held_out, const EvaluateOptions& options) const;
 
   /// Returns the evaluation on the test set that config.data.split held out. A model from open() has only the metrics.

@@ -157,11 +157,11 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
     report.folded_in_users = folded.ids.size();
     trained_name += " or --history " + arguments.history;
     if (folded.ids.size() > 0) {
-      const IdMap trained_ids = model.user_ids;
-      if (was_updated(model)) stored = model;
+      stored = model;
+      stored->users = stored->items = {};  // Only its ids and seen items are needed.
       load_all_users(model);
       model = with_users(std::move(model), folded);
-      if (trained) trained = SharedRows(with_seen(trained->rows, trained_ids, model, folded));
+      if (trained) trained = SharedRows(with_seen(trained->rows, stored->user_ids, model, folded));
     }
   }
   measured.wants_times = model.objective.is_implicit();  // They order the visits of new users.

@@ -168,6 +168,23 @@ class HidingTest(LogTest):
         self.assertAlmostEqual(split, expected, places=4)
         final = self.evaluate(self.log("later.csv", rows[len(earlier):], EVENTS))
         self.assertAlmostEqual(final["metrics"]["ndcg@20"], expected, places=4)
+        # Folding in a user who is not in the test set changes nothing.
+        final = self.evaluate("later.csv", "--history", self.log("new.csv", [("new", "p0", "view", day(1))], EVENTS))
+        self.assertAlmostEqual(final["metrics"]["ndcg@20"], expected, places=4)
+
+    def test_folded_users_are_scored_on_their_lists_with_shown_items(self):
+        rows, earlier = views_and_purchases(), views_and_purchases(106)
+        self.train(self.log("earlier.csv", earlier, EVENTS), *SHOWN, "--set=model.recency=1")
+        self.log("own.csv", [(f"new-{user}", *rest) for user, *rest in earlier], EVENTS)
+        lists, wanted = self.lists("--history", "own.csv", "--top", 20), collections.defaultdict(set)
+        bought = {(user, item) for user, item, event, _ in earlier if event == "buy"}
+        later = [(f"new-{user}", item, *rest) for user, item, *rest in rows[len(earlier):]
+                 if (user, item) not in bought and f"new-{user}" in lists]
+        for user, item, *_ in later:
+            wanted[user].add(item)
+        final = self.evaluate(self.log("later.csv", later, EVENTS), "--history", "own.csv")
+        expected = statistics.fmean(ndcg(lists[user], items) for user, items in wanted.items())
+        self.assertAlmostEqual(final["metrics"]["ndcg@20"], expected, places=4)
 
     def test_with_repeats_a_later_purchase_overrides_a_dislike(self):
         options = ("--events", "buy=1,dislike=0", "--repeats")

@@ -61,6 +61,9 @@ Json answer(concerto::Recommender& model, const Json& question, const concerto::
   std::ranges::sort(among);
   concerto::RecommendOptions options = options_of(question, among, &excluded, &recent);
   options.log = log;
+  const concerto::Ratings history = file("history");
+  if (question.contains("history") && (question.contains("test") || question.contains("similar")))
+    options.history = &history;
   Json result = Json::object();
   if (question.contains("test")) {
     const concerto::Evaluation evaluation =
@@ -75,7 +78,7 @@ Json answer(concerto::Recommender& model, const Json& question, const concerto::
     if (question.contains("user")) user = question.at("user").get<std::string>();
     result[item] = json_of(model.similar_items({item}, options, user).front());
   } else if (question.contains("history")) {
-    for (const auto& [user, list] : model.recommend_from_with(file("history"), options)) result[user] = json_of(list);
+    for (const auto& [user, list] : model.recommend_from_with(history, options)) result[user] = json_of(list);
   } else {
     const std::vector<std::string> users = question.at("users");
     const auto lists = model.recommend_with(users, options);
