@@ -2,7 +2,8 @@
 #pragma once
 
 #include <algorithm>
-#include <cmath>
+#include <array>
+#include <bit>
 #include <cstddef>
 #include <cstdint>
 #include <limits>
@@ -29,59 +30,120 @@ struct Better {
   }
 };
 
-/// The best k of the scores that are offered. A short list is kept in order. A long one holds some more than k and
-/// drops the surplus when full, so that an offer costs constant time on average.
+/// The k highest scores so far, in order. Adding one takes no branch that depends on it.
+///
+/// The score at place p lies in block p % blocks, in lane p / blocks. So the predecessors of a block's scores are the
+/// block before it, and only the first block needs a shift of lanes.
+class HighestScores {
+ public:
+  /// `k` may be 0 if nothing is added.
+  explicit HighestScores(std::size_t k)
+      : blocks_((k + kLanes - 1) / kLanes),
+        last_block_(k > 0 ? (k - 1) % blocks_.size() : 0),
+        last_lane_(k > 0 ? (k - 1) / blocks_.size() : 0) {
+    clear();
+  }
+
+  void clear() { std::ranges::fill(blocks_, Block{} + kLowest); }
+
+  /// Returns the score at place k, or kLowest while there are fewer.
+  float add(float score) {
+    const Block added = Block{} + score;
+    const Block last = blocks_.back();
+    Block before{-kLowest, last[0], last[1], last[2]};
+    for (Block& block : blocks_) {
+      const Block entering = before < added ? before : added;
+      before = block;
+      block = before > entering ? before : entering;
+    }
+    return blocks_[last_block_][last_lane_];
+  }
+
+  [[nodiscard]] std::size_t count_above(float score) const {
+    Mask counts{};
+    for (const Block& block : blocks_) counts -= block > score;
+    return static_cast<std::size_t>(counts[0] + counts[1] + counts[2] + counts[3]);
+  }
+
+ private:
+  static constexpr std::size_t kLanes = 4;
+  using Block = float __attribute__((vector_size(kLanes * sizeof(float))));
+  using Mask = std::int32_t __attribute__((vector_size(kLanes * sizeof(float))));
+
+  std::vector<Block> blocks_;
+  std::size_t last_block_;
+  std::size_t last_lane_;
+};
+
+/// The best k of the scores that are offered. It holds some more than k in any order, and drops the surplus when it is
+/// full. A short list knows its exact threshold after every offer, and a long one only after dropping the surplus.
 class BestList {
  public:
   BestList(std::uint32_t k, std::span<const RowIndex> tie_order)
-      : k_(k), capacity_(k <= kShort ? k : std::size_t{2} * k), is_better_{tie_order} {
-    kept_.reserve(capacity_);
+      : k_(k), is_better_{tie_order}, highest_(is_short() ? k : 0) {
+    kept_.reserve(2 * k_);
   }
 
   void clear() {
     kept_.clear();
+    highest_.clear();
     threshold_ = kLowest;
   }
-  /// Only scores above it can still enter.
+  /// Only scores above it can still enter. It lies just below the score at place k, because a tie may be better.
   [[nodiscard]] float threshold() const noexcept { return threshold_; }
   void offer(float score, RowIndex row) {
-    if (k_ <= kShort) {
-      insert({score, row});
-    } else {
-      kept_.push_back({score, row});
-      if (kept_.size() < capacity_) return;
-      drop_surplus();
-    }
-    if (kept_.size() == k_) threshold_ = std::nextafter(kept_.back().score, kLowest);  // an equal one may be better
+    kept_.push_back({score, row});
+    if (is_short()) threshold_ = next_below(highest_.add(score));
+    if (kept_.size() == 2 * k_) drop_surplus();
   }
   /// The best k in order; fewer if fewer were offered.
   [[nodiscard]] std::span<const Scored> finish() {
-    if (kept_.size() > k_) drop_surplus();
-    if (k_ > kShort) std::ranges::sort(kept_, is_better_);
+    drop_surplus();
+    is_short() ? sort_short() : std::sort(kept_.begin(), kept_.end(), is_better_);
     return kept_;
   }
 
  private:
   static constexpr std::size_t kShort = 64;
 
-  void insert(const Scored& scored) {
-    if (kept_.size() < k_) {
-      kept_.push_back(scored);
-    } else if (!is_better_(scored, kept_.back())) {
-      return;
-    }
-    std::size_t place = kept_.size() - 1;
-    for (; place > 0 && is_better_(scored, kept_[place - 1]); --place) kept_[place] = kept_[place - 1];
-    kept_[place] = scored;
+  [[nodiscard]] bool is_short() const noexcept { return k_ <= kShort; }
+
+  /// The same as std::nextafter(score, kLowest), without the call.
+  static float next_below(float score) {
+    if (score == kLowest) return kLowest;
+    if (score == 0.0F) return -std::numeric_limits<float>::denorm_min();
+    return std::bit_cast<float>(std::bit_cast<std::int32_t>(score) + (score > 0.0F ? -1 : 1));
   }
+
   void drop_surplus() {
+    auto end = kept_.begin();
+    for (const Scored scored : kept_) {
+      *end = scored;
+      end += static_cast<std::ptrdiff_t>(scored.score >= threshold_);
+    }
+    kept_.erase(end, kept_.end());
+    if (kept_.size() <= k_) return;
     std::nth_element(kept_.begin(), kept_.begin() + (k_ - 1), kept_.end(), is_better_);
     kept_.resize(k_);
+    threshold_ = next_below(kept_.back().score);
+  }
+
+  /// The number of higher scores gives each its place, so only ties are compared.
+  void sort_short() {
+    std::array<Scored, kShort> sorted;
+    std::array<std::uint8_t, kShort> ties{};
+    for (const Scored& scored : kept_) {
+      const std::size_t first = highest_.count_above(scored.score);
+      std::size_t place = first + ties[first]++;
+      for (; place > first && is_better_(scored, sorted[place - 1]); --place) sorted[place] = sorted[place - 1];
+      sorted[place] = scored;
+    }
+    std::copy_n(sorted.begin(), kept_.size(), kept_.begin());
   }
 
   std::size_t k_;
-  std::size_t capacity_;
   Better is_better_;
+  HighestScores highest_;
   float threshold_ = kLowest;
   std::vector<Scored> kept_;
 };
