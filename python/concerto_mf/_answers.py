@@ -471,8 +471,7 @@ class Answers(FittedModel):
             self._list_options(None, 0, history, **options))
         result = metrics_of(*evaluation)
         if per_user:
-            kind = id_type(self._ids(True))
-            users = np.array([as_id(kind, name) for name in names], dtype=object) if names else self._ids(True)[rows]
+            users = _trained.array_of_ids(id_type(self._ids(True)), names) if names else self._ids(True)[rows]
             result.per_user = {"user": users} | {key: np.asarray(one) for key, one in columns.items()}
         return result
 
@@ -533,7 +532,8 @@ class Answers(FittedModel):
 
     def _entries_of_users(self, data: Any, users: Any, name: str, only_pairs: bool = False) -> _engine.Ratings | None:
         """Reads interactions, or a list of the items of a single user. Returns None if there are none."""
-        is_sequence = isinstance(data, (list, tuple, np.ndarray)) or getattr(data, "ndim", None) == 1
+        data = list(data) if isinstance(data, (set, frozenset)) else data
+        is_sequence = isinstance(data, (list, tuple, np.ndarray)) or len(getattr(data, "shape", ())) == 1
         if data is None or ((is_sequence or hasattr(data, "iloc")) and len(data) == 0):
             return None
         if is_sequence and all(np.isscalar(item) for item in data):

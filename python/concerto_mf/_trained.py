@@ -161,6 +161,12 @@ def as_id(kind: type, text: str) -> Any:
     return int(text) if kind is int and text.removeprefix("-").isdecimal() else text
 
 
+def array_of_ids(kind: type, texts: list[str]) -> npt.NDArray[Any]:
+    """Converts ids as `as_id` does. The array has the type int64 if all of them fit, and otherwise holds objects."""
+    ids = [as_id(kind, text) for text in texts]
+    return np.array(ids, dtype=np.int64 if all(isinstance(one, int) and abs(one) < 2**63 for one in ids) else object)
+
+
 def listed(ids: Any) -> Any:
     """Converts sets and other iterables to lists. Arrays and single ids stay as they are."""
     is_one = isinstance(ids, (str, bytes)) or not isinstance(ids, Iterable)

@@ -262,9 +262,42 @@ def test_a_history_without_ratings_hides_similar_items_but_folds_in_nobody(tmp_p
     ranked = [item for item, _ in model.similar("i3", 5)]
     assert [item for item, _ in model.similar("i3", 3, user="u0", history=ranked[:2])] == ranked[2:]
     assert [item for item, _ in model.similar("i3", 5, user="u0", history=[])] == ranked
+    assert [item for item, _ in model.similar("i3", 3, user="u0", history=set(ranked[:2]))] == ranked[2:]
+    assert "rmse" in model.evaluate("later.csv", history="history.csv").baselines["popularity"]
     with pytest.raises(ValueError, match="pass a user too"):
         model.similar("i3", history="history.csv")
     with pytest.raises(ValueError, match="has no values"):
         model.evaluate("later.csv", history="exclude.csv")
     with pytest.raises(ValueError, match="include_seen"):
         model.evaluate("later.csv", history="history.csv", include_seen=False)
+
+
+def test_new_users_follow_the_exclusions_and_cannot_leak_their_test_set(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    pairs = pd.DataFrame([(user, item) for user in range(60) for item in range(user % 3, 30, 3) if (user + item) % 4],
+                         columns=["user", "item"])
+    new = pairs[pairs.user >= 50]
+    frames = {"train": pairs[pairs.user < 50], "history": new[new.item < 15], "test": new[new.item >= 9], "all": new,
+              "unrelated": pairs[:1], "half": new[new.user >= 55]}
+    for name, frame in frames.items():
+        frame.to_csv(f"{name}.csv", index=False)
+    model = Factorization("implicit", rank=3).fit(frames["train"])
+    model.save("m")
+
+    def evaluate(history="history.csv", **options):
+        metrics, heard = with_warnings(lambda: model.evaluate("test.csv", metrics="recall@5", history=history,
+                                                              include_seen=True, per_user=True, **options))
+        _, said = run("evaluate", "m", "--data", "test.csv", "--metrics", "recall@5", "--history", history,
+                      "--include-seen", "--report", "r.json", *options_of(options, "exclude"))
+        final = json.loads(pathlib.Path("r.json").read_text())["final"]
+        assert (final["metrics"], final["popularity"]) == (metrics, metrics.baselines["popularity"])
+        assert len({any("the history contains" in line for line in lines) for lines in (heard, said)}) == 1
+        return metrics, " ".join(said)
+
+    plain, said = evaluate()
+    assert plain.per_user["user"].dtype == np.int64 and sorted(plain.per_user["user"]) == list(range(50, 60))
+    assert "the history contains" not in said
+    unrelated, _ = evaluate(exclude="unrelated.csv")
+    assert (unrelated, unrelated.baselines) == (plain, plain.baselines)
+    assert sorted(evaluate(exclude="half.csv")[0].per_user["user"]) == list(range(50, 55))
+    assert "the history contains" in evaluate("all.csv")[1]

@@ -264,7 +264,8 @@ Evaluation Recommender::evaluate_with(const Ratings& held_out, const EvaluateOpt
   if (options.item_to_item) require_ranking(metrics, "item_to_item");
   std::optional<CompressedRows> training_set;
   HeldOut given;
-  if (options.trained == nullptr && model().seen) {
+  const bool has_pairs = options.trained != nullptr && options.trained->size() > 0;
+  if ((options.trained == nullptr || options.include_seen) && model().seen) {
     training_set = trained();
   } else if (options.trained == nullptr && has_ranking(metrics) &&
              !options.include_seen.value_or(recommends_repeats(model()))) {
@@ -272,15 +273,12 @@ Evaluation Recommender::evaluate_with(const Ratings& held_out, const EvaluateOpt
                 "the model does not contain its training data, because it was saved without keep_seen; pass the "
                 "training interactions",
                 "exclude");
-  } else if (options.trained != nullptr && options.trained->size() > 0) {
-    const RawRatings pairs = options.trained->entries_->all();
-    given = options.include_seen ? pairs_in_rows(pairs, model().user_ids, model().item_ids, pool)
-                                 : in_rows_of(model(), pairs, pool);
-    if (!options.include_seen)
-      check_training_set(options.trained->entries_->name_or("the training set"), given, model(), metrics, pool, fit);
+  } else if (has_pairs && !options.include_seen) {
+    given = in_rows_of(model(), options.trained->entries_->all(), pool);
+    check_training_set(options.trained->entries_->name_or("the training set"), given, model(), metrics, pool, fit);
     training_set = given.known.view();
   }
-  if (options.item_to_item && !training_set) {
+  if (options.item_to_item && !training_set && !has_pairs) {
     throw Error(ErrorCode::kBadInput,
                 "the item-to-item baseline is built from the training set, so that must be excluded", "item_to_item");
   }
@@ -324,7 +322,13 @@ Evaluation Recommender::State::evaluate(const Ratings& held_out, const EvaluateO
   EvaluationTask task{test, name, trained, trained_name, metrics, options.clip, options.item_to_item};
   task.lines = &raw;
   task.stored = stored;
-  set_exclusions(task, model(), options.include_seen, options.trained != nullptr);
+  std::optional<CompressedMatrix> given;
+  if (options.trained != nullptr && options.include_seen) {
+    given = options.trained->size() == 0
+                ? nothing_seen(model())
+                : pairs_in_rows(options.trained->entries_->all(), model().user_ids, model().item_ids, pool).known;
+  }
+  set_exclusions(task, model(), options.include_seen, given ? &*given : nullptr);
   const RawRatings lists = options.other_lists != nullptr ? options.other_lists->entries_->all() : RawRatings();
   if (options.other_lists != nullptr) task.other_lists = &lists;
   Question question;

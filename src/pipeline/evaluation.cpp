@@ -13,6 +13,7 @@
 #include "pipeline/cold_evaluation.hpp"
 #include "pipeline/measuring.hpp"
 #include "pipeline/updated_pairs.hpp"
+#include "recommend/cold_rows.hpp"
 #include "recommend/histories.hpp"
 #include "setup/data/user_items.hpp"
 #include "setup/data/value_checks.hpp"
@@ -25,11 +26,11 @@ namespace {
 
 /// If more of the pairs are known, they are the training data.
 constexpr double kMoreThanRepeats = 0.95;
+constexpr std::size_t kMoreThanChance = 10;
 
 /// With repeats, a known pair is no leak, unless its line is from before the end of the model's log. Returns false if
 /// the times cannot tell.
 bool check_for_early_lines(const Model& model, const EvaluationTask& task, ThreadPool& pool, const FitLog& log) try {
-  constexpr std::size_t kMoreThanChance = 10;
   const Model& stored = task.stored != nullptr ? *task.stored : model;
   const double end = end_of_log(stored).seconds;
   if (task.lines == nullptr || task.lines->times.empty() || !stored.seen || end <= data::kUndated) return false;
@@ -53,6 +54,27 @@ bool check_for_early_lines(const Model& model, const EvaluationTask& task, Threa
 } catch (const Error& error) {
   if (error.where() != "data.columns.time") throw;
   return false;
+}
+
+/// With repeats, the histories of folded-in users may share pairs with the test set, but hardly all of them.
+void check_histories(const Model& model, const Model& stored, const CompressedRows& trained, const EvaluationTask& task,
+                     const FitLog& log) {
+  const CompressedRows test = task.test.known.view();
+  std::size_t all = 0;
+  std::size_t known = 0;
+  for (RowIndex user = 0; user < test.rows; ++user) {
+    if (test.count(user) == 0) continue;
+    const std::optional<RowIndex> row = stored.user_ids.find(model.user_ids.text(user));
+    if (row && is_warm(stored, Side::kUsers, *row)) continue;
+    all += test.count(user);
+    for (const RowIndex item : test.row_columns(user))
+      known += data::entries_of_pair(trained, user, item).empty() ? 0 : 1;
+  }
+  if (known < kMoreThanChance || static_cast<double>(known) <= kMoreThanRepeats * static_cast<double>(all)) return;
+  log.misfit(fmt::format("the history contains {} of the {} pairs that its users have in {}, so the metrics may be too "
+                         "optimistic; pass only earlier interactions as the history",
+                         known, all, task.test_name),
+             false);
 }
 
 void check_test_set(const Model& model, const EvaluationTask& task, ThreadPool& pool, const FitLog& log) {
@@ -90,6 +112,8 @@ void check_test_set(const Model& model, const EvaluationTask& task, ThreadPool& 
     const Overlap shared = overlap(model.trained_pairs, test.known.view(), model.user_ids, model.item_ids, pool);
     if (shared.of_entries() > kMoreThanRepeats) warn_of_trained_entries(task.test_name, shared, "the model", log);
   }
+  if (scores_repeats && trained == 0 && task.stored != nullptr && task.trained)
+    check_histories(model, *task.stored, *task.trained, task, log);
   require_measurable(test.facts(), task.metrics, task.test_name);
 }
 
@@ -164,16 +188,17 @@ bool has_rating_metric(const std::vector<Metric>& metrics) {
   return !std::ranges::all_of(metrics, &Metric::is_ranking);
 }
 
-void set_exclusions(EvaluationTask& task, const Model& model, std::optional<bool> include_seen, bool has_given_pairs) {
+void set_exclusions(EvaluationTask& task, const Model& model, std::optional<bool> include_seen,
+                    const CompressedMatrix* given) {
   const DatasetOptions rules = entry_rules(model, std::nullopt);
   const bool shows_events = !rules.keeps_repeats && rules.shows_events();
   if (!include_seen && shows_events && task.trained) task.excluded = SharedRows(pairs_not_shown(*task.trained));
-  if (!include_seen || (*include_seen && !has_given_pairs)) {
+  if (!include_seen || (*include_seen && given == nullptr)) {
     for (Metric& metric : task.metrics) metric.includes_seen = include_seen || rules.keeps_repeats;
     return;
   }
   UserItems excluded{nothing_seen(model), {}};
-  if (has_given_pairs && task.trained) add_pairs(excluded, *task.trained);
+  if (given != nullptr) add_pairs(excluded, given->view());
   if (!*include_seen && model.seen) {
     if (!rules.keeps_repeats && !shows_events) add_pairs(excluded, model.seen->trained.rows);
     CompressedRows untrained = model.seen->untrained.items.view();
@@ -183,7 +208,7 @@ void set_exclusions(EvaluationTask& task, const Model& model, std::optional<bool
   task.excluded = SharedRows(std::move(excluded.items));
   task.trained_name =
       *include_seen ? "the excluded pairs" : "the excluded pairs, which include those that a split held out";
-  if (model.seen) task.trained = model.seen->trained.rows;
+  if (!task.trained && given != nullptr && !given->columns.empty()) task.trained = given->view();
 }
 
 std::optional<MetricValues> evaluate_recent_popularity(const Model& model, const HeldOut& test,

@@ -62,9 +62,10 @@ struct Evaluated {
 [[nodiscard]] bool has_rating_metric(const std::vector<Metric>& metrics);
 
 /// Decides what the rankings of a task leave out. By default that is the training set, unless the model recommends
-/// repeats. If `include_seen` is set, it is what `recommend` leaves out with that option. If `has_given_pairs`, the
-/// task's `trained` then has the further pairs to exclude.
-void set_exclusions(EvaluationTask& task, const Model& model, std::optional<bool> include_seen, bool has_given_pairs);
+/// repeats. If `include_seen` is set, it is what `recommend` leaves out with that option, and the `given` pairs. The
+/// baselines learn from those if the task has no training set.
+void set_exclusions(EvaluationTask& task, const Model& model, std::optional<bool> include_seen,
+                    const CompressedMatrix* given);
 
 /// Returns nothing unless there is a ranking metric and the model knows the recent counts of its items.
 [[nodiscard]] std::optional<MetricValues> evaluate_recent_popularity(const Model& model, const HeldOut& test,

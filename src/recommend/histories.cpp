@@ -299,7 +299,8 @@ CompressedMatrix with_seen(const CompressedRows& seen, const IdMap& trained_ids,
   merged.offsets.reserve(merged.rows + std::size_t{1});
   merged.offsets.push_back(0);
   const CompressedRows histories = added.seen.view();
-  const bool keeps_values = entry_rules(extended, std::nullopt).shows_events();
+  const bool has_marks = entry_rules(extended, std::nullopt).shows_events();
+  const bool has_ratings = !extended.objective.is_implicit() && !seen.values.empty();
   for (RowIndex row = 0; row < merged.rows; ++row) {
     const std::string id = extended.user_ids.text(row);
     const auto added_row = added.ids.find(id);
@@ -307,7 +308,8 @@ CompressedMatrix with_seen(const CompressedRows& seen, const IdMap& trained_ids,
     const RowIndex own = added_row ? *added_row : *trained_ids.find(id);
     for (EntryIndex e = from.offsets[own]; e < from.offsets[own + 1]; ++e) {
       merged.columns.push_back(from.columns[e]);
-      if (!keeps_values) continue;
+      if (has_ratings && !has_marks) merged.values.push_back(from.value(e));
+      if (!has_marks) continue;
       // Recency may have changed the marks of the histories.
       const bool is_shown = added_row ? !std::ranges::binary_search(added.history(own), from.columns[e])
                                       : EventWeights::is_shown(from.value(e));

@@ -86,7 +86,7 @@ void log_histories(const FoldedUsers& users, const std::string& name, const Log&
 [[nodiscard]] Model with_users(Model model, const FoldedUsers& added);
 
 /// `seen` (rows = `trained_ids`) in the rows of the extended model, with the histories of the added users put in.
-/// Values are left out, unless they mark the events that do not hide their items.
+/// Values are left out, unless they are ratings or mark the events that do not hide their items.
 [[nodiscard]] CompressedMatrix with_seen(const CompressedRows& seen, const IdMap& trained_ids, const Model& extended,
                                          const FoldedUsers& added);
 

@@ -137,14 +137,17 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
   if (!has_rating_metric(metrics)) measured.reading.need_values = arguments.min_value.has_value();
   std::optional<SharedRows> trained = model.seen ? std::optional(model.seen->trained) : std::nullopt;
   std::string trained_name = "the training set";
-  if (!arguments.exclude.empty()) {
+  const auto read_excluded = [&] {
     FileRules pairs = arguments.include_seen ? of_pairs(measured) : measured;
     pairs.building.by_time = false;
     HeldOut excluded =
         load_into_rows(arguments.exclude, model.user_ids, model.item_ids, pairs, PreparedPart::kTraining, pool);
     arguments.include_seen ? log_match(arguments.exclude, excluded, "the model", fit)
                            : check_training_set(arguments.exclude, excluded, model, metrics, pool, fit);
-    trained = SharedRows(std::move(excluded.known));
+    return std::move(excluded.known);
+  };
+  if (!arguments.exclude.empty() && !arguments.include_seen) {
+    trained = SharedRows(read_excluded());
     trained_name = "--exclude " + arguments.exclude;
   }
   EvaluateReport report;
@@ -164,6 +167,8 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
       if (trained) trained = SharedRows(with_seen(trained->rows, stored->user_ids, model, folded));
     }
   }
+  std::optional<CompressedMatrix> given;  // It may have pairs of the users who were folded in.
+  if (!arguments.exclude.empty() && arguments.include_seen) given = read_excluded();
   measured.wants_times = model.objective.is_implicit();  // They order the visits of new users.
   measured.building.names_unknown = !arguments.lists.empty();
   const HeldOut held_out =
@@ -177,7 +182,7 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
                       arguments.item_to_item};
   task.item_content = [content = read_item_content(model, arguments.item_features, console.log)] { return content; };
   task.stored = stored ? &*stored : nullptr;
-  set_exclusions(task, model, arguments.include_seen, !arguments.exclude.empty());
+  set_exclusions(task, model, arguments.include_seen, given ? &*given : nullptr);
   std::optional<RawRatings> lines;
   measured.log = {};
   if ((task.excluded || task.metrics.front().includes_seen) && !Dataset::is_prepared(arguments.data) &&
