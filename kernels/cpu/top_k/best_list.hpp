@@ -62,7 +62,8 @@ class HighestScores {
   [[nodiscard]] std::size_t count_above(float score) const {
     Mask counts{};
     for (const Block& block : blocks_) counts -= block > score;
-    return static_cast<std::size_t>(counts[0] + counts[1] + counts[2] + counts[3]);
+    const std::int32_t count = counts[0] + counts[1] + counts[2] + counts[3];
+    return static_cast<std::size_t>(count);
   }
 
  private:
