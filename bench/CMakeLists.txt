@@ -49,7 +49,7 @@ add_executable(bench_target_on_cpu kernels/cuda/target_on_cpu.cpp kernels/cuda/t
 target_link_libraries(bench_target_on_cpu PRIVATE concerto_flags concerto_train concerto_kernels_cpu concerto_model
   concerto_data concerto_base fmt::fmt)
 
-# The cuda backend on a GPU, and our own implementations of published methods beside it; nvcc only.
+# The benchmarks of the CUDA backend, which need nvcc.
 if(CMAKE_CUDA_COMPILER)
   # As in kernels/cuda: a language and what is known of it belong to a folder.
   set(CMAKE_CUDA_ARCHITECTURES ${CONCERTO_CUDA_ARCHITECTURES})
@@ -63,7 +63,7 @@ if(CMAKE_CUDA_COMPILER)
     ${CMAKE_CURRENT_SOURCE_DIR}/kernels/cuda/*.cu)
   list(REMOVE_ITEM cuda_bench ${CMAKE_CURRENT_SOURCE_DIR}/kernels/cuda/target_on_cpu.cpp)
   add_executable(bench_cuda ${cuda_bench})
-  target_include_directories(bench_cuda PRIVATE kernels/cuda kernels/cuda/nvidia ${PROJECT_SOURCE_DIR}/kernels/cuda
+  target_include_directories(bench_cuda PRIVATE kernels/cuda ${PROJECT_SOURCE_DIR}/kernels/cuda
     ${PROJECT_SOURCE_DIR}/kernels/cuda/nvidia)
   target_compile_options(bench_cuda PRIVATE
     $<$<COMPILE_LANGUAGE:CUDA>:--expt-relaxed-constexpr -Xcompiler=-Wall -lineinfo>)

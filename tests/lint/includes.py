@@ -12,9 +12,8 @@ INCLUDE_PATHS = {
     "launcher/": ["launcher"],
     "src/": ["src/cluster/planted/sound"],
     "tests/sim/": ["tests", "tests/sim/planted"],
-    "tests/": ["tests", "launcher", "kernels/cuda", "tests/support/simt", "bench/kernels/cuda",
-               "bench/kernels/cuda/on_host"],
-    "bench/kernels/cuda/": ["kernels/cuda", "kernels/cuda/nvidia", "bench/kernels/cuda/nvidia"],
+    "tests/": ["tests", "launcher", "kernels/cuda", "tests/support/simt", "bench/kernels/cuda"],
+    "bench/kernels/cuda/": ["kernels/cuda", "kernels/cuda/nvidia"],
     "bench/": ["tests", "kernels/cpu"],
 }
 

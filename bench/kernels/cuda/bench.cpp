@@ -107,8 +107,7 @@ const std::vector<Step>& all_steps() {
                                           {"target", run_target_step},
                                           {"subspace_msd", run_subspace_msd},
                                           {"deterministic", run_deterministic},
-                                          {"cholesky", run_cholesky},
-                                          {"baselines", run_baselines}};
+                                          {"cholesky", run_cholesky}};
   return steps;
 }
 

@@ -66,7 +66,6 @@ void check_written(Bench& bench, const Buffer& table, const std::string& what);
 [[nodiscard]] json run_top_k(Bench& bench);
 [[nodiscard]] json run_loss(Bench& bench);
 [[nodiscard]] json run_build(Bench& bench);
-[[nodiscard]] json run_baselines(Bench& bench);
 [[nodiscard]] json run_target_step(Bench& bench);
 
 struct Step {

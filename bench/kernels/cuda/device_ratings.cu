@@ -60,14 +60,6 @@ __global__ void draw_keys(std::uint64_t* keys, std::uint64_t entries, Draw users
   if (k < entries) keys[k] = std::uint64_t{drawn_row(users, k)} << item_bits | drawn_row(items, k);
 }
 
-__global__ void draw_ratings(Rating* ratings, std::uint64_t entries, Draw users, Draw items) {
-  const std::uint64_t k = thread_place();
-  if (k >= entries) return;
-  const RowIndex user = drawn_row(users, k);
-  const RowIndex item = drawn_row(items, k);
-  ratings[k] = {user, item, rating_of(user, item)};
-}
-
 /// (row, column) -> (column, row).
 __global__ void turn_keys(std::uint64_t* keys, std::uint64_t entries, unsigned column_bits, unsigned row_bits) {
   const std::uint64_t k = thread_place();
@@ -151,14 +143,6 @@ DeviceRatings make_ratings(const Stream& stream, MemoryPool& pool, const Ratings
          shape.entries, item_bits, user_bits);
   cuda::sort_keys(stream, pool, keys.data(), keys.size(), bits);
   ratings.by_item = cut(stream, pool, keys, shape.items, shape.users, false);
-  return ratings;
-}
-
-DeviceArray<Rating> make_shuffled(const Stream& stream, MemoryPool& pool, const RatingsShape& shape) {
-  DeviceArray<Rating> ratings(pool, shape.entries, "shuffled ratings");
-  launch(stream, "draw_ratings", draw_ratings, {.grid_x = blocks_of(shape.entries), .block = kBlock}, ratings.data(),
-         shape.entries, make_draw(shape.users, shape.user_exponent, shape.seed * 100 + kUserSeed),
-         make_draw(shape.items, shape.item_exponent, shape.seed * 100 + kItemSeed));
   return ratings;
 }
 

@@ -25,15 +25,6 @@ struct DeviceRatings {
 };
 [[nodiscard]] DeviceRatings make_ratings(const cuda::Stream& stream, cuda::MemoryPool& pool, const RatingsShape& shape);
 
-/// The entries in the order in which they were drawn, which is random: 12 bytes each.
-struct Rating {
-  RowIndex user;
-  RowIndex item;
-  float value;
-};
-[[nodiscard]] cuda::DeviceArray<Rating> make_shuffled(const cuda::Stream& stream, cuda::MemoryPool& pool,
-                                                      const RatingsShape& shape);
-
 /// A copy of one orientation on the host.
 [[nodiscard]] CompressedMatrix copy_to_host(const cuda::Stream& stream, const cuda::RatingsBuffer& ratings);
 

@@ -1,5 +1,5 @@
-# bench/kernels/cuda as plain C++ on the host machine of tests/support/simt: formulas, generators, the baselines' kernels,
-# and every step in miniature.
+# Compiles bench/kernels/cuda for the simulated GPU of tests/support/simt, and tests its formulas, its generators and a
+# small version of each step.
 set(CMAKE_UNITY_BUILD OFF)  # kernels are compiled as their own builds compile them
 find_package(GTest REQUIRED)
 
@@ -10,7 +10,7 @@ set_source_files_properties(${bench_sources} PROPERTIES LANGUAGE CXX)
 file(GLOB test_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*_test.cpp)
 
 add_executable(bench_cuda_test ${test_sources} ${bench_sources})
-target_include_directories(bench_cuda_test PRIVATE ${bench} ${bench}/on_host ${PROJECT_SOURCE_DIR}/tests)
+target_include_directories(bench_cuda_test PRIVATE ${bench} ${PROJECT_SOURCE_DIR}/tests)
 target_compile_options(bench_cuda_test PRIVATE -Wno-conversion -Wno-unknown-pragmas)
 concerto_precompile(bench_cuda_test)  # as it is optimized, which tests are not
 target_link_libraries(bench_cuda_test PRIVATE concerto_kernels_cuda_on_host concerto_kernels_reference concerto_train
