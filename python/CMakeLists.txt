@@ -21,6 +21,10 @@ if(TARGET concerto_arrow)
 endif()
 
 install(TARGETS _engine LIBRARY DESTINATION concerto_mf COMPONENT python)
+if(CMAKE_CUDA_COMPILER)  # The GPU report and packaging/wheel/repair.py read the CUDA version from this file.
+  execute_process(COMMAND ${CMAKE_CUDA_COMPILER} --version OUTPUT_FILE ${CMAKE_CURRENT_BINARY_DIR}/nvcc-version.txt)
+  install(FILES ${CMAKE_CURRENT_BINARY_DIR}/nvcc-version.txt DESTINATION concerto_mf COMPONENT python)
+endif()
 foreach(file lib/libconcerto_engine.so bin/concerto bin/concerto-launch)
   cmake_path(GET file PARENT_PATH folder)
   install(PROGRAMS ${package_folder}/${file} DESTINATION concerto_mf/${folder} COMPONENT python)

@@ -26,6 +26,9 @@ elapsed_since() { awk -v begin="$1" -v end="$(now)" 'BEGIN { printf "%.1f", end 
 
 has_nvcc() { command -v "${CUDACXX:-nvcc}" >/dev/null; }
 
+# Prints the version of nvcc, such as 12.9, or nothing if there is none.
+nvcc_release() { "${CUDACXX:-nvcc}" --version 2>/dev/null | sed -nE 's/.*release ([0-9.]+).*/\1/p' || true; }
+
 # Whether the active conda environment is one of environment.yml.
 uses_conda() { [ -n "${CONDA_PREFIX:-}" ] && [ -x "$CONDA_PREFIX/bin/g++" ] && [ -d "$CONDA_PREFIX/include/hwy" ]; }
 

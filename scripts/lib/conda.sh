@@ -11,7 +11,24 @@ conda_program() {
   return 1
 }
 
-# Runs that program without questions and without the user's other channels, and shows its output only if it fails.
+# Puts micromamba on the PATH if there is no such program. It is installed in build/micromamba by py-rattler, a client
+# for conda-forge that pip can install.
+provide_conda_program() {
+  local folder
+  folder=$(concerto_root)/build/micromamba
+  export PATH=$PATH:$folder/bin
+  ! conda_program >/dev/null || return 0
+  say "installing micromamba in build/micromamba"
+  python3 -m pip install --quiet --upgrade --target "$folder/client" 'py-rattler==0.30.*' ||
+    die "this needs pip, or one of conda, mamba and micromamba"
+  PYTHONPATH=$folder/client python3 - "$folder" <<'END'
+import asyncio, sys, rattler
+records = asyncio.run(rattler.solve(["conda-forge"], ["micromamba"], virtual_packages=rattler.VirtualPackage.detect()))
+asyncio.run(rattler.install(records, sys.argv[1], show_progress=False))
+END
+}
+
+# Runs the conda program without questions and without the user's other channels, and shows its output only if it fails.
 #   run_conda create | install PREFIX PACKAGE...
 run_conda() {
   local program output
@@ -59,7 +76,7 @@ install_environment() {
 # can run CUDA 12.
 install_cuda_in_environment() {
   uses_conda || return 0
-  [[ ! $("${CUDACXX:-nvcc}" --version 2>/dev/null) =~ release\ (12\.[4-9]|1[3-9]) ]] || return 0
+  [[ ! $(nvcc_release) =~ ^(12\.[4-9]|1[3-9]) ]] || return 0
   say "installing the CUDA toolkit from conda-forge in $CONDA_PREFIX (a download of about 1 GB)"
   run_conda install "$CONDA_PREFIX" cuda-version=12.9 cuda-nvcc libcublas-dev nccl
   export CUDACXX=$CONDA_PREFIX/bin/nvcc

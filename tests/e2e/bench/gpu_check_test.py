@@ -20,7 +20,6 @@ GPU_CHECK = ROOT / "bench/gpu-check"
 
 def load():
     sys.dont_write_bytecode = True
-    sys.path.insert(0, str(GPU_CHECK.parent))
     loader = importlib.machinery.SourceFileLoader("gpu_check", str(GPU_CHECK))
     module = importlib.util.module_from_spec(importlib.util.spec_from_loader("gpu_check", loader))
     loader.exec_module(module)
@@ -92,11 +91,13 @@ elif sys.argv[1] == "train":
     assert value("--backend") == "cuda"
     workers = int(os.environ.get("WORKERS", 1))
     loss, transport = 100.0, "nccl" if "cluster.collectives=nccl" in sys.argv else "gloo"
+    backend, level, calls = "cuda", "strong", 4
     if workers == 2:
         ON_TWO
     pathlib.Path(value("--report")).write_text(json.dumps({
-        "epochs": [{"seconds": seconds / workers} for seconds in (9, 0.01, 0.02, 0.03)], "final": {"loss": loss},
-        "machine": {"backend": "cuda"}, "replication": {"ranks": workers, "collectives": transport}}))
+        "epochs": [{"seconds": seconds / workers} for seconds in (9, 0.01, 0.02, 0.03)], "machine": {"backend": backend},
+        "final": {"loss": loss, "device_counts": {"all_gathers": calls, "broadcasts": 0, "sends": 0}},
+        "replication": {"ranks": workers, "collectives": transport, "level": level}}))
 '''
 LAUNCHER = '''#!/bin/sh
 export WORKERS=$2
@@ -309,7 +310,9 @@ if shard == 2: os.abort()
 
     def test_two_gpus_fail_with_another_loss_or_transport_or_an_error(self):
         for on_two, reason in (("loss = 101.0", "als: the loss is 100.0 on one GPU, but 101.0 on two"),
-                               ("loss = None", "but None on two"), ("transport = 'gloo'", "found 2 over gloo"),
+                               ("loss = None", "but None on two"), ("transport = 'gloo'", "found gloo"),
+                               ("calls = 0", "0 calls of NCCL"), ("level = 'bounded'", "at the level bounded"),
+                               ("backend = 'cpu'", "expected the backend cuda, found cpu"),
                                ("sys.exit(0)", "cannot read the result"), ("sys.exit('no NCCL')", "exit status 1")):
             with self.subTest(on_two):
                 self.machine(2, on_two)
