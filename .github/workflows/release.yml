@@ -27,9 +27,10 @@ jobs:
       fail-fast: false
       matrix:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
+        cuda: ["12.9", "13.0"]
     runs-on: ${{ matrix.runner }}
     container: debian:12
-    timeout-minutes: 120
+    timeout-minutes: 240
     steps:
       - run: apt-get update && apt-get install -y bzip2 ca-certificates cmake dpkg-dev git ninja-build pkgconf python3-dev python3-venv
       - uses: actions/checkout@v4
@@ -38,17 +39,18 @@ jobs:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
       - name: Install the CUDA toolkit
-        if: runner.arch == 'X64'
         run: |
-          apt-get install -y curl
-          curl -fsSLO https://developer.download.nvidia.com/compute/cuda/repos/debian12/x86_64/cuda-keyring_1.1-1_all.deb
-          dpkg -i cuda-keyring_1.1-1_all.deb
-          apt-get update && apt-get install -y cuda-nvcc-13-0 cuda-cudart-dev-13-0 cuda-documentation-13-0 libcublas-dev-13-0
-          echo /usr/local/cuda/bin >>"$GITHUB_PATH"
+          micromamba create --yes --override-channels --channel conda-forge --prefix /opt/cuda \
+            cuda-version=${{ matrix.cuda }} cuda-nvcc-impl cuda-cudart-dev libcublas-dev
+          echo CUDACXX=/opt/cuda/bin/nvcc >>"$GITHUB_ENV"
           echo CONCERTO_CUDA=ON >>"$GITHUB_ENV"
       - run: scripts/build-wheel dist
-      - run: python3 -m venv trial && trial/bin/pip install dist/*.whl && trial/bin/python python/tests/first_steps.py
+      - name: Test the wheel and its extra gpu
+        run: |
+          python3 -m venv trial && trial/bin/pip install "$(echo dist/*.whl)[gpu]"
+          trial/bin/python python/tests/first_steps.py
+          trial/bin/python python/tests/first_steps.py --gpu-libraries
       - uses: actions/upload-artifact@v4
         with:
-          name: wheel-${{ matrix.runner }}
+          name: wheel-${{ matrix.runner }}-cuda${{ matrix.cuda }}
           path: dist/*.whl

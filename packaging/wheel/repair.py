@@ -1,9 +1,10 @@
 """Bundles a wheel's shared libraries with auditwheel, and adds the licenses of all code from other projects.
 
 It needs auditwheel, patchelf and wheel on the PATH. Licenses come from the system's packages (dpkg or rpm), or from
-the --toolchain with which scripts/build-wheel has built the wheel.
+the --toolchain with which scripts/build-wheel has built the wheel. A wheel for CUDA 12 gets the local version +cu12.
 """
 import argparse
+import json
 import os
 import platform
 import re
@@ -49,7 +50,7 @@ def licenses_of(library: Path) -> dict[str, Path]:
 
 def cuda_toolkit() -> Path:
     """Asks nvcc where its toolkit is, because the program on the PATH may be a script that starts the real one."""
-    if nvcc := shutil.which("nvcc"):
+    if nvcc := shutil.which(os.environ.get("CUDACXX", "nvcc")):
         plan = subprocess.run([nvcc, "--dryrun", "-E", "-x", "cu", os.devnull], capture_output=True, text=True,
                               check=False)
         if top := re.search(r"^#\$ TOP=(.+)$", plan.stderr, re.MULTILINE):
@@ -61,6 +62,9 @@ def cuda_license() -> dict[str, Path]:
     toolkit = cuda_toolkit()
     found = [*toolkit.glob("EULA.txt"), *toolkit.glob("dist-info/nvidia_cuda_runtime-*/licenses/*"),
              *Path("/usr/share/licenses").glob("cuda-cudart*/*")]
+    # In a conda environment, the toolkit is in targets/PLATFORM, and the license is in the package cache.
+    for record in toolkit.glob("../../conda-meta/cuda-cudart-static*.json"):
+        found += Path(json.loads(record.read_text())["extracted_package_dir"]).glob("info/licenses/*")
     if not found:
         sys.exit(f"the wheel contains the CUDA runtime, but its license was not found in {toolkit}")
     return {"cuda-runtime.txt": found[0]}
@@ -102,6 +106,19 @@ def make_openssl_private(root: Path) -> None:
             sys.exit(f"{file.name} would conflict with the system's OpenSSL; use a build with symbol versions")
 
 
+def label_cuda_12(root: Path) -> None:
+    """If the wheel was built with CUDA 12, adds +cu12 to its version and makes the extra `gpu` equal to `gpu-cu12`."""
+    compiler = root / "concerto_mf/nvcc-version.txt"
+    if not compiler.exists() or "release 12." not in compiler.read_text():
+        return
+    information = next(root.glob("*.dist-info"))
+    text = re.sub(r"(?m)^Version: .*", r"\g<0>+cu12", (information / "METADATA").read_text(), count=1)
+    text = re.sub(r'(?m)^Requires-Dist: .*extra == "gpu"\n', "", text)
+    text = re.sub(r'(?m)^(Requires-Dist: .*extra == )"gpu-cu12"\n', r'\1"gpu"\n\g<0>', text)
+    (information / "METADATA").write_text(text)
+    information.rename(root / f"{information.stem}+cu12.dist-info")
+
+
 def unpack(wheel: Path, folder: Path) -> Path:
     subprocess.run(["wheel", "unpack", "--dest", folder, wheel], check=True, stdout=subprocess.DEVNULL)
     return next(folder.iterdir())
@@ -124,6 +141,7 @@ def main() -> None:
         subprocess.run(command, check=True)
         root = unpack(next((scratch / "repaired").iterdir()), scratch / "unpacked")
         make_openssl_private(root)
+        label_cuda_12(root)
         target = next(root.glob("*.dist-info")) / "licenses/bundled"
         licenses = toolchain_licenses(toolchain) if toolchain else system_licenses(root, engine.parent)
         for relative, path in (licenses | (cuda_license() if has_cuda else {})).items():
