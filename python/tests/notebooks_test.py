@@ -1,4 +1,4 @@
-"""Runs the cells of the notebooks in examples, on generated data."""
+"""Runs the cells of the notebooks in examples, on generated data. gpu_report_test.py runs gpu.ipynb."""
 import json
 import os
 import pathlib
@@ -6,7 +6,8 @@ import pathlib
 import pytest
 from samples import stars
 
-NOTEBOOKS = sorted(pathlib.Path(os.environ["CONCERTO_MANUAL"], "examples").glob("*.ipynb"))
+NOTEBOOKS = sorted(path for path in pathlib.Path(os.environ["CONCERTO_MANUAL"], "examples").glob("*.ipynb")
+                   if path.stem != "gpu")
 
 
 def test_there_are_notebooks():

@@ -14,7 +14,7 @@ import tempfile
 import time
 
 from .installing import Installation
-from .steps import Step, StepError, table
+from .steps import PROGRESS_S, Step, StepError, table
 from .training import Training
 
 # The time limits in seconds. Those of the tests add up to 15 minutes.
@@ -27,6 +27,7 @@ class Report:
 
     def __init__(self, path: pathlib.Path, limits: dict[str, float]) -> None:
         self.path = path
+        self.shown = 0.0  # When progress was last printed.
         self.steps = {name: Step(name, limit, self.update) for name, limit in limits.items()}
         self.heading = ["## Concerto GPU report", "", time.strftime("- Started: %Y-%m-%d %H:%M UTC", time.gmtime()),
                         f"- System: {platform.platform()}, {os.cpu_count()} CPUs, Python {platform.python_version()}"]
@@ -36,7 +37,8 @@ class Report:
         self.save()
         if step.status != "running":
             print(f"{step.name}: {step.status} after {step.seconds:.0f} s", flush=True)
-        elif step.tail or not step.command:
+        elif not step.command or time.monotonic() - self.shown >= PROGRESS_S:
+            self.shown = time.monotonic()
             print(f"{step.name}: running for {step.seconds:.0f} s", *step.tail[-1:], sep=" | ", flush=True)
 
     def save(self) -> None:

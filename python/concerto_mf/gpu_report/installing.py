@@ -1,5 +1,6 @@
 """Finds the GPUs, and installs Concerto and NVIDIA's libraries outside the user's Python environment."""
 
+import contextlib
 import dataclasses
 import os
 import pathlib
@@ -62,7 +63,7 @@ class Installation:
             self.programs = self._pip(step, "package", "--no-deps", wheel) / "concerto_mf/bin"
         elif (script := checkout / "scripts/build-for-gpu").exists():
             step.notes.append(f"built from a checkout for {self.architectures}")
-            if (checkout / ".git").exists():
+            with contextlib.suppress(StepError):  # The sources may have come without Git.
                 step.notes.append(step.run(["git", "-C", checkout, "describe", "--always", "--dirty"]).strip())
             step.run([script, self.driver_cuda, self.architectures])
             self.programs = checkout / "build/gpu-report/bin"

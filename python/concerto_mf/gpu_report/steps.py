@@ -34,7 +34,7 @@ def start(command: Sequence[Word], environment: Mapping[str, str], output: int) 
     prctl = ctypes.CDLL(None).prctl
     return subprocess.Popen([str(word) for word in command], stdin=subprocess.DEVNULL, stdout=output, stderr=output,
                             env=environment, start_new_session=True,
-                            preexec_fn=lambda: prctl(PR_SET_PDEATHSIG, signal.SIGKILL))  # noqa: PLW1509
+                            preexec_fn=lambda: prctl(PR_SET_PDEATHSIG, signal.SIGKILL))
 
 
 def end_group(process: subprocess.Popen[bytes]) -> None:

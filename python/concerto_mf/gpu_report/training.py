@@ -32,7 +32,7 @@ SGD: Settings = {"solver.kind": "sgd", "model.regularization": 0.05}
 
 # The largest relative differences between two losses. A GPU may read factors in bf16, which the CPU does not. With SGD
 # and at the level `eventual`, two workers update in a different order than one.
-CPU_TOLERANCE = 0.01
+CPU_TOLERANCE = 2e-3
 WORKER_TOLERANCE = 1e-3
 ORDER_TOLERANCE = 0.05
 
@@ -49,8 +49,8 @@ class Training:
     tiny: bool = False
 
     def self_check(self) -> None:
-        """Run the self-check of each solver."""
-        for settings in (IMPLICIT_ALS, EXPLICIT_ALS, SGD, {"model.objective": "implicit", "model.loss": "softmax"}):
+        """Run the self-check for ALS, SGD and iALS++."""
+        for settings in (IMPLICIT_ALS, EXPLICIT_ALS, SGD, {**IMPLICIT_ALS, "solver.kind": "subspace"}):
             output = self._run(self.concerto, "doctor", *options({"compute.backend": "cuda", **settings}))
             if "the self-check passed" not in output:
                 raise StepError("the self-check did not run")
@@ -97,7 +97,8 @@ class Training:
                                    ("explicit", {"als": EXPLICIT_ALS, "sgd": SGD})):
             self._generate(TWO_GPU_DATA, objective)
             for name, settings in solvers.items():
-                job = self._against_one_gpu(name, settings, nccl, ORDER_TOLERANCE if name == "sgd" else WORKER_TOLERANCE)
+                tolerance = ORDER_TOLERANCE if settings is SGD else WORKER_TOLERANCE
+                job = self._against_one_gpu(name, settings, nccl, tolerance)
                 transport, counts = job["replication"]["collectives"], job["final"]["device_counts"]
                 calls = sum(counts[kind] for kind in ("all_gathers", "broadcasts", "sends"))
                 if transport != "nccl" or not calls:
@@ -135,9 +136,9 @@ class Training:
     def _generate(self, shape: Sequence[int], objective: str) -> pathlib.Path:
         """Write synthetic interactions as text, and in binary form for `train`. Return the text file."""
         users, items, entries = TINY_DATA if self.tiny else shape
+        text = self.work / f"{objective}-text/train.txt"
         self._run(self.concerto, "synth", "--users", users, "--items", items, "--entries", entries, "--test-share", 0,
-                  *(["--implicit"] if objective == "implicit" else []), "--out", self.work / objective)
-        text = self.work / objective / "train.txt"
+                  *(["--implicit"] if objective == "implicit" else []), "--out", text.parent)
         self._run(self.concerto, "prepare", text, "--objective", objective, "--out", self.work / "data")
         self.step.notes.append(f"{objective} data with {users} users, {items} items and {entries} interactions")
         return text

@@ -95,9 +95,9 @@ elif sys.argv[1] == "train":
     if workers == 2:
         ON_TWO
     pathlib.Path(value("--report")).write_text(json.dumps({
-        "epochs": [{"seconds": seconds / workers} for seconds in (9, 0.01, 0.02, 0.03)], "machine": {"backend": backend},
+        "epochs": [{"seconds": seconds / workers} for seconds in (9, 0.01, 0.02, 0.03)],
         "final": {"loss": loss, "device_counts": {"all_gathers": calls, "broadcasts": 0, "sends": 0}},
-        "replication": {"ranks": workers, "collectives": transport, "level": level}}))
+        "machine": {"backend": backend}, "replication": {"ranks": workers, "collectives": transport, "level": level}}))
 '''
 LAUNCHER = '''#!/bin/sh
 export WORKERS=$2
