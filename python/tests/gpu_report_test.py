@@ -135,7 +135,8 @@ class TestOnTheSimulatedGpus:
         assert run(concerto_wheel("13.0"), "--limit-scale", "5") == 0, saved()
         assert list(statuses().values()) == ["passed"] * 9
         for part in ("1.0+cu12", "nvidia_nccl_cu12", "| sparse | 256 factors, GPU |", "0 of 600 recommendations differ",
-                     "| implicit 9.9, ALS epoch | 50.00 |", "| two_gpus | sgd epoch, 2 GPUs |", "the queues carried"):
+                     "| implicit 9.9, ALS epoch | 50.00 |", "| two_gpus | sgd epoch, 2 GPUs |", "the queues carried",
+                     "| nccl 2."):
             assert part in saved()
         assert not list(pathlib.Path().glob("concerto-*"))
 

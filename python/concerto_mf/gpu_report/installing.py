@@ -79,7 +79,7 @@ class Installation:
                             f"{self.driver_cuda}; use the wheel with +cu12 in its name, or run this from a checkout")
 
     def install_libraries(self, step: Step) -> None:
-        """Install the libraries of the extra `gpu`, and prefer them to any others on the machine."""
+        """Install the libraries of the extra `gpu`, and put them first in the library path of the tests."""
         folder = self._pip(step, "libraries", *LIBRARIES[self.built_cuda])
         step.notes += sorted(path.stem for path in folder.glob("*.dist-info"))
         paths = [*map(str, folder.glob("nvidia/*/lib")), os.environ.get("LD_LIBRARY_PATH", "")]

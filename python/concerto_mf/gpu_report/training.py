@@ -54,6 +54,7 @@ class Training:
             output = self._run(self.concerto, "doctor", *options({"compute.backend": "cuda", **settings}))
             if "the self-check passed" not in output:
                 raise StepError("the self-check did not run")
+        self.step.notes += [line.removeprefix("ok") for line in output.splitlines() if " nccl " in line]
 
     def dense(self) -> None:
         """Compare training and recommendations with the CPU, for users with 200 interactions on average."""
