@@ -2,7 +2,7 @@
 #include "recommend/list_caps.hpp"
 
 #include <algorithm>
-#include <optional>
+#include <deque>
 #include <utility>
 
 namespace concerto {
@@ -16,55 +16,106 @@ void sort_by_score(ItemList& list) {
   for (std::size_t k = 0; k < pairs.size(); ++k) std::tie(list.scores[k], list.items[k]) = pairs[k];
 }
 
+/// Fills capped lists in rounds. Each round ranks many unfinished lists together.
+class ListFiller {
+ public:
+  ListFiller(const Catalog& catalog, std::span<const ListRequest> requests)
+      : catalog_(catalog), requests_(requests), deeper_(requests.begin(), requests.end()), lists_(requests.size()) {
+    for (std::size_t k = 0; k < requests.size(); ++k) {
+      if (is_capped(k)) deepen(k);
+    }
+  }
+
+  [[nodiscard]] std::vector<ItemList> fill(const MakeLists& rank) && {
+    std::vector<ItemList> first = rank(deeper_);
+    for (std::size_t k = 0; k < first.size(); ++k) {
+      lists_[k] = is_capped(k) ? ItemList{first[k].lack, {}, {}, first[k].offset} : std::move(first[k]);
+      if (is_capped(k)) extend(k, std::exchange(first[k], {}));
+    }
+    while (!unfinished_.empty()) rank_again(rank);
+    for (std::size_t k = 0; k < lists_.size(); ++k) {
+      if (is_capped(k)) sort_by_score(lists_[k]);
+    }
+    return std::move(lists_);
+  }
+
+ private:
+  [[nodiscard]] bool is_capped(std::size_t k) const { return !catalog_.caps().empty() || !requests_[k].caps.empty(); }
+  [[nodiscard]] RowIndex items() const { return catalog_.ids(Side::kItems).size(); }
+  void deepen(std::size_t k) {
+    constexpr std::uint64_t kDepth = 6;
+    deeper_[k].top = static_cast<std::uint32_t>(std::min<std::uint64_t>(kDepth * deeper_[k].top, items()));
+  }
+
+  [[nodiscard]] CapCounter counter_of(std::size_t k) const {
+    CapCounter counter(catalog_, requests_[k]);
+    for (const RowIndex item : lists_[k].items) (void)counter.take(item);
+    return counter;
+  }
+
+  void extend(std::size_t k, const ItemList& ranked) {
+    CapCounter counter = counter_of(k);
+    ItemList& list = lists_[k];
+    for (std::size_t next = 0; next < ranked.items.size() && list.items.size() < requests_[k].top; ++next) {
+      if (!counter.take(ranked.items[next])) continue;
+      list.items.push_back(ranked.items[next]);
+      list.scores.push_back(ranked.scores[next]);
+    }
+    if (list.items.size() < requests_[k].top && ranked.items.size() >= deeper_[k].top) unfinished_.push_back(k);
+  }
+
+  /// Returns the ascending items that a list has or cannot take.
+  [[nodiscard]] std::vector<RowIndex> closed_items(std::size_t k) const {
+    std::vector<bool> is_excluded(items());
+    for (const RowIndex item : requests_[k].exclude) is_excluded[item] = true;
+    for (const RowIndex item : lists_[k].items) is_excluded[item] = true;
+    const std::vector<std::uint8_t> is_full = counter_of(k).full_rows();
+    std::vector<RowIndex> closed;
+    for (RowIndex item = 0; item < is_excluded.size(); ++item) {
+      const RowIndex row = catalog_.table_row(item);
+      if (is_excluded[item] || (row != kNoRow && is_full[row] != 0)) closed.push_back(item);
+    }
+    return closed;
+  }
+
+  void rank_again(const MakeLists& rank) {
+    constexpr std::uint32_t kSecondDepth = 2000;                // A GPU would sort all items for more than 2,048.
+    constexpr std::size_t kMostPlaces = std::size_t{1} << 22U;  // This counts the lists and their exclusions.
+    std::vector<std::size_t> batch;
+    std::vector<ListRequest> again;
+    std::deque<std::vector<RowIndex>> exclusions;
+    for (std::size_t places = 0; !unfinished_.empty() && places < kMostPlaces; unfinished_.pop_front()) {
+      const std::size_t k = unfinished_.front();
+      std::vector<RowIndex> closed = closed_items(k);
+      if (closed.size() == items() || (catalog_.days() && deeper_[k].top >= items())) continue;
+      if (catalog_.days()) {  // Scores with own counts depend on what is excluded, so start again with a longer list.
+        deepen(k);
+        lists_[k] = {lists_[k].lack, {}, {}, lists_[k].offset};
+      } else {
+        deeper_[k].top = std::max(deeper_[k].top, kSecondDepth);
+        deeper_[k].exclude = exclusions.emplace_back(std::move(closed));
+      }
+      places += deeper_[k].top + deeper_[k].exclude.size();
+      batch.push_back(k);
+      again.push_back(deeper_[k]);
+    }
+    if (batch.empty()) return;
+    const std::vector<ItemList> ranked = rank(again);
+    for (std::size_t place = 0; place < batch.size(); ++place) extend(batch[place], ranked[place]);
+  }
+
+  const Catalog& catalog_;
+  std::span<const ListRequest> requests_;
+  std::vector<ListRequest> deeper_;  ///< What was last ranked for each list. Its exclusions last only for that round.
+  std::vector<ItemList> lists_;
+  std::deque<std::size_t> unfinished_;
+};
+
 }  // namespace
 
 std::vector<ItemList> capped_lists(const Catalog& catalog, std::span<const ListRequest> requests,
                                    const MakeLists& rank) {
-  constexpr std::uint64_t kDepth = 6;
-  constexpr std::uint32_t kSecondDepth = 4000;
-  const RowIndex items = catalog.ids(Side::kItems).size();
-  const auto is_capped = [&](const ListRequest& request) { return !catalog.caps().empty() || !request.caps.empty(); };
-  std::vector<ListRequest> deeper(requests.begin(), requests.end());
-  for (ListRequest& request : deeper) {
-    if (is_capped(request))
-      request.top = static_cast<std::uint32_t>(std::min<std::uint64_t>(kDepth * request.top, items));
-  }
-  std::vector<ItemList> lists = rank(deeper);
-  for (std::size_t k = 0; k < lists.size(); ++k) {
-    if (!is_capped(requests[k])) continue;
-    std::optional<CapCounter> counter(std::in_place, catalog, requests[k]);
-    ItemList& list = lists[k];
-    for (ItemList ranked = std::exchange(list, {list.lack, {}, {}, list.offset});;) {
-      for (std::size_t next = 0; next < ranked.items.size() && list.items.size() < requests[k].top; ++next) {
-        if (!counter->take(ranked.items[next])) continue;
-        list.items.push_back(ranked.items[next]);
-        list.scores.push_back(ranked.scores[next]);
-      }
-      if (list.items.size() == requests[k].top || ranked.items.size() < deeper[k].top) break;
-      std::vector<bool> is_excluded(items);
-      for (const RowIndex item : requests[k].exclude) is_excluded[item] = true;
-      for (const RowIndex item : list.items) is_excluded[item] = true;
-      const std::vector<std::uint8_t> is_full = counter->full_rows();
-      std::vector<RowIndex> excluded;
-      for (RowIndex item = 0; item < items; ++item) {
-        const RowIndex row = catalog.table_row(item);
-        if (is_excluded[item] || (row != kNoRow && is_full[row] != 0)) excluded.push_back(item);
-      }
-      if (excluded.size() == items) break;
-      if (catalog.days()) {  // Scores with own counts depend on what is excluded, so start again with a longer list.
-        if (deeper[k].top >= items) break;
-        deeper[k].top = static_cast<std::uint32_t>(std::min<std::uint64_t>(kDepth * deeper[k].top, items));
-        list = {list.lack, {}, {}, list.offset};
-        counter.emplace(catalog, requests[k]);
-      } else {
-        deeper[k].top = std::max(deeper[k].top, kSecondDepth);
-        deeper[k].exclude = excluded;
-      }
-      ranked = std::move(rank({&deeper[k], 1}).front());
-    }
-    sort_by_score(list);
-  }
-  return lists;
+  return ListFiller(catalog, requests).fill(rank);
 }
 
 }  // namespace concerto
