@@ -1,11 +1,11 @@
-// The eigenvectors of Y^T Y in double precision, and the table in their basis (see turned_table.hpp).
+// See turned_table.hpp.
 #include "core/turned_table.hpp"
 
-#include <algorithm>
 #include <cmath>
-#include <numeric>
 #include <tuple>
 #include <vector>
+
+#include "compute/eigenbasis.hpp"
 
 #undef HWY_TARGET_INCLUDE
 #define HWY_TARGET_INCLUDE "core/turned_table.cpp"  // NOLINT: Highway compiles this file once for each instruction set
@@ -16,101 +16,6 @@
 
 HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {
-
-/// out = v^T M for the first n rows and columns of M.
-HWY_INLINE void combine_rows(const double* v, const double* m, std::size_t step, std::size_t n,
-                             double* HWY_RESTRICT out) {
-  std::fill_n(out, n, 0.0);
-  for (std::size_t i = 0; i < n; ++i) {
-    for (std::size_t j = 0; j < n; ++j) out[j] += v[i] * m[i * step + j];
-  }
-}
-
-/// A = Q T Q^T, of rank x rank in rows `step` apart. The diagonal of `a` becomes that of T, below[j] T(j, j - 1), and
-/// `q`, which is zero, Q. Row n of `a` keeps the v of the reflection I - v v^T that clears it.
-void tridiagonalize(double* a, std::size_t rank, std::size_t step, double* below, double* q) {
-  std::vector<double> room(rank);
-  double* w = room.data();
-  for (std::size_t n = rank - 1; n != 0; --n) {
-    double* v = a + n * step;
-    const double square = std::inner_product(v, v + n, v, 0.0);
-    if (square < 1e-200) continue;  // nothing that float could show, and its reflection is I
-    below[n] = -std::copysign(std::sqrt(square), v[n - 1]);
-    const double scale = 1.0 / std::sqrt(square - below[n] * v[n - 1]);
-    v[n - 1] -= below[n];
-    for (std::size_t j = 0; j < n; ++j) v[j] *= scale;
-    combine_rows(v, a, step, n, w);
-    const double half = 0.5 * std::inner_product(v, v + n, w, 0.0);
-    for (std::size_t j = 0; j < n; ++j) w[j] -= half * v[j];
-    for (std::size_t i = 0; i < n; ++i) {
-      const double vi = v[i];
-      const double wi = w[i];
-      for (std::size_t j = 0; j < n; ++j) a[i * step + j] -= vi * w[j] + wi * v[j];
-    }
-  }
-  for (std::size_t n = 0; n < rank; ++n) {
-    const double* v = a + n * step;
-    combine_rows(v, q, step, n, w);
-    for (std::size_t i = 0; i < n; ++i) {
-      const double vi = v[i];
-      for (std::size_t j = 0; j < n; ++j) q[i * step + j] -= vi * w[j];
-    }
-    q[n * step + n] = 1.0;
-  }
-}
-
-/// One QR step with Wilkinson's shift on rows [first, last] of a tridiagonal matrix (Golub and Van Loan, section 8.3).
-/// Its rotations are also applied to the rows of `vectors`.
-HWY_INLINE void take_qr_step(double* diagonal, double* below, std::size_t first, std::size_t last, double* vectors,
-                             std::size_t width) {
-  const double half = 0.5 * (diagonal[last - 1] - diagonal[last]);
-  const double shift =
-      diagonal[last] - below[last] * below[last] / (half + std::copysign(std::hypot(half, below[last]), half));
-  double kept = diagonal[first] - shift;
-  double bulge = below[first + 1];
-  for (std::size_t k = first; k < last; ++k) {
-    const double length = std::sqrt(kept * kept + bulge * bulge);
-    const double c = length > 0.0 ? kept / length : 1.0;
-    const double s = length > 0.0 ? bulge / length : 0.0;
-    if (k > first) below[k] = length;
-    const double mixed = s * (diagonal[k + 1] - diagonal[k]) + 2.0 * c * below[k + 1];
-    diagonal[k] += s * mixed;
-    diagonal[k + 1] -= s * mixed;
-    kept = below[k + 1] = c * mixed - below[k + 1];
-    if (k + 1 < last) {
-      bulge = s * below[k + 2];
-      below[k + 2] *= c;
-    }
-    double* HWY_RESTRICT const upper = vectors + k * width;
-    double* HWY_RESTRICT const lower = vectors + (k + 1) * width;
-    for (std::size_t j = 0; j < width; ++j) {
-      const double above = upper[j];
-      upper[j] = c * above + s * lower[j];
-      lower[j] = c * lower[j] - s * above;
-    }
-  }
-}
-
-/// Overwrites the symmetric matrix `a`. The rows of `vectors`, which must be zero, become its eigenvectors.
-void diagonalize(double* a, std::size_t rank, std::size_t width, double* values, double* vectors) {
-  std::vector<double> below(rank);
-  tridiagonalize(a, rank, width, below.data(), vectors);
-  for (std::size_t i = 0; i < rank; ++i) {
-    values[i] = a[i * width + i];
-    for (std::size_t j = 0; j < i; ++j) std::swap(vectors[i * width + j], vectors[j * width + i]);
-  }
-  const double negligible = 1e-10 * std::accumulate(values, values + rank, 0.0);
-  // An eigenvalue takes about two steps, so the limit only guards against a loop without end.
-  for (std::size_t last = rank - 1, steps = 0; last > 0 && steps < 64 * rank; ++steps) {
-    std::size_t first = last;
-    while (first > 0 && std::fabs(below[first]) > negligible) --first;
-    if (first == last) {
-      --last;
-    } else {
-      take_qr_step(values, below.data(), first, last, vectors, width);
-    }
-  }
-}
 
 void turn_rows(const RowStep& step, std::size_t begin, std::size_t end, const float* q, bool is_rounded,
                float* turned) {
@@ -130,7 +35,6 @@ HWY_AFTER_NAMESPACE();
 
 namespace concerto::cpu {
 
-HWY_EXPORT(diagonalize);
 HWY_EXPORT(turn_rows);
 
 TurnedTable::TurnedTable(ThreadPool& pool, const RowStep& step, bool is_rounded, SpareMemory& memory)
@@ -143,14 +47,11 @@ TurnedTable::TurnedTable(ThreadPool& pool, const RowStep& step, bool is_rounded,
       forth_(width_ * width_),
       back_(width_ * width_),
       scales_(width_ * width_) {
-  AlignedVector<double> reduced(step.gram, step.gram + width_ * width_);
-  AlignedVector<double> vectors(reduced.size());
-  std::vector<double> values(width_);
-  HWY_DYNAMIC_DISPATCH(diagonalize)(reduced.data(), step.rank, width_, values.data(), vectors.data());
+  const auto [values, vectors] = eigenbasis_of(step.gram, step.rank, width_);
   for (std::size_t i = 0; i < width_; ++i) {
     eigenvalues_[i] = static_cast<float>(values[i]);
     for (std::size_t j = 0; j < width_; ++j) {
-      back_[i * width_ + j] = forth_[j * width_ + i] = static_cast<float>(vectors[i * width_ + j]);
+      back_[i * width_ + j] = forth_[j * width_ + i] = vectors[i * width_ + j];
     }
   }
   for (std::size_t counted = 1; counted < width_; ++counted) {
