@@ -99,6 +99,8 @@ class SimulatedJobs(LaunchingTest):
         self.assertGreaterEqual(len(self.factors()), 2)
         for rank in range(workers):
             self.assertEqual(self.read(f"{rank}.json")["unchecked"], "", "the self-check did not run these kernels")
+            if self.read("report.json").get("replication", {}).get("collectives") == "nccl":
+                self.assertNotIn("beside_nccl", self.read(f"{rank}.json"), "a call could block behind a transfer")
         return self.factors(), self.read("report.json")["final"]["loss"]
 
     def counts_per_epoch(self, workers, *settings):

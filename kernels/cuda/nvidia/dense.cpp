@@ -2,6 +2,9 @@
 // matrix is its transpose there, so that c = a b^T is asked for as c^T = b a^T.
 #include "runtime/dense.hpp"
 
+#include <array>
+#include <set>
+
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
@@ -16,6 +19,15 @@ struct Blas {
   CublasLibrary library;
   cublasHandle_t handle = nullptr;
 
+  mutable std::set<std::array<std::size_t, 5>> known_shapes;
+
+  /// For a new shape, cuBLAS may load a kernel or allocate memory.
+  [[nodiscard]] std::optional<QuietDevice> quiet_if_new(const std::array<std::size_t, 5>& shape) const {
+    constexpr std::size_t kMostShapes = 4096;
+    if (known_shapes.size() >= kMostShapes) known_shapes.clear();
+    if (!known_shapes.insert(shape).second) return std::nullopt;
+    return std::optional<QuietDevice>(std::in_place);
+  }
   ~Blas() {
     if (handle != nullptr) (void)library.destroy(handle);
   }
@@ -62,6 +74,7 @@ void Dense::product_transposed(std::size_t rows, std::size_t columns, std::size_
   if (rows == 0 || columns == 0) return;
   const DeviceScope scope(stream_.device());
   const Blas& blas = blas_of(handle_);
+  const auto quiet = blas.quiet_if_new({0, rows, columns, inner, type_of(a.element)});
   blas.check(
       blas.library.product(blas.handle, CUBLAS_OP_T, CUBLAS_OP_N, narrow(columns), narrow(rows), narrow(inner), &kOne,
                            b.data, type_of(b.element), narrow(b.stride), a.data, type_of(a.element), narrow(a.stride),
@@ -74,6 +87,7 @@ void Dense::product(std::size_t rows, std::size_t columns, std::size_t inner, co
   if (rows == 0 || columns == 0) return;
   const DeviceScope scope(stream_.device());
   const Blas& blas = blas_of(handle_);
+  const auto quiet = blas.quiet_if_new({1, rows, columns, inner, type_of(a.element)});
   blas.check(
       blas.library.product(blas.handle, CUBLAS_OP_N, CUBLAS_OP_N, narrow(columns), narrow(rows), narrow(inner), &kOne,
                            b.data, type_of(b.element), narrow(b.stride), a.data, type_of(a.element), narrow(a.stride),
@@ -85,6 +99,7 @@ void Dense::grams(std::size_t count, std::size_t rows, std::size_t columns, cons
   if (count == 0) return;
   const DeviceScope scope(stream_.device());
   const Blas& blas = blas_of(handle_);
+  const auto quiet = blas.quiet_if_new({2, rows, columns, count, type_of(a.element)});
   const auto part = static_cast<long long>(rows * a.stride);
   blas.check(blas.library.batched_product(blas.handle, CUBLAS_OP_N, CUBLAS_OP_T, narrow(columns), narrow(columns),
                                           narrow(rows), &kOne, a.data, type_of(a.element), narrow(a.stride), part,

@@ -8,6 +8,7 @@
 #include "concerto/base/error.hpp"
 
 #include "base/device_counters.hpp"
+#include "base/transfer_gate.hpp"
 #include "nvidia/checked.hpp"
 #include "nvidia/cublas_library.hpp"
 
@@ -200,6 +201,17 @@ void fill_zero(const Stream& stream, void* device, std::size_t bytes) {
   if (bytes == 0) return;
   const DeviceScope scope(stream.device());
   check_cuda(cudaMemsetAsync(device, 0, bytes, static_cast<cudaStream_t>(stream.native())), "cudaMemsetAsync");
+}
+
+QuietDevice::QuietDevice() noexcept {
+  transfer_gate().mutex.lock();
+  if (void* const event = std::exchange(transfer_gate().last_transfer, nullptr)) {
+    count_on_device(DeviceCount::kSynchronizations);
+    (void)cudaEventSynchronize(static_cast<cudaEvent_t>(event));  // The next wait for the stream reports an error.
+  }
+}
+QuietDevice::~QuietDevice() {
+  transfer_gate().mutex.unlock();
 }
 
 void* raw_allocate(std::size_t bytes) noexcept {

@@ -21,7 +21,7 @@ std::string mebibytes(std::uint64_t bytes) {
 
 PinnedBytes::PinnedBytes(std::size_t bytes, int device) : size_(bytes), device_(device) {
   const DeviceScope scope(device_);
-  data_ = raw_allocate_pinned(bytes);
+  data_ = quietly(raw_allocate_pinned, bytes);
   if (data_ == nullptr) {
     throw Error(ErrorCode::kOutOfMemory, fmt::format("cannot allocate {} of pinned host memory", mebibytes(bytes)),
                 "cuda");
@@ -31,7 +31,7 @@ PinnedBytes::PinnedBytes(std::size_t bytes, int device) : size_(bytes), device_(
 PinnedBytes::~PinnedBytes() {
   if (data_ == nullptr) return;
   const DeviceScope scope(device_);
-  raw_free_pinned(data_);
+  quietly(raw_free_pinned, data_);
 }
 
 MemoryPool::~MemoryPool() {
@@ -47,7 +47,7 @@ std::size_t MemoryPool::rounded(std::size_t bytes) noexcept {
 
 void MemoryPool::give_back_kept() noexcept {
   const DeviceScope scope(device_);
-  for (const auto& [size, pointer] : kept_) raw_free(pointer);
+  for (const auto& [size, pointer] : kept_) quietly(raw_free, pointer);
   kept_.clear();
   kept_bytes_ = 0;
 }
@@ -76,10 +76,10 @@ void* MemoryPool::allocate(std::size_t bytes, const char* what) {
       kept_.erase(kept);
     } else {
       const DeviceScope scope(device_);
-      pointer = raw_allocate(size);
+      pointer = quietly(raw_allocate, size);
       if (pointer == nullptr && !kept_.empty()) {
         give_back_kept();
-        pointer = raw_allocate(size);
+        pointer = quietly(raw_allocate, size);
       }
     }
   }
@@ -104,7 +104,7 @@ void MemoryPool::release(void* pointer, std::size_t bytes) noexcept {
     kept_bytes_ += size;
   } else {
     const DeviceScope scope(device_);
-    raw_free(pointer);
+    quietly(raw_free, pointer);
   }
 }
 

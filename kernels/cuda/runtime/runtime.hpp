@@ -119,6 +119,21 @@ void copy_to_pinned(const Stream& stream, void* pinned, const void* device, std:
 void copy_on_device(const Stream& stream, void* to, const void* from, std::size_t bytes);
 void fill_zero(const Stream& stream, void* device, std::size_t bytes);
 
+/// While it exists, the process has no NCCL transfer queued (base/transfer_gate.hpp). Calls that may wait for the whole
+/// device or hold a lock of the driver need one: allocations, copies of ordinary memory, and the loading of kernels.
+class QuietDevice {
+ public:
+  QuietDevice() noexcept;
+  ~QuietDevice();
+  QuietDevice(const QuietDevice&) = delete;
+  QuietDevice& operator=(const QuietDevice&) = delete;
+};
+
+auto quietly(const auto& call, const auto&... arguments) {
+  const QuietDevice quiet;
+  return call(arguments...);
+}
+
 /// Straight from and to the device; null where the device has no such memory left.
 [[nodiscard]] void* raw_allocate(std::size_t bytes) noexcept;
 void raw_free(void* pointer) noexcept;
@@ -177,11 +192,13 @@ class MemoryPool {
   /// What could still be allocated: free on the device or kept here, within the limit.
   [[nodiscard]] std::uint64_t available_bytes() const;
 
+  /// Returns the freed blocks to the device.
+  void give_back_kept() noexcept;
+
   /// The size that a request of `bytes` takes.
   [[nodiscard]] static std::size_t rounded(std::size_t bytes) noexcept;
 
  private:
-  void give_back_kept() noexcept;
   std::multimap<std::size_t, void*> kept_;
   std::uint64_t kept_bytes_ = 0;
   std::uint64_t used_ = 0;

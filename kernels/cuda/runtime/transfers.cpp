@@ -11,13 +11,13 @@ namespace concerto::cuda {
 
 void copy_to_device(const Stream& stream, void* device, const void* host, std::size_t bytes) {
   if (bytes == 0) return;
-  copy_from_pinned(stream, device, host, bytes);
+  quietly(copy_from_pinned, stream, device, host, bytes);
   stream.wait();
 }
 
 void copy_to_host(const Stream& stream, void* host, const void* device, std::size_t bytes) {
   if (bytes == 0) return;
-  copy_to_pinned(stream, host, device, bytes);
+  quietly(copy_to_pinned, stream, host, device, bytes);
   stream.wait();
 }
 

@@ -11,6 +11,7 @@
 #include "concerto/base/check.hpp"
 
 #include "base/device_counters.hpp"
+#include "base/transfer_gate.hpp"
 
 namespace concerto {
 
@@ -18,10 +19,20 @@ using nccl::Status;
 
 NcclLane::NcclLane(const nccl::Api& api, NcclDevice& device, Communicator& hosts, OperationBook& book,
                    std::chrono::milliseconds limit)
-    : api_(api), device_(device), hosts_(hosts), book_(book), stream_(device.open_stream()), limit_(limit) {}
+    : api_(api),
+      device_(device),
+      hosts_(hosts),
+      book_(book),
+      stream_(device.open_stream()),
+      limit_(limit),
+      gate_(transfer_gate().mutex, std::defer_lock) {}
 
 NcclLane::~NcclLane() {
   CONCERTO_CHECK(comm_ == nullptr, "an NCCL communicator is neither finished nor aborted");
+  if (last_in_place_) {
+    const std::lock_guard lock(transfer_gate().mutex);
+    if (transfer_gate().last_transfer == last_in_place_.get()) transfer_gate().last_transfer = nullptr;
+  }
   device_.close_stream(stream_);
 }
 
@@ -127,12 +138,20 @@ void NcclLane::finish_launch() {
   for (const NcclWork& work : works) {
     if (work.order) device_.record(work.order->done, stream_);
   }
+  if (last_in_place_) {
+    device_.record(last_in_place_.get(), stream_);
+  } else {
+    last_in_place_ = owned_mark(device_, stream_);
+  }
+  transfer_gate().last_transfer = last_in_place_.get();
+  gate_.unlock();
   launched_.push_back({std::move(begun_), std::move(passed_), works.front().record, {}});
   complete();
 }
 
 void NcclLane::drain(std::chrono::milliseconds limit) noexcept {
   is_waiting_ = false;
+  if (gate_.owns_lock()) gate_.unlock();
   if (launched_.empty() && !begun_) return;
   launched_.clear();
   begun_.reset();
@@ -157,6 +176,7 @@ bool NcclLane::step() {
       if (std::ranges::all_of(turns_.front().works, [](const NcclWork& work) { return work.calls.empty(); })) {
         complete();
       } else {
+        if (turns_.front().works.front().order && !gate_.try_lock()) return false;
         launch(turns_.front());
       }
       return true;

@@ -17,6 +17,7 @@
 #include <chrono>
 #include <deque>
 #include <exception>
+#include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
@@ -100,9 +101,11 @@ class NcclLane {
   std::deque<Launched> launched_;
   std::chrono::steady_clock::time_point next_watch_;
   std::atomic<bool> is_waiting_{false};
-  OwnedMark begun_;              ///< before the turn in place that is being launched
-  OwnedMark passed_;             ///< behind the turn that runs
-  std::deque<NcclWork> halves_;  ///< of the ring: all sends, or all receives
+  OwnedMark begun_;                    ///< before the turn in place that is being launched
+  OwnedMark last_in_place_;            ///< TransferGate::last_transfer
+  std::unique_lock<std::mutex> gate_;  ///< held while a turn in place is being launched
+  OwnedMark passed_;                   ///< behind the turn that runs
+  std::deque<NcclWork> halves_;        ///< of the ring: all sends, or all receives
   std::deque<Turn> turns_;
 };
 

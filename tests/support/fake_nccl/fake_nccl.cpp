@@ -180,6 +180,7 @@ Status launch(std::vector<Message> messages) {
   } else {
     stream->put([messages = std::move(messages)] { carry_out(messages); });
   }
+  simulated_gpu::note_transfer(*stream);
   comm.polls_left = all.orders.slow_polls;
   return comm.polls_left > 0 ? Status::kInProgress : Status::kSuccess;
 }

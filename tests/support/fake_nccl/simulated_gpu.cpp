@@ -61,6 +61,7 @@ struct State {
   std::set<const void*> checked_kernels;
   std::map<const FakeStream*, std::map<const void*, const char*>> new_kernels;
   std::set<std::string> unchecked;
+  FakeStream::Mark last_transfer;
   std::map<const void*, std::uintptr_t> wait_sites;  ///< with their offsets in the program
 
   std::mutex arena_mutex;
@@ -116,6 +117,11 @@ std::size_t remove(Allocations& all, void* memory) {
   const auto node = all.extract(static_cast<const std::byte*>(memory));
   CONCERTO_CHECK(!node.empty(), "memory that is not of the device is given back to it");
   return node.mapped();
+}
+
+void note_blocking_call() {
+  const std::lock_guard lock(state().mutex);
+  if (!state().last_transfer.is_reached()) ++state().counts["beside_nccl"];
 }
 
 bool is_dropped(const void* site) {
@@ -197,14 +203,23 @@ void note_launch(const FakeStream& stream, const void* kernel, const char* name)
   if (!state().checked_kernels.contains(kernel)) state().new_kernels[&stream][kernel] = name;
 }
 
+void note_transfer(const FakeStream& stream) {
+  const std::lock_guard lock(state().mutex);
+  state().last_transfer = stream.end();
+}
+
 void copy(FakeStream& stream, void* to, const void* from, std::size_t bytes) {
   if (bytes == 0) return;
   const bool is_upload = is_on_device(to, bytes);
-  if (is_upload != is_on_device(from, bytes)) count(is_upload ? "bytes_to_device" : "bytes_to_host", bytes);
+  if (is_upload != is_on_device(from, bytes)) {
+    count(is_upload ? "bytes_to_device" : "bytes_to_host", bytes);
+    if (!is_pinned(is_upload ? from : to, bytes)) note_blocking_call();
+  }
   if (!is_upload || !skips_transfer(bytes)) stream.put([=] { std::memcpy(to, from, bytes); });
 }
 
 void* allocate(std::size_t bytes) noexcept {
+  note_blocking_call();
   State& gpu = state();
   const std::lock_guard lock(gpu.mutex);
   if (bytes > gpu.capacity - gpu.used) return nullptr;
@@ -218,6 +233,7 @@ void* allocate(std::size_t bytes) noexcept {
 }
 
 void release(void* memory) noexcept {
+  note_blocking_call();
   State& gpu = state();
   std::vector<FakeStream::Mark> ends;
   if (const std::lock_guard lock(gpu.mutex); gpu.is_late) {
@@ -237,6 +253,7 @@ void release(void* memory) noexcept {
 }
 
 void* allocate_pinned(std::size_t bytes) noexcept {
+  note_blocking_call();
   std::byte* const memory = take_from_heap(bytes);
   const std::lock_guard lock(state().mutex);
   if (memory != nullptr) state().pinned[memory] = bytes;
@@ -244,6 +261,7 @@ void* allocate_pinned(std::size_t bytes) noexcept {
 }
 
 void release_pinned(void* memory) noexcept {
+  note_blocking_call();
   remove(state().pinned, memory);
   ::operator delete(memory, kAlignment);
 }

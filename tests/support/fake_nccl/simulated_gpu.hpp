@@ -34,6 +34,8 @@ void put_kernel(FakeStream& stream, std::function<void()> kernel);
 /// The counts list as "unchecked" the kernels that the last backends of the process launched although no backend that
 /// was closed before, as those of the self-check are, had launched them. Each instance of a template counts by itself.
 void note_launch(const FakeStream& stream, const void* kernel, const char* name);
+/// Until the stream has done its present work, allocations and copies of ordinary host memory count as "beside_nccl".
+void note_transfer(const FakeStream& stream);
 void copy(FakeStream& stream, void* to, const void* from, std::size_t bytes);
 
 /// Fresh memory holds NaN. Null if the device is full.

@@ -8,6 +8,7 @@
 #include "concerto/base/check.hpp"
 
 #include "base/device_counters.hpp"
+#include "base/transfer_gate.hpp"
 #include "streams.hpp"
 #include "support/fake_nccl/simulated_gpu.hpp"
 #include "traits.hpp"
@@ -136,6 +137,18 @@ void copy_to_pinned(const Stream& stream, void* pinned, const void* device, std:
 }
 void fill_zero(const Stream& stream, void* device, std::size_t bytes) {
   if (bytes > 0) simt::put_work(stream, [=] { std::memset(device, 0, bytes); });
+}
+
+QuietDevice::QuietDevice() noexcept {
+  transfer_gate().mutex.lock();
+  if (void* const event = std::exchange(transfer_gate().last_transfer, nullptr)) {
+    count_on_device(DeviceCount::kSynchronizations);
+    simulated_gpu::count("synchronizations");
+    while (!static_cast<FakeEvent*>(event)->mark().is_reached()) std::this_thread::yield();
+  }
+}
+QuietDevice::~QuietDevice() {
+  transfer_gate().mutex.unlock();
 }
 
 void* raw_allocate(std::size_t bytes) noexcept {
