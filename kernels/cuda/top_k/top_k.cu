@@ -97,6 +97,7 @@ class Ranker {
       : stream_(machine.stream),
         pool_(machine.pool),
         dense_(machine.dense),
+        facts_(machine.facts),
         query_(query),
         resident_(resident),
         query_table_(buffer_as<TableBuffer>(query.queries)),
@@ -265,13 +266,14 @@ class Ranker {
     if (k_ > kMostSelected) {
       rank_by_sorting(stream_, pool_, batch, keys_.data());
     } else {
-      rank_by_selection(stream_, batch);
+      rank_by_selection(stream_, pool_, batch, parts_per_query(facts_, size, count_, batch.k));
     }
   }
 
   const Stream& stream_;
   MemoryPool& pool_;
   Dense& dense_;
+  const DeviceFacts& facts_;
   const TopKQuery& query_;
   const ResidentQuery* resident_;
   const TableBuffer& query_table_;

@@ -34,6 +34,15 @@ inline constexpr std::uint32_t kLeastScreened = 32;
 /// as a product of few rows would read the candidates too often. At least 1.
 [[nodiscard]] std::size_t queries_per_batch(const DeviceFacts& facts, RowIndex candidates) noexcept;
 
+/// A thread block selects from this many scores at a time.
+inline constexpr std::uint32_t kTileColumns = 12288;
+/// The lists of all parts of a batch have at most so many places.
+inline constexpr std::size_t kMostPartPlaces = std::size_t{1} << 18U;
+
+/// Returns into how many parts each query's candidates are cut, so that a batch of few queries fills the device.
+[[nodiscard]] std::uint32_t parts_per_query(const DeviceFacts& facts, std::size_t queries, RowIndex candidates,
+                                            std::uint32_t k) noexcept;
+
 /// How many queries are sorted at a time: a sort's keys hold query, score and place in 64 bits, and take 64 MiB at most
 /// (128 MiB with the sort's own copy). At least 1.
 [[nodiscard]] std::size_t queries_per_sort(RowIndex candidates) noexcept;
@@ -88,8 +97,8 @@ struct RankBatch {
   }
 };
 
-/// Each query's best k <= kMostSelected by one thread block (top_k_select.cu).
-void rank_by_selection(const Stream& stream, const RankBatch& batch);
+/// Each query's best k <= kMostSelected, by one thread block for each of its parts (top_k_select.cu).
+void rank_by_selection(const Stream& stream, MemoryPool& pool, const RankBatch& batch, std::uint32_t parts);
 
 /// Any k, by sorting (top_k_sort.cu). `keys` has room for queries * candidates.
 void rank_by_sorting(const Stream& stream, MemoryPool& pool, const RankBatch& batch, std::uint64_t* keys);

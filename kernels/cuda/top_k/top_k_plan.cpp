@@ -45,6 +45,16 @@ std::size_t queries_per_batch(const DeviceFacts& facts, RowIndex candidates) noe
   return std::clamp<std::size_t>(queries, 1, kMostPieceQueries);
 }
 
+std::uint32_t parts_per_query(const DeviceFacts& facts, std::size_t queries, RowIndex candidates,
+                              std::uint32_t k) noexcept {
+  constexpr std::size_t kMostMergedPlaces = 32768;  // One block merges the lists of a query.
+  const std::size_t tiles = (std::size_t{candidates} + kTileColumns - 1) / kTileColumns;
+  const std::size_t resident_blocks = std::size_t{2} * facts.multiprocessors;
+  const std::size_t parts =
+      std::min({tiles, resident_blocks / queries, kMostMergedPlaces / k, kMostPartPlaces / (queries * k)});
+  return static_cast<std::uint32_t>(std::max<std::size_t>(parts, 1));
+}
+
 std::size_t queries_per_sort(RowIndex candidates) noexcept {
   const int place_bits = std::bit_width(candidates == 0 ? 0U : candidates - 1);
   const std::size_t by_bits = std::size_t{1} << (32 - place_bits);

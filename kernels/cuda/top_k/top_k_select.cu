@@ -1,5 +1,5 @@
 // Ranking by selection: one thread block a query reads its row of scores once, keeps what can still be among the best
-// k, and sorts k entries at the end.
+// k, and sorts k entries at the end. If there are few queries, several blocks share a row, and one merges their lists.
 //
 // The row is taken in tiles of 12,288 scores that stay in registers, 24 a thread. From the first tile a lower bound of
 // the k-th best score is made: the k-th largest of the threads' own maxima (or, for longer lists, of the maxima of
@@ -32,7 +32,7 @@ namespace {
 
 constexpr unsigned kBlock = 512;  // two blocks a multiprocessor leave 64 registers a thread
 constexpr unsigned kQuads = 6;    ///< of a thread in a tile; 8 would spill on sm_80
-constexpr unsigned kTileColumns = kBlock * kQuads * 4;
+static_assert(kTileColumns == kBlock * kQuads * 4);
 constexpr std::uint32_t kLeastCapacity = 1024;
 /// With more, the k-th largest of kBlock maxima is among the smallest of them: too low a bound.
 constexpr std::uint32_t kMostByThreads = kBlock / 4 * 3;
@@ -243,16 +243,21 @@ __device__ __forceinline__ std::uint32_t reduce_with_tile(const RankBatch& a, co
   return workspace().state.held;
 }
 
-/// Sorts the best k of the list and writes them; fewer than k leave empty places.
-__device__ __forceinline__ void write_list(const RankBatch& a, const ListSizes& sizes, std::uint32_t count) {
+/// Copies the best k of `count` entries to `best`, in no order, and returns their number. Empty places are skipped.
+__device__ __forceinline__ std::uint32_t keep_best(const std::uint64_t* entries, std::uint32_t count, std::uint32_t k,
+                                                   std::uint64_t* best) {
   std::uint64_t limit = 0;
-  if (count > a.k) {
+  if (count > k) {
     const auto visit = [&](std::uint64_t, std::uint64_t, const auto& count_entry) {
-      for (std::uint32_t i = threadIdx.x; i < count; i += kBlock) count_entry(list_of()[i]);
+      for (std::uint32_t i = threadIdx.x; i < count; i += kBlock) count_entry(entries[i]);
     };
-    limit = limit_of_best<0>(a.k, visit, workspace().bins, &workspace().state);
+    limit = limit_of_best<0>(k, visit, workspace().bins, &workspace().state);
   }
-  const std::uint32_t kept = copy_reaching(list_of(), count, limit, kept_of(sizes), &workspace().state);
+  return copy_reaching(entries, count, max(limit, kLeastEntry), best, &workspace().state);
+}
+
+/// Sorts the kept entries and writes them; fewer than k leave empty places.
+__device__ __forceinline__ void write_list(const RankBatch& a, const ListSizes& sizes, std::uint32_t kept) {
   for (std::uint32_t i = kept + threadIdx.x; i < sizes.sorted; i += kBlock) kept_of(sizes)[i] = 0;
   __syncthreads();
   sort_best_first(kept_of(sizes), sizes.sorted);
@@ -270,16 +275,18 @@ __device__ __forceinline__ void write_list(const RankBatch& a, const ListSizes& 
   }
 }
 
-/// A block a query.
+/// grid_x are the queries, and grid_y the parts, which take the tiles in turn. If there are several, each writes k
+/// entries to `part_lists`.
 template <Terms kTerms>
-__global__ void __launch_bounds__(kBlock, 2) select_best(RankBatch a, ListSizes sizes) {
+__global__ void __launch_bounds__(kBlock, 2) select_best(RankBatch a, ListSizes sizes, std::uint64_t* part_lists) {
   const QueryRow row{a.scores + blockIdx.x * score_stride(a.candidates),
                      kTerms == Terms::kScales ? a.query_scales[blockIdx.x] : 1.0F};
   EntryIndex next = a.exclude_offsets == nullptr ? 0 : a.exclusions_of(blockIdx.x)[0];
   const EntryIndex end = a.exclude_offsets == nullptr ? 0 : a.exclusions_of(blockIdx.x)[1];
   std::uint32_t count = 0;
   std::uint64_t bound = kLeastEntry;
-  for (std::uint64_t tile = 0; tile < a.candidates; tile += kTileColumns) {
+  for (std::uint64_t tile = std::uint64_t{blockIdx.y} * kTileColumns; tile < a.candidates;
+       tile += std::uint64_t{gridDim.y} * kTileColumns) {
     const bool excludes = next < end;
     if (excludes) mark_excluded(a, tile, &next, end);
     float values[4 * kQuads];
@@ -290,24 +297,34 @@ __global__ void __launch_bounds__(kBlock, 2) select_best(RankBatch a, ListSizes 
     count = with_tile <= sizes.capacity ? with_tile
                                         : reduce_with_tile<kTerms>(a, row, tile, excludes, count, sizes, &bound);
   }
-  write_list(a, sizes, count);
+  const std::uint32_t kept = keep_best(list_of(), count, a.k, kept_of(sizes));
+  if (gridDim.y == 1) return write_list(a, sizes, kept);
+  std::uint64_t* const own = part_lists + std::uint64_t{blockIdx.x * gridDim.y + blockIdx.y} * a.k;
+  for (std::uint32_t i = threadIdx.x; i < a.k; i += kBlock) own[i] = i < kept ? kept_of(sizes)[i] : 0;
+}
+
+/// A block merges the `places` entries that the parts of one query have written.
+__global__ void __launch_bounds__(kBlock)
+    merge_parts(RankBatch a, ListSizes sizes, const std::uint64_t* part_lists, std::uint32_t places) {
+  write_list(a, sizes, keep_best(part_lists + std::uint64_t{blockIdx.x} * places, places, a.k, kept_of(sizes)));
 }
 
 }  // namespace
 
-void rank_by_selection(const Stream& stream, const RankBatch& batch) {
+void rank_by_selection(const Stream& stream, MemoryPool& pool, const RankBatch& batch, std::uint32_t parts) {
   CONCERTO_CHECK(batch.k >= 1 && batch.k <= kMostSelected && batch.k <= batch.candidates, "a list of another length");
   if (batch.queries == 0) return;
   const ListSizes sizes = list_sizes(batch.k);
-  const LaunchShape shape{.grid_x = batch.queries, .block = kBlock, .shared_bytes = shared_bytes(sizes)};
-  switch (terms_of(batch)) {
-    case Terms::kNone:
-      return launch(stream, "select_best", select_best<Terms::kNone>, shape, batch, sizes);
-    case Terms::kShifts:
-      return launch(stream, "select_best", select_best<Terms::kShifts>, shape, batch, sizes);
-    case Terms::kScales:
-      return launch(stream, "select_best", select_best<Terms::kScales>, shape, batch, sizes);
-  }
+  const Terms terms = terms_of(batch);
+  const auto select = terms == Terms::kNone     ? select_best<Terms::kNone>
+                      : terms == Terms::kShifts ? select_best<Terms::kShifts>
+                                                : select_best<Terms::kScales>;
+  DeviceArray<std::uint64_t> part_lists(pool, parts > 1 ? kMostPartPlaces : 0, "top-k results");
+  launch(stream, "select_best", select, {batch.queries, parts, kBlock, shared_bytes(sizes)}, batch, sizes,
+         part_lists.data());
+  if (parts == 1) return;
+  launch(stream, "merge_parts", merge_parts, {batch.queries, 1, kBlock, shared_bytes(sizes)}, batch, sizes,
+         part_lists.data(), parts * batch.k);
 }
 
 }  // namespace concerto::cuda

@@ -194,7 +194,7 @@ TopKResult rank_scores(std::vector<float> scores, std::uint32_t k, bool by_sorti
   if (by_sorting) {
     cuda::rank_by_sorting(stream, pool, batch, keys.data());
   } else {
-    cuda::rank_by_selection(stream, batch);
+    cuda::rank_by_selection(stream, pool, batch, 1);
   }
   TopKResult result{std::vector<RowIndex>(k), std::vector<float>(k)};
   cuda::copy_to_host(stream, result.candidates.data(), list.data(), k * sizeof(RowIndex));
@@ -365,6 +365,31 @@ TEST(CudaTopK, TheSameBytesInAnyOrderOfThreads) {
     }
     simt::set_schedule(0);
   }
+}
+
+TEST(CudaTopK, FewQueriesAreRankedInPartsThatFillTheDevice) {
+  const cuda::DeviceFacts h100{.name = "H100", .multiprocessors = 132};
+  for (const std::size_t queries : {2, 4, 16, 33}) {
+    const std::size_t blocks = queries * cuda::parts_per_query(h100, queries, 1'000'000, 10);
+    EXPECT_GE(blocks, 132U);
+    EXPECT_LE(blocks, 264U);
+  }
+  EXPECT_EQ(cuda::parts_per_query(h100, 264, 17770, 10), 1U);
+
+  constexpr RowIndex kCandidates = 4 * cuda::kTileColumns + 5;
+  const FactorTable queries = integer_table(3, 2, false, 1);
+  const FactorTable candidates = integer_table(kCandidates, 2, true, 2);
+  const CompressedMatrix some = every_nth(3, kCandidates, 7);
+  CompressedMatrix nearly_all{3, kCandidates, {0}, {}, {}};
+  for (RowIndex query = 0; query < 3; ++query) {
+    for (RowIndex item = 0; item < kCandidates; ++item) {
+      if (item % 9000 != query) nearly_all.columns.push_back(item);
+    }
+    nearly_all.offsets.push_back(nearly_all.columns.size());
+  }
+  expect_sorted_lists({&queries, &candidates, every_row(3), 10, &some, random_permutation(kCandidates, 1, 1)});
+  expect_sorted_lists({&queries, &candidates, {1}, 700, &some});
+  expect_sorted_lists({&queries, &candidates, every_row(3), 10, &nearly_all});
 }
 
 TEST(CudaTopK, BatchesStayInHalfOfTheCache) {
