@@ -4,12 +4,14 @@
 // Stages of 32 entries go through a ring of shared-memory buffers by asynchronous copies of 16 bytes, so that the next
 // rows are on their way while the present ones are multiplied; columns and weights of a stage are read one stage ahead
 // of its copies. bf16 rows are multiplied by tensor cores (mma.sync m16n8k16, fp32 accumulation), fp32 rows by fp32
-// multiply-adds in the same layout.
+// multiply-adds in the same layout. fp32 rows have a single stage: a T4, which reads no other rows, copies
+// synchronously, and their products take long enough for other warps to hide a copy.
 //
 // The lower triangle of the Gram matrix is cut into squares of 32 x 32 (2 x 2 blocks of 16), three squares a warp. One
 // transposed ldmatrix of 16 entries x 16 columns gives the fragment of these columns both as the left and as the right
 // operand, so a square costs four loads for eight products, one on the diagonal two for six. Up to 64 columns, one warp
-// holds all squares and shares the fragments among them.
+// holds all squares and shares the fragments among them. fp32 rows share nothing, so up to 128 columns each square has
+// a warp of its own, which gives more warps for the same shared memory.
 //
 // Exactness: an unweighted left operand is the row itself. A weight is signed and not rounded: w y is split into a bf16
 // and the bf16 of what that leaves out, two products. The right side is one more column: h_k split into three bf16,
@@ -31,18 +33,19 @@ struct TileShape {
   static constexpr bool kIsBf16 = std::is_same_v<Element, std::uint16_t>;
   static constexpr unsigned kBands = Width / 32;
   static constexpr unsigned kSquares = kBands * (kBands + 1) / 2;
-  static constexpr unsigned kSlots = kSquares == 1 ? 1 : 3;  ///< squares a warp
+  static constexpr unsigned kSlots = kSquares == 1 || (!kIsBf16 && Width <= 128) ? 1 : 3;  ///< squares a warp
   static constexpr unsigned kWarps = (kSquares + kSlots - 1) / kSlots;
   static constexpr unsigned kThreads = 32 * kWarps;
-  /// Blocks that a multiprocessor is to hold: what 168 registers a thread allow; 128 for one bf16 band; three bands
+  /// Blocks that a multiprocessor is to hold: what 168 registers a thread allow; 128 for one square a warp; three bands
   /// spill at 168, and the next step, two warps in each quarter of a multiprocessor, leaves them what they want.
-  static constexpr unsigned kResidentBlocks = kBands == 1 && sizeof(Element) == 2 ? 16
-                                              : kBands == 3                       ? 4
-                                              : kWarps >= 7                       ? 1
-                                                                                  : 12 / kWarps;
+  static constexpr unsigned kResidentBlocks = kSlots == 1   ? 16 / kWarps
+                                              : kBands == 3 ? 4
+                                              : kWarps >= 7 ? 1
+                                                            : 12 / kWarps;
   static constexpr unsigned kRounds = (2 * kBands + kWarps - 1) / kWarps;  ///< blocks of the right side a warp
   static constexpr unsigned kEntries = 32;                                 ///< a stage
-  static constexpr unsigned kStages = 3;
+  /// With 64 columns, an L4 holds eight warps of two stages, but only five of three.
+  static constexpr unsigned kStages = !kIsBf16 ? 1 : Width == 64 ? 2 : 3;
   static constexpr unsigned kPitch = Width * sizeof(Element) + 16;  ///< bytes; odd in units of 16: no bank conflicts
   static constexpr unsigned kStageBytes = kEntries * kPitch;
   static constexpr unsigned kRingBytes = kStages * kStageBytes;
@@ -108,9 +111,16 @@ class Gatherer {
     for (unsigned stage = 0; stage + 1 < Shape::kStages; ++stage) copy_stage(stage, stages);
     for (unsigned stage = 0; stage < stages; ++stage) {
       load_facts(stage + Shape::kStages, sums);
-      copy_async_wait<Shape::kStages - 2>();
-      __syncthreads();  // everybody's copies of this stage are there, and everybody has left the stage before it
-      copy_stage(stage + Shape::kStages - 1, stages);
+      if constexpr (Shape::kStages == 1) {
+        __syncthreads();  // The only buffer is free, and the columns of this stage are visible.
+        copy_stage(stage, stages);
+        copy_async_wait<0>();
+        __syncthreads();
+      } else {
+        copy_async_wait<Shape::kStages - 2>();
+        __syncthreads();  // everybody's copies of this stage are there, and everybody has left the stage before it
+        copy_stage(stage + Shape::kStages - 1, stages);
+      }
       multiply(stage, sums);
       store_facts(stage + Shape::kStages);
     }
