@@ -75,8 +75,8 @@ target_compile_options(concerto_kernels_cuda_on_host PRIVATE -Wno-conversion -Wn
   -fno-strict-aliasing)  # as nvcc compiles kernels
 concerto_precompile(concerto_kernels_cuda_on_host)
 set_target_properties(concerto_kernels_cuda_on_host PROPERTIES UNITY_BUILD OFF)  # as nvcc compiles kernels
-target_link_libraries(concerto_kernels_cuda_on_host PUBLIC concerto_flags PRIVATE concerto_data concerto_model
-  concerto_base fmt::fmt ${BOOST_CONTEXT} fake_cudart)
+target_link_libraries(concerto_kernels_cuda_on_host PUBLIC concerto_flags PRIVATE concerto_kernels_cpu concerto_data
+  concerto_model concerto_base fmt::fmt ${BOOST_CONTEXT} fake_cudart)
 
 concerto_test(base unit/base)
 concerto_test(data unit/data concerto_data)
@@ -129,8 +129,9 @@ concerto_test(comm_audit unit/comm/audit concerto_comm_audit nlohmann_json::nloh
 concerto_test(comm_etcd unit/comm/etcd concerto_comm_etcd)
 concerto_test(config unit/config concerto_config concerto_data)
 concerto_test(kernels_cuda unit/kernels/cuda concerto_cluster_train concerto_train concerto_kernels_cuda_on_host concerto_kernels_reference
-  concerto_model concerto_data)
+  concerto_model concerto_data PkgConfig::TOMLPLUSPLUS)
 set_target_properties(kernels_cuda_test PROPERTIES UNITY_BUILD OFF)  # nearly all have the same private names
+set_source_files_properties(unit/kernels/cuda/als/occupancy_test.cpp PROPERTIES COMPILE_OPTIONS -Wno-unknown-pragmas)
 add_test(NAME kernels_cuda_solvers COMMAND kernels_cuda_test)  # schedule.cmake divides the cases between the two.
 set_tests_properties(kernels_cuda_solvers PROPERTIES TIMEOUT 3000 ENVIRONMENT "${sanitizer_settings}")
 concerto_test(kernels_cpu unit/kernels/cpu concerto_kernels_cpu concerto_kernels_reference concerto_model concerto_data)

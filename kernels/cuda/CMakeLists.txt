@@ -34,8 +34,8 @@ if(CMAKE_CUDA_COMPILER)
   # which tests/cuda holds against their budgets.
   target_compile_options(concerto_kernels_cuda PRIVATE
     $<$<COMPILE_LANGUAGE:CUDA>:--expt-relaxed-constexpr -Xptxas=-v -Xcompiler=-Wall -lineinfo>)
-  target_link_libraries(concerto_kernels_cuda PUBLIC concerto_flags PRIVATE concerto_data concerto_model concerto_base fmt::fmt
-    CUDA::cudart_static ${CMAKE_DL_LIBS})
+  target_link_libraries(concerto_kernels_cuda PUBLIC concerto_flags PRIVATE concerto_kernels_cpu concerto_data concerto_model
+    concerto_base fmt::fmt CUDA::cudart_static ${CMAKE_DL_LIBS})
   set(launcher ${PROJECT_SOURCE_DIR}/scripts/lib/keep_ptxas_report ${CMAKE_CUDA_COMPILER_LAUNCHER})
   set_target_properties(concerto_kernels_cuda PROPERTIES CUDA_COMPILER_LAUNCHER "${launcher}" UNITY_BUILD OFF)
 else()

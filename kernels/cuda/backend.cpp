@@ -48,6 +48,15 @@ CudaBackend::CudaBackend(const CudaOptions& options, DeviceFacts facts)
   pool_.set_limit(options.memory_limit_bytes);
 }
 
+void CudaBackend::release_spare_memory() {
+  for (Scratch<float>* one : {&partials_, &systems_, &windows_, &scores_, &slice_products_, &slice_changes_, &moves_})
+    *one = {};
+  rounded_ = {};
+  arrived_ = {};
+  softmax_ = {};
+  pool_.give_back_kept();
+}
+
 std::string CudaBackend::description() const {
   const auto version = [](int number) { return fmt::format("{}.{}", number / 1000, number % 1000 / 10); };
   return fmt::format(

@@ -12,6 +12,7 @@
 #include "als/large/large_plan.hpp"
 #include "als/large/large_rows.hpp"
 #include "als/rows/row_solver.hpp"
+#include "als/rows/turned_rows.hpp"
 #include "als/subspace_batch.hpp"
 #include "als/systems.hpp"
 #include "chunk_sums.hpp"
@@ -166,6 +167,20 @@ std::uint64_t gram_bytes(const MemoryShape& shape) {
   return (1 + stack) * matrix + std::max(batch, array_bytes(3 * padded * padded, sizeof(float)));
 }
 
+/// The fixed rows of a sweep in the eigenbasis, and two windows of the others.
+std::uint64_t turning_bytes(const MemoryShape& shape, const DeviceFacts& facts) {
+  const std::uint64_t stride = stride_of(shape);
+  const RowIndex users = std::max(shape.users, shape.all_users);
+  std::uint64_t bytes = 0;
+  for (const auto& [rows, fixed] : {std::pair(users, shape.items), std::pair(shape.items, users)}) {
+    if (!pays_to_turn(facts, {{rows, 1.0, 1.0}, fixed, stride})) continue;
+    // The pool keeps the single window in which the fixed rows were widened.
+    bytes = std::max(
+        bytes, array_bytes((fixed + stride) * stride, sizeof(float)) + array_bytes(3 * kTurnedWindowBytes + kMiB, 1));
+  }
+  return bytes;
+}
+
 /// The room for a sample from a matrix of so many rows.
 std::uint32_t capacity_of(const MemoryShape& shape, RowIndex fixed_rows) {
   return sample_capacity(std::min(shape.negatives + 1, fixed_rows));
@@ -261,7 +276,8 @@ std::uint64_t ranking_bytes(const MemoryShape& shape) {
   const std::uint64_t factors = std::min(queries * stride_of(shape), std::max(8 * kMiB, stride_of(shape)));
   const std::uint64_t excluded = std::min<std::uint64_t>(shape.entries, std::max<std::uint64_t>(4 * kMiB, shape.items));
   const std::uint64_t places = std::min(queries * shape.items, std::max<std::uint64_t>(2 * kMiB, shape.items));
-  return array_bytes(scores, sizeof(float)) + order + array_bytes(factors, sizeof(float)) +
+  const std::uint64_t parts = shape.items > kTileColumns ? array_bytes(kMostPartPlaces, sizeof(std::uint64_t)) : 0;
+  return array_bytes(scores, sizeof(float)) + order + parts + array_bytes(factors, sizeof(float)) +
          array_bytes(excluded, sizeof(RowIndex)) + array_bytes(queries, sizeof(RowIndex)) +
          array_bytes(queries + 1, sizeof(EntryIndex)) + 2 * array_bytes(places, sizeof(float));
 }
@@ -282,6 +298,8 @@ DeviceBytes predict_device_bytes(const MemoryShape& shape, Gather gather, int nu
   }
   if (is_sgd) bytes.ratings = sgd_grid_bytes(shape.entries, shape.users, shape.items);
   bytes.solving = solving_bytes(shape, widest);
+  if (device.usable && shape.is_implicit && shape.solver == MemoryShape::Solver::kCg && is_fused(shape, widest))
+    bytes.solving += turning_bytes(shape, device.facts);
   bytes.measuring = std::max({loss_bytes(shape), errors_bytes(shape), ranking_bytes(shape)});
   if (is_sgd) bytes.measuring = std::max(bytes.measuring, sgd_cutting_bytes(shape.entries, shape.users, shape.items));
   bytes.libraries = kLibraryBytes;

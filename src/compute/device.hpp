@@ -85,6 +85,8 @@ class Device {
   [[nodiscard]] virtual std::unique_ptr<DeviceMemory> allocate_pinned(std::size_t floats) = 0;
   /// What can be allocated without taking memory that earlier work has needed at its peak.
   [[nodiscard]] virtual std::uint64_t spare_bytes() const = 0;
+  /// Returns freed blocks and scratch memory to the driver, so that they count as free and other backends can use them.
+  virtual void release_spare_memory() = 0;
   /// Whether something that could also stay on the host fits, with room left for rankings and for a larger share.
   [[nodiscard]] bool can_keep(std::uint64_t bytes) const {
     return 2 * bytes + (std::uint64_t{256} << 20U) <= spare_bytes();
@@ -100,6 +102,8 @@ class Device {
   /// Copies what was there at the event `ready`, and must not have changed since. It does not wait for later work.
   virtual void download_beside_work(const DeviceEvent& ready, const float* from, std::span<float> host) = 0;
   virtual void begin_read_biases(const Buffer& table, RowRange rows, std::span<float> host) = 0;
+  /// Returns a table of zeros without a bf16 copy. As the fixed side, it is read in fp32.
+  [[nodiscard]] virtual std::unique_ptr<Buffer> create_fp32_table(const TableShape& shape) = 0;
   /// Copies the factors and biases of a table. The copy can only be read to the host.
   [[nodiscard]] virtual std::unique_ptr<Buffer> copy_table(const Buffer& table) = 0;
   virtual void fill_factors(Buffer& table, RowRange rows, float value) = 0;

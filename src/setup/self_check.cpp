@@ -30,7 +30,7 @@ constexpr std::uint32_t kLargestRank = 528;
 /// more than 512 interactions.
 constexpr RowIndex kSegmentedRow = 8193;
 constexpr RowIndex kLongRow = 600;
-constexpr RowIndex kMediumRow = 261;  ///< Such a row always gets a Gram matrix.
+constexpr RowIndex kMediumRow = 261;  ///< Such a row gets a Gram matrix, in fp32 only for many steps.
 constexpr std::uint32_t kWidestSystem = 256;
 
 /// Describes the first number that differs. Errors are relative to the largest number of the row, but at least to a
@@ -97,6 +97,10 @@ void rank_items(Backend& backend, Recorder& recorder) {
       is_cosine ? recorder.record(list.scores, list.scores.size()) : recorder.record(list.candidates, k, 0.0);
     }
   }
+  recorder.begin("top_k (in parts)");
+  constexpr RowIndex kManyCandidates = 12400;  // Several thread blocks share them.
+  const auto many = upload(backend, random_table({kManyCandidates, kRank, false}, 9, 1.0F, 2));
+  recorder.record(backend.top_k({queries.get(), std::span(rows).last(1), many.get(), nullptr, 10}).candidates, 10, 0.0);
 }
 
 // -- solving --
@@ -239,11 +243,22 @@ class SolverProblem {
       backend.solve_rows({ratings.get(), &items, gram.get(), &users, rows(), objective_, inner()});
     }
     recorder.record(backend, users, users_.shape());
+    if (kind_.solver == Solver::kCg && kind_.rank <= kWidestSystem) {
+      recorder.begin("solve_rows (many steps)");
+      const RowRange medium{rows().end - 2, rows().end - 1};
+      backend.solve_rows({ratings.get(), &items, gram.get(), &users, medium, objective_, inner(), 64, 0.0, 1e-4});
+      recorder.record(backend, users, users_.shape());
+    }
     if (kind_.solver == Solver::kCg && kind_.is_implicit) {
       recorder.begin("solve_rows (preconditioned)");
       backend.write_rows(users, rows(), users_);
       SolveStep step{ratings.get(), &items, gram.get(), &users, rows(), objective_, inner(), 2};
       step.variant = {objective_.unobserved_weight, kind_.longest_row};
+      backend.solve_rows(step);
+      recorder.record(backend, users, users_.shape());
+      recorder.begin("solve_rows (in the eigenbasis)");
+      backend.write_rows(users, rows(), users_);
+      step.short_rows = {kNoRow, 1.0, 1.0};  // The step counts as a part of the largest and sparsest sweep.
       backend.solve_rows(step);
       recorder.record(backend, users, users_.shape());
     }

@@ -53,6 +53,21 @@ TEST_P(Resident, RowsOfEveryClassAgree) {
   }
 }
 
+TEST_P(Resident, RowsInTheEigenbasisAgree) {
+  for (const NamedObjective& named : objectives()) {
+    for (const std::uint32_t rank : {40U, 64U, 70U, 250U}) {
+      if (!named.objective.needs_gram()) continue;
+      SweepCase sweep = sweep_of(named, rank);
+      sweep.short_rows = {kNoRow, 1.0, 1.0};
+      sweep.momentum = 0.25;
+      if (rank == 70) sweep.variant = {};
+      const Outcome actual = run_on(GetParam(), [&](Backend& on) { return Outcome{{sweep.solve(on, 2)}, {}}; });
+      EXPECT_LT(largest_row_error(actual.tables[0], sweep.solve(*make_reference_backend())), 1e-4)
+          << named << ", rank " << rank;
+    }
+  }
+}
+
 TEST_P(Resident, CopiesAndMetricsAgree) {
   for (const TableShape shape : {TableShape{70, 7, true}, TableShape{9, 67, false}}) {
     compare([&](Backend& on, self_check::Recorder& recorder) {

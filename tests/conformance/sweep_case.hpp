@@ -48,6 +48,7 @@ struct SweepCase {
     step.cg_tolerance = cg_tolerance;
     step.variant = variant;
     step.momentum = momentum;
+    step.short_rows = short_rows;
     for (RowIndex call = 0; call < calls; ++call) {
       step.rows = {start.rows() * call / calls, start.rows() * (call + 1) / calls};
       if (!losses.empty()) step.losses = losses.subspan(step.rows.begin, step.rows.size());
@@ -72,6 +73,7 @@ struct SweepCase {
   double cg_tolerance = 0.0;
   CgVariant variant;
   double momentum = 0.0;
+  ShortRows short_rows;
 };
 
 /// The largest distance between two rows with their biases and padding, relative to 1 plus the length of the second.

@@ -77,6 +77,13 @@ struct CgVariant {
   }
 };
 
+/// An estimate of the rows of a half-sweep, over all workers, that have entries but no more than factors.
+struct ShortRows {
+  RowIndex all_rows = 0;
+  double share = 0.0;
+  double mean_length = 0.0;
+};
+
 /// One ALS step: solve rows [rows.begin, rows.end) of `target` against `fixed`.
 struct SolveStep {
   const Buffer* ratings = nullptr;  ///< orientation whose rows are the rows of `target`
@@ -100,6 +107,9 @@ struct SolveStep {
   /// If it is not empty, this has a place for each of `rows`. A backend that learns it while solving writes each new
   /// row's share of the loss: its entries, its squared scores over all pairs, and its penalty. Others write nothing.
   std::span<float> losses = {};
+  ShortRows short_rows = {};  ///< A GPU decides from them whether to prepare `fixed`.
+  /// So many rows of `fixed` do not count in the penalties. Only a GPU accepts more than 0.
+  RowIndex cold_rows = 0;
 };
 
 /// What entries add to a row's system, packed: the upper triangle of sum_k g_k y_k y_k^T row by row, the right side
@@ -383,6 +393,7 @@ struct MemoryShape {
   unsigned threads = 1;
   std::uint32_t negatives = 0;  ///< of the softmax loss
   bool gathers_bf16 = false;    ///< on the CPU
+  RowIndex all_users = 0;       ///< of the job, if `users` are only one worker's
 };
 
 }  // namespace concerto

@@ -7,11 +7,24 @@
 #include "als/large/als_large.hpp"
 #include "als/nonnegative.hpp"
 #include "als/rows/row_solver.cuh"
+#include "als/rows/turned_rows.hpp"
 #include "als/systems.hpp"
 #include "core/preconditioner.hpp"
 #include "core/row_terms.hpp"
 
 namespace concerto::cuda {
+namespace {
+
+bool is_solved_in_eigenbasis(const DeviceFacts& facts, const SolveStep& step, const TableBuffer& fixed) {
+  const Objective& objective = step.objective;
+  if (!step.is_of_half_sweep || step.inner != InnerSolver::kCg || !objective.needs_gram() || objective.biases ||
+      objective.nonnegative || fixed.shape.rank > widest_system(facts))
+    return false;
+  const std::uint32_t products = 1 + step.cg_steps * (step.variant.is_preconditioned() ? 2 : 1);
+  return pays_to_turn(facts, {step.short_rows, fixed.shape.rows, fixed.stride, products});
+}
+
+}  // namespace
 
 std::uint32_t* CudaBackend::failed_row(RowSystem system, const RatingsBuffer& ratings, const Objective& objective) {
   return results_.reserve<std::uint32_t>(1, [system, &ratings, objective](std::span<const std::uint32_t> complement) {
@@ -54,8 +67,11 @@ void CudaBackend::solve_ranges(const SolveStep& step, std::span<const RowRange> 
     CONCERTO_CHECK(table.shape == target.shape, "the priors and their table differ in shape");
     a.prior = {table.master.data(), step.objective.biases ? table.biases.data() : nullptr, a.bias_penalties};
   }
-  a.cg = {step, row_terms(pool_, stream_, ratings, step.objective).counts.data(),
-          preconditioner_of(pool_, stream_, step), target.stride};
+  const bool is_turned = is_solved_in_eigenbasis(facts_, step, fixed);
+  if (is_turned) turn_fixed_side(step);
+  const RowTerms& terms = row_terms(pool_, stream_, ratings, step.objective, step.cold_rows);
+  a.penalties = terms.penalties.data();
+  a.cg = {step, terms.counts.data(), preconditioner_of(pool_, stream_, step), target.stride};
   if (step.objective.nonnegative) {  // Batches of rows are summed, and then solved from their sums.
     a.failed_row = failed_row(RowSystem::kRow, ratings, step.objective);
     const std::uint32_t most = systems_at_a_time(rank, widest_system(facts_));
@@ -84,9 +100,12 @@ void CudaBackend::solve_ranges(const SolveStep& step, std::span<const RowRange> 
   a.momentum = static_cast<float>(step.momentum);
   const bool is_bf16 = !fixed.shadow.empty();
   const bool equal_weights = has_equal_weights(ratings, step.objective);
-  const DeviceRowPlan& plan = row_plan(pool_, stream_, ratings, step.objective, ranges,
-                                       {light_entries(a, is_bf16, equal_weights), kSegmentEntries});
+  PlanLimits limits{light_entries(a, is_bf16, equal_weights), kSegmentEntries};
+  // Up to about one entry for each factor, the passes in the eigenbasis read fewer bytes than a Gram matrix needs.
+  if (is_turned) limits = {std::max(limits.light_entries, rank), kSegmentEntries, turned_window_rows(target.stride)};
+  const DeviceRowPlan& plan = row_plan(pool_, stream_, ratings, step.objective, ranges, limits);
   solve_planned_rows(stream_, pool_, a, is_bf16, equal_weights, plan, partials_);
+  if (!plan.windows.empty()) solve_turned_rows(a, gram->turned, target.shape.rows, plan);
   clear_rows(stream_, plan.empty, target);
 }
 

@@ -60,6 +60,7 @@ struct RowTerms {
     return counts.bytes() + penalties.bytes() + bias_divisors.bytes() + bias_penalties.bytes();
   }
   Objective objective;
+  RowIndex column_count = 0;
   DeviceArray<float> counts;          ///< rows: n
   DeviceArray<float> penalties;       ///< rows: lambda n^nu
   DeviceArray<float> bias_divisors;   ///< rows: n + lambda_b n^nu; empty without biases
@@ -86,6 +87,15 @@ struct RatingsBuffer final : Buffer {
   mutable std::uint64_t planned_rows = 0;
 };
 
+/// The fixed side of a sweep in the eigenbasis of its Gram matrix (turned_rows.hpp).
+struct TurnedSide {
+  const Buffer* table = nullptr;  ///< It is null until the rest has been computed.
+  std::vector<float> eigenvalues;
+  std::vector<float> inverse;  ///< The diagonal of the inverse preconditioner.
+  DeviceArray<float> basis;    ///< Each row is an eigenvector.
+  DeviceArray<float> rows;
+};
+
 /// Y^T Y on the device.
 struct GramBuffer final : Buffer {
   [[nodiscard]] std::uint64_t bytes() const noexcept override { return values.bytes(); }
@@ -94,6 +104,7 @@ struct GramBuffer final : Buffer {
   DeviceArray<float> values;           ///< stride x stride
   mutable DeviceArray<float> inverse;  ///< See preconditioner_of().
   mutable double inverted_weight = 0.0;
+  mutable TurnedSide turned;
 };
 
 /// What a softmax step keeps for a batch of rows.
@@ -121,6 +132,7 @@ template <class T>
 
 struct ErrorMeasure;
 struct ResidentQuery;
+struct SystemArguments;
 struct SystemRows;
 
 class CudaBackend final : public Backend, public Device {
@@ -151,7 +163,10 @@ class CudaBackend final : public Backend, public Device {
   void read_state(const Buffer& table, RowRange rows, std::span<float> state) const override;
   [[nodiscard]] std::unique_ptr<Buffer> load_ratings(const CompressedRows& ratings) override;
   [[nodiscard]] std::unique_ptr<Buffer> copy_table(const Buffer& buffer) override;
-  /// Returns a table of zeros that is never the fixed side, and so has no bf16 copy.
+  [[nodiscard]] std::unique_ptr<Buffer> create_fp32_table(const TableShape& shape) override {
+    return plain_table(shape, "factors");
+  }
+  /// Returns a table of zeros that has no bf16 copy.
   [[nodiscard]] std::unique_ptr<TableBuffer> plain_table(const TableShape& shape, const char* what);
 
   // gram.cu
@@ -221,6 +236,7 @@ class CudaBackend final : public Backend, public Device {
   void begin_download(const float* from, std::span<float> host) override;
   void download_beside_work(const DeviceEvent& ready, const float* from, std::span<float> host) override;
   [[nodiscard]] std::uint64_t spare_bytes() const override { return pool_.spare_bytes(); }
+  void release_spare_memory() override;
   void begin_read_biases(const Buffer& buffer, RowRange rows, std::span<float> host) override;
   void add_in_order(const float* parts, std::size_t stride, std::size_t count, std::span<float> total,
                     bool adds) override;
@@ -257,6 +273,10 @@ class CudaBackend final : public Backend, public Device {
  private:
   /// Where kernels note a row whose system is not positive definite. finish() then throws.
   [[nodiscard]] std::uint32_t* failed_row(RowSystem system, const RatingsBuffer& ratings, const Objective& objective);
+  /// Fills GramBuffer::turned and the preconditioner, unless an earlier step of the sweep has. It waits.
+  void turn_fixed_side(const SolveStep& step);
+  void solve_turned_rows(const SystemArguments& all, const TurnedSide& turned, RowIndex table_rows,
+                         const DeviceRowPlan& plan);
   void solve_slice_batch(const SubspaceStep& step, RowRange rows, std::uint32_t* failed_row);
   /// finish() fills `totals` with the squared and the absolute error.
   void measure_errors(const RatingsBuffer& ratings, const TableBuffer& users, const TableBuffer& items, double mean,
@@ -269,6 +289,7 @@ class CudaBackend final : public Backend, public Device {
   Dense dense_;
   Scratch<float> partials_;         ///< sums of segments of rows
   Scratch<float> systems_;          ///< a batch of summed row systems, packed
+  Scratch<float> windows_;          ///< of rows in the eigenbasis
   Scratch<float> scores_;           ///< of a subspace step's entries
   Scratch<float> slice_products_;   ///< of a slice's rows with the Gram matrix
   Scratch<float> slice_changes_;    ///< of a slice's rows
@@ -278,6 +299,7 @@ class CudaBackend final : public Backend, public Device {
   SoftmaxScratch softmax_;
   Uploads uploads_;
   Downloads downloads_;
+  Downloads gram_downloads_;  ///< Waiting for these does not wait for a checkpoint.
   Results results_{pool_, stream_};
 };
 

@@ -39,6 +39,7 @@ RowTerms make_row_terms(MemoryPool& pool, const Stream& stream, std::span<const 
   }
   RowTerms terms;
   terms.objective = objective;
+  terms.column_count = column_count;
   terms.counts = DeviceArray<float>(pool, stream, std::vector<float>(counts.begin(), counts.end()), "row lengths");
   terms.penalties = DeviceArray<float>(pool, stream, penalties, "regularization weights");
   terms.bias_divisors = DeviceArray<float>(pool, stream, divisors, "regularization weights");
@@ -47,9 +48,10 @@ RowTerms make_row_terms(MemoryPool& pool, const Stream& stream, std::span<const 
 }
 
 const RowTerms& row_terms(MemoryPool& pool, const Stream& stream, const RatingsBuffer& ratings,
-                          const Objective& objective) {
+                          const Objective& objective, RowIndex cold_columns) {
+  const RowIndex column_count = ratings.column_count - cold_columns;
   for (const RowTerms& known : ratings.terms) {
-    if (same_terms(known.objective, objective)) return known;
+    if (same_terms(known.objective, objective) && known.column_count == column_count) return known;
   }
   const auto counted = counted_entries(ratings, objective);
   std::vector<EntryIndex> counts(counted.begin(), counted.end());
@@ -57,7 +59,7 @@ const RowTerms& row_terms(MemoryPool& pool, const Stream& stream, const RatingsB
     counts.resize(ratings.rows);
     for (RowIndex r = 0; r < ratings.rows; ++r) counts[r] = ratings.host_offsets[r + 1] - ratings.host_offsets[r];
   }
-  return ratings.terms.emplace_back(make_row_terms(pool, stream, counts, ratings.column_count, objective));
+  return ratings.terms.emplace_back(make_row_terms(pool, stream, counts, column_count, objective));
 }
 
 namespace {

@@ -292,7 +292,8 @@ MemoryShape WorkerMemory::backend_shape(const ShardedOptions& layout, Rank worke
   own.entries = (own.entries + workers - 1) / workers;
   own.sums_systems = own.sums_systems || layout.collective == Collective::kGrams;
   // Asynchronous workers keep global row numbers, because blocks change hands while they train.
-  if (layout.is_partitioned && !layout.only_concludes) own.users = (own.users - 1) / workers + 1;
+  if (layout.is_partitioned && !layout.only_concludes)
+    own.all_users = std::exchange(own.users, (own.users - 1) / workers + 1);
   return own;
 }
 

@@ -11,8 +11,8 @@
 #include <vector>
 
 #include "concerto/base/error.hpp"
-#include "concerto/compute/backends.hpp"
 
+#include "compute/device.hpp"
 #include "compute/row_copies.hpp"
 #include "data/streaming/read_ahead.hpp"
 #include "model/adjustments.hpp"
@@ -32,6 +32,7 @@ struct Entries {
   CompressedRows source;  ///< all interactions, by user
   CompressedMatrix held{};
   std::optional<AbsentSums> absent{};
+  mutable std::unique_ptr<Buffer> loaded{};  ///< `held` in the backend, from its first use on
 
   [[nodiscard]] EntryIndex count(RowIndex k) const { return held.view().count(k) + (absent ? absent->counts[k] : 0); }
 };
@@ -122,6 +123,14 @@ struct HeldRows {
   [[nodiscard]] RowIndex place_of(RowIndex row) const { return places.empty() ? row : places[row]; }
 };
 
+/// A CPU reads the table in place, and a GPU gets a copy.
+std::unique_ptr<Buffer> show_to(Backend& backend, FactorTable& table) {
+  if (device_of(backend) != nullptr) return upload_table(table, backend);
+  auto shown = std::make_unique<HostTable>(TableShape{0, table.rank()});
+  shown->factors = table.window({0, table.rows()});
+  return shown;
+}
+
 /// Chooses the users to hold, whose factors are still zero.
 HeldRows held_users(const RowSolver& solver, const TrainOptions& options, const UpdateMatrices& data,
                     std::span<const RowIndex> touched, std::uint64_t sum_bytes) {
@@ -155,20 +164,20 @@ void read_users(const Model& old, Backend& backend, const RowSolver& solver, std
   }
   // Each batch adds to all sums, so it must not be much smaller than they are.
   const std::uint64_t batch_bytes = std::max(std::uint64_t{8} << 20U, users.places.empty() ? 0 : sum_bytes / 2);
-  HostTable batch({0, old.users.rank()});
   for (const RowRange rows : cut_batches(old.users.rows(), old.users.stride() * sizeof(float), batch_bytes)) {
-    batch.factors = trained_users(old, rows);
-    hide_cold_rows(old, Side::kUsers, batch.factors, rows.begin);
+    FactorTable batch = trained_users(old, rows);
+    hide_cold_rows(old, Side::kUsers, batch, rows.begin);
     for (RowIndex k = 0; k < rows.size(); ++k) {
       if (users.place_of(rows.begin + k) == kNoRow) continue;
-      copy_factors(batch.factors, k, users.factors, users.place_of(rows.begin + k));
-      std::ranges::fill(batch.factors.row(k), 0.0F);
+      copy_factors(batch, k, users.factors, users.place_of(rows.begin + k));
+      std::ranges::fill(batch.row(k), 0.0F);
     }
+    if (users.places.empty()) continue;
+    const std::unique_ptr<Buffer> shown = show_to(backend, batch);
     const auto if_absent = [&](RowIndex user) { return users.places[user] == kNoRow ? user - rows.begin : kNoRow; };
     for (Entries& entries : items.entries) {
-      if (!entries.absent) continue;
       const CompressedMatrix absent = entries_of_items(entries.source, places, count, rows, rows.size(), if_absent);
-      solver.add_absent(backend, batch, absent.view(), *entries.absent);
+      solver.add_absent(backend, *shown, batch.shape(), absent.view(), *entries.absent);
     }
   }
 }
@@ -186,9 +195,7 @@ class UpdatedSide {
         held_(std::move(held)),
         cold_rows_(cold_rows),
         gathered_({static_cast<RowIndex>(touched_.rows.size()), held_.factors.rank(), held_.factors.shape().biases}),
-        whole_({0, gathered_.rank()}),
         target_(backend.create_table(gathered_.shape())) {
-    whole_.factors = held_.factors.window({0, held_.factors.rows()});
     // Zero is a fixed point for new users and new items that have only each other.
     initialize(gathered_, side, 1, 0.01);
     for (RowIndex k = 0; k < gathered_.rows(); ++k) {
@@ -212,7 +219,7 @@ class UpdatedSide {
   [[nodiscard]] RowIndex touched() const noexcept { return gathered_.rows(); }
 
   /// Computes the new rows from nothing.
-  void start(const UpdatedSide& fixed) {
+  void start(UpdatedSide& fixed) {
     const RowRange rows{0, touched_.new_rows};
     if (rows.size() == 0) return;
     solve(*begin(fixed, 1), rows, Effort::kFromScratch);
@@ -220,7 +227,7 @@ class UpdatedSide {
   }
 
   /// Moves all touched rows. The new ones began farthest from their places, so the last epoch solves them again.
-  void sweep(const UpdatedSide& fixed, std::uint32_t epoch, bool is_last) {
+  void sweep(UpdatedSide& fixed, std::uint32_t epoch, bool is_last) {
     const std::unique_ptr<RowSweep> sweep = begin(fixed, epoch);
     solve(*sweep, {0, touched_.new_rows}, is_last ? Effort::kFromScratch : Effort::kRefine);
     const RowRange known{touched_.new_rows, touched()};
@@ -229,15 +236,18 @@ class UpdatedSide {
   }
 
  private:
-  [[nodiscard]] std::unique_ptr<RowSweep> begin(const UpdatedSide& fixed, std::uint32_t epoch) const {
-    FixedSide rows{&fixed.whole_, fixed.side_, fixed.lengths_, lengths_.rows, fixed.cold_rows_};
+  [[nodiscard]] std::unique_ptr<RowSweep> begin(UpdatedSide& fixed, std::uint32_t epoch) const {
+    fixed.whole_.reset();  // Its memory is used again.
+    fixed.whole_ = show_to(backend_, fixed.held_.factors);
+    FixedSide rows{fixed.whole_.get(), fixed.side_, fixed.lengths_, lengths_.rows, fixed.cold_rows_};
     rows.places = fixed.held_.places;
     return solver_.begin(backend_, rows, epoch);
   }
 
   void solve(RowSweep& sweep, RowRange rows, Effort effort, const Entries& entries) {
-    const std::unique_ptr<Buffer> ratings = backend_.load_ratings(entries.held.view());
-    MovedSide moved{target_.get(), ratings.get(), entries.held.view(), touched_.priors ? &*touched_.priors : nullptr};
+    if (!entries.loaded) entries.loaded = backend_.load_ratings(entries.held.view());
+    MovedSide moved{target_.get(), entries.loaded.get(), entries.held.view(),
+                    touched_.priors ? &*touched_.priors : nullptr};
     moved.effort = effort;
     moved.absent = entries.absent ? &*entries.absent : nullptr;
     if (rows.size() > 0) sweep.solve(moved, {&rows, 1});
@@ -288,16 +298,16 @@ class UpdatedSide {
   HeldRows held_;
   RowIndex cold_rows_;
   FactorTable gathered_;
-  HostTable whole_;  ///< It shows the held rows to the backend.
+  std::unique_ptr<Buffer> whole_;  ///< It shows the held rows to the backend.
   std::unique_ptr<Buffer> target_;
 };
 
 }  // namespace
 
-std::array<ChangedRows, 2> compute_touched_rows(const Model& old, const UpdateMatrices& data, ThreadPool& pool) {
+std::array<ChangedRows, 2> compute_touched_rows(const Model& old, const UpdateMatrices& data,
+                                                const BackendForUpdate& backend_for) {
   const ChangedRows none{{}, gather_factors(old.items, {})};
   if (data.added.entries() == 0) return {none, none};
-  const std::unique_ptr<Backend> backend = make_cpu_backend(pool);
   TrainOptions options = options_of(old);
   options.is_warm = true;
   options.seed = data.all.entries();  // Successive updates draw different samples.
@@ -312,12 +322,25 @@ std::array<ChangedRows, 2> compute_touched_rows(const Model& old, const UpdateMa
   const std::uint64_t sum_bytes =
       of_items.entries.size() * of_items.rows.size() * solver->summed_floats() * sizeof(float);
   HeldRows some_users = held_users(*solver, options, data, of_users.rows, sum_bytes);
-  read_users(old, *backend, *solver, sum_bytes, some_users, of_items);
+  EntryIndex entries = of_users.entries.front().held.view().entries();
+  for (const RowIndex item : of_items.rows) entries += data.item_lengths.count(item);
+  const auto touched_users = static_cast<RowIndex>(of_users.rows.size());
+  const auto touched_items = static_cast<RowIndex>(of_items.rows.size());
+  const WorkModel work = solver->work();
+  // The backend holds the touched rows beside the others, and a shift needs the earlier entries too.
+  Backend& backend = backend_for({.users = some_users.factors.rows() + touched_users,
+                                  .items = data.item_lengths.rows + touched_items,
+                                  .entries = entries,
+                                  .rank = options.rank,
+                                  .negatives = options.negatives},
+                                 options.epochs * (work.per_entry * static_cast<double>(entries) +
+                                                   work.per_row * (touched_users + touched_items)));
+  read_users(old, backend, *solver, sum_bytes, some_users, of_items);
   HeldRows all_items{with_more_rows(trained_items(old), data.item_lengths.rows)};
   hide_cold_rows(old, Side::kItems, all_items.factors, 0);
-  UpdatedSide users(*backend, *solver, Side::kUsers, data.all, std::move(of_users), std::move(some_users),
+  UpdatedSide users(backend, *solver, Side::kUsers, data.all, std::move(of_users), std::move(some_users),
                     appended_cold_rows(old, Side::kUsers));
-  UpdatedSide items(*backend, *solver, Side::kItems, data.item_lengths, std::move(of_items), std::move(all_items),
+  UpdatedSide items(backend, *solver, Side::kItems, data.item_lengths, std::move(of_items), std::move(all_items),
                     appended_cold_rows(old, Side::kItems));
   users.start(items);
   items.start(users);

@@ -2,8 +2,9 @@
 #pragma once
 
 #include <array>
+#include <functional>
 
-#include "concerto/base/thread_pool.hpp"
+#include "concerto/compute/backend.hpp"
 #include "concerto/data/ratings.hpp"
 #include "concerto/model/model.hpp"
 
@@ -19,8 +20,11 @@ struct UpdateMatrices {
   RowLengths item_lengths;  ///< in `all`
 };
 
+/// Returns the backend for an update that holds the rows of `shape`, and takes about so many multiply-adds.
+using BackendForUpdate = std::function<Backend&(const MemoryShape& shape, double work)>;
+
 /// Returns the new trained rows of the users and of the items. It reads the users of `old` once, a batch at a time.
 [[nodiscard]] std::array<ChangedRows, 2> compute_touched_rows(const Model& old, const UpdateMatrices& data,
-                                                              ThreadPool& pool);
+                                                              const BackendForUpdate& backend_for);
 
 }  // namespace concerto

@@ -21,8 +21,8 @@ std::unique_ptr<RowSolver> solver_for(const Objective& objective, const FactorTa
 
 }  // namespace
 
-void RowSolver::add_absent(Backend& backend, const HostTable& batch, const CompressedRows& entries,
-                           AbsentSums& absent) const {
+void RowSolver::add_absent(Backend& backend, const Buffer& batch, const TableShape& shape,
+                           const CompressedRows& entries, AbsentSums& absent) const {
   const auto add = [](const std::vector<float>& terms, auto to) {
     std::transform(terms.begin(), terms.end(), to, to, std::plus());
   };
@@ -39,8 +39,8 @@ void RowSolver::add_absent(Backend& backend, const HostTable& batch, const Compr
   }
   for (RowIndex row = 0; row < entries.rows; ++row) absent.counts[row] += counted_entries(objective, entries, row);
   if (!objective.needs_gram()) return;
-  const RowRange all{0, batch.factors.rows()};
-  sums = PackedGram(backend, batch.factors.shape(), {&all, 1}).of(batch);
+  const RowRange all{0, shape.rows};
+  sums = PackedGram(backend, shape, {&all, 1}).of(batch);
   absent.gram.resize(sums.size());
   add(sums, absent.gram.begin());
 }
@@ -55,8 +55,8 @@ std::unique_ptr<RowSolver> make_row_solver(const TrainOptions& options) {
 }
 
 FixedSide whole_side(const Dataset& data, Side side, const Buffer& table, std::any* ahead) {
-  return {&table, side, data.lengths(side), data.lengths(side == Side::kUsers ? Side::kItems : Side::kUsers).rows,
-          0,      ahead};
+  const RowLengths moved = data.lengths(side == Side::kUsers ? Side::kItems : Side::kUsers);
+  return {&table, side, data.lengths(side), moved.rows, 0, ahead, {}, {}, moved};
 }
 
 FactorTable FixedItems::rows(std::span<const RowIndex> items) const {

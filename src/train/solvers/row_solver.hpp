@@ -46,10 +46,11 @@ struct FixedSide {
   /// If it is not empty, `table` has only some rows, in their order. This has the place of each row there, or kNoRow.
   /// The columns of MovedSide::entries are then such places, and MovedSide::absent stands for the other entries.
   std::span<const RowIndex> places{};
+  RowLengths moved_lengths{};  ///< Those of the other matrix over all workers, if they are known.
 };
 
 /// What the fixed rows that are not in memory add to the steps of the moved rows. They do not change, so one pass over
-/// them serves all epochs. It needs a backend on the host, and the moved rows must be items.
+/// them serves all epochs. The moved rows must be items.
 struct AbsentSums {
   std::vector<float> sums;         ///< RowSolver::summed_floats() for each moved row
   std::vector<EntryIndex> counts;  ///< by moved row; see Objective::counts
@@ -140,7 +141,8 @@ class RowSolver {
     backend.sum_systems(step, sums);
   }
   /// Adds a batch of absent rows, which `entries` has as its columns. Its other rows must be zero.
-  void add_absent(Backend& backend, const HostTable& batch, const CompressedRows& entries, AbsentSums& absent) const;
+  void add_absent(Backend& backend, const Buffer& batch, const TableShape& shape, const CompressedRows& entries,
+                  AbsentSums& absent) const;
 
   /// Everything that `items` refers to must outlive the result.
   [[nodiscard]] virtual FoldIn fold_in(Backend& backend, const FixedItems& items) const = 0;

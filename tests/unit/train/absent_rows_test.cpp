@@ -77,7 +77,8 @@ void expect_same_items_without_most_users(const Objective& objective, SolverKind
     }
     HostTable batch({0, options.rank});
     batch.factors = gather_factors(users, sources);
-    solver->add_absent(*backend, batch, select_columns(entries.view(), columns, rows.size()).view(), absent);
+    solver->add_absent(*backend, batch, batch.factors.shape(),
+                       select_columns(entries.view(), columns, rows.size()).view(), absent);
   }
   fixed.places = places;
   const FactorTable found = solve(gather_factors(users, held),

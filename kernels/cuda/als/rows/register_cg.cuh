@@ -98,6 +98,10 @@ class FormedSystem {
     return {right.add(-1.0F, product(x)), Vector::read(view_.sum, width_), view_.scalars[0], right_norm};
   }
 
+  [[nodiscard]] __device__ static Vector times(const float* matrix, const float* p) {
+    return Vector::product(matrix, p);
+  }
+
   // NOLINTBEGIN(bugprone-implicit-widening-of-multiplication-result): shared memory has 32-bit addresses
   /// Each square of the lower triangle serves its rows and, transposed, its columns.
   [[nodiscard]] __device__ Vector product(const float* p) const {
@@ -229,13 +233,19 @@ class EntrySystem {
     entries_.template run<Pass::kProduct>(p);
     return totals().add(1.0F, dense(p));
   }
+  /// Multiplies by the dense part or the preconditioner.
+  [[nodiscard]] __device__ Vector times(const float* matrix, const float* p) const {
+    if (std::is_same_v<Element, float> && a_.is_turned)
+      return Vector::of([&](unsigned column) { return matrix[column] * p[column]; });
+    return Vector::product(matrix, p);
+  }
 
  private:
   [[nodiscard]] __device__ Vector totals() const {
     return Vector::of([this](unsigned column) { return entries_.total(column); });
   }
   [[nodiscard]] __device__ Vector dense(const float* p) const {
-    return a_.dense_part != nullptr ? Vector::product(a_.dense_part, p) : Vector();
+    return a_.dense_part != nullptr ? times(a_.dense_part, p) : Vector();
   }
 
   const SystemArguments& a_;
@@ -264,7 +274,7 @@ __device__ __forceinline__ void solve_in_registers(const SystemArguments& a, Row
   const std::uint32_t steps = a.cg.steps(row);
 #pragma unroll 1
   for (std::uint32_t step = 0; step < steps; ++step) {
-    Vector z = a.preconditioner != nullptr ? Vector::product(a.preconditioner, residual.publish(shared)) : residual;
+    Vector z = a.preconditioner != nullptr ? system.times(a.preconditioner, residual.publish(shared)) : residual;
     const float next = residual.dot(z, scratch);
     if (step == 0) floor = cg_floor(fmaxf(first.right_norm, next), next, a.cg.tolerance);
     if (!(next > floor)) break;

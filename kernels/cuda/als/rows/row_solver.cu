@@ -50,8 +50,8 @@ LaunchShape shape_of(const RowKernels& kernels, std::size_t rows) {
 
 std::uint32_t widest_system(const DeviceFacts& facts) {
   std::uint32_t width = kMostSystemWidth;
-  // Of one width, the kernels that gather fp32 take the most.
-  while (width > 0 && kernels_for(width, false, false).shared_bytes > facts.shared_bytes_per_block) width -= 32;
+  // Of one width, the kernels that gather bf16 take the most.
+  while (width > 0 && kernels_for(width, true, false).shared_bytes > facts.shared_bytes_per_block) width -= 32;
   return width;
 }
 
@@ -74,10 +74,12 @@ std::uint32_t light_entries(const SystemArguments& a, bool is_bf16, bool equal_w
   const double equal_gram = size <= 1.0 ? 3.0 + 6.0 * size : 12.0 * size * size;
   const double gram = !is_bf16 ? 190.0 * size * size : equal_weights ? equal_gram : 2.5 * equal_gram;
   const double passes = (a.cg.most_steps + (objective.biases ? 2.0 : 1.0)) * (is_bf16 ? 12.0 : 8.0) * size;
-  // The entries of a longer row would leave the cache between two passes.
-  constexpr double kMostEntries = 256.0;
-  return static_cast<std::uint32_t>(passes <= gram ? kMostEntries
-                                                   : std::min(kMostEntries, saved_per_row / (passes - gram)));
+  // The entries of a longer row leave the cache between two passes, which only an fp32 Gram matrix costs enough to
+  // justify.
+  constexpr double kCachedEntries = 256.0;
+  if (!is_bf16 && 2.0 * passes <= gram) return kSegmentEntries;
+  return static_cast<std::uint32_t>(passes <= gram ? kCachedEntries
+                                                   : std::min(kCachedEntries, saved_per_row / (passes - gram)));
 }
 
 bool has_equal_weights(const RatingsBuffer& ratings, const Objective& objective) noexcept {
@@ -129,8 +131,14 @@ void sum_segments(const Stream& stream, const SystemArguments& a, bool is_bf16, 
 
 void solve_summed_rows(const Stream& stream, const SystemArguments& a, const GiantRow* rows, std::uint32_t count,
                        std::uint32_t first_segment, const float* sums) {
-  const RowKernels kernels = kernels_for(a.width, true, true);  // nothing is gathered: the least shared memory
+  const RowKernels kernels = kernels_for(a.width, false, true);
   launch(stream, "solve_giant_rows", kernels.giant, shape_of(kernels, count), a, rows, first_segment, sums);
+}
+
+void descend_rows(const Stream& stream, const SystemArguments& a, bool is_bf16, const WorkItem* rows,
+                  std::size_t count) {
+  launch(stream, "descend_light_rows", kernels_for(a.width, is_bf16, true).light,
+         {.grid_x = static_cast<unsigned>(count), .shared_bytes = kDescentBytes}, a, rows);
 }
 
 void solve_planned_rows(const Stream& stream, MemoryPool& pool, SystemArguments a, bool is_bf16, bool equal_weights,
@@ -155,18 +163,12 @@ void solve_planned_rows(const Stream& stream, MemoryPool& pool, SystemArguments 
     launch(stream, "solve_medium_rows", kernels.medium, shape_of(kernels, plan.medium.size()), a, plan.medium.data(),
            nullptr);
   }
-  if (plan.light.empty()) return;
-  if (!a.by_cholesky) {
-    return launch(stream, "descend_light_rows", kernels.light,
-                  {.grid_x = static_cast<unsigned>(plan.light.size()),
-                   .shared_bytes = (kMostSystemWidth + kPassFloats) * sizeof(float)},
-                  a, plan.light.data());
-  }
+  if (plan.light.empty() || !plan.windows.empty()) return;
+  if (!a.by_cholesky) return descend_rows(stream, a, is_bf16, plan.light.data(), plan.light.size());
   const unsigned most = light_entries(a, is_bf16, equal_weights);
-  const LaunchShape shape{
-      .grid_x = static_cast<unsigned>(plan.light.size()),
-      .block = kLightThreads,
-      .shared_bytes = (kLightVectors * a.width + kScalars) * sizeof(float) + light_bytes(a.width, most)};
+  const LaunchShape shape{.grid_x = static_cast<unsigned>(plan.light.size()),
+                          .block = kLightThreads,
+                          .shared_bytes = light_bytes(a.width, most)};
   launch(stream, "solve_light_rows", is_bf16 ? solve_light_rows<std::uint16_t> : solve_light_rows<float>, shape, a,
          plan.light.data(), most);
 }

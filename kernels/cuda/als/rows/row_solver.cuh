@@ -11,6 +11,8 @@
 // cores.
 #pragma once
 
+#include <algorithm>
+
 #include "als/rows/accumulate.cuh"
 #include "als/rows/cholesky.cuh"
 #include "als/rows/conjugate_gradient.cuh"
@@ -22,19 +24,18 @@ namespace concerto::cuda {
 
 constexpr unsigned kScalars = 64;
 
-/// Where a block's shared memory goes: the matrix over the ring of stages, which is done with when the matrix is
-/// written; then facts of stages; then vectors.
+/// A block's shared memory first holds the ring of stages and their facts. Once all entries are summed, the matrix and
+/// the vectors take the same place.
 template <unsigned Width, class Element>
 struct SharedLayout {
   using Shape = TileShape<Width, Element>;
-  static constexpr std::size_t kMatrixBytes = packed_floats(Width + 1) * sizeof(float);
-  static constexpr std::size_t kTileBytes =
-      ((kMatrixBytes > Shape::kRingBytes ? kMatrixBytes : Shape::kRingBytes) + 127) / 128 * 128;
-  static constexpr std::size_t kFactsBytes = (Shape::kStages + 1) * sizeof(StageFacts);
-  static constexpr std::size_t kBytes = kTileBytes + kFactsBytes + (5 * Width + kScalars) * sizeof(float);
+  static constexpr std::size_t kMatrixBytes = (packed_floats(Width + 1) * sizeof(float) + 127) / 128 * 128;
+  static constexpr std::size_t kSystemBytes = kMatrixBytes + (5 * Width + kScalars) * sizeof(float);
+  static constexpr std::size_t kBytes =
+      std::max(kSystemBytes, Shape::kRingBytes + (Shape::kStages + 1) * sizeof(StageFacts));
 
   __device__ static RowSystemView view() {
-    auto* vectors = reinterpret_cast<float*>(dynamic_shared() + kTileBytes + kFactsBytes);
+    auto* vectors = reinterpret_cast<float*>(dynamic_shared() + kMatrixBytes);
     return {reinterpret_cast<float*>(dynamic_shared()),
             vectors,
             vectors + Width,
@@ -43,7 +44,7 @@ struct SharedLayout {
             vectors + 4 * Width,
             vectors + 5 * Width};
   }
-  __device__ static StageFacts* facts() { return reinterpret_cast<StageFacts*>(dynamic_shared() + kTileBytes); }
+  __device__ static StageFacts* facts() { return reinterpret_cast<StageFacts*>(dynamic_shared() + Shape::kRingBytes); }
 };
 
 /// Solves a finished system and writes the row. The vectors first, second, third and, for Cholesky, the matrix are used
@@ -117,13 +118,13 @@ __global__ void __launch_bounds__((TileShape<Width, Element>::kThreads), (TileSh
 }
 
 /// Adds the segments of a giant row in their order, and solves it. `partials` begin with those of segment
-/// `first_segment`.
+/// `first_segment`. Nothing is gathered, so the block has the shape of the fp32 kernels, which need the least memory.
 template <unsigned Width>
-__global__ void __launch_bounds__((TileShape<Width, std::uint16_t>::kThreads))
+__global__ void __launch_bounds__((TileShape<Width, float>::kThreads))
     solve_giant_rows(const SystemArguments a, const GiantRow* giants, std::uint32_t first_segment,
                      const float* partials) {
   const GiantRow giant = giants[blockIdx.x];
-  const RowSystemView system = SharedLayout<Width, std::uint16_t>::view();
+  const RowSystemView system = SharedLayout<Width, float>::view();
   const auto packed = static_cast<unsigned>(packed_floats(a.width));
   const auto size = static_cast<unsigned>(partial_floats(a.width));
   const float* first = partials + std::uint64_t{giant.first_segment - first_segment} * size;
@@ -145,6 +146,8 @@ __global__ void __launch_bounds__((TileShape<Width, std::uint16_t>::kThreads))
   solve_and_write(a, giant.row, system, a.by_cholesky);
 }
 
+constexpr std::size_t kDescentBytes = (kMostSystemWidth + kPassFloats) * sizeof(float);
+
 /// One warp takes the steps of conjugate gradient for a row.
 template <unsigned Width, class Element>
 __global__ void __launch_bounds__(32, Width > 128 ? 12 : 16)
@@ -165,11 +168,6 @@ struct LightRow {
   float* products;  ///< z
   float* system;    ///< packed, count + 1 rows
 };
-
-/// How much shared memory light rows of up to `most` entries take, after the vectors.
-__host__ __device__ constexpr std::size_t light_bytes(unsigned width, unsigned most) {
-  return (std::size_t{most} * (width + 1) + std::size_t{3} * most + packed_floats(most + 1)) * sizeof(float);
-}
 
 /// z of the system of the entries, then x = Y^T z.
 __device__ inline void solve_light_row_exactly(const SystemArguments& a, RowIndex row, const LightRow& light,
@@ -205,6 +203,11 @@ __device__ inline void solve_light_row_exactly(const SystemArguments& a, RowInde
 constexpr unsigned kLightThreads = 64;
 /// Vectors of a light row: s and x; then scalars.
 constexpr unsigned kLightVectors = 2;
+
+/// How much shared memory light rows of up to `most` entries take.
+constexpr std::size_t light_bytes(std::size_t width, std::size_t most) {
+  return (kLightVectors * width + kScalars + most * (width + 1) + 3 * most + packed_floats(most + 1)) * sizeof(float);
+}
 
 template <class Element>
 __global__ void __launch_bounds__(kLightThreads)

@@ -46,8 +46,11 @@ void sum_segments(const Stream& stream, const SystemArguments& arguments, bool i
 void solve_summed_rows(const Stream& stream, const SystemArguments& arguments, const GiantRow* rows,
                        std::uint32_t count, std::uint32_t first_segment, const float* sums);
 
-/// Solves all rows of a plan; rows without counted entries become zero (ALS only: a slice leaves that to the caller).
-/// `partials`: scratch for giant rows.
+/// Takes the steps of conjugate gradient without a Gram matrix.
+void descend_rows(const Stream& stream, const SystemArguments& arguments, bool is_bf16, const WorkItem* rows,
+                  std::size_t count);
+
+/// Solves the rows of a plan, except for the empty ones and those in windows. `partials`: scratch for giant rows.
 void solve_planned_rows(const Stream& stream, MemoryPool& pool, SystemArguments arguments, bool is_bf16,
                         bool equal_weights, const DeviceRowPlan& plan, Scratch<float>& partials);
 

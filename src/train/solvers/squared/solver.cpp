@@ -13,6 +13,23 @@
 namespace concerto {
 namespace {
 
+/// Looks at evenly spaced runs of rows, so that it reads few pages of a large file.
+ShortRows sample_short_rows(const RowLengths& lengths, std::uint32_t rank) {
+  constexpr std::uint64_t kRuns = 64;
+  constexpr std::uint64_t kRowsOfRun = 64;
+  if (lengths.offsets.empty() || lengths.rows < kRuns * kRowsOfRun) return {};
+  double rows = 0.0;
+  double entries = 0.0;
+  for (std::uint64_t k = 0; k < kRuns * kRowsOfRun; ++k) {
+    const EntryIndex length =
+        lengths.count(static_cast<RowIndex>(k / kRowsOfRun * lengths.rows / kRuns + k % kRowsOfRun));
+    if (length == 0 || length > rank) continue;
+    rows += 1.0;
+    entries += static_cast<double>(length);
+  }
+  return {lengths.rows, rows / (kRuns * kRowsOfRun), entries / std::max(rows, 1.0)};
+}
+
 class SquaredSweep final : public RowSweep {
  public:
   SquaredSweep(Backend& backend, TrainOptions options, const FixedSide& fixed, const CgVariant& variant)
@@ -49,10 +66,12 @@ class SquaredSweep final : public RowSweep {
                    .is_of_half_sweep = moved.is_whole_sweep && !was_updated_,
                    .prior = moved.prior,
                    .variant = is_training ? variant_ : CgVariant(),
-                   .losses = moved.losses};
+                   .losses = moved.losses,
+                   .short_rows = short_rows_,
+                   .cold_rows = device_ != nullptr ? fixed_.cold_rows : 0};
     if (!is_training) choose_inner_solver(moved.effort == Effort::kFromScratch, step);
     const bool needs_sums = moved.absent != nullptr || (step.prior != nullptr && !backend_.takes_prior(step)) ||
-                            (fixed_.cold_rows > 0 && step.objective.needs_gram());
+                            (fixed_.cold_rows > 0 && step.objective.needs_gram() && device_ == nullptr);
     if (is_training && device_ != nullptr && !needs_sums)
       return device_->solve_ranges(step, ranges, moved.device_prior);
     for (const RowRange rows : ranges) {
@@ -95,6 +114,7 @@ class SquaredSweep final : public RowSweep {
   TrainOptions options_;
   FixedSide fixed_;
   CgVariant variant_;
+  ShortRows short_rows_ = device_ != nullptr ? sample_short_rows(fixed_.moved_lengths, options_.rank) : ShortRows();
   std::unique_ptr<Buffer> gram_;
   std::vector<float> packed_gram_;
   bool was_updated_ = false;
