@@ -231,6 +231,8 @@ void add_update(CLI::App& program, UpdateArguments& arguments) {
   };
   add_removal("users", arguments.remove_users);
   add_removal("items", arguments.remove_items);
+  command.add_option("--backend", arguments.compute.backend,
+                     "Where to compute: cpu, cuda or cuda:N. The default, auto, uses a GPU for a large update");
   add_threads(command, arguments.compute);
   add_layout(command, "--input-format", arguments.files);
   command.footer(

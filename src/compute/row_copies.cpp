@@ -3,6 +3,8 @@
 
 #include <algorithm>
 
+#include "compute/device.hpp"
+
 namespace concerto {
 
 void copy_factors(const FactorTable& from, RowIndex row, FactorTable& to, RowIndex place) {
@@ -20,6 +22,17 @@ FactorTable gather_factors(const FactorTable& from, std::span<const RowIndex> ro
 
 std::unique_ptr<Buffer> upload_table(const FactorTable& table, Backend& backend) {
   auto buffer = backend.create_table(table.shape());
+  backend.write_rows(*buffer, {0, table.rows()}, table);
+  return buffer;
+}
+
+std::unique_ptr<Buffer> create_fp32_table(const TableShape& shape, Backend& backend) {
+  Device* const device = device_of(backend);
+  return device != nullptr ? device->create_fp32_table(shape) : backend.create_table(shape);
+}
+
+std::unique_ptr<Buffer> upload_fp32_table(const FactorTable& table, Backend& backend) {
+  auto buffer = create_fp32_table(table.shape(), backend);
   backend.write_rows(*buffer, {0, table.rows()}, table);
   return buffer;
 }

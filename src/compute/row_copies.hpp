@@ -16,6 +16,9 @@ void copy_factors(const FactorTable& from, RowIndex row, FactorTable& to, RowInd
 /// Copies rows into a table of their own. kNoRow gives a row of zeros.
 [[nodiscard]] FactorTable gather_factors(const FactorTable& from, std::span<const RowIndex> rows);
 [[nodiscard]] std::unique_ptr<Buffer> upload_table(const FactorTable& table, Backend& backend);
+/// A GPU reads these two in fp32 whatever its setting, so that fold-in gives the same users everywhere.
+[[nodiscard]] std::unique_ptr<Buffer> create_fp32_table(const TableShape& shape, Backend& backend);
+[[nodiscard]] std::unique_ptr<Buffer> upload_fp32_table(const FactorTable& table, Backend& backend);
 
 /// Appends a row of `from` to `to`. A row that lies beyond `from`, such as kNoRow, is empty.
 void append_row(const CompressedRows& from, RowIndex row, CompressedMatrix& to);

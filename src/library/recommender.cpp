@@ -97,7 +97,7 @@ Recommender Recommender::updated(const Ratings& added, const UpdateOptions& opti
   const RawRatings raw = added.entries_->all();
   const RawRatings history = options.history != nullptr ? options.history->entries_->all() : RawRatings{};
   const UpdateData data{raw, added.entries_->name_or("the new interactions"), history.size() > 0 ? &history : nullptr,
-                        options.again};
+                        options.again, options.backend.empty() ? state_->compute.backend : options.backend};
   ThreadPool& pool = state_->engine.pool();
   return state_->successor(options.event_store.empty()
                                ? updated_model(model(), data, pool, options.log)

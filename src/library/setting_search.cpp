@@ -126,7 +126,7 @@ class SettingSearch::TrialTrainer {
     Model model = trained_model(result, options, data_, config);
     add_training_facts({}, data_, options.epochs, model);
     DatedRows dated = training_times(config, data_);
-    complete_rows(model, config, data_, features, dated, engine_.pool(), Log());
+    complete_rows(model, config, data_, features, dated, engine_, Log());
     const SharedRows& seen = dated.by_user;
     const HeldOut held_out = with_cold_entries(validation_, model);
     require_measurable(held_out.facts(), options.metrics, "the validation set");

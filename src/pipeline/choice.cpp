@@ -174,7 +174,7 @@ class CandidateScorer {
     const HeldOut validation = with_cold_entries(validation_, model, own);
     DatedRows seen = trained_;
     seen.by_user = with_more_rows(seen.by_user, validation.known.rows, model.item_ids.size());
-    adjust_model(model, config, seen, engine_.pool(), Log(), validation.known.view());
+    adjust_model(model, config, seen, engine_, Log(), validation.known.view());
     MetricValues values;
     if (data_.validation.entries() > 0) {
       values = measure_model(model, validation, seen.by_user.rows, {metric_}, config.evaluate.clip == "range",

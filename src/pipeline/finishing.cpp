@@ -147,10 +147,10 @@ void complete_metrics(Model& model, const TrainingSetup& setup, const LoadedData
 }  // namespace
 
 void complete_rows(Model& model, const Config& config, const Dataset& train, const TrainingFeatures& features,
-                   DatedRows& data, ThreadPool& pool, const Log& log) {
-  add_features(model, features, train, train_options(config), pool, data.own);
+                   DatedRows& data, Engine& engine, const Log& log) {
+  add_features(model, features, train, train_options(config), engine.pool(), data.own);
   data.by_user = trained_rows(model, train, data.own);
-  adjust_model(model, config, data, pool, log);
+  adjust_model(model, config, data, engine, log);
   // A single worker that saves a failed job has no memory for all users, and reads them only once.
   if (config.model.recency > 0.0 && data.own.team.size() > 1) hold_own_users(model, data.own);
 }
@@ -162,7 +162,7 @@ void finish_model(Model& model, const TrainingSetup& setup, const LoadedData& da
   DatedRows trained{{}, nullptr, own};
   if (outcome != nullptr || is_rewritten) trained = training_times(setup.config, data.train, data.stored.get(), own);
   if (trained.seconds || is_rewritten) {
-    complete_rows(model, setup.config, data.train, data.features, trained, engine.pool(), log);
+    complete_rows(model, setup.config, data.train, data.features, trained, engine, log);
     trained.seconds = nullptr;
     trained.earlier = nullptr;
     if (!data.counts.filtered_items.empty()) change_adjustments(model).filtered_items = data.counts.filtered_items;

@@ -21,7 +21,7 @@ namespace concerto {
 /// Adds the cold rows to a model of `train`, and adjusts it. It sets `data.by_user` to the training set in the model's
 /// rows.
 void complete_rows(Model& model, const Config& config, const Dataset& train, const TrainingFeatures& features,
-                   DatedRows& data, ThreadPool& pool, const Log& log);
+                   DatedRows& data, Engine& engine, const Log& log);
 
 /// Completes the rows, measures the held-out sets again if that has changed any, and measures recent popularity. With
 /// `keeps_seen`, it sets Model::seen, which may refer to `data`. The seen items and `outcome.test` are those of `own`.

@@ -8,6 +8,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/compute/backends.hpp"
 
+#include "compute/device.hpp"
 #include "config/gpu_name.hpp"
 #include "model/losses.hpp"
 #include "setup/memory.hpp"
@@ -95,15 +96,13 @@ Engine::Engine(ComputeConfig compute, const Log& log, unsigned local_ranks)
 }
 
 bool Engine::has_room_for(const MemoryShape& shape, std::uint64_t more_bytes) const {
-  return backend_->name() != "cuda" ||
-         device_shortage(gpu_training_bytes(compute_, shape) + more_bytes, gpu_free_bytes(compute_), "").empty();
+  return backend_->name() != "cuda" || gpu_shortage(gpu_training_bytes(compute_, shape) + more_bytes, "").empty();
 }
 
 void Engine::settle_for(const MemoryShape& shape, const std::string& what, std::uint64_t more_bytes,
                         const GpuUses& uses) {
   if (backend_->name() != "cuda") return;
-  const std::string shortage =
-      device_shortage(gpu_training_bytes(compute_, shape) + more_bytes, gpu_free_bytes(compute_), what);
+  const std::string shortage = gpu_shortage(gpu_training_bytes(compute_, shape) + more_bytes, what);
   if (shortage.empty()) {
     std::string objection = objection_to_gpu([&] { return check_gpu_training(cuda_options(compute_), shape, uses); });
     if (!objection.empty()) leave_gpu(std::move(objection));
@@ -120,9 +119,9 @@ void Engine::settle_for(const MemoryShape& shape, const std::string& what, std::
 }
 
 bool Engine::lacks_room(std::uint64_t bytes, const std::string& what) const {
+  const std::string shortage = gpu_shortage(bytes, what);
   // A GPU that was named is tried, because the prediction is an upper bound.
   if (compute_.backend != "auto") return false;
-  const std::string shortage = device_shortage(bytes, gpu_free_bytes(compute_), what);
   if (!shortage.empty()) log_.warn(shortage + "; using the CPU instead");
   return !shortage.empty();
 }
@@ -139,36 +138,57 @@ void Engine::settle_for_model(const TableShape& items, RowIndex users) {
 }
 
 Backend& Engine::fold_in_backend(const TableShape& items, const Objective& objective) {
-  if (backend_->name() == "cpu" && gathers_bf16_on_cpu(compute_)) {
-    if (!fold_in_backend_) fold_in_backend_ = make_cpu_backend(pool_);
-    return *fold_in_backend_;
-  }
-  if (backend_->name() != "cuda") return *backend_;
-  if (fold_in_backend_ && fold_in_backend_->name() != "cuda") return *fold_in_backend_;
+  // A GPU would draw slightly different negatives, and so give other lists.
+  if (loss_of(objective).is_sampled && backend_->name() == "cuda") return *exact_cpu();
+  return *solving_backend({.items = items.rows, .rank = items.rank}, objective, "fold-in");
+}
+
+std::shared_ptr<Backend> Engine::solving_backend(MemoryShape rows, const Objective& objective,
+                                                 const std::string& what) {
+  using Solver = MemoryShape::Solver;
+  if (has_left_fold_in_) return exact_cpu();
+  if (backend_->name() != "cuda")
+    return backend_->name() == "cpu" && gathers_bf16_on_cpu(compute_) ? exact_cpu() : backend_;
+  rows.biases = objective.biases;
+  rows.is_implicit = objective.needs_gram();
+  rows.solver = loss_of(objective).is_sampled   ? Solver::kSoftmax
+                : rows.rank <= kMaxCholeskyRank ? Solver::kCholesky
+                                                : Solver::kCg;
+  // The lists that follow need the items once more.
+  const std::uint64_t of_lists = cuda_ranking_bytes({.items = rows.items, .rank = rows.rank}, Gather::kBf16);
+  if (!std::exchange(is_fold_in_measured_, true))
+    has_left_fold_in_ = lacks_room(gpu_training_bytes(compute_, rows) + of_lists, what);
+  if (has_left_fold_in_) return exact_cpu();
   CudaOptions options = cuda_options(compute_);
   options.gather = Gather::kFp32;
-  MemoryShape shape{.items = items.rows, .rank = items.rank, .biases = items.biases};
-  shape.is_implicit = objective.is_implicit();
-  shape.solver = items.rank <= kMaxCholeskyRank ? MemoryShape::Solver::kCholesky : MemoryShape::Solver::kCg;
-  if (loss_of(objective).is_sampled) {  // A GPU would draw slightly different negatives, and so give other lists.
-    return *(fold_in_backend_ = make_cpu_backend(pool_));
-  }
-  // The lists that follow need the items once more, in the other backend.
-  if (!fold_in_backend_ &&
-      lacks_room(gpu_training_bytes(compute_, shape) + cuda_ranking_bytes(shape, Gather::kBf16), "fold-in"))
-    return *(fold_in_backend_ = make_cpu_backend(pool_));
-  shape.sums_systems = true;  // Priors, cold items and non-negative factors need them.
+  rows.sums_systems = true;  // Absent rows and non-negative factors need them.
+  const bool is_update = rows.users > 0;
+  std::vector<Solver> solvers{rows.solver};
+  if (is_update && rows.solver == Solver::kCholesky) solvers.push_back(Solver::kCg);
   const std::string objection = objection_to_gpu([&] {
-    const std::string failure = check_gpu_solver(options, shape);
-    shape.values = false;  // Implicit feedback without values has kernels of its own.
-    return failure.empty() && shape.is_implicit ? check_gpu_solver(options, shape) : failure;
+    for (const Solver solver : solvers) {
+      for (const bool has_values : {true, !objective.is_implicit()}) {  // Rows without values have their own kernels.
+        rows.solver = solver;
+        rows.values = has_values;
+        std::string failure = check_gpu_solver(options, rows, {.has_features = true, .is_job = is_update});
+        if (!failure.empty()) return failure;
+      }
+    }
+    return std::string();
   });
-  if (!objection.empty()) {
-    fold_in_backend_ = make_cpu_backend(pool_);
-  } else if (!fold_in_backend_) {
-    fold_in_backend_ = make_cuda_backend(options);
-  }
-  return *fold_in_backend_;
+  has_left_fold_in_ = !objection.empty();
+  return has_left_fold_in_ ? exact_cpu() : backend_;
+}
+
+const std::shared_ptr<Backend>& Engine::exact_cpu() {
+  if (!exact_cpu_) exact_cpu_ = make_cpu_backend(pool_);
+  return exact_cpu_;
+}
+
+std::string Engine::gpu_shortage(std::uint64_t bytes, const std::string& what) const {
+  if (device_shortage(bytes, gpu_free_bytes(compute_), what).empty()) return "";
+  device_of(*backend_)->release_spare_memory();
+  return device_shortage(bytes, gpu_free_bytes(compute_), what);
 }
 
 std::string Engine::objection_to_gpu(const std::function<std::string()>& check) const {

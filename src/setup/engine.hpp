@@ -39,6 +39,10 @@ class Engine {
   /// Returns the backend for fold-in with this model. It reads the item factors in fp32, so that the lists of new
   /// users are the same everywhere. The solver of a GPU is self-checked first. `backend()` stays as it is.
   [[nodiscard]] Backend& fold_in_backend(const TableShape& items, const Objective& objective);
+  /// The same for recency and updates, which solve `rows`: the GPU if it has room and passes the self-check, also for
+  /// the softmax loss. `what` names the work in a warning.
+  [[nodiscard]] std::shared_ptr<Backend> solving_backend(MemoryShape rows, const Objective& objective,
+                                                         const std::string& what);
 
   /// False if a GPU runs and this training does not fit in its free memory with `more_bytes` beside it.
   [[nodiscard]] bool has_room_for(const MemoryShape& shape, std::uint64_t more_bytes) const;
@@ -54,6 +58,9 @@ class Engine {
  private:
   /// Runs a self-check, and returns why the GPU must not be used, or nothing. Warns or throws if the check fails.
   [[nodiscard]] std::string objection_to_gpu(const std::function<std::string()>& check) const;
+  /// Says by how much the GPU is too small, or nothing. Memory that the backend only keeps for reuse counts as free.
+  [[nodiscard]] std::string gpu_shortage(std::uint64_t bytes, const std::string& what) const;
+  [[nodiscard]] const std::shared_ptr<Backend>& exact_cpu();
   void leave_gpu(std::string why);
   /// Under "auto", warns and returns true if the GPU does not have so many bytes free.
   [[nodiscard]] bool lacks_room(std::uint64_t bytes, const std::string& what) const;
@@ -64,8 +71,10 @@ class Engine {
   const Log& log_;
   Processors processors_ = processors_of_this_process();
   ThreadPool pool_;
-  std::unique_ptr<Backend> backend_;
-  std::unique_ptr<Backend> fold_in_backend_;
+  std::shared_ptr<Backend> backend_;
+  std::shared_ptr<Backend> exact_cpu_;
+  bool is_fold_in_measured_ = false;
+  bool has_left_fold_in_ = false;  ///< The GPU had too little memory for it, or failed its self-check.
   std::string why_not_gpu_;
 };
 

@@ -138,6 +138,8 @@ struct UpdateOptions {
   std::string event_store{};
   /// Whether to learn timed interactions that the model was already updated with. Otherwise they are skipped.
   bool again = false;
+  /// Where to compute, if not as this Recommender does. With "auto", only a large update uses a GPU.
+  std::string backend{};
 };
 
 /// The factors of the users or the items, for Recommender::from_factors. The arrays are copied.

@@ -52,7 +52,7 @@ void run_update(const UpdateArguments& arguments, Console& console) {
   ModelTarget target(arguments.out, arguments.tag, true);
   target.keeps_seen = true;
   ComputeConfig compute = arguments.compute;
-  compute.backend = "cpu";
+  compute.backend = "cpu";  // Only the update itself may start a GPU.
   repeat_while_superseded(arguments.model, console.log, [&] {
     check_model_target(target);
     Recommender model = Recommender::open_lazily(arguments.model, compute);
@@ -69,9 +69,9 @@ void run_update(const UpdateArguments& arguments, Console& console) {
         return ratings;
       };
       if (!arguments.history.empty()) history = read(arguments.history);
-      model =
-          model.updated(arguments.data.empty() ? Ratings() : read(arguments.data),
-                        {history ? &*history : nullptr, console.log, arguments.event_store, arguments.learns_again});
+      model = model.updated(arguments.data.empty() ? Ratings() : read(arguments.data),
+                            {history ? &*history : nullptr, console.log, arguments.event_store, arguments.learns_again,
+                             arguments.compute.backend});
     }
     const auto ids = [&](Side side) { return ids_to_remove(model.model(), side, arguments, console.log); };
     if (removes) model = model.without({ids(Side::kUsers), ids(Side::kItems), console.log});

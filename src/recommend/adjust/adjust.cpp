@@ -19,32 +19,30 @@ namespace {
 class RecentUsers {
  public:
   RecentUsers(const Model& model, DatedRows data, const RowLengths& wanted, ThreadPool& pool)
-      : data_(std::move(data)),
-        wanted_(wanted),
-        exponent_(adjustments_of(model).recency),
-        backend_(make_cpu_backend(pool)) {
+      : data_(std::move(data)), wanted_(wanted), exponent_(adjustments_of(model).recency) {
     model_.objective = model.objective;
     model_.config_json = model.config_json;
     model_.items = trained_items(model);
     model_.item_ids = model.item_ids;
     model_.features = model.features;
-    solve_ = make_row_solver(fold_in_options_of(model))->fold_in(*backend_, fixed_items(model_));
+    // The CPU draws the negatives of the softmax loss, so that they are those of every later fold-in.
+    solve_ = make_row_solver(fold_in_options_of(model))->fold_in(*make_cpu_backend(pool), fixed_items(model_));
   }
 
   /// Overwrites the wanted users of `rows` in a table whose row 0 is the user `first`.
-  void compute(RowRange rows, FactorTable& table, RowIndex first) const {
+  void compute(Backend& backend, RowRange rows, FactorTable& table, RowIndex first) const {
     std::vector<RowIndex> users;
     for (RowIndex user = rows.begin; user < rows.end; ++user) {
       const RowIndex local = data_.own.numbers.local(user);
       if (local != kNoRow && wanted_.count(local) > 0 && data_.by_user.rows.count(local) > 0) users.push_back(user);
     }
     if (users.empty()) return;
-    const FactorTable solved = of(users);
+    const FactorTable solved = of(backend, users);
     for (RowIndex k = 0; k < solved.rows(); ++k) table.copy_rows(solved, {k, k + 1}, users[k] - first);
   }
 
   /// Returns a row for each of `users`, who must have entries.
-  [[nodiscard]] FactorTable of(std::span<const RowIndex> users) const {
+  [[nodiscard]] FactorTable of(Backend& backend, std::span<const RowIndex> users) const {
     const CompressedRows& all = data_.by_user.rows;
     std::vector<double> seconds;
     std::vector<RowIndex> rows;
@@ -56,7 +54,7 @@ class RecentUsers {
     CompressedMatrix histories = gather_rows(all, rows);
     data::weigh_by_recency(histories, seconds, exponent_);
     const std::optional<FactorTable> priors = stored_priors(model_, Side::kUsers, users);
-    return solve_(*backend_, histories.view(), priors ? &*priors : nullptr);
+    return solve_(backend, histories.view(), priors ? &*priors : nullptr);
   }
 
  private:
@@ -64,25 +62,26 @@ class RecentUsers {
   DatedRows data_;
   RowLengths wanted_;
   double exponent_;
-  std::unique_ptr<Backend> backend_;
   FoldIn solve_;
 };
 
-void apply_recency(Model& model, const DatedRows& data, const RowLengths& wanted, ThreadPool& pool) {
+void apply_recency(Model& model, const DatedRows& data, const RowLengths& wanted, Engine& engine) {
   if (adjustments_of(model).recency == 0.0) return;
-  const auto users = std::make_shared<const RecentUsers>(model, data, wanted, pool);
+  const auto users = std::make_shared<const RecentUsers>(model, data, wanted, engine.pool());
+  const std::shared_ptr<Backend> backend =
+      engine.solving_backend({.items = model.items.rows(), .rank = model.items.rank()}, model.objective, "recency");
   if (!model.read_users && !data.own.has_all())
     model.read_users = reader_of(std::exchange(model.users, FactorTable::partial(model.users.shape())));
   change_adjustments(model).trained_users = model.read_users ? model.read_users : reader_of(model.users);
   if (model.read_users) {
-    model.read_users = [users, read = model.read_users](RowRange rows) {
+    model.read_users = [users, backend, read = model.read_users](RowRange rows) {
       FactorTable batch = read(rows);
-      users->compute(rows, batch, rows.begin);
+      users->compute(*backend, rows, batch, rows.begin);
       return batch;
     };
     return;
   }
-  for (const RowRange rows : user_batches(model)) users->compute(rows, model.users, 0);
+  for (const RowRange rows : user_batches(model)) users->compute(*backend, rows, model.users, 0);
 }
 
 /// Counts the recent interactions, and applies the trend if the model has one.
@@ -111,7 +110,7 @@ void count_own_items(Adjustments& adjustments, const ModelConfig& config, const 
 
 }  // namespace
 
-void adjust_model(Model& model, const Config& config, const DatedRows& data, ThreadPool& pool, const Log& log,
+void adjust_model(Model& model, const Config& config, const DatedRows& data, Engine& engine, const Log& log,
                   const std::optional<RowLengths>& wanted) {
   if (!model.objective.is_implicit()) return;
   if (data.seconds) {
@@ -120,7 +119,7 @@ void adjust_model(Model& model, const Config& config, const DatedRows& data, Thr
     if (!config.model.trend.empty()) adjustments.trend_half_life = parse_duration(config.model.trend, "model.trend");
     if (data.earlier) count_own_items(adjustments, config.model, data);
     model.trained_json = with_end_of_log(model.trained_json, data.end);
-    apply_recency(model, data, wanted.value_or(data.by_user.rows), pool);
+    apply_recency(model, data, wanted.value_or(data.by_user.rows), engine);
     apply_times_to_items(model, data);
   }
   calibrate_cold_items(model, config, data, log);
@@ -128,7 +127,7 @@ void adjust_model(Model& model, const Config& config, const DatedRows& data, Thr
 }
 
 void adjust_update(Model& model, const Model& old, const DatedRows& data, const RowLengths& added, ChangedRows& users,
-                   ThreadPool& pool) {
+                   Backend& backend, ThreadPool& pool) {
   model.adjustments = old.adjustments;
   Adjustments& adjustments = change_adjustments(model);
   adjustments.trained_items = nullptr;
@@ -141,7 +140,7 @@ void adjust_update(Model& model, const Model& old, const DatedRows& data, const 
     for (RowIndex user = 0; user < added.rows; ++user) {
       if (added.count(user) > 0) users.rows.push_back(user);
     }
-    if (!users.rows.empty()) users.factors = RecentUsers(model, data, added, pool).of(users.rows);
+    if (!users.rows.empty()) users.factors = RecentUsers(model, data, added, pool).of(backend, users.rows);
   }
   // After a pause, a few new interactions must not decide the trend alone.
   const double usual_weight =

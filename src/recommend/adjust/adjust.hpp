@@ -9,24 +9,24 @@
 #include <optional>
 
 #include "concerto/base/log.hpp"
-#include "concerto/base/thread_pool.hpp"
 #include "concerto/config/config.hpp"
 
 #include "model/adjustments.hpp"
 #include "recommend/adjust/dated_rows.hpp"
+#include "setup/engine.hpp"
 #include "setup/model/more_rows.hpp"
 
 namespace concerto {
 
 /// Adjusts a model that has just been trained, and has its cold rows. If `wanted` is given, only the users with
-/// entries in it are adjusted. If the model reads its users on demand, they are adjusted then, on `pool`.
+/// entries in it are adjusted. If the model reads its users on demand, they are adjusted then, by `engine`.
 /// The members of a team call this together. Each adjusts its own users and all items.
-void adjust_model(Model& model, const Config& config, const DatedRows& data, ThreadPool& pool, const Log& log,
+void adjust_model(Model& model, const Config& config, const DatedRows& data, Engine& engine, const Log& log,
                   const std::optional<RowLengths>& wanted = {});
 
 /// Adjusts the updated trained rows as those of `old` were: the items in `model`, and the changed `users`. Users
-/// without entries in `added` keep their factors.
+/// without entries in `added` keep their factors. `backend` must read factors in fp32.
 void adjust_update(Model& model, const Model& old, const DatedRows& data, const RowLengths& added, ChangedRows& users,
-                   ThreadPool& pool);
+                   Backend& backend, ThreadPool& pool);
 
 }  // namespace concerto

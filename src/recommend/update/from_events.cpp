@@ -76,10 +76,10 @@ Model updated_from_events(const Model& old, const std::string& address, const Up
   if (added.size() > 0) {
     RawRatings history = data.history != nullptr ? *data.history : RawRatings();
     add_interactions(history, {{}, state});
-    model = learn_interactions(
-        model ? *model : old,
-        {added, data.added.size() > 0 ? data.name : store.address(), data.history != nullptr ? &history : nullptr},
-        digest, pool, log);
+    model = learn_interactions(model ? *model : old,
+                               {added, data.added.size() > 0 ? data.name : store.address(),
+                                data.history != nullptr ? &history : nullptr, false, data.backend},
+                               digest, pool, log);
   }
   if (!model) model.emplace(old).lineage = Lineage::derived_from(old.lineage);
   model->trained_json = with_event_mark(provenance_of_change(model->trained_json), {{store.name(), state.head}});

@@ -11,8 +11,10 @@
 
 #include "concerto/base/error.hpp"
 #include "concerto/base/pages.hpp"
+#include "concerto/compute/backends.hpp"
 #include "concerto/train/metrics.hpp"
 
+#include "compute/device.hpp"
 #include "compute/row_copies.hpp"
 #include "data/dataset/extended_ids.hpp"
 #include "data/dataset/repeats.hpp"
@@ -281,6 +283,29 @@ Model settings_of(const Model& old, const RawRatings& added) {
   return model;
 }
 
+/// It is the CPU until an update turns out to be worth a GPU, which takes about a second to start.
+class UpdateBackend {
+ public:
+  UpdateBackend(std::string name, const Objective& objective, ThreadPool& pool, const Log& log)
+      : name_(std::move(name)), objective_(objective), log_(log), backend_(make_cpu_backend(pool)) {}
+
+  [[nodiscard]] Backend& chosen() { return *backend_; }
+  Backend& choose(const MemoryShape& shape, double work) {
+    if (name_ == "cpu" || (name_ == "auto" && (work < backend_->work_per_second() || !cuda_is_present())))
+      return *backend_;
+    Engine engine({.backend = name_, .threads = 1, .gather = "fp32"}, log_);  // A GPU does not need the engine later.
+    std::shared_ptr<Backend> other = engine.solving_backend(shape, objective_, "the update");
+    if (device_of(*other) != nullptr) backend_ = std::move(other);
+    return *backend_;
+  }
+
+ private:
+  std::string name_;
+  Objective objective_;
+  const Log& log_;
+  std::shared_ptr<Backend> backend_;
+};
+
 }  // namespace
 
 Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, const Log& log) {
@@ -334,7 +359,9 @@ Model learn_interactions(const Model& old, const UpdateData& given, const std::s
   const CompressedRows item_lengths{by_user.column_count, by_user.rows, item_offsets, {}, {}};
   mark_used(model.user_ids, old.user_ids, by_user);
   mark_used(model.item_ids, old.item_ids, item_lengths);
-  auto [users, items] = compute_touched_rows(old, {before, added.view(), by_user, item_lengths}, pool);
+  UpdateBackend backend(given.backend, old.objective, pool, log);
+  auto [users, items] = compute_touched_rows(old, {before, added.view(), by_user, item_lengths},
+                                             std::bind_front(&UpdateBackend::choose, &backend));
   const std::array<std::size_t, 2> touched{users.rows.size(),
                                            items.rows.size() - std::ranges::count(items.rows, kNoRow)};
   // The times are made only now, so that they and the held users do not take memory together.
@@ -352,7 +379,7 @@ Model learn_interactions(const Model& old, const UpdateData& given, const std::s
              ": all items are new to the model; check that the ids are written as before, with any leading zeros");
   for (RowIndex item = 0; item < item_lengths.rows; ++item)
     model.item_counts.push_back(static_cast<std::uint32_t>(item_lengths.count(item)));
-  if (old.adjustments) adjust_update(model, old, dated, added.view(), users, pool);
+  if (old.adjustments) adjust_update(model, old, dated, added.view(), users, backend.chosen(), pool);
   if (!counts.empty()) change_adjustments(model).set_own_counts(dated.by_user, std::move(counts));
   change_users(model, old, users);
   for (const float value : all->values) {

@@ -22,9 +22,11 @@ struct UpdateData {
   std::string name;                     ///< of `added`, for messages
   const RawRatings* history = nullptr;  ///< all earlier interactions, for a model that does not store them
   bool learns_again = false;            ///< Whether `added` counts even if the model was updated with it before.
+  /// As compute.backend, but "auto" starts a GPU only for an update that would take the CPU more than a second.
+  std::string backend = "cpu";
 };
 
-/// Returns the updated model, which stores the earlier and the new interactions as seen. Runs on the CPU.
+/// Returns the updated model, which stores the earlier and the new interactions as seen.
 ///
 /// Throws Error{kBadInput} if the earlier interactions are missing or the new ones are invalid, and Error{kUnsupported}
 /// for a non-negative model with more than 1,024 factors.

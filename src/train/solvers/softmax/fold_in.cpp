@@ -57,7 +57,7 @@ SoftmaxFoldIn::SoftmaxFoldIn(Backend& backend, const FixedItems& fixed, const Ob
   }
   DrawPlan plan = plan_draw({candidates.rows(), offsets}, Side::kItems, items, kNegatives, 0, 0);
   for (float& weight : plan.pool_weights) weight *= static_cast<float>(items) / static_cast<float>(first.size());
-  const auto table = upload_table(candidates, backend);
+  const auto table = upload_fp32_table(candidates, backend);
   samples_ =
       backend.read_negatives(*backend.draw_negatives(plan.draw(*table, Side::kItems, kNegatives, terms_.temperature)));
 }
@@ -79,11 +79,11 @@ void SoftmaxFoldIn::solve_group(Backend& backend, const CompressedRows& historie
                                 std::span<const RowIndex> group, FactorTable& users) const {
   CompressedMatrix entries = gather_rows(histories, group);
   NegativeSamples sample{FactorTable({1, users.rank(), false}), gather_rows(samples_.lists.view(), {&anchor, 1})};
-  const auto fixed = upload_table(items_.rows(compact_columns({&entries, &sample.lists})), backend);
+  const auto fixed = upload_fp32_table(items_.rows(compact_columns({&entries, &sample.lists})), backend);
   const auto ratings = backend.load_ratings(entries.view());
   const auto negatives = backend.load_negatives(std::move(sample));
   FactorTable solved({entries.rows, users.rank(), false});
-  const auto target = backend.create_table(solved.shape());
+  const auto target = create_fp32_table(solved.shape(), backend);
   step_from_zero(backend, {ratings.get(), fixed.get(), negatives.get(), target.get(), {0, entries.rows}, terms_});
   backend.read_rows(*target, {0, entries.rows}, solved);
   for (RowIndex k = 0; k < entries.rows; ++k) users.copy_rows(solved, {k, k + 1}, group[k]);

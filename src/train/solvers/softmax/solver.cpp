@@ -21,6 +21,7 @@ class SoftmaxSweep final : public RowSweep {
   SoftmaxSweep(Backend& backend, const TrainOptions& options, const FixedSide& fixed, std::uint32_t epoch)
       : backend_(backend),
         fixed_(fixed.table),
+        rank_(options.rank),
         terms_(softmax_terms(options, fixed.side == Side::kUsers ? Side::kItems : Side::kUsers, epoch)),
         negatives_(draw_negatives(backend, options, fixed, epoch)) {}
 
@@ -43,18 +44,21 @@ class SoftmaxSweep final : public RowSweep {
 
  private:
   void take_step(SoftmaxStep step, const AbsentSums& absent) {
-    FactorTable& items = dynamic_cast<HostTable&>(*step.target).factors;
-    const std::size_t floats = softmax_sum_floats(items.rank());
+    const std::size_t floats = softmax_sum_floats(rank_);
+    FactorTable items({static_cast<RowIndex>(absent.counts.size()), rank_});
+    backend_.read_rows(*step.target, step.rows, items);
     std::vector<float> sums(step.rows.size() * floats);
     step.sums = sums;
     backend_.softmax_step(step);
     for (std::size_t k = 0; k < sums.size(); ++k) sums[k] += absent.sums[step.rows.begin * floats + k];
     for (RowIndex k = 0; k < step.rows.size(); ++k)
       move_row(step.terms, step.sums.subspan(k * floats, floats), items.row(step.rows.begin + k));
+    backend_.write_rows(*step.target, step.rows, items);
   }
 
   Backend& backend_;
   const Buffer* fixed_;
+  std::uint32_t rank_;
   SoftmaxTerms terms_;
   std::unique_ptr<Buffer> negatives_;
 };

@@ -7,6 +7,7 @@
 #include "concerto/base/check.hpp"
 #include "concerto/data/local_rows.hpp"
 
+#include "compute/device.hpp"
 #include "compute/row_copies.hpp"
 #include "train/solvers/squared/solver.hpp"
 #include "train/solvers/squared/summed_solve.hpp"
@@ -36,15 +37,25 @@ double largest_change(const FactorTable& before, const FactorTable& after) {
   return largest;
 }
 
-/// Runs the kernels of training, which are the fastest way to fold in many users.
-FactorTable solve_against_all(Backend& backend, const FactorTable& items, const CompressedRows& histories,
-                              const Objective& objective) {
+FactorTable warm_items(const FixedItems& items) {
+  FactorTable warm = *items.table;
+  for (const RowIndex row : items.cold_rows) std::ranges::fill(warm.row(row), 0.0F);
+  return warm;
+}
+
+/// Runs the kernels of training, which are the fastest way to fold in many users. Only those of a GPU take cold items
+/// and priors.
+FactorTable solve_against_all(Backend& backend, const FixedItems& all, const CompressedRows& histories,
+                              const Objective& objective, const FactorTable* prior) {
+  const FactorTable& items = *all.table;
   const TableShape shape{histories.rows, items.rank(), items.shape().biases};
   FactorTable users(shape);
-  const auto fixed = upload_table(items, backend);
-  const auto target = backend.create_table(shape);
+  const auto fixed = upload_fp32_table(items, backend);
+  const auto target = create_fp32_table(shape, backend);
   const auto ratings = backend.load_ratings(histories);
-  const auto gram = objective.is_implicit() ? backend.gram(*fixed) : nullptr;
+  std::unique_ptr<Buffer> gram;
+  if (objective.is_implicit())
+    gram = all.cold_rows.empty() ? backend.gram(*fixed) : backend.gram(*upload_fp32_table(warm_items(all), backend));
 
   SolveStep step;
   step.ratings = ratings.get();
@@ -56,6 +67,8 @@ FactorTable solve_against_all(Backend& backend, const FactorTable& items, const 
   step.inner = items.rank() <= kMaxCholeskyRank ? InnerSolver::kCholesky : InnerSolver::kCg;
   step.is_of_half_sweep = false;  // a user's factors do not depend on who else is folded in
   step.cg_steps = kCgStepsPerRound;
+  step.prior = prior;
+  step.cold_rows = objective.needs_gram() ? items.rows() - all.trained_rows : 0;
   backend.solve_rows(step);
   backend.read_rows(*target, step.rows, users);
   if (step.inner == InnerSolver::kCholesky) return users;
@@ -70,10 +83,7 @@ FactorTable solve_against_all(Backend& backend, const FactorTable& items, const 
 }
 
 std::vector<double> gram_of_warm_items(Backend& backend, const FixedItems& items) {
-  if (items.table == nullptr) return items.gram();
-  FactorTable warm = *items.table;
-  for (const RowIndex row : items.cold_rows) std::ranges::fill(warm.row(row), 0.0F);
-  return gram_of_items(backend, warm);
+  return items.table == nullptr ? items.gram() : gram_of_items(backend, warm_items(items));
 }
 
 }  // namespace
@@ -87,7 +97,9 @@ FoldIn SquaredSolver::fold_in(Backend& backend, const FixedItems& items) const {
   if (objective.needs_gram() && !is_plain) gram = gram_of_warm_items(backend, items);
   return [items, objective, is_plain, gram, rank = options_.rank](Backend& own, const CompressedRows& histories,
                                                                   const FactorTable* prior) {
-    if (is_plain && prior == nullptr) return solve_against_all(own, *items.table, histories, objective);
+    const bool is_on_gpu =
+        items.table != nullptr && items.trained_rows <= items.table->rows() && device_of(own) != nullptr;
+    if (is_on_gpu || (is_plain && prior == nullptr)) return solve_against_all(own, items, histories, objective, prior);
     if (items.table != nullptr) {
       return fold_in_users(own, *items.table, histories, objective, is_plain ? gram_of_items(own, *items.table) : gram,
                            items.trained_rows, prior);
@@ -104,7 +116,7 @@ std::vector<double> gram_of_items(Backend& backend, const FactorTable& items) {
   const auto step =
       static_cast<RowIndex>(std::clamp<std::size_t>(kFloatsAtATime / items.stride(), 1, std::max(items.rows(), 1U)));
   FactorTable some({step, items.rank(), false});
-  const auto table = backend.create_table(some.shape());
+  const auto table = create_fp32_table(some.shape(), backend);
   std::vector<double> sum(SystemLayout{items.rank()}.gram_floats());
   for (std::uint64_t begin = 0; begin < items.rows(); begin += step) {
     const RowRange rows{0, static_cast<RowIndex>(std::min<std::uint64_t>(step, items.rows() - begin))};
@@ -121,8 +133,8 @@ FactorTable fold_in_users(Backend& backend, const FactorTable& met, const Compre
                           const FactorTable* prior) {
   CONCERTO_CHECK(!objective.is_softmax(), "the softmax loss needs all items to fold in");
   FactorTable users({histories.rows, met.rank(), met.shape().biases});
-  const auto fixed = upload_table(met, backend);
-  const auto target = backend.create_table(users.shape());
+  const auto fixed = upload_fp32_table(met, backend);
+  const auto target = create_fp32_table(users.shape(), backend);
   const auto ratings = backend.load_ratings(histories);
   const SolveStep step{.ratings = ratings.get(),
                        .fixed = fixed.get(),
