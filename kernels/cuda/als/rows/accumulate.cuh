@@ -18,6 +18,7 @@
 // which together are h_k, and a column of ones for s.
 #pragma once
 
+#include <bit>
 #include <numeric>
 #include <type_traits>
 
@@ -46,6 +47,7 @@ struct TileShape {
   static constexpr unsigned kEntries = 32;                                 ///< a stage
   /// With 64 columns, an L4 holds eight warps of two stages, but only five of three.
   static constexpr unsigned kStages = !kIsBf16 ? 1 : Width == 64 ? 2 : 3;
+  static constexpr unsigned kFacts = std::bit_ceil(kStages + 1);    ///< stages whose columns and weights are kept
   static constexpr unsigned kPitch = Width * sizeof(Element) + 16;  ///< bytes; odd in units of 16: no bank conflicts
   static constexpr unsigned kStageBytes = kEntries * kPitch;
   static constexpr unsigned kRingBytes = kStages * kStageBytes;
@@ -129,7 +131,7 @@ class Gatherer {
   }
 
  private:
-  static constexpr unsigned kFacts = Shape::kStages + 1;
+  static constexpr unsigned kFacts = Shape::kFacts;
   static constexpr unsigned kPerCopy = 16 / sizeof(Element);
 
   /// Columns and weights of a stage into registers of the first warp: two dependent reads, needed a stage later.

@@ -31,8 +31,7 @@ struct SharedLayout {
   using Shape = TileShape<Width, Element>;
   static constexpr std::size_t kMatrixBytes = (packed_floats(Width + 1) * sizeof(float) + 127) / 128 * 128;
   static constexpr std::size_t kSystemBytes = kMatrixBytes + (5 * Width + kScalars) * sizeof(float);
-  static constexpr std::size_t kBytes =
-      std::max(kSystemBytes, Shape::kRingBytes + (Shape::kStages + 1) * sizeof(StageFacts));
+  static constexpr std::size_t kBytes = std::max(kSystemBytes, Shape::kRingBytes + Shape::kFacts * sizeof(StageFacts));
 
   __device__ static RowSystemView view() {
     auto* vectors = reinterpret_cast<float*>(dynamic_shared() + kMatrixBytes);
