@@ -201,8 +201,10 @@ class CandidateScorer {
     TrainOptions options = trial_options(config);
     give_priors(features_, options);
     std::optional<WarmStart> start;
+    FactorTable start_users;
     if (similar != nullptr && options.traits().solves_rows && !loss_of(options.objective).is_annealed) {
-      start = WarmStart{&similar->users, &similar->items};
+      start_users = trained_users(*similar);
+      start = WarmStart{&start_users, &similar->items};
       options.epochs = (options.epochs + 2) / 3;
       options.is_warm = true;
     }
@@ -213,6 +215,9 @@ class CandidateScorer {
                              : train(engine_.backend(), data_.train, nullptr, nullptr, options, start, {}, stop_);
     const auto model = std::make_shared<Model>(trained_model(result, options, data_.train, config));
     add_training_facts({}, data_.train, options.epochs, *model);
+    // Only the first users are measured, so each candidate reads these instead of copying all.
+    if (!model->read_users)
+      model->read_users = reader_of(std::exchange(model->users, FactorTable::partial(model->users.shape())));
     return model;
   }
 

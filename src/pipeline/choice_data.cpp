@@ -51,11 +51,13 @@ struct DatedSample {
   std::vector<std::int64_t> times;  ///< The latest time of each pair, or none.
   std::span<const MergedEntry> merged;
   bool has_ratings;
+  std::vector<bool> is_merged = std::vector<bool>(pairs.entries());  ///< Most pairs need no search in `merged`.
 
   /// A dislike cannot be a hit.
   [[nodiscard]] bool can_test(EntryIndex entry) const { return has_ratings || pairs.value(entry) > 0.0F; }
   /// Returns the interactions of a pair before its latest one.
   [[nodiscard]] std::span<const MergedEntry> earlier(EntryIndex entry) const {
+    if (!is_merged[entry]) return {};
     return std::ranges::equal_range(merged, entry, {}, &MergedEntry::entry);
   }
 };
@@ -238,6 +240,9 @@ ChoiceData choice_data(const Config& config, const Dataset& data, const Prepared
     if (stored != nullptr && !sample.has_ratings)
       for_each_repeat(data, stored, users, [&merged](const MergedEntry& one) { merged.push_back(one); });
     sample.merged = stored != nullptr ? merged : data.times().merged;
+    for (const MergedEntry& one : sample.merged) {
+      if (one.entry < sample.is_merged.size()) sample.is_merged[one.entry] = true;
+    }
   }
 
   HeldCounts cut;

@@ -19,6 +19,10 @@ namespace {
 
 /// Returns the time that has `before` others before it. Each round keeps the times that agree with it in one more byte.
 double nth_of_team(std::vector<double> times, std::uint64_t before, const Team& team) {
+  if (team.size() == 1) {
+    std::ranges::nth_element(times, times.begin() + static_cast<std::ptrdiff_t>(before));
+    return times.at(before);
+  }
   for (int shift = 56; shift >= 0; shift -= 8) {
     const auto digit_of = [shift](double time) {
       const auto bits = std::bit_cast<std::uint64_t>(time);
@@ -144,7 +148,7 @@ void weigh_by_recency(CompressedMatrix& by_user, std::span<const double> seconds
       const double place =
           static_cast<double>(sorted.end() - basket.end()) + static_cast<double>(basket.size() + 1) / 2.0;
       before += std::fabs(values[k]);
-      values[k] *= static_cast<float>(std::pow(place, -exponent));
+      values[k] *= static_cast<float>(exponent == 1.0 ? 1.0 / place : std::pow(place, -exponent));
       after += std::fabs(values[k]);
     }
     for (float& value : values) value *= after > 0.0 ? static_cast<float>(before / after) : 0.0F;
