@@ -84,10 +84,13 @@ void apply_recency(Model& model, const DatedRows& data, const RowLengths& wanted
   for (const RowRange rows : user_batches(model)) users->compute(*backend, rows, model.users, 0);
 }
 
-/// Counts the recent interactions, and applies the trend if the model has one.
+void count_recent(Model& model, const DatedRows& data) {
+  change_adjustments(model).recent = data::recent_counts(data.by_user.rows, *data.seconds, data.end.seconds, data.own);
+}
+
+/// Applies the trend if the model has one.
 void apply_times_to_items(Model& model, const DatedRows& data, double least_weight = 0.0) {
   Adjustments& adjustments = change_adjustments(model);
-  adjustments.recent = data::recent_counts(data.by_user.rows, *data.seconds, data.end.seconds, data.own);
   if (adjustments.uses_times()) adjustments.seconds = data.seconds;
   if (adjustments.trend_half_life == 0.0) return;
   adjustments.trend = data::trend_counts(data.by_user.rows, *data.seconds, data.end.seconds,
@@ -120,6 +123,7 @@ void adjust_model(Model& model, const Config& config, const DatedRows& data, Eng
     if (data.earlier) count_own_items(adjustments, config.model, data);
     model.trained_json = with_end_of_log(model.trained_json, data.end);
     apply_recency(model, data, wanted.value_or(data.by_user.rows), engine);
+    if (!wanted) count_recent(model, data);
     apply_times_to_items(model, data);
   }
   calibrate_cold_items(model, config, data, log);
@@ -145,7 +149,10 @@ void adjust_update(Model& model, const Model& old, const DatedRows& data, const 
   // After a pause, a few new interactions must not decide the trend alone.
   const double usual_weight =
       static_cast<double>(data.end.last_week) * std::min(adjustments.trend_half_life / data::kWeekInSeconds, 1.0);
-  if (data.seconds) apply_times_to_items(model, data, usual_weight / 10.0);
+  if (data.seconds) {
+    count_recent(model, data);
+    apply_times_to_items(model, data, usual_weight / 10.0);
+  }
   blend_rare_items(model);
 }
 

@@ -19,8 +19,9 @@
 namespace concerto {
 
 /// Adjusts a model that has just been trained, and has its cold rows. If `wanted` is given, only the users with
-/// entries in it are adjusted. If the model reads its users on demand, they are adjusted then, by `engine`.
-/// The members of a team call this together. Each adjusts its own users and all items.
+/// entries in it are adjusted, and the baseline of recent popularity is left out. If the model reads its users on
+/// demand, they are adjusted then, by `engine`. The members of a team call this together. Each adjusts its own users
+/// and all items.
 void adjust_model(Model& model, const Config& config, const DatedRows& data, Engine& engine, const Log& log,
                   const std::optional<RowLengths>& wanted = {});
 

@@ -37,12 +37,13 @@ struct TileShape {
   static constexpr unsigned kSlots = kSquares == 1 || (!kIsBf16 && Width <= 128) ? 1 : 3;  ///< squares a warp
   static constexpr unsigned kWarps = (kSquares + kSlots - 1) / kSlots;
   static constexpr unsigned kThreads = 32 * kWarps;
-  /// Blocks that a multiprocessor is to hold: what 168 registers a thread allow; 128 for one square a warp; three bands
-  /// spill at 168, and the next step, two warps in each quarter of a multiprocessor, leaves them what they want.
-  static constexpr unsigned kResidentBlocks = kSlots == 1   ? 16 / kWarps
-                                              : kBands == 3 ? 4
-                                              : kWarps >= 7 ? 1
-                                                            : 12 / kWarps;
+  /// Blocks that a multiprocessor is to hold: what 168 registers a thread allow; 128 for one square a warp, except for
+  /// one fp32 band; three bands spill at 168, and the next step, two warps in each quarter of a multiprocessor, leaves
+  /// them what they want.
+  static constexpr unsigned kResidentBlocks = kSlots == 1 && (kIsBf16 || kBands > 1) ? 16 / kWarps
+                                              : kBands == 3                          ? 4
+                                              : kWarps >= 7                          ? 1
+                                                                                     : 12 / kWarps;
   static constexpr unsigned kRounds = (2 * kBands + kWarps - 1) / kWarps;  ///< blocks of the right side a warp
   static constexpr unsigned kEntries = 32;                                 ///< a stage
   /// With 64 columns, an L4 holds eight warps of two stages, but only five of three.
