@@ -49,7 +49,7 @@ CudaBackend::CudaBackend(const CudaOptions& options, DeviceFacts facts)
 }
 
 void CudaBackend::release_spare_memory() {
-  for (Scratch<float>* one : {&partials_, &systems_, &windows_, &scores_, &slice_products_, &slice_changes_, &moves_})
+  for (Scratch<float>* one : {&partials_, &systems_, &batches_, &scores_, &slice_products_, &slice_changes_, &moves_})
     *one = {};
   rounded_ = {};
   arrived_ = {};

@@ -167,16 +167,13 @@ std::uint64_t gram_bytes(const MemoryShape& shape) {
   return (1 + stack) * matrix + std::max(batch, array_bytes(3 * padded * padded, sizeof(float)));
 }
 
-/// The fixed rows of a sweep in the eigenbasis, and two windows of the others.
-std::uint64_t turning_bytes(const MemoryShape& shape, const DeviceFacts& facts) {
-  const std::uint64_t stride = stride_of(shape);
+/// Of a sweep in the eigenbasis, if that would pay for rows of a single entry.
+std::uint64_t eigenbasis_bytes(const MemoryShape& shape, const DeviceFacts& facts) {
   const RowIndex users = std::max(shape.users, shape.all_users);
   std::uint64_t bytes = 0;
   for (const auto& [rows, fixed] : {std::pair(users, shape.items), std::pair(shape.items, users)}) {
-    if (!pays_to_turn(facts, {{rows, 1.0, 1.0}, fixed, stride})) continue;
-    // The pool keeps the single window in which the fixed rows were widened.
-    bytes = std::max(
-        bytes, array_bytes((fixed + stride) * stride, sizeof(float)) + array_bytes(3 * kTurnedWindowBytes + kMiB, 1));
+    const SweepShape sweep{{rows, 1.0, 1.0}, fixed, stride_of(shape)};
+    if (pays_to_turn(facts, sweep)) bytes = std::max(bytes, turning_bytes(sweep));
   }
   return bytes;
 }
@@ -299,7 +296,7 @@ DeviceBytes predict_device_bytes(const MemoryShape& shape, Gather gather, int nu
   if (is_sgd) bytes.ratings = sgd_grid_bytes(shape.entries, shape.users, shape.items);
   bytes.solving = solving_bytes(shape, widest);
   if (device.usable && shape.is_implicit && shape.solver == MemoryShape::Solver::kCg && is_fused(shape, widest))
-    bytes.solving += turning_bytes(shape, device.facts);
+    bytes.solving += eigenbasis_bytes(shape, device.facts);
   bytes.measuring = std::max({loss_bytes(shape), errors_bytes(shape), ranking_bytes(shape)});
   if (is_sgd) bytes.measuring = std::max(bytes.measuring, sgd_cutting_bytes(shape.entries, shape.users, shape.items));
   bytes.libraries = kLibraryBytes;

@@ -258,7 +258,7 @@ class SolverProblem {
       recorder.record(backend, users, users_.shape());
       recorder.begin("solve_rows (in the eigenbasis)");
       backend.write_rows(users, rows(), users_);
-      step.short_rows = {kNoRow, 1.0, 1.0};  // The step counts as a part of the largest and sparsest sweep.
+      step.short_rows.are_many = true;
       backend.solve_rows(step);
       recorder.record(backend, users, users_.shape());
     }

@@ -58,7 +58,7 @@ TEST_P(Resident, RowsInTheEigenbasisAgree) {
     for (const std::uint32_t rank : {40U, 64U, 70U, 250U}) {
       if (!named.objective.needs_gram()) continue;
       SweepCase sweep = sweep_of(named, rank);
-      sweep.short_rows = {kNoRow, 1.0, 1.0};
+      sweep.short_rows.are_many = true;
       sweep.momentum = 0.25;
       if (rank == 70) sweep.variant = {};
       const Outcome actual = run_on(GetParam(), [&](Backend& on) { return Outcome{{sweep.solve(on, 2)}, {}}; });

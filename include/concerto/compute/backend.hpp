@@ -82,6 +82,7 @@ struct ShortRows {
   RowIndex all_rows = 0;
   double share = 0.0;
   double mean_length = 0.0;
+  bool are_many = false;  ///< Treats a few rows as if they were many, so that a small check takes the same path.
 };
 
 /// One ALS step: solve rows [rows.begin, rows.end) of `target` against `fixed`.

@@ -21,7 +21,7 @@ bool is_solved_in_eigenbasis(const DeviceFacts& facts, const SolveStep& step, co
       objective.nonnegative || fixed.shape.rank > widest_system(facts))
     return false;
   const std::uint32_t products = 1 + step.cg_steps * (step.variant.is_preconditioned() ? 2 : 1);
-  return pays_to_turn(facts, {step.short_rows, fixed.shape.rows, fixed.stride, products});
+  return step.short_rows.are_many || pays_to_turn(facts, {step.short_rows, fixed.shape.rows, fixed.stride, products});
 }
 
 }  // namespace
@@ -102,10 +102,13 @@ void CudaBackend::solve_ranges(const SolveStep& step, std::span<const RowRange> 
   const bool equal_weights = has_equal_weights(ratings, step.objective);
   PlanLimits limits{light_entries(a, is_bf16, equal_weights), kSegmentEntries};
   // Up to about one entry for each factor, the passes in the eigenbasis read fewer bytes than a Gram matrix needs.
-  if (is_turned) limits = {std::max(limits.light_entries, rank), kSegmentEntries, turned_window_rows(target.stride)};
+  if (is_turned) limits.light_entries = std::max(limits.light_entries, rank);
   const DeviceRowPlan& plan = row_plan(pool_, stream_, ratings, step.objective, ranges, limits);
-  solve_planned_rows(stream_, pool_, a, is_bf16, equal_weights, plan, partials_);
-  if (!plan.windows.empty()) solve_turned_rows(a, gram->turned, target.shape.rows, plan);
+  solve_planned_rows(stream_, pool_, a, is_bf16, equal_weights, plan, partials_, !is_turned);
+  if (is_turned)
+    solve_turned_rows(a, gram->turned,
+                      std::min(turned_batch_rows(step.short_rows.all_rows, target.stride), target.shape.rows),
+                      plan.light);
   clear_rows(stream_, plan.empty, target);
 }
 

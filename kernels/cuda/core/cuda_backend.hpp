@@ -275,8 +275,8 @@ class CudaBackend final : public Backend, public Device {
   [[nodiscard]] std::uint32_t* failed_row(RowSystem system, const RatingsBuffer& ratings, const Objective& objective);
   /// Fills GramBuffer::turned and the preconditioner, unless an earlier step of the sweep has. It waits.
   void turn_fixed_side(const SolveStep& step);
-  void solve_turned_rows(const SystemArguments& all, const TurnedSide& turned, RowIndex table_rows,
-                         const DeviceRowPlan& plan);
+  void solve_turned_rows(const SystemArguments& all, const TurnedSide& turned, RowIndex batch_rows,
+                         const DeviceArray<WorkItem>& rows);
   void solve_slice_batch(const SubspaceStep& step, RowRange rows, std::uint32_t* failed_row);
   /// finish() fills `totals` with the squared and the absolute error.
   void measure_errors(const RatingsBuffer& ratings, const TableBuffer& users, const TableBuffer& items, double mean,
@@ -289,7 +289,7 @@ class CudaBackend final : public Backend, public Device {
   Dense dense_;
   Scratch<float> partials_;         ///< sums of segments of rows
   Scratch<float> systems_;          ///< a batch of summed row systems, packed
-  Scratch<float> windows_;          ///< of rows in the eigenbasis
+  Scratch<float> batches_;          ///< of rows in the eigenbasis
   Scratch<float> scores_;           ///< of a subspace step's entries
   Scratch<float> slice_products_;   ///< of a slice's rows with the Gram matrix
   Scratch<float> slice_changes_;    ///< of a slice's rows

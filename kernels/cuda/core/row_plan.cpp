@@ -8,24 +8,15 @@ namespace concerto::cuda {
 namespace {
 
 /// A stable counting sort, since no row is longer than a segment.
-void longest_first(std::span<WorkItem> items) {
+void longest_first(std::vector<WorkItem>& items) {
   if (items.empty()) return;
   const std::size_t longest = std::ranges::max(items, {}, &WorkItem::length).length;
   std::vector<std::size_t> places(longest + 2);
   for (const WorkItem& item : items) ++places[longest - item.length + 1];
   std::partial_sum(places.begin(), places.end(), places.begin());
-  for (const WorkItem& item : std::vector(items.begin(), items.end())) items[places[longest - item.length]++] = item;
-}
-
-void group_by_window(RowIndex window_rows, RowPlan& plan) {
-  for (std::uint32_t k = 0; k < plan.light.size(); ++k) {
-    const RowIndex first_row = plan.light[k].row / window_rows * window_rows;
-    if (plan.windows.empty() || plan.windows.back().first_row != first_row) plan.windows.push_back({first_row, k, 0});
-    ++plan.windows.back().items;
-    plan.light[k].row -= first_row;
-  }
-  for (const LightWindow& window : plan.windows)
-    longest_first(std::span(plan.light).subspan(window.first_item, window.items));
+  std::vector<WorkItem> sorted(items.size());
+  for (const WorkItem& item : items) sorted[places[longest - item.length]++] = item;
+  items = std::move(sorted);
 }
 
 /// Segments of nearly equal length, so that none is a short rest.
@@ -66,7 +57,7 @@ RowPlan plan_ranges(std::span<const EntryIndex> offsets, std::span<const EntryIn
                     std::span<const RowRange> ranges, const PlanLimits& limits) {
   RowPlan plan;
   for (const RowRange rows : ranges) classify(offsets, counted, rows, limits, plan);
-  limits.window_rows > 0 ? group_by_window(limits.window_rows, plan) : longest_first(plan.light);
+  longest_first(plan.light);
   longest_first(plan.medium);
   return plan;
 }
@@ -111,7 +102,6 @@ DeviceRowPlan::DeviceRowPlan(MemoryPool& pool, const Stream& stream, const RowPl
       medium(pool, stream, plan.medium, "the row schedule"),
       segments(pool, stream, plan.segments, "the row schedule"),
       giants(pool, stream, plan.giants, "the row schedule"),
-      host_giants(plan.giants),
-      windows(plan.windows) {}
+      host_giants(plan.giants) {}
 
 }  // namespace concerto::cuda

@@ -39,16 +39,7 @@ inline constexpr std::uint32_t kMostSegments = 256;
 struct PlanLimits {
   std::uint32_t light_entries = 0;       ///< rows of at most this many entries are light; 0: none is
   std::uint32_t segment_entries = 8192;  ///< rows with more entries are cut into segments of about this many
-  RowIndex window_rows = 0;              ///< If it is not 0, light rows are grouped by windows of so many rows.
   friend auto operator<=>(const PlanLimits&, const PlanLimits&) = default;
-};
-
-/// The light rows of one window (row_windows.hpp). Their numbers count from the window's first row.
-struct LightWindow {
-  RowIndex first_row = 0;
-  std::uint32_t first_item = 0;
-  std::uint32_t items = 0;
-  friend bool operator==(const LightWindow&, const LightWindow&) = default;
 };
 
 struct RowPlan {
@@ -57,7 +48,6 @@ struct RowPlan {
   std::vector<WorkItem> medium;
   std::vector<WorkItem> segments;  ///< of the giant rows, in order
   std::vector<GiantRow> giants;
-  std::vector<LightWindow> windows;
 };
 
 /// The plan of [rows.begin, rows.end). `counted` gives each row's number of entries that count; empty: all do. Rows
@@ -104,7 +94,6 @@ struct DeviceRowPlan {
   DeviceArray<WorkItem> segments;
   DeviceArray<GiantRow> giants;
   std::vector<GiantRow> host_giants;
-  std::vector<LightWindow> windows;
 };
 
 }  // namespace concerto::cuda

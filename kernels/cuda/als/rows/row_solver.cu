@@ -142,7 +142,7 @@ void descend_rows(const Stream& stream, const SystemArguments& a, bool is_bf16, 
 }
 
 void solve_planned_rows(const Stream& stream, MemoryPool& pool, SystemArguments a, bool is_bf16, bool equal_weights,
-                        const DeviceRowPlan& plan, Scratch<float>& partials) {
+                        const DeviceRowPlan& plan, Scratch<float>& partials, bool with_light_rows) {
   const std::vector<GiantBatch> batches = batch_giants(plan.host_giants, most_partial_sums(a.width));
   float* sums = partials.at_least(pool, most_segments(batches) * partial_floats(a.width), "partial sums of long rows");
   for (const GiantBatch& batch : batches) {
@@ -163,7 +163,7 @@ void solve_planned_rows(const Stream& stream, MemoryPool& pool, SystemArguments 
     launch(stream, "solve_medium_rows", kernels.medium, shape_of(kernels, plan.medium.size()), a, plan.medium.data(),
            nullptr);
   }
-  if (plan.light.empty() || !plan.windows.empty()) return;
+  if (plan.light.empty() || !with_light_rows) return;
   if (!a.by_cholesky) return descend_rows(stream, a, is_bf16, plan.light.data(), plan.light.size());
   const unsigned most = light_entries(a, is_bf16, equal_weights);
   const LaunchShape shape{.grid_x = static_cast<unsigned>(plan.light.size()),

@@ -50,9 +50,10 @@ void solve_summed_rows(const Stream& stream, const SystemArguments& arguments, c
 void descend_rows(const Stream& stream, const SystemArguments& arguments, bool is_bf16, const WorkItem* rows,
                   std::size_t count);
 
-/// Solves the rows of a plan, except for the empty ones and those in windows. `partials`: scratch for giant rows.
+/// Solves the rows of a plan, except for the empty ones. `partials`: scratch for giant rows.
 void solve_planned_rows(const Stream& stream, MemoryPool& pool, SystemArguments arguments, bool is_bf16,
-                        bool equal_weights, const DeviceRowPlan& plan, Scratch<float>& partials);
+                        bool equal_weights, const DeviceRowPlan& plan, Scratch<float>& partials,
+                        bool with_light_rows = true);
 
 /// Zeroes the rows listed, their shadow and biases.
 void clear_rows(const Stream& stream, const DeviceArray<RowIndex>& rows, TableBuffer& table);

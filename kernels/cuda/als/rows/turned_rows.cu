@@ -21,49 +21,43 @@ __global__ void widen_values(const std::uint16_t* from, unsigned count, float* t
   if (at < count) to[at] = bf16_value(from[at]);
 }
 
-/// Copies the listed rows of a window to the table and its bf16 copy. A thread takes four of a row's `stride` values.
-__global__ void store_listed_rows(const WorkItem* items, unsigned count, unsigned stride, const float* window,
-                                  float* master, std::uint16_t* shadow) {
-  const unsigned first = 4 * (blockIdx.x * blockDim.x + threadIdx.x);
-  if (first >= count * stride) return;
-  const unsigned at = items[first / stride].row * stride + first % stride;
-  const float4 four = *reinterpret_cast<const float4*>(window + at);
-  *reinterpret_cast<float4*>(master + at) = four;
+/// The rows of a batch, and what their steps need under their numbers in it.
+struct TurnedBatch {
+  const WorkItem* listed = nullptr;  ///< with their numbers in the table
+  unsigned count = 0;
+  unsigned stride = 0;
+  float* rows = nullptr;  ///< in the model's basis
+  WorkItem* items = nullptr;
+  float* penalties = nullptr;
+  float* counts = nullptr;
+};
+
+/// Fills a batch from a table. Here and in store_batch, a thread takes four values.
+__global__ void gather_batch(const TurnedBatch batch, const float* table, const float* penalties, const float* counts) {
+  const unsigned at = 4 * (blockIdx.x * blockDim.x + threadIdx.x);
+  const unsigned k = at / batch.stride;
+  if (k >= batch.count) return;
+  const RowIndex row = batch.listed[k].row;
+  const unsigned column = at % batch.stride;
+  *reinterpret_cast<float4*>(batch.rows + at) =
+      *reinterpret_cast<const float4*>(table + std::uint64_t{row} * batch.stride + column);
+  if (column > 0) return;
+  batch.items[k] = {batch.listed[k].begin, k, batch.listed[k].length};
+  batch.penalties[k] = penalties[row];
+  batch.counts[k] = counts[row];
+}
+
+__global__ void store_batch(const TurnedBatch batch, float* master, std::uint16_t* shadow) {
+  const unsigned at = 4 * (blockIdx.x * blockDim.x + threadIdx.x);
+  if (at >= batch.count * batch.stride) return;
+  const std::uint64_t to = std::uint64_t{batch.listed[at / batch.stride].row} * batch.stride + at % batch.stride;
+  const float4 four = *reinterpret_cast<const float4*>(batch.rows + at);
+  *reinterpret_cast<float4*>(master + to) = four;
   if (shadow != nullptr)
-    *reinterpret_cast<uint2*>(shadow + at) = {bf16_pair(four.x, four.y), bf16_pair(four.z, four.w)};
+    *reinterpret_cast<uint2*>(shadow + to) = {bf16_pair(four.x, four.y), bf16_pair(four.z, four.w)};
 }
 
 }  // namespace
-
-/// The rates are from data sheets, in cycles of one multiprocessor. They have not been measured on a GPU.
-bool pays_to_turn(const DeviceFacts& facts, const SweepShape& sweep) noexcept {
-  constexpr double kCyclesPerSecond = 1.5e9;
-  constexpr double kSecondLevelBytes = 24.0;
-  constexpr double kMemoryBytes = 5.0;
-  constexpr double kWindowSeconds = 10e-6;  // The device idles between the four launches of a window.
-  constexpr double kWaitSeconds = 100e-6;
-  constexpr double kHostFlopsPerSecond = 1e10;
-  constexpr double kWorkers = 8.0;  // So many may share the gain, while each of them repeats the preparation.
-  const auto width = static_cast<double>(sweep.stride);
-  const double matrix_bytes = width * width * sizeof(float);
-  const double row_bytes = width * sizeof(float);
-  const bool has_wide_multiprocessors = facts.major * 10 + facts.minor > 80;
-  const double rotation = width * width / (0.75 * (has_wide_multiprocessors ? 128 : 64));
-  const bool are_matrices_near = 2 * matrix_bytes <= static_cast<double>(facts.shared_bytes_per_block);
-  const double matrix_rate = !are_matrices_near ? kSecondLevelBytes : facts.major < 8 ? 64.0 : 128.0;
-  const double window_rate = 2 * kTurnedWindowBytes <= facts.l2_bytes ? kSecondLevelBytes : kMemoryBytes;
-
-  // A short row no longer reads the matrices, but the rows that it gathers are twice as large as in bf16.
-  const double saved = std::min(sweep.products, SweepShape().products) * matrix_bytes / matrix_rate -
-                       sweep.moved.mean_length * row_bytes / 2 / window_rate;
-  const double spent = 2 * rotation + 6 * row_bytes / window_rate;  // Every row crosses the windows six times.
-  const double cycles_per_second = kCyclesPerSecond * facts.multiprocessors;
-  const double gain = sweep.moved.all_rows * ((sweep.moved.share * saved - spent) / cycles_per_second -
-                                              kWindowSeconds * row_bytes / kTurnedWindowBytes);
-  const double preparation = kWaitSeconds + 9 * width * width * width / kHostFlopsPerSecond +
-                             sweep.fixed_rows * (rotation + 2 * row_bytes / kMemoryBytes) / cycles_per_second;
-  return gain > kWorkers * preparation;
-}
 
 void CudaBackend::turn_fixed_side(const SolveStep& step) {
   const auto& gram = buffer_as<GramBuffer>(step.gram);
@@ -87,9 +81,9 @@ void CudaBackend::turn_fixed_side(const SolveStep& step) {
   upload(vectors, turned.basis.data());
 
   const auto& fixed = buffer_as<TableBuffer>(step.fixed);
-  const RowWindows windows{fixed.shape.rows, turned_window_rows(stride)};
+  const RowWindows windows{fixed.shape.rows, turned_batch_rows(fixed.shape.rows, stride)};
   const std::size_t window_floats = std::max(windows.of(0).size() * stride, matrix.size());
-  float* const scratch = windows_.at_least(pool_, window_floats, "rows in the eigenbasis");
+  float* const scratch = batches_.at_least(pool_, window_floats, "rows in the eigenbasis");
   if (step.variant.is_preconditioned()) {  // The longer rows need M^-1 in the model's basis.
     gram.inverse = DeviceArray<float>(pool_, matrix.size(), "the preconditioner");
     upload(matrix, scratch);
@@ -115,42 +109,46 @@ void CudaBackend::turn_fixed_side(const SolveStep& step) {
   turned.table = step.fixed;
 }
 
-void CudaBackend::solve_turned_rows(const SystemArguments& all, const TurnedSide& turned, RowIndex table_rows,
-                                    const DeviceRowPlan& plan) {
+void CudaBackend::solve_turned_rows(const SystemArguments& all, const TurnedSide& turned, RowIndex batch_rows,
+                                    const DeviceArray<WorkItem>& rows) {
+  constexpr const char* kWhat = "rows in the eigenbasis";
+  const auto stride = static_cast<unsigned>(all.target_stride);
+  const std::size_t floats = std::size_t{batch_rows} * stride;
+  float* const scratch = batches_.at_least(pool_, (all.prior.factors != nullptr ? 3 : 2) * floats, kWhat);
+  DeviceArray<WorkItem> items(pool_, batch_rows, kWhat);
+  DeviceArray<float> terms(pool_, std::size_t{2} * batch_rows, kWhat);
+  TurnedBatch batch{nullptr, 0, stride, scratch, items.data(), terms.data(), terms.data() + batch_rows};
   std::vector<float> diagonals = turned.eigenvalues;
   for (float& value : diagonals) value *= all.base;
   diagonals.insert(diagonals.end(), turned.inverse.begin(), turned.inverse.end());
-  const std::size_t stride = all.target_stride;
-  const RowWindows windows{table_rows, turned_window_rows(stride)};
-  const std::size_t window_floats = windows.of(0).size() * stride;
-  float* const scratch = windows_.at_least(pool_, 2 * window_floats + diagonals.size(), "rows in the eigenbasis");
-  float* const other = scratch + window_floats;  // It holds the priors, and then the results.
-  upload(diagonals, other + window_floats);
+  DeviceArray<float> matrices(pool_, diagonals.size(), kWhat);
+  upload(diagonals, matrices.data());
 
   SystemArguments a = all;
   a.is_turned = true;
   a.fixed = turned.rows.data();
-  a.dense_part = other + window_floats;
-  if (a.cg.inverse != nullptr) a.preconditioner = a.dense_part + kMostSystemWidth;
-  a.target = scratch;
+  a.dense_part = matrices.data();
+  if (a.cg.inverse != nullptr) a.preconditioner = matrices.data() + kMostSystemWidth;
+  a.penalties = batch.penalties;
+  a.cg.counts = batch.counts;
+  a.target = scratch + floats;
   a.target_shadow = nullptr;
-  if (a.prior.factors != nullptr) a.prior.factors = other;
+  if (a.prior.factors != nullptr) a.prior.factors = scratch + 2 * floats;
   const auto view = [stride](const float* matrix) { return MatrixView{matrix, Element::kFp32, stride}; };
   const MatrixView basis = view(turned.basis.data());
-  for (const LightWindow& window : plan.windows) {
-    const RowIndex rows = windows.of(window.first_row).size();
-    const std::size_t first = window.first_row * stride;
-    const WorkItem* const items = plan.light.data() + window.first_item;
-    dense_.product_transposed(rows, stride, stride, view(all.target + first), basis, scratch, stride);
-    if (a.prior.factors != nullptr)
-      dense_.product_transposed(rows, stride, stride, view(all.prior.factors + first), basis, other, stride);
-    a.penalties = all.penalties + window.first_row;
-    a.cg.counts = all.cg.counts + window.first_row;
-    descend_rows(stream_, a, false, items, window.items);
-    dense_.product(rows, stride, stride, view(scratch), basis, other, stride);
-    launch(stream_, "store_listed_rows", store_listed_rows,
-           {.grid_x = blocks_for(window.items * stride / 4, kBlock), .block = kBlock}, items, window.items, stride,
-           other, all.target + first, all.target_shadow != nullptr ? all.target_shadow + first : nullptr);
+  for (std::size_t first = 0; first < rows.size(); first += batch_rows) {
+    batch.listed = rows.data() + first;
+    batch.count = static_cast<unsigned>(std::min<std::size_t>(batch_rows, rows.size() - first));
+    const LaunchShape shape{.grid_x = blocks_for(std::size_t{batch.count} * stride / 4, kBlock), .block = kBlock};
+    const auto turn = [&](const float* table, float* to) {
+      launch(stream_, "gather_batch", gather_batch, shape, batch, table, all.penalties, all.cg.counts);
+      dense_.product_transposed(batch_rows, stride, stride, view(batch.rows), basis, to, stride);
+    };
+    turn(all.target, a.target);
+    if (all.prior.factors != nullptr) turn(all.prior.factors, scratch + 2 * floats);
+    descend_rows(stream_, a, false, batch.items, batch.count);
+    dense_.product(batch_rows, stride, stride, view(a.target), basis, batch.rows, stride);
+    launch(stream_, "store_batch", store_batch, shape, batch, all.target, all.target_shadow);
   }
 }
 

@@ -2,8 +2,8 @@
 // preconditioner are diagonal.
 //
 // In the model's basis, each short row reads those two matrices about five times, which is most of its traffic. Here
-// the host decomposes Y^T Y once in a sweep, and cuBLAS turns the fixed rows. It then turns each window of target rows
-// into the eigenbasis, and back after their steps. The model itself is never rotated.
+// the host decomposes Y^T Y once in a sweep, and cuBLAS turns the fixed rows. The short rows are gathered in batches,
+// which cuBLAS turns into the eigenbasis, and back after their steps. The model itself is never rotated.
 #pragma once
 
 #include "concerto/compute/backend.hpp"
@@ -24,11 +24,11 @@ struct SweepShape {
 /// of a row depend on it, so this looks only at shapes.
 [[nodiscard]] bool pays_to_turn(const DeviceFacts& facts, const SweepShape& sweep) noexcept;
 
-/// Two windows of this size stay in the second-level cache of an L4, A100 or H100.
-inline constexpr std::size_t kTurnedWindowBytes = std::size_t{16} << 20U;
+/// Returns the rows of a batch, for a table of `rows`. A batch is multiplied whole even if it is not full, so that all
+/// workers get the same kernel from cuBLAS. It is therefore a small share of the table, and at most 16 MiB.
+[[nodiscard]] RowIndex turned_batch_rows(RowIndex rows, std::size_t stride) noexcept;
 
-[[nodiscard]] constexpr RowIndex turned_window_rows(std::size_t stride) noexcept {
-  return static_cast<RowIndex>(kTurnedWindowBytes / (stride * sizeof(float)));
-}
+/// The most device memory that the sweep needs for this.
+[[nodiscard]] std::uint64_t turning_bytes(const SweepShape& sweep) noexcept;
 
 }  // namespace concerto::cuda

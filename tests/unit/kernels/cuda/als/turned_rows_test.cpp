@@ -1,4 +1,4 @@
-// When short rows are solved in the eigenbasis, and that the windows of its products change no result.
+// When short rows are solved in the eigenbasis, and that its batches change no result.
 #include "als/rows/turned_rows.hpp"
 
 #include <algorithm>
@@ -10,7 +10,6 @@
 #include "conformance/problems.hpp"
 #include "conformance/sweep_case.hpp"
 #include "core/cuda_backend.hpp"
-#include "traits.hpp"
 
 namespace concerto::test {
 namespace {
@@ -26,7 +25,7 @@ TEST(TurnedRows, PayOnlyForManyShortRows) {
     for (const std::size_t stride : {64, 128}) {
       EXPECT_TRUE(cuda::pays_to_turn(gpu, {{11'000'000, 0.99, 9.0}, 100'000, stride}));
       EXPECT_FALSE(cuda::pays_to_turn(gpu, {{10'000, 0.99, 9.0}, 1000, stride})) << "the decomposition costs more";
-      EXPECT_FALSE(cuda::pays_to_turn(gpu, {{11'000'000, 0.02, 9.0}, 100'000, stride})) << "most rows are empty";
+      EXPECT_FALSE(cuda::pays_to_turn(gpu, {{11'000'000, 0.001, 9.0}, 100'000, stride})) << "most rows are empty";
       EXPECT_FALSE(cuda::pays_to_turn(gpu, {{1'000'000, 0.99, 9.0}, 100'000'000, stride})) << "too many fixed rows";
       EXPECT_FALSE(cuda::pays_to_turn(gpu, {{}, 1000, stride}));
     }
@@ -34,16 +33,15 @@ TEST(TurnedRows, PayOnlyForManyShortRows) {
   }
 }
 
-/// The rows fill one window and a part of a second, and a few on both sides of the border have entries.
-class TurnedWindows : public testing::Test {
+/// The short rows fill one batch and a part of a second.
+class TurnedBatches : public testing::Test {
  protected:
   static constexpr std::uint32_t kRank = 60;
-  static constexpr RowIndex kBorder = cuda::turned_window_rows(64);
-  static constexpr RowRange kRows{kBorder - 20, kBorder + 30};
+  static constexpr RowRange kRows{20, 1300};
 
   static SweepCase sweep() {
     const NamedObjective named = unobserved_objective("Ignored", 0.1, 1.0, Values::kNone);
-    const auto length = [](RowIndex row) { return row < kRows.begin ? 0 : row % 13 == 0 ? 280 : row % 7; };
+    const auto length = [](RowIndex row) { return row < kRows.begin ? 0 : row % 130 == 0 ? 280 : row % 7; };
     return {rows_of_lengths(kRows.end, 300, named.values, length), named.objective, kRank};
   }
 
@@ -57,7 +55,7 @@ class TurnedWindows : public testing::Test {
     SolveStep step{ratings.get(), fixed.get(), gram.get(), target.get(), {}, given_.objective, InnerSolver::kCg, 2};
     step.variant.gram_weight = 0.1 * given_.objective.base_weight();
     step.prior = &prior_;
-    if (is_turned) step.short_rows = {kNoRow, 1.0, 1.0};
+    step.short_rows.are_many = is_turned;
     for (const RowRange rows : ranges) {
       step.rows = rows;
       backend->solve_rows(step);
@@ -77,11 +75,11 @@ class TurnedWindows : public testing::Test {
   FactorTable prior_ = random_table(given_.start.shape(), 3);
 };
 
-TEST_F(TurnedWindows, GiveTheRowsOfTheModelsBasisHoweverTheyAreDivided) {
-  const simt::ScopedTraits traits({.sums_by_shape = true});
+TEST_F(TurnedBatches, GiveTheRowsOfTheModelsBasisHoweverTheyAreDivided) {
+  ASSERT_EQ(cuda::turned_batch_rows(0, 64), 1024U);
   const FactorTable whole = solve({kRows}, true);
   EXPECT_LT(largest_row_error(whole, solve({kRows}, false)), 1e-4);
-  EXPECT_EQ(largest_row_error(whole, solve({{kBorder + 3, kRows.end}, {kRows.begin, kBorder + 3}}, true)), 0.0);
+  EXPECT_EQ(largest_row_error(whole, solve({{700, kRows.end}, {kRows.begin, 700}}, true)), 0.0);
 }
 
 }  // namespace

@@ -34,13 +34,6 @@ TEST(RowPlan, WithoutALightLimitNoRowIsLight) {
   EXPECT_EQ(plan.medium.size(), 3U);
 }
 
-TEST(RowPlan, LightRowsAreGroupedByWindowAndCountFromIt) {
-  const RowPlan plan =
-      plan_all({1, 2, 9, 0, 9, 9, 1, 3}, {.light_entries = 3, .segment_entries = 100, .window_rows = 3});
-  EXPECT_EQ(plan.windows, (std::vector<LightWindow>{{0, 0, 2}, {6, 2, 2}}));
-  EXPECT_EQ(plan.light, (std::vector<WorkItem>{{1, 1, 2}, {0, 0, 1}, {31, 1, 3}, {30, 0, 1}}));
-}
-
 TEST(RowPlan, LongestComeFirstAndEqualOnesInOrderOfRows) {
   const RowPlan plan = plan_all({5, 7, 5, 6, 7, 2, 1, 2}, {.light_entries = 3, .segment_entries = 100});
   const auto rows = [](const std::vector<WorkItem>& items) {
