@@ -22,7 +22,7 @@ TEST(TurnedRows, PayOnlyForManyShortRows) {
                                        cuda::DeviceFacts{"A100", 8, 0, 108, 40960 * kKiB, 163 * kKiB},
                                        cuda::DeviceFacts{"H100", 9, 0, 132, 51200 * kKiB, 227 * kKiB}}) {
     SCOPED_TRACE(gpu.name);
-    for (const std::size_t stride : {64, 128}) {
+    for (const std::size_t stride : {64, 128, 256}) {
       EXPECT_TRUE(cuda::pays_to_turn(gpu, {{11'000'000, 0.99, 9.0}, 100'000, stride}));
       EXPECT_FALSE(cuda::pays_to_turn(gpu, {{10'000, 0.99, 9.0}, 1000, stride})) << "the decomposition costs more";
       EXPECT_FALSE(cuda::pays_to_turn(gpu, {{11'000'000, 0.001, 9.0}, 100'000, stride})) << "most rows are empty";
