@@ -184,14 +184,15 @@ class TestOnTheSimulatedGpus:
         assert run(concerto_wheel(cuda)) == 1
         assert reason in saved() and statuses()["self_check"] == "not started"
 
-    def test_a_checkout_is_built_for_the_driver_and_the_gpu(self, tmp_path):
-        shutil.copytree(PACKAGE / "gpu_report", "python/concerto_mf/gpu_report")
-        shutil.copy(PACKAGE / "__init__.py", "python/concerto_mf")
-        script = tmp_path / "scripts/build-for-gpu"
+    @pytest.mark.parametrize("mode", [0o755, 0o644])
+    def test_a_checkout_is_built_for_the_driver_and_the_gpu(self, tmp_path, mode):
+        shutil.copytree(PACKAGE / "gpu_report", "sources/python/concerto_mf/gpu_report")
+        shutil.copy(PACKAGE / "__init__.py", "sources/python/concerto_mf")
+        script = tmp_path / "sources/scripts/build-for-gpu"
         script.parent.mkdir()
         script.write_text('#!/bin/sh\necho "cannot build for $*"; exit 1\n')
-        script.chmod(0o755)
-        assert run(tmp_path / "python") == 1
+        script.chmod(mode)
+        assert run(tmp_path / "sources/python") == 1
         assert "cannot build for 13 75-real" in saved()
 
 

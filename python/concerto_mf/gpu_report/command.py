@@ -6,6 +6,7 @@ exit status is 1 if a step fails or times out.
 
 import argparse
 import contextlib
+import math
 import os
 import pathlib
 import platform
@@ -94,6 +95,10 @@ def main() -> int:
                         help="multiplier for the time limits of the tests")
     parser.add_argument("--tiny", action="store_true", help="use tiny data sets, whose times mean nothing")
     arguments = parser.parse_args()
+    if not 0 < arguments.limit_scale < math.inf:
+        parser.error("--limit-scale must be a positive number")
+    if arguments.out.is_dir():
+        parser.error(f"{arguments.out} is a directory; pass a file name to --out")
     limits = {name: limit * arguments.limit_scale for name, limit in TESTS.items() if name in arguments.only}
     report = Report(arguments.out, {**PREPARATION, **limits})
     try:

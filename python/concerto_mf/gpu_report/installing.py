@@ -5,6 +5,7 @@ import dataclasses
 import os
 import pathlib
 import re
+import shutil
 import sys
 
 from .steps import Step, StepError, Word
@@ -28,6 +29,16 @@ def wheel_for(wheel: pathlib.Path, driver_cuda: int) -> pathlib.Path:
     return other if driver_cuda == 12 and other.exists() else wheel
 
 
+def usable_copy(checkout: pathlib.Path, copy: pathlib.Path) -> pathlib.Path:
+    """Copy uploaded sources, which may be read-only or may have lost the permission to run their scripts."""
+    for path in checkout.rglob("*"):
+        name = path.relative_to(checkout)
+        if path.is_file() and name.parts[0] not in (".git", "build"):
+            (copy / name).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copyfile(path, copy / name).chmod(0o755)
+    return copy
+
+
 @dataclasses.dataclass
 class Installation:
     """The steps that prepare the machine, in order. pip installs only into the folder `work`."""
@@ -41,6 +52,9 @@ class Installation:
     environment: dict[str, str] = dataclasses.field(default_factory=lambda: dict(os.environ))
 
     def find_gpus(self, step: Step) -> None:
+        if not shutil.which("nvidia-smi"):
+            raise StepError("there is no NVIDIA driver (nvidia-smi was not found); in a hosted notebook, choose a "
+                            "runtime with a GPU")
         version = re.search(r"CUDA[ A-Z]*Version: *((\d+)\.\d+)", step.run(["nvidia-smi"]))
         self.driver_cuda = int(version[2]) if version else 0
         if not version or self.driver_cuda < min(LIBRARIES):
@@ -65,7 +79,9 @@ class Installation:
             step.notes.append(f"built from a checkout for {self.architectures}")
             with contextlib.suppress(StepError):  # The sources may have come without Git.
                 step.notes.append(step.run(["git", "-C", checkout, "describe", "--always", "--dirty"]).strip())
-            step.run([script, self.driver_cuda, self.architectures])
+            if not (os.access(checkout, os.W_OK) and os.access(script, os.X_OK)):
+                checkout = usable_copy(checkout, self.work / "checkout")
+            step.run([checkout / "scripts/build-for-gpu", self.driver_cuda, self.architectures])
             self.programs = checkout / "build/gpu-report/bin"
         step.notes.append(step.run([self.programs / "concerto", "--version"]).strip())
         compiler = self.programs.with_name("nvcc-version.txt")
