@@ -167,7 +167,7 @@ std::uint64_t gram_bytes(const MemoryShape& shape) {
   return (1 + stack) * matrix + std::max(batch, array_bytes(3 * padded * padded, sizeof(float)));
 }
 
-/// Of a sweep in the eigenbasis, if that would pay for rows of a single entry.
+/// Counts the memory of the eigenbasis if it would pay in the best case, where each row has one entry.
 std::uint64_t eigenbasis_bytes(const MemoryShape& shape, const DeviceFacts& facts) {
   const RowIndex users = std::max(shape.users, shape.all_users);
   std::uint64_t bytes = 0;

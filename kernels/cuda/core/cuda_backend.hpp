@@ -90,9 +90,9 @@ struct RatingsBuffer final : Buffer {
 /// The fixed side of a sweep in the eigenbasis of its Gram matrix (turned_rows.hpp).
 struct TurnedSide {
   const Buffer* table = nullptr;  ///< It is null until the rest has been computed.
-  std::vector<float> eigenvalues;
-  std::vector<float> inverse;  ///< The diagonal of the inverse preconditioner.
-  DeviceArray<float> basis;    ///< Each row is an eigenvector.
+  double base_weight = 0.0;
+  DeviceArray<float> diagonals;  ///< Those of the dense part and of M^-1, with kMostSystemWidth values each.
+  DeviceArray<float> basis;      ///< Each row is an eigenvector.
   DeviceArray<float> rows;
 };
 

@@ -206,7 +206,7 @@ void fill_zero(const Stream& stream, void* device, std::size_t bytes) {
 QuietDevice::QuietDevice() noexcept {
   transfer_gate().mutex.lock();
   if (void* const event = std::exchange(transfer_gate().last_transfer, nullptr)) {
-    count_on_device(DeviceCount::kSynchronizations);
+    // This replaces a wait inside the driver, which DeviceCount does not count either.
     (void)cudaEventSynchronize(static_cast<cudaEvent_t>(event));  // The next wait for the stream reports an error.
   }
 }

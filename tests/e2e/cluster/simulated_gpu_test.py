@@ -125,8 +125,11 @@ class SimulatedGpuTest(SimulatedJobs):
                                                 (3, ("solver.kind=sgd",))]):
             with self.subTest(workers=workers, settings=settings):
                 counts = self.counts_per_epoch(workers, *settings)
-                self.assertLess(counts["bytes_to_device"] + counts["bytes_to_host"], 50000)
-                self.assertLessEqual(counts["synchronizations"], 4)
+                # For these short implicit rows, the host gets the Gram matrix and returns its eigenvectors twice.
+                decompositions = int(IMPLICIT[0] in settings)
+                self.assertLess(counts["bytes_to_device"] + counts["bytes_to_host"],
+                                50000 + decompositions * 3 * 64 * 64 * 4)
+                self.assertLessEqual(counts["synchronizations"], 4 + decompositions)
                 self.assertEqual(counts["broadcasts"], 0)
                 self.assertEqual(counts["all_gathers"] > 0, workers > 1)
 

@@ -142,8 +142,6 @@ void fill_zero(const Stream& stream, void* device, std::size_t bytes) {
 QuietDevice::QuietDevice() noexcept {
   transfer_gate().mutex.lock();
   if (void* const event = std::exchange(transfer_gate().last_transfer, nullptr)) {
-    count_on_device(DeviceCount::kSynchronizations);
-    simulated_gpu::count("synchronizations");
     while (!static_cast<FakeEvent*>(event)->mark().is_reached()) std::this_thread::yield();
   }
 }

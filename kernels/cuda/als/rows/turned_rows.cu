@@ -21,7 +21,7 @@ __global__ void widen_values(const std::uint16_t* from, unsigned count, float* t
   if (at < count) to[at] = bf16_value(from[at]);
 }
 
-/// The rows of a batch, and what their steps need under their numbers in it.
+/// The rows of a batch. `items`, `penalties` and `counts` are indexed by the place in the batch.
 struct TurnedBatch {
   const WorkItem* listed = nullptr;  ///< with their numbers in the table
   unsigned count = 0;
@@ -62,21 +62,25 @@ __global__ void store_batch(const TurnedBatch batch, float* master, std::uint16_
 void CudaBackend::turn_fixed_side(const SolveStep& step) {
   const auto& gram = buffer_as<GramBuffer>(step.gram);
   TurnedSide& turned = gram.turned;
-  if (turned.table == step.fixed && gram.inverted_weight == step.variant.gram_weight) return;
+  const double base_weight = step.objective.base_weight();
+  if (turned.table == step.fixed && turned.base_weight == base_weight &&
+      gram.inverted_weight == step.variant.gram_weight)
+    return;
   const std::size_t stride = gram.stride;
   std::vector<float> matrix(stride * stride);
   gram_downloads_.begin(stream_, matrix.data(), gram.values.data(), gram.values.bytes());
   gram_downloads_.finish();
   const auto [values, vectors] = cpu::eigenbasis_of(matrix.data(), gram.rank, stride);
   const double weight = step.variant.weight(std::reduce(values.begin(), values.end()));
-  turned.eigenvalues.assign(kMostSystemWidth, 0.0F);
-  turned.inverse.assign(kMostSystemWidth, 0.0F);
+  std::vector<float> diagonals(std::size_t{2} * kMostSystemWidth);
   for (std::size_t k = 0; k < stride; ++k) {
-    turned.eigenvalues[k] = static_cast<float>(values[k]);
-    turned.inverse[k] = static_cast<float>(1.0 / (1.0 + weight * values[k]));
-    for (std::size_t c = 0; c < stride; ++c)
-      matrix[k * stride + c] = std::sqrt(turned.inverse[k]) * vectors[k * stride + c];
+    diagonals[k] = static_cast<float>(base_weight * values[k]);
+    const float inverse = diagonals[kMostSystemWidth + k] = static_cast<float>(1.0 / (1.0 + weight * values[k]));
+    for (std::size_t c = 0; c < stride; ++c) matrix[k * stride + c] = std::sqrt(inverse) * vectors[k * stride + c];
   }
+  turned.base_weight = base_weight;
+  turned.diagonals = DeviceArray<float>(pool_, diagonals.size(), "the eigenbasis");
+  upload(diagonals, turned.diagonals.data());
   turned.basis = DeviceArray<float>(pool_, vectors.size(), "the eigenbasis");
   upload(vectors, turned.basis.data());
 
@@ -91,7 +95,7 @@ void CudaBackend::turn_fixed_side(const SolveStep& step) {
   }
   gram.inverted_weight = step.variant.gram_weight;
 
-  // The turned rows stay in fp32, because rounding them again would part them from the Gram matrix.
+  // The turned rows stay in fp32, because rounding them again would make them disagree with the Gram matrix.
   turned.rows = DeviceArray<float>(pool_, fixed.master.size(), "rows in the eigenbasis");
   for (RowRange rows; rows.end < fixed.shape.rows;) {
     rows = windows.of(rows.end);
@@ -118,17 +122,12 @@ void CudaBackend::solve_turned_rows(const SystemArguments& all, const TurnedSide
   DeviceArray<WorkItem> items(pool_, batch_rows, kWhat);
   DeviceArray<float> terms(pool_, std::size_t{2} * batch_rows, kWhat);
   TurnedBatch batch{nullptr, 0, stride, scratch, items.data(), terms.data(), terms.data() + batch_rows};
-  std::vector<float> diagonals = turned.eigenvalues;
-  for (float& value : diagonals) value *= all.base;
-  diagonals.insert(diagonals.end(), turned.inverse.begin(), turned.inverse.end());
-  DeviceArray<float> matrices(pool_, diagonals.size(), kWhat);
-  upload(diagonals, matrices.data());
 
   SystemArguments a = all;
   a.is_turned = true;
   a.fixed = turned.rows.data();
-  a.dense_part = matrices.data();
-  if (a.cg.inverse != nullptr) a.preconditioner = matrices.data() + kMostSystemWidth;
+  a.dense_part = turned.diagonals.data();
+  if (a.cg.inverse != nullptr) a.preconditioner = turned.diagonals.data() + kMostSystemWidth;
   a.penalties = batch.penalties;
   a.cg.counts = batch.counts;
   a.target = scratch + floats;
