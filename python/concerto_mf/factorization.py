@@ -356,7 +356,7 @@ class Factorization(Answers, FittedModel):
         """Add new interactions, users and items to the model. Without a fitted model, this is `fit`.
 
         Only the users and items in `X` are computed again, each from all of its interactions, with the hyperparameters
-        that the model was trained with. The update runs on the CPU, in this process. It clears `metrics_`.
+        that the model was trained with. The update runs on `device`, in this process. It clears `metrics_`.
 
         Parameters
         ----------

@@ -89,6 +89,7 @@ Recommender Recommender::State::successor(Model changed) const {
 
 Recommender Recommender::updated(const Ratings& added, const UpdateOptions& options) const {
   const std::scoped_lock lock(state_->lock);
+  if (!options.backend.empty()) require_update_backend(options.backend, "UpdateOptions::backend");
   const bool has_ages = weighs_times(model()) || adjustments_of(model()).uses_times();
   for (const Ratings* ratings : {&added, options.history}) {
     if (has_ages && ratings != nullptr && ratings->entries_->origin.time_error)

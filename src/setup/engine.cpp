@@ -60,6 +60,14 @@ ChosenBackend choose_backend(const ComputeConfig& compute, ThreadPool& pool) {
               fmt::format(R"(compute.backend = "{}")", compute.backend));
 }
 
+void require_update_backend(const std::string& name, const std::string& where) {
+  const std::optional<int> gpu = named_gpu(name);
+  if (!gpu && name != "auto" && name != "cpu")
+    throw Error(ErrorCode::kBadInput, fmt::format(R"(must be auto, cpu, cuda or cuda:N, not "{:.100}")", name), where);
+  if (const std::string obstacle = gpu ? cuda_obstacle(*gpu) : ""; !obstacle.empty())
+    throw Error(ErrorCode::kUnsupported, obstacle + R"(; use "auto" or "cpu")", where);
+}
+
 std::string check_gpu(const ComputeConfig& compute, const MemoryShape& shape, const GpuUses& uses) {
   const std::string failure = check_gpu_ranking(cuda_options(compute));
   return failure.empty() ? check_gpu_training(cuda_options(compute), shape, uses) : failure;
@@ -154,15 +162,19 @@ std::shared_ptr<Backend> Engine::solving_backend(MemoryShape rows, const Objecti
   rows.solver = loss_of(objective).is_sampled   ? Solver::kSoftmax
                 : rows.rank <= kMaxCholeskyRank ? Solver::kCholesky
                                                 : Solver::kCg;
-  // The lists that follow need the items once more.
-  const std::uint64_t of_lists = cuda_ranking_bytes({.items = rows.items, .rank = rows.rank}, Gather::kBf16);
-  if (!std::exchange(is_fold_in_measured_, true))
-    has_left_fold_in_ = lacks_room(gpu_training_bytes(compute_, rows) + of_lists, what);
+  const bool is_update = rows.users > 0;
+  rows.sums_systems = is_update;
+  // A batch of users comes on top, and the lists that follow need the items once more.
+  constexpr std::uint64_t kBatchBytes = std::uint64_t{32} << 20U;
+  const std::uint64_t values = (std::uint64_t{rows.users} + rows.items) * rows.rank;
+  if (values > std::exchange(measured_values_, std::max(values, measured_values_))) {
+    const std::uint64_t of_lists = cuda_ranking_bytes({.items = rows.items, .rank = rows.rank}, Gather::kBf16);
+    has_left_fold_in_ = lacks_room(gpu_training_bytes(compute_, rows) + kBatchBytes + of_lists, what);
+  }
   if (has_left_fold_in_) return exact_cpu();
   CudaOptions options = cuda_options(compute_);
   options.gather = Gather::kFp32;
   rows.sums_systems = true;  // Absent rows and non-negative factors need them.
-  const bool is_update = rows.users > 0;
   std::vector<Solver> solvers{rows.solver};
   if (is_update && rows.solver == Solver::kCholesky) solvers.push_back(Solver::kCg);
   const std::string objection = objection_to_gpu([&] {

@@ -73,8 +73,8 @@ class Engine {
   ThreadPool pool_;
   std::shared_ptr<Backend> backend_;
   std::shared_ptr<Backend> exact_cpu_;
-  bool is_fold_in_measured_ = false;
-  bool has_left_fold_in_ = false;  ///< The GPU had too little memory for it, or failed its self-check.
+  std::uint64_t measured_values_ = 0;  ///< The most factors for which solving_backend() has checked the memory.
+  bool has_left_fold_in_ = false;      ///< The GPU had too little memory for it, or failed its self-check.
   std::string why_not_gpu_;
 };
 
@@ -86,6 +86,9 @@ struct ChosenBackend {
 };
 /// The backend that is asked for: "auto" is the GPU where there is one that can run, else the cpu.
 [[nodiscard]] ChosenBackend choose_backend(const ComputeConfig& compute, ThreadPool& pool);
+
+/// Rejects a backend that an update cannot have, and a named GPU that cannot be used. It starts no backend.
+void require_update_backend(const std::string& name, const std::string& where);
 
 /// Runs all self-checks that a training run would, and returns the report of the first that fails, or nothing.
 [[nodiscard]] std::string check_gpu(const ComputeConfig& compute, const MemoryShape& shape, const GpuUses& uses);

@@ -9,6 +9,7 @@
 #include "app/output/lists.hpp"
 #include "recommend/histories.hpp"
 #include "recommend/id_files.hpp"
+#include "setup/engine.hpp"
 #include "setup/paths.hpp"
 
 namespace concerto {
@@ -33,6 +34,7 @@ std::vector<std::string> ids_to_remove(const Model& model, Side side, const Upda
 
 void run_update(const UpdateArguments& arguments, Console& console) {
   require_model(arguments.model, "MODEL");
+  require_update_backend(arguments.compute.backend, "--backend");
   const bool removes = !arguments.remove_users.empty() || !arguments.remove_items.empty();
   const bool learns = !arguments.data.empty() || !arguments.event_store.empty();
   if (!learns && !arguments.history.empty())

@@ -18,31 +18,37 @@ namespace {
 /// Folds in the users of a model with the weights of recency. It keeps what it needs of the model.
 class RecentUsers {
  public:
-  RecentUsers(const Model& model, DatedRows data, const RowLengths& wanted, ThreadPool& pool)
-      : data_(std::move(data)), wanted_(wanted), exponent_(adjustments_of(model).recency) {
+  RecentUsers(const Model& model, DatedRows data, const RowLengths& wanted, std::shared_ptr<Backend> backend,
+              ThreadPool& pool)
+      : data_(std::move(data)),
+        wanted_(wanted),
+        exponent_(adjustments_of(model).recency),
+        backend_(std::move(backend)) {
     model_.objective = model.objective;
     model_.config_json = model.config_json;
     model_.items = trained_items(model);
     model_.item_ids = model.item_ids;
     model_.features = model.features;
+    FixedItems items = fixed_items(model_);
+    items.loaded = &loaded_;
     // The CPU draws the negatives of the softmax loss, so that they are those of every later fold-in.
-    solve_ = make_row_solver(fold_in_options_of(model))->fold_in(*make_cpu_backend(pool), fixed_items(model_));
+    solve_ = make_row_solver(fold_in_options_of(model))->fold_in(*make_cpu_backend(pool), items);
   }
 
   /// Overwrites the wanted users of `rows` in a table whose row 0 is the user `first`.
-  void compute(Backend& backend, RowRange rows, FactorTable& table, RowIndex first) const {
+  void compute(RowRange rows, FactorTable& table, RowIndex first) {
     std::vector<RowIndex> users;
     for (RowIndex user = rows.begin; user < rows.end; ++user) {
       const RowIndex local = data_.own.numbers.local(user);
       if (local != kNoRow && wanted_.count(local) > 0 && data_.by_user.rows.count(local) > 0) users.push_back(user);
     }
     if (users.empty()) return;
-    const FactorTable solved = of(backend, users);
+    const FactorTable solved = of(users);
     for (RowIndex k = 0; k < solved.rows(); ++k) table.copy_rows(solved, {k, k + 1}, users[k] - first);
   }
 
   /// Returns a row for each of `users`, who must have entries.
-  [[nodiscard]] FactorTable of(Backend& backend, std::span<const RowIndex> users) const {
+  [[nodiscard]] FactorTable of(std::span<const RowIndex> users) {
     const CompressedRows& all = data_.by_user.rows;
     std::vector<double> seconds;
     std::vector<RowIndex> rows;
@@ -54,7 +60,7 @@ class RecentUsers {
     CompressedMatrix histories = gather_rows(all, rows);
     data::weigh_by_recency(histories, seconds, exponent_);
     const std::optional<FactorTable> priors = stored_priors(model_, Side::kUsers, users);
-    return solve_(backend, histories.view(), priors ? &*priors : nullptr);
+    return solve_(*backend_, histories.view(), priors ? &*priors : nullptr);
   }
 
  private:
@@ -62,26 +68,28 @@ class RecentUsers {
   DatedRows data_;
   RowLengths wanted_;
   double exponent_;
+  std::shared_ptr<Backend> backend_;
+  LoadedItems loaded_;
   FoldIn solve_;
 };
 
 void apply_recency(Model& model, const DatedRows& data, const RowLengths& wanted, Engine& engine) {
   if (adjustments_of(model).recency == 0.0) return;
-  const auto users = std::make_shared<const RecentUsers>(model, data, wanted, engine.pool());
-  const std::shared_ptr<Backend> backend =
-      engine.solving_backend({.items = model.items.rows(), .rank = model.items.rank()}, model.objective, "recency");
+  const MemoryShape shape{.items = model.items.rows(), .rank = model.items.rank()};
+  const auto users = std::make_shared<RecentUsers>(
+      model, data, wanted, engine.solving_backend(shape, model.objective, "recency"), engine.pool());
   if (!model.read_users && !data.own.has_all())
     model.read_users = reader_of(std::exchange(model.users, FactorTable::partial(model.users.shape())));
   change_adjustments(model).trained_users = model.read_users ? model.read_users : reader_of(model.users);
   if (model.read_users) {
-    model.read_users = [users, backend, read = model.read_users](RowRange rows) {
+    model.read_users = [users, read = model.read_users](RowRange rows) {
       FactorTable batch = read(rows);
-      users->compute(*backend, rows, batch, rows.begin);
+      users->compute(rows, batch, rows.begin);
       return batch;
     };
     return;
   }
-  for (const RowRange rows : user_batches(model)) users->compute(*backend, rows, model.users, 0);
+  for (const RowRange rows : user_batches(model)) users->compute(rows, model.users, 0);
 }
 
 void count_recent(Model& model, const DatedRows& data) {
@@ -131,7 +139,7 @@ void adjust_model(Model& model, const Config& config, const DatedRows& data, Eng
 }
 
 void adjust_update(Model& model, const Model& old, const DatedRows& data, const RowLengths& added, ChangedRows& users,
-                   Backend& backend, ThreadPool& pool) {
+                   const std::shared_ptr<Backend>& backend, ThreadPool& pool) {
   model.adjustments = old.adjustments;
   Adjustments& adjustments = change_adjustments(model);
   adjustments.trained_items = nullptr;
@@ -144,7 +152,7 @@ void adjust_update(Model& model, const Model& old, const DatedRows& data, const 
     for (RowIndex user = 0; user < added.rows; ++user) {
       if (added.count(user) > 0) users.rows.push_back(user);
     }
-    if (!users.rows.empty()) users.factors = RecentUsers(model, data, added, pool).of(backend, users.rows);
+    if (!users.rows.empty()) users.factors = RecentUsers(model, data, added, backend, pool).of(users.rows);
   }
   // After a pause, a few new interactions must not decide the trend alone.
   const double usual_weight =

@@ -26,8 +26,8 @@ void adjust_model(Model& model, const Config& config, const DatedRows& data, Eng
                   const std::optional<RowLengths>& wanted = {});
 
 /// Adjusts the updated trained rows as those of `old` were: the items in `model`, and the changed `users`. Users
-/// without entries in `added` keep their factors. `backend` must read factors in fp32.
+/// without entries in `added` keep their factors.
 void adjust_update(Model& model, const Model& old, const DatedRows& data, const RowLengths& added, ChangedRows& users,
-                   Backend& backend, ThreadPool& pool);
+                   const std::shared_ptr<Backend>& backend, ThreadPool& pool);
 
 }  // namespace concerto

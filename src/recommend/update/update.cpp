@@ -16,6 +16,7 @@
 
 #include "compute/device.hpp"
 #include "compute/row_copies.hpp"
+#include "config/gpu_name.hpp"
 #include "data/dataset/extended_ids.hpp"
 #include "data/dataset/repeats.hpp"
 #include "data/event_store/address.hpp"
@@ -289,10 +290,10 @@ class UpdateBackend {
   UpdateBackend(std::string name, const Objective& objective, ThreadPool& pool, const Log& log)
       : name_(std::move(name)), objective_(objective), log_(log), backend_(make_cpu_backend(pool)) {}
 
-  [[nodiscard]] Backend& chosen() { return *backend_; }
+  [[nodiscard]] const std::shared_ptr<Backend>& chosen() const { return backend_; }
   Backend& choose(const MemoryShape& shape, double work) {
-    if (name_ == "cpu" || (name_ == "auto" && (work < backend_->work_per_second() || !cuda_is_present())))
-      return *backend_;
+    const bool pays = name_ == "auto" && work >= backend_->work_per_second() && cuda_is_present();
+    if (!pays && !named_gpu(name_)) return *backend_;
     Engine engine({.backend = name_, .threads = 1, .gather = "fp32"}, log_);  // A GPU does not need the engine later.
     std::shared_ptr<Backend> other = engine.solving_backend(shape, objective_, "the update");
     if (device_of(*other) != nullptr) backend_ = std::move(other);

@@ -83,6 +83,12 @@ class RowSweep {
   [[nodiscard]] virtual bool update(RowRange fixed_rows, float sign) = 0;
 };
 
+/// The items of fold-in on a GPU.
+struct LoadedItems {
+  std::unique_ptr<Buffer> table;
+  std::unique_ptr<Buffer> gram;
+};
+
 /// The items against which users are folded in. They are either in `table`, or behind the two functions.
 struct FixedItems {
   const FactorTable* table = nullptr;
@@ -91,6 +97,8 @@ struct FixedItems {
   std::function<FactorTable(std::span<const RowIndex>)> read{};
   std::function<std::vector<double>()> gram{};  ///< See gram_of_items. It is not kept for later calls.
   const FactorTable* scored = nullptr;          ///< The rows whose scores are explained, if they differ from `table`.
+  /// If it is set, a GPU keeps the items there between calls. They must all come from one thread, with one backend.
+  LoadedItems* loaded = nullptr;
 
   [[nodiscard]] FactorTable rows(std::span<const RowIndex> items) const;
 };

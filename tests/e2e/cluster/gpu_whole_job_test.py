@@ -44,7 +44,7 @@ class GpuWholeJobTest(SimulatedJobs):
             ones, others = (array.array("f", (self.scratch / name / f"{side}_factors.bin").read_bytes())
                             for name in (one, other))
             self.assertEqual(len(ones), len(others))
-            distance = sum((a - b) ** 2 for a, b in zip(ones, others)) / sum(a * a for a in ones)
+            distance = sum((a - b) ** 2 for a, b in zip(ones, others, strict=True)) / sum(a * a for a in ones)
             self.assertLess(distance ** 0.5, tolerance, side)
 
     def test_memory_that_a_candidate_has_freed_is_free_for_the_next(self):
@@ -90,6 +90,14 @@ class GpuWholeJobTest(SimulatedJobs):
                       ((*CLICKS, "model.rank=300", "data.item_features=items.csv"), "today.csv", 2e-3)]):
             with self.subTest(settings=settings):
                 self.assert_updates_agree(settings, data, tolerance)
+
+    def test_an_update_rejects_a_wrong_backend_even_if_it_computes_nothing(self):
+        self.write_clicks()
+        self.train(1, *CLICKS, "compute.backend=cpu")
+        for name, message in (("gpu", "must be auto, cpu, cuda or cuda:N"), ("cuda:2", "there is no GPU 2")):
+            done = self.run_alone("update", "model", "--remove-users", 1, "--out", "less", "--backend", name)
+            self.assertIn(f"--backend: {message}", done.stderr)
+            self.assertFalse((self.scratch / "less").exists())
 
     @long_only
     def test_an_update_sums_the_users_that_it_does_not_hold_on_the_gpu(self):

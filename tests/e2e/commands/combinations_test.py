@@ -131,6 +131,18 @@ class CombinationsTest(ProgramTest):
                 self.assertEqual(done.returncode, 0, done.stderr)
                 self.assertEqual(json.loads((self.scratch / "0.json").read_text())["unchecked"], "")
                 self.assertAlmostEqual(self.report()["epochs"][-1]["loss"] / on_cpu, 1, delta=0.05)
+                self.assert_updates_on_a_simulated_gpu_as_on_a_cpu()
+
+    def assert_updates_on_a_simulated_gpu_as_on_a_cpu(self):
+        data = json.loads((self.scratch / "m/manifest.json").read_text())["config"]["data"]["train"]
+        self.write("again.csv", "".join((self.scratch / data).read_text().splitlines(keepends=True)[:30]))
+        scores = []
+        for backend in ("cpu", "cuda"):
+            done = subprocess.run([f"{PROGRAM}-emulated", "update", "m", "again.csv", "--again", "--out", backend,
+                                   "--backend", backend], cwd=self.scratch, text=True, capture_output=True, check=False)
+            self.assertEqual(done.returncode, 0, done.stderr)
+            scores.append([float(line[2]) for line in self.lines("recommend", backend, "--users", "all", "--top", 1)])
+        self.assertLess(max(abs(one - other) for one, other in zip(*scores, strict=True)), 0.05)
 
     def test_the_automatic_level_begins_with_the_iteration_of_one_process(self):
         self.train(*CLICKS, "solver.epochs=3")

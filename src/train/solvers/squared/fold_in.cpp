@@ -50,12 +50,14 @@ FactorTable solve_against_all(Backend& backend, const FixedItems& all, const Com
   const FactorTable& items = *all.table;
   const TableShape shape{histories.rows, items.rank(), items.shape().biases};
   FactorTable users(shape);
-  const auto fixed = upload_fp32_table(items, backend);
+  LoadedItems for_this_call;
+  auto& [fixed, gram] = all.loaded != nullptr && device_of(backend) != nullptr ? *all.loaded : for_this_call;
+  if (!gram && !all.cold_rows.empty() && objective.is_implicit())
+    gram = backend.gram(*upload_fp32_table(warm_items(all), backend));
+  if (!fixed) fixed = upload_fp32_table(items, backend);
+  if (!gram && objective.is_implicit()) gram = backend.gram(*fixed);
   const auto target = create_fp32_table(shape, backend);
   const auto ratings = backend.load_ratings(histories);
-  std::unique_ptr<Buffer> gram;
-  if (objective.is_implicit())
-    gram = all.cold_rows.empty() ? backend.gram(*fixed) : backend.gram(*upload_fp32_table(warm_items(all), backend));
 
   SolveStep step;
   step.ratings = ratings.get();

@@ -177,7 +177,7 @@ TEST_F(GpuSelfCheck, ListsAreThoseOfTheCpuWithAndWithoutAFault) {
 TEST_F(GpuSelfCheck, OnlyFoldInLeavesTheGpuIfOnlyItsSolverFails) {
   const Log log;
   Engine engine(ComputeConfig{}, log);
-  EXPECT_THAT(engine.fold_in_backend({20, 8, false}, {}).description(), HasSubstr("fp32 gathers"));
+  EXPECT_EQ(&engine.fold_in_backend({20, 8, false}, {}), &engine.backend());
   simt::plant_fault(simt::Fault::kNoKernelImage);
   EXPECT_EQ(engine.fold_in_backend({20, 9, false}, {}).name(), "cpu");
   EXPECT_EQ(engine.backend().name(), "cuda");
