@@ -106,7 +106,7 @@ void CudaBackend::solve_ranges(const SolveStep& step, std::span<const RowRange> 
   const DeviceRowPlan& plan = row_plan(pool_, stream_, ratings, step.objective, ranges, limits);
   solve_planned_rows(stream_, pool_, a, is_bf16, equal_weights, plan, partials_, !is_turned);
   if (is_turned)
-    solve_turned_rows(a, gram->turned,
+    solve_turned_rows(a, buffer_as<GramBuffer>(step.gram).turned,
                       std::min(turned_batch_rows(step.short_rows.all_rows, target.stride), target.shape.rows),
                       plan.light);
   clear_rows(stream_, plan.empty, target);

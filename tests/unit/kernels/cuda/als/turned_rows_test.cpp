@@ -46,7 +46,7 @@ class TurnedBatches : public testing::Test {
   }
 
   /// Solves the ranges with priors, and returns the rows of kRows.
-  FactorTable solve(const std::vector<RowRange>& ranges, bool is_turned) const {
+  [[nodiscard]] FactorTable solve(const std::vector<RowRange>& ranges, bool is_turned) const {
     const auto backend = make_cuda_backend({.gather = Gather::kBf16});
     const auto target = upload(*backend, given_.start);
     const auto fixed = upload(*backend, given_.fixed);
