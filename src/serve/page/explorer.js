@@ -1,10 +1,12 @@
 // The page that shows a model. All of its data comes from routes that check the token.
 let model = null;
+let user = "";  // Empty for a new visitor.
 let clicks = [];
 let previous = null;  // The items of the last list of this user, to mark the new ones.
 const latestLoads = new Map();
 
 const nameOf = item => item.title ?? item.item;
+const isSingleColumn = () => getComputedStyle(byId("latest")).display !== "none";
 const remark = text => element("li", {class: "soft small"}, text);
 
 // Shows the rows of the latest call for a list, whichever answer arrives last.
@@ -25,12 +27,15 @@ function toggleClick(item) {
   const others = clicks.filter(one => one.item !== item.item);
   clicks = others.length < clicks.length ? others : [...clicks, item];
   showRecommendations();
+  if (isSingleColumn()) byId("results").scrollIntoView();
 }
 
 function showRecommendations() {
   const note = model.highest_rating === null ? "Just clicked" : `Just rated ${model.highest_rating}`;
-  byId("clicks").replaceChildren(...clicks.map(item => row(item, `${note}. Click again to undo.`, "clicked")).reverse());
-  const who = {user: byId("user").value || null, recent: clicks.map(({item}) => ({item, value: model.highest_rating}))};
+  const clicked = item => row(item, `${note}. Click again to undo.`, "clicked");
+  byId("clicks").replaceChildren(...clicks.map(clicked).reverse());
+  byId("latest").replaceChildren(...clicks.slice(-1).map(clicked));
+  const who = {user: user || null, recent: clicks.map(({item}) => ({item, value: model.highest_rating}))};
   const where = Object.fromEntries([...byId("filters").children].filter(one => one.value).map(one => [one.name, one.value]));
   load("recommendations", async () => {
     const list = await ask("/recommend", {...who, where, fallback: "popular"});
@@ -48,7 +53,17 @@ function showRecommendations() {
   });
 }
 
-function showUser(user) {
+// The user is in the fragment of the address, which browsers do not send to servers or proxies.
+const addressOf = id => `#${new URLSearchParams({user: id})}`;
+
+function chooseUser(id) {
+  if (id !== user) history.pushState(null, "", addressOf(id));
+  showUser();
+}
+
+function showUser() {
+  user = new URLSearchParams(location.hash.slice(1)).get("user") ?? model.example_users[0] ?? "";
+  history.replaceState(null, "", addressOf(user));
   byId("user").value = user;
   clicks = [];
   previous = null;
@@ -67,7 +82,7 @@ function showUser(user) {
 
 function showSimilar(item) {
   byId("browsing").textContent = `Similar to ${nameOf(item)}`;
-  byId("browsing").scrollIntoView({block: "nearest"});
+  byId("browsing").scrollIntoView({block: isSingleColumn() ? "start" : "nearest"});
   load("items", async () => (await ask("/similar", {item: item.item})).items.map(one => row(one, `cosine ${one.score.toFixed(2)}`)));
 }
 
@@ -90,12 +105,12 @@ async function start() {
   byId("model").hidden = false;
   byId("about").textContent = `${model.users.toLocaleString("en")} users, ${model.items.toLocaleString("en")} items, ` +
     `${model.factors} factors, ${model.loss} loss, version ${model.version}`;
-  byId("users").replaceChildren(...[...model.example_users, ""].flatMap(user =>
-    [element("button", {click: () => showUser(user)}, user || "New visitor"), " "]));
+  byId("users").replaceChildren(...[...model.example_users, ""].flatMap(id =>
+    [element("button", {click: () => chooseUser(id)}, id || "New visitor"), " "]));
   byId("filters").replaceChildren(...Object.entries(model.categories).map(([name, values]) =>
     element("select", {name, "aria-label": name, change: showRecommendations},
       element("option", {value: ""}, isNaN(name) ? `Any ${name}` : "Any category"), ...values.sort().map(value => element("option", {value}, value)))));
-  showUser(model.example_users[0] ?? "");
+  showUser();
   showSearch();
 }
 
@@ -104,6 +119,7 @@ byId("search").addEventListener("input", () => {
   clearTimeout(typing);
   typing = setTimeout(showSearch, 150);
 });
-byId("user").addEventListener("change", () => showUser(byId("user").value.trim()));
+byId("user").addEventListener("change", () => chooseUser(byId("user").value.trim()));
+addEventListener("popstate", () => model && showUser());
 byId("token").addEventListener("change", start);
 start();
