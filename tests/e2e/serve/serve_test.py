@@ -308,7 +308,7 @@ class ServeTest(ProgramTest):
         self.assertIn("openapi.json", server.answer("/docs"))
         paths = server.answer("/openapi.json")["paths"]
         self.assertEqual(set(paths), {"/health", "/livez", "/readyz", "/metrics", "/audience", "/explain", "/history",
-                                      "/items", "/model", "/interactions", "/users/{id}",
+                                      "/items", "/model", "/interactions", "/merge", "/users/{id}",
                                       *(query.partition("?")[0] for query in QUERIES)})
         self.assertEqual({server.ask(path).status for path in paths}, {200, 404, 422})
         metrics = server.answer("/metrics")
