@@ -88,7 +88,7 @@ void add_serve(CLI::App& program, ServeArguments& arguments) {
   add("--drain-delay", arguments.drain_delay,
       "After SIGTERM, keep answering requests for this time, such as 5s, while /readyz reports 503");
   add("--audit-log", arguments.audit_log,
-      "File in which denied requests, erasures and requests by operators are recorded");
+      "File in which denied requests, erasures, merges and requests by operators are recorded");
   add("--exclude", arguments.exclude,
       "Do not recommend items that the user has interacted with in this file, in addition to those that the model "
       "stores as seen");
@@ -103,6 +103,7 @@ void add_serve(CLI::App& program, ServeArguments& arguments) {
   add("--event-store", arguments.event_store,
       "Accept writes, and record them in this SQLite file or at this postgresql:// URL")
       ->type_name("STORE");
+  add("--event-cache", arguments.event_cache, "Memory for the latest events of the users who were asked for last");
   add("--cache", arguments.cache,
       "Memory for factors, such as 1GiB; other factors are read on demand. For a running job this limits only the user "
       "factors");
@@ -141,7 +142,7 @@ void add_token(CLI::App& program, TokenArguments& arguments) {
   command
       .add_option("--role", arguments.role,
                   "For new: reader makes requests, monitor reads only metrics, operator does both, and writer makes "
-                  "requests, records events and erases users")
+                  "requests, records events, and merges and erases users")
       ->capture_default_str();
   command.add_option("--expires", arguments.expires, "For new: the lifetime of the token")->capture_default_str();
   command.add_option("--out", arguments.out, "For new: write the token to a new file that only you can read");

@@ -142,8 +142,12 @@ void add_prune(CLI::App& program, PruneArguments& arguments) {
       ->capture_default_str();
   command.add_option("--out", arguments.out, "Write the events to this new, unencrypted CSV file first")
       ->type_name("FILE");
+  command
+      .add_option("--archive", arguments.archive,
+                  "Move the events to this directory, from which training reads them with data.event_archive")
+      ->type_name("DIR");
   command.footer(
-      "Later training runs have the deleted events only if you add them to the training data.\n\n"
+      "Without --archive, later training runs have the deleted events only if you add them to the data.\n\n"
       "Example:\n"
       "  concerto prune events.db my.model --older-than 90d --out old-events.csv");
 }

@@ -228,8 +228,8 @@ class Training {
     Recommender::State::Run run{TrainingSetup(with_data_defaults(config)), {}, {}};
     TrainingSetup& setup = run.setup;
     setup.continue_from(state.model().config_json);
-    for (const auto& [store, position] : event_mark_of(state.model().trained_json))
-      setup.config.data.event_position = position;
+    for (const auto& [store, place] : event_mark_of(state.model().trained_json))
+      setup.config.data.event_position = place.position;
     setup.config.output.publish_if.clear();  // Recommender::publish then measures what the conditions need.
     setup.rules.keep_left_out = false;
     setup.rules.trains_on_validation = config.solver.refit;

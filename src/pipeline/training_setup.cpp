@@ -87,7 +87,7 @@ void TrainingSetup::pin_events(const std::string& json) {
   EventPosition& position = config.data.event_position;
   if (!json.empty()) position = static_cast<EventPosition>(json_number(json, "/data/event_position").value_or(0.0));
   position = position == 0 ? bounds.head : std::clamp(position, bounds.pruned, bounds.head);
-  source.events = {{store.name(), position}};
+  source.events = {{store.name(), {position, bounds.stamp}}};
 }
 
 bool TrainingSetup::would_undo_update(const std::string& json) const {

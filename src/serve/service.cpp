@@ -56,6 +56,7 @@ constexpr std::array kRoutes = std::to_array<Route>({
     {"/items", Privilege::kQuery, Query::Kind::kItems},
     {"/model", Privilege::kQuery, Query::Kind::kModel},
     {"/interactions", Privilege::kWriteEvents, std::nullopt, "POST"},
+    {"/merge", Privilege::kWriteEvents, std::nullopt, "POST"},
     {kUserPath, Privilege::kWriteEvents, std::nullopt, "DELETE"},
     {"/metrics", Privilege::kReadMetrics},
     {"/health"},
@@ -337,20 +338,25 @@ class Service final : public HttpHandler {
   void write(const SharedCall& call) {
     const std::shared_ptr<const View> view = source_.at_once({}).value().view;
     const std::int64_t now = std::chrono::system_clock::now().time_since_epoch() / std::chrono::microseconds(1);
+    const std::string& sent = call->request.body;
     WriteRequest request =
         call->route->path == kUserPath
             ? parse_erasure(call->path().substr(kUsersPrefix.size()), call->parameters(), view->catalog())
-            : parse_interactions(call->parameters(), call->request.body,
-                                 std::min(options_.most_list, Ledger::kMostQueuedEvents), view->catalog(), now);
-    const auto audit = [this, call, user = request.write.erased_user](const char* kind) {
+        : call->route->path == "/merge"
+            ? parse_merge(call->parameters(), sent, view)
+            : parse_interactions(call->parameters(), sent, std::min(options_.most_list, Ledger::kMostQueuedEvents),
+                                 view->catalog(), now);
+    const std::string into = request.write.merge ? " into " + request.write.merge->user : "";
+    const auto audit = [this, call, user = request.write.erased_user, into](const char* erasure, const char* merge) {
       if (options_.audit && !user.empty())
-        options_.audit({kind, call->client, fmt::format("user {} from {}", user, call->request.client)});
+        options_.audit({into.empty() ? erasure : merge, call->client,
+                        fmt::format("user {}{} from {}", user, into, call->request.client)});
     };
-    audit("erasing");
+    audit("erasing", "merging");
     const unsigned status = request.is_strong ? 200 : 202;
-    options_.events->write(std::move(request), call->deadline,
+    options_.events->write(std::move(request), view->mark, call->deadline,
                            [this, call, audit, status](const Refusal* refusal, const std::string& body) {
-                             if (refusal == nullptr) audit("erased");
+                             if (refusal == nullptr) audit("erased", "merged");
                              finish(*call, refusal != nullptr ? response_of(*refusal) : HttpResponse{status, body});
                            });
   }

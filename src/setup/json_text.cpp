@@ -84,6 +84,12 @@ std::vector<std::pair<std::string, std::string>> json_leaves(const std::string& 
   return leaves;
 }
 
+std::string with_json_text(const std::string& text, const std::string& pointer, const std::string& value) {
+  Json json = Json::parse(json_object(text, ""));
+  json[Json::json_pointer(pointer)] = value;
+  return json.dump();
+}
+
 std::string json_object(const std::string& text, const std::string& pointer) {
   const Json value = json_at(text, pointer);
   return value.is_object() ? value.dump() : "{}";

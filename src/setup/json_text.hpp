@@ -26,6 +26,9 @@ namespace concerto {
 /// The object at a JSON pointer, as text; "{}" where there is none.
 [[nodiscard]] std::string json_object(const std::string& text, const std::string& pointer);
 
+/// Returns the object with this text at a JSON pointer.
+[[nodiscard]] std::string with_json_text(const std::string& text, const std::string& pointer, const std::string& value);
+
 /// A leaf in which two objects differ. Its values are JSON text: "null" where it is missing.
 struct JsonChange {
   std::string name;  ///< "table.key"

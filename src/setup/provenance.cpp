@@ -86,7 +86,7 @@ std::string provenance_of_update(const std::string& before, const DataSource& so
   if (!digest.empty()) inputs.push_back(digest);
   if (inputs.size() > kMostInputs) inputs.erase(inputs.begin());
   if (!inputs.empty()) json["update_digests"] = inputs;
-  return with_event_mark(json.dump(), event_mark_of(before));
+  return with_event_mark(json.dump(), event_mark_of(before), skipped_events_of(before));
 }
 
 bool was_updated(const Model& model) {
@@ -144,14 +144,31 @@ std::vector<std::string> inputs_of_updates(const std::string& provenance) {
 }
 
 EventMark event_mark_of(const std::string& provenance) {
-  return nlohmann::ordered_json::parse(json_object(provenance, "/event_positions")).get<EventMark>();
+  const auto positions = nlohmann::ordered_json::parse(json_object(provenance, "/event_positions"));
+  const auto stamps = nlohmann::ordered_json::parse(json_object(provenance, "/event_stamps"));
+  EventMark mark;
+  for (const auto& [store, position] : positions.items()) {
+    mark[store].position = position.get<EventPosition>();
+    // Version 0.4 would have moved the position without the stamp.
+    if (stamps.contains(store) && stamps[store][0] == position)
+      mark[store].stamp = stamps[store][1].get<std::int64_t>();
+  }
+  return mark;
 }
 
-std::string with_event_mark(const std::string& provenance, const EventMark& mark) {
+std::string with_event_mark(const std::string& provenance, const EventMark& mark, std::uint64_t skipped) {
   if (mark.empty()) return provenance;
   auto json = nlohmann::ordered_json::parse(json_object(provenance, ""));
-  for (const auto& [store, position] : mark) json["event_positions"][store] = position;
+  for (const auto& [store, place] : mark) {
+    json["event_positions"][store] = place.position;
+    if (place.stamp) json["event_stamps"][store] = {place.position, *place.stamp};
+  }
+  if (skipped > 0) json["skipped_events"] = skipped;
   return json.dump();
+}
+
+std::uint64_t skipped_events_of(const std::string& provenance) {
+  return static_cast<std::uint64_t>(json_number(provenance, "/skipped_events").value_or(0.0));
 }
 
 }  // namespace concerto

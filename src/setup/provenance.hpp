@@ -58,6 +58,9 @@ struct Model;
 [[nodiscard]] std::vector<std::string> inputs_of_updates(const std::string& provenance);
 
 [[nodiscard]] EventMark event_mark_of(const std::string& provenance);
-[[nodiscard]] std::string with_event_mark(const std::string& provenance, const EventMark& mark);
+[[nodiscard]] std::string with_event_mark(const std::string& provenance, const EventMark& mark,
+                                          std::uint64_t skipped = 0);
+/// Returns the number of stored events that the updates since the last training could not use.
+[[nodiscard]] std::uint64_t skipped_events_of(const std::string& provenance);
 
 }  // namespace concerto

@@ -168,6 +168,7 @@ WITHOUT_CLUSTER = tuple(f"{folder}/" for folder, (contracts, _, _) in FOLDERS.it
 # State machines have no threads, no waiting and no files, and time is an argument. They are the headers below these
 # folders and the files that the list names.
 PURE_CONTRACTS = ("include/concerto/node/", "include/concerto/replication/", "src/serve/writes/ledger.",
+                  "src/serve/writes/event_cache.",
                   "src/data/event_store/event.hpp")
 STATE_MACHINES = "src/cluster/state_machines.txt"
 IMPURE_HEADERS = {"barrier", "condition_variable", "filesystem", "fstream", "future", "iostream", "latch", "mutex",

@@ -57,6 +57,7 @@ struct DataConfig {
   std::string validation_period{};   ///< data.validation given as a duration or a date
   std::string event_store{};         ///< The address of a store whose events are added to `train`, or empty.
   std::uint64_t event_position = 0;  ///< Later events are left out. 0 stands for the newest one.
+  std::string event_archive{};       ///< The directory with the events that were pruned from that store, or empty.
 
   /// Without a test set, `split` only says how the validation set is chosen.
   [[nodiscard]] bool splits_test() const noexcept { return split && (split->test != 0.0 || !split->period.empty()); }

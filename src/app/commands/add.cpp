@@ -26,18 +26,22 @@ void run_add(const AddArguments& arguments, Console& console) {
   require_apart({"--out", out},
                 {{"--item-features", arguments.item_features}, {"--user-features", arguments.user_features}});
   ModelTarget target(out, arguments.tag, true);
+  bool is_written = false;
   repeat_while_superseded(arguments.model, console.log, [&] {
     check_model_target(target);
     Model model = open_model(arguments.model, "MODEL", 2, SeenPart::kPairsAndValues);
     if (!model.key) model.key = AtRestKey::held_or_read("");
     const Model before = model;
     add_feature_files(model, arguments.item_features, arguments.user_features, console.log);
+    is_written = !arguments.skips_if_unchanged || model.item_ids.used() > before.item_ids.used();
+    if (!is_written) return;
     limit_added_items(model, before);
     target.keeps_seen = model.seen != nullptr;
     save_model(model, target);
   });
   console.begin_summary();
-  if (!console.is_quiet) console.out << "the model is written to " << target.reference().string() << std::endl;
+  if (is_written && !console.is_quiet)
+    console.out << "the model is written to " << target.reference().string() << std::endl;
 }
 
 }  // namespace concerto

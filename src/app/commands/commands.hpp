@@ -20,6 +20,17 @@ namespace concerto {
 /// A word for --set, whatever characters the text has.
 [[nodiscard]] std::string text_override(const std::string& key, const std::string& text);
 
+struct FollowArguments {
+  std::string interval;  ///< A duration, or "once". If it is empty, `train` does not follow.
+  std::string retrain;
+  std::string launcher;
+  std::uint32_t kept_versions = 0;  ///< 0 keeps all.
+  std::string kept_events;
+  std::string kept_visitors;
+  std::string step;  ///< The follower passes this and the next to its own processes.
+  std::string tag;
+};
+
 struct TrainArguments {
   config::RunSettings settings;
   bool lists_keys = false;  ///< Call run_list_keys instead of training.
@@ -29,6 +40,7 @@ struct TrainArguments {
   bool refit = false;        ///< sets solver.refit
   bool resume = false;       ///< goes on from the newest snapshot
   bool auto_resume = false;  ///< does so only if it is of an unfinished run with the same data and settings
+  FollowArguments follow{};
 };
 /// Returns the exit status: 3 where the conditions of output.publish_if do not hold, 4 where SIGTERM ended the run and
 /// a model that stood there was left.
@@ -155,6 +167,7 @@ struct PruneArguments {
   std::vector<std::string> models;
   std::string older_than = "7d";
   std::string out;
+  std::string archive;
 };
 void run_prune(const PruneArguments& arguments, Console& console);
 
@@ -200,6 +213,7 @@ struct UpdateArguments {
   DataConfig files = as_in_training();
   ComputeConfig compute;
   std::string event_store;
+  bool skips_if_unchanged = false;  ///< Whether it then writes nothing in spite of a tag.
 };
 void run_update(const UpdateArguments& arguments, Console& console);
 
@@ -209,6 +223,7 @@ struct AddArguments {
   std::string user_features;
   std::string out;  ///< empty: `model`
   std::string tag;
+  bool skips_if_unchanged = false;  ///< Whether it writes nothing unless there are new ids.
 };
 void run_add(const AddArguments& arguments, Console& console);
 

@@ -11,6 +11,7 @@
 
 #include "app/commands/commands.hpp"
 #include "base/storage/storage.hpp"
+#include "data/event_store/archive.hpp"
 #include "data/event_store/interactions.hpp"
 #include "data/text/times.hpp"
 #include "recommend/histories.hpp"
@@ -20,20 +21,78 @@
 namespace concerto {
 namespace {
 
-/// Returns the lowest position of any version, with the name of that version.
-std::pair<EventPosition, std::string> oldest_learner(const EventStore& store, const std::vector<std::string>& models) {
-  std::pair<EventPosition, std::string> oldest{EventStore::kEnd, ""};
+/// What all versions of the models say about pruning.
+struct Learners {
+  EventPosition position = EventStore::kEnd;  ///< the lowest of any version
+  std::string oldest;                         ///< that version
+  std::vector<EventValues> values;            ///< of each distinct setting, first that of a current version
+};
+
+Learners learners_of(EventStore& store, const std::vector<std::string>& models) {
+  Learners learners;
+  std::set<std::string> settings;
   const auto add = [&](const std::string& model) {
-    oldest = std::min(oldest, {store.position_of(event_mark_of(json_object(read_manifest(model), "/trained"))), model});
+    const std::string manifest = read_manifest(model);
+    const EventPosition position =
+        store.bounds(store.place_of(event_mark_of(json_object(manifest, "/trained")))).common;
+    if (position < learners.position) std::tie(learners.position, learners.oldest) = std::tie(position, model);
+    Model rules;
+    rules.config_json = json_object(manifest, "/config");
+    const auto is_integer = [&](const char* key) { return json_text(manifest, key).value_or("string") != "string"; };
+    const bool has_ratings = json_text(rules.config_json, "/model/objective") == "explicit";
+    const EventValues::IntegerIds ids{is_integer("/user_id_type"), is_integer("/item_id_type")};
+    if (settings
+            .insert(
+                fmt::format("{} {} {} {}", entry_rules(rules, std::nullopt).events, has_ratings, ids.users, ids.items))
+            .second)
+      learners.values.emplace_back(entry_rules(rules, std::nullopt), has_ratings, ids);
   };
   for (const std::string& model : models) {
     require_model(model, "MODEL");
     add(model);
     if (!has_versions(model)) continue;
-    for (const std::string& name : version_names(model)) add(fmt::format("{}@{}", model, name));
+    for (const std::string& name : version_names(model)) {
+      try {
+        add(fmt::format("{}@{}", model, name));
+      } catch (const Error&) {  // It may have been removed meanwhile.
+        if (std::ranges::count(version_names(model), name) > 0) throw;
+      }
+    }
   }
-  return oldest;
+  return learners;
 }
+
+/// The file of --out.
+class PrunedCsv {
+ public:
+  PrunedCsv(const std::string& path, const EventValues& values) : file_(checked(path)), values_(values) {}
+
+  void add(const StoredEvent& event) {
+    constexpr std::size_t kBufferBytes = 1U << 20U;
+    lines_ +=
+        fmt::format("{},{},{},{},{}\n", delimited_field(event.user, ','), delimited_field(event.item, ','),
+                    delimited_field(event.type, ','), event.value.value_or(values_.value_of(event).value_or(1.0F)),
+                    event.time / data::kTicksPerSecond);
+    if (lines_.size() > kBufferBytes) file_.write(std::string_view(std::exchange(lines_, {})));
+  }
+
+  void commit() {
+    file_.write(std::string_view(lines_));
+    file_.commit();
+  }
+
+ private:
+  static std::string checked(const std::string& path) {
+    require_file_target(path, "--out");
+    if (!storage::is_present(path)) return path;
+    throw Error(ErrorCode::kBadInput,
+                "the file exists, and may have events that were pruned before; choose another name", path);
+  }
+
+  StagedFile file_;
+  const EventValues& values_;
+  std::string lines_ = "user,item,event,value,time\n";
+};
 
 }  // namespace
 
@@ -41,45 +100,43 @@ void run_prune(const PruneArguments& arguments, Console& console) {
   const double age =
       arguments.older_than == "0" ? 0.0 : std::min(parse_duration(arguments.older_than, "--older-than"), 1e12);
   EventStore store(arguments.store);
-  std::optional<StagedFile> archive;
-  if (!arguments.out.empty()) {
-    require_file_target(arguments.out, "--out");
-    if (storage::is_present(arguments.out))
-      throw Error(ErrorCode::kBadInput,
-                  "the file exists, and may have events that were pruned before; choose another name", arguments.out);
-    archive.emplace(arguments.out);
-  }
-  const auto [learned, model] = oldest_learner(store, arguments.models);
-  const EventPosition last = store.received_by(std::time(nullptr) - static_cast<std::int64_t>(age), learned);
-  Model settings;
-  settings.config_json = json_object(read_manifest(model), "/config");
-  const EventValues values(entry_rules(settings, std::nullopt), false);
-  const auto erased = store.read(0, 0, 0, {}).erasures;
+  const Learners learners = learners_of(store, arguments.models);
+  const EventPosition old = store.received_by(std::time(nullptr) - static_cast<std::int64_t>(age), learners.position);
+  const EventState before = store.read({}, 0, {});
+  std::optional<PrunedCsv> csv;
+  std::optional<ArchiveWriter> archive;
+  if (!arguments.out.empty()) csv.emplace(arguments.out, learners.values.front());
+  if (!arguments.archive.empty() && old > before.pruned) archive.emplace(arguments.archive, store, before.pruned, old);
+  EventPosition last = old;
   std::uint64_t count = 0;
-  std::string lines = "user,item,event,value,time\n";
-  const EventState state = store.read(EventStore::kEnd, 0, last, [&](const StoredEvent& event) {
-    constexpr std::size_t kBufferBytes = 1U << 20U;
-    if (erased.contains(event.user)) return;
-    ++count;
-    if (!archive) return;
-    lines += fmt::format("{},{},{},{},{}\n", delimited_field(event.user, ','), delimited_field(event.item, ','),
-                         delimited_field(event.type, ','), event.value.value_or(values.value_of(event).value_or(1.0F)),
-                         event.time / data::kTicksPerSecond);
-    if (lines.size() > kBufferBytes) archive->write(std::string_view(std::exchange(lines, {})));
+  const EventState state = store.read({before.pruned}, old, [&](const StoredEvent& event) {
+    if (before.erasures.contains(event.user)) return;
+    const auto has_skipped = [&event](const EventValues& one) { return !one.obstacle_to_learning(event).empty(); };
+    if (!csv && !archive && std::ranges::any_of(learners.values, has_skipped))
+      last = std::min(last, event.position - 1);
+    if (event.position <= last) ++count;
+    if (csv) csv->add(event);
+    if (archive) archive->add(event);
   });
-  if (archive && count > 0) {
-    archive->write(std::string_view(lines));
-    archive->commit();
-  }
+  if (state.pruned != before.pruned)
+    throw Error(ErrorCode::kIo, "another process has pruned the store meanwhile; try again", store.address());
+  if (csv && count > 0) csv->commit();
+  if (archive && count > 0) archive->commit();
   store.prune(count > 0 ? last : 0);
+  if (last < old)
+    console.log.warn(
+        fmt::format("{}: a model could not use event {}, so it and the later ones stay; pass --out or "
+                    "--archive to save and prune them",
+                    store.address(), last + 1));
   console.begin_summary();
   if (console.is_quiet) return;
   console.out << fmt::format("pruned {} events", count);
-  if (last < state.head)
-    console.out << (last < learned ? "; the others are newer than " + arguments.older_than
-                                   : "; " + model + " has not learned the others");
-  if (last == learned && last < state.head)
-    console.out << " from this store; update it, or delete old versions with `concerto versions MODEL remove`";
+  if (last == old && old < std::min(learners.position, state.head))
+    console.out << "; the others are newer than " << arguments.older_than;
+  if (last == learners.position && last < state.head)
+    console.out << "; " << learners.oldest
+                << " has not learned the others from this store; update it, or delete old versions with `concerto "
+                   "versions MODEL remove`";
   console.out << '\n';
 }
 

@@ -161,7 +161,7 @@ void start_writes(serve::LiveEvents& events, const serve::View& view) {
                     key),
         "--event-store");
   }
-  events.start(view.mark);
+  events.start(view);
 }
 
 std::vector<std::string> host_names(const std::vector<std::string>& given) {
@@ -201,7 +201,8 @@ void run_serve(const ServeArguments& arguments, Console& console) {
                 "command line");
   std::optional<serve::LiveEvents> live;
   if (!arguments.event_store.empty())
-    live.emplace(arguments.event_store, AtRestKey::held_or_read(arguments.at_rest_key), log);
+    live.emplace(arguments.event_store, AtRestKey::held_or_read(arguments.at_rest_key),
+                 parse_size(arguments.event_cache, "--event-cache"), log);
   ServerEnd end;
   serve::PendingSource source;
   std::atomic<bool> is_draining = false;
@@ -232,7 +233,7 @@ void run_serve(const ServeArguments& arguments, Console& console) {
     server.reload_certificate(is_asked, log);
     if (tokens) tokens->reload();
     if (lists.take_change() || is_asked) source.reload_rules();
-    if (live) live->follow(source.at_once({}).value().view->mark);
+    if (live) live->follow(*source.at_once({}).value().view);
     if (audit_log) (void)audit_log->sync();
   });
   const std::stop_callback on_signal(signals.token(), [&end] { end.request(std::nullopt); });

@@ -55,6 +55,8 @@ void run_update(const UpdateArguments& arguments, Console& console) {
   target.keeps_seen = true;
   ComputeConfig compute = arguments.compute;
   compute.backend = "cpu";  // Only the update itself may start a GPU.
+  const bool replaces_input = arguments.tag.empty() && is_same_place(arguments.model, arguments.out);
+  bool is_written = false;
   repeat_while_superseded(arguments.model, console.log, [&] {
     check_model_target(target);
     Recommender model = Recommender::open_lazily(arguments.model, compute);
@@ -63,6 +65,7 @@ void run_update(const UpdateArguments& arguments, Console& console) {
       throw Error(ErrorCode::kBadInput,
                   "stored events get the weights of the model; leave out these weights, or train again with them",
                   "--events");
+    const std::string provenance = model.model().trained_json;
     if (learns) {
       std::optional<Ratings> history;
       const auto read = [&](const std::string& file) {
@@ -77,10 +80,15 @@ void run_update(const UpdateArguments& arguments, Console& console) {
     }
     const auto ids = [&](Side side) { return ids_to_remove(model.model(), side, arguments, console.log); };
     if (removes) model = model.without({ids(Side::kUsers), ids(Side::kItems), console.log});
-    save_model(model.model(), target);
+    is_written =
+        removes || model.model().trained_json != provenance || !(replaces_input || arguments.skips_if_unchanged);
+    if (is_written) save_model(model.model(), target);
   });
   console.begin_summary();
-  if (!console.is_quiet) console.out << "the updated model is written to " << target.reference().string() << std::endl;
+  if (console.is_quiet) return;
+  console.out << (is_written ? "the updated model is written to " + target.reference().string()
+                             : "there is nothing to learn, so " + arguments.model + " stays as it is")
+              << std::endl;
 }
 
 }  // namespace concerto

@@ -46,6 +46,8 @@ IdMap map_of_both(IdKind kind, const IdMap& known, const OldId& old_id, std::vec
   return id_image::map_of(kind, for_each, kind == IdKind::kIndex ? known.base() : 0);
 }
 
+}  // namespace
+
 IdMap as_labels(const IdMap& ids) {
   if (ids.kind() == IdKind::kLabel) return ids;
   std::vector<std::pair<std::string, RowIndex>> labels;
@@ -53,8 +55,6 @@ IdMap as_labels(const IdMap& ids) {
   for (RowIndex rank = 0; rank < ids.size(); ++rank) labels.emplace_back(ids.text_at(rank), ids.row_order()[rank]);
   return id_image::map_of(std::move(labels));
 }
-
-}  // namespace
 
 IdMap remaining_ids(const IdMap& known, std::span<const RowIndex> places) {
   if (known.kind() == IdKind::kLabel)

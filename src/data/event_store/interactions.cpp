@@ -9,6 +9,7 @@
 
 #include "concerto/base/error.hpp"
 
+#include "data/event_store/archive.hpp"
 #include "data/text/ids.hpp"
 #include "data/text/time_scale.hpp"
 #include "data/text/times.hpp"
@@ -116,10 +117,11 @@ TimeConversion align_times(std::span<const std::int64_t> times, std::vector<std:
   };
 }
 
-EventValues::EventValues(const DatasetOptions& rules, bool needs_ratings)
+EventValues::EventValues(const DatasetOptions& rules, bool needs_ratings, IntegerIds integer_ids)
     : listed_(rules.events),
       weights_(rules.events),
       needs_ratings_(needs_ratings),
+      integer_ids_(integer_ids),
       usual_value_(static_cast<float>(rules.accepts(1.0F)      ? 1.0
                                       : rules.is_too_low(1.0F) ? *rules.min_value
                                                                : *rules.max_value)) {}
@@ -132,6 +134,13 @@ std::string EventValues::problem_of(const StoredEvent& event) const {
              : fmt::format(R"(the model has no weight for the type "{}", only for {})", event.type, listed_);
 }
 
+std::string EventValues::obstacle_to_learning(const StoredEvent& event) const {
+  const auto is_integer = [](const std::string& id) { return data::whole_number(id) == id && !has_leading_zero(id); };
+  if (integer_ids_.users && !is_integer(event.user)) return "the model's user ids are integers";
+  if (integer_ids_.items && !is_integer(event.item)) return "the model's item ids are integers";
+  return problem_of(event);
+}
+
 std::optional<float> EventValues::value_of(const StoredEvent& event) const {
   if (event.type.empty() && event.value && weights_.shows_some()) return EventWeights::marked(*event.value, false);
   if (weights_.empty() || event.type.empty()) return event.value || needs_ratings_ ? event.value : usual_value_;
@@ -139,26 +148,39 @@ std::optional<float> EventValues::value_of(const StoredEvent& event) const {
   return weight == EventWeights::kSkip ? std::nullopt : weight;
 }
 
-StoredInteractions read_interactions(EventStore& store, EventPosition after, EventPosition last,
-                                     const EventValues& values, const Log& log) {
+StoredInteractions read_interactions(EventStore& store, const EventPlace& known, EventPosition last,
+                                     const EventValues& values, const Log& log, const std::string& archive) {
   StoredInteractions stored;
   RawRatings& raw = stored.interactions;
   EventIds users;
   EventIds items;
-  stored.state = store.read(0, after, last, [&](StoredEvent event) {
-    if (const std::string problem = values.problem_of(event); !problem.empty())
-      throw Error(
-          ErrorCode::kBadInput,
-          fmt::format("event {}: {}; train with settings that fit the events, or delete this row of concerto_events",
-                      event.position, problem),
-          store.address());
-    const std::optional<float> value = values.value_of(event);
-    if (!value) return;
-    users.add(std::move(event.user));
-    items.add(std::move(event.item));
-    raw.values.push_back(*value);
-    raw.times.push_back(event.time);
-  });
+  std::string first_obstacle;
+  const auto add = [&](StoredEvent event) {
+    ++stored.events;
+    if (std::string obstacle = values.obstacle_to_learning(event); !obstacle.empty()) {
+      if (stored.unusable++ == 0) first_obstacle = std::move(obstacle);
+    } else if (const std::optional<float> value = values.value_of(event)) {
+      users.add(std::move(event.user));
+      items.add(std::move(event.item));
+      raw.values.push_back(*value);
+      raw.times.push_back(event.time);
+    }
+  };
+  // The store keeps the events of users who have returned after an erasure.
+  const EventState before = archive.empty() ? EventState() : store.read({}, 0, {});
+  const bool is_complete = archive.empty() || read_archive(archive, store, before.pruned, [&](StoredEvent event) {
+                             if (!before.erasures.contains(event.user)) add(std::move(event));
+                           });
+  stored.state = store.read(known, last, add);
+  if (!archive.empty() && stored.state.pruned != before.pruned)
+    return read_interactions(store, known, last, values, log, archive);
+  if (!is_complete)
+    log.warn(archive + ": some pruned events are not in this archive, so the model has them only if the data does");
+  if (stored.unusable > 0)
+    log.warn(
+        fmt::format("{}: skipped {} events that cannot be used, the first because {}; they stay in the store for a "
+                    "training run with other settings",
+                    store.address(), stored.unusable, first_obstacle));
   // A run that is resumed must get the same data. Servers and the next update apply the later erasures.
   std::erase_if(stored.state.erasures, [last](const auto& one) { return one.second.position > last; });
   raw.users = std::move(users).column();
@@ -188,7 +210,7 @@ void add_interactions(RawRatings& data, StoredInteractions stored) {
 }
 
 StoredInteractions read_erasures(const std::string& address) {
-  return {{}, address.empty() ? EventState() : EventStore(address).read(0, 0, 0, {})};
+  return {{}, address.empty() ? EventState() : EventStore(address).read({}, 0, {})};
 }
 
 }  // namespace concerto

@@ -14,10 +14,17 @@ namespace concerto {
 /// Gives events the values that a model with these rules learns from.
 class EventValues {
  public:
-  EventValues(const DatasetOptions& rules, bool needs_ratings);
+  /// Says for which side the model takes only integer ids.
+  struct IntegerIds {
+    bool users;
+    bool items;
+  };
+  EventValues(const DatasetOptions& rules, bool needs_ratings, IntegerIds integer_ids = {false, false});
 
   /// Returns why the model cannot use an event, or an empty string.
   [[nodiscard]] std::string problem_of(const StoredEvent& event) const;
+  /// The same for learning a stored event, whose ids must fit too.
+  [[nodiscard]] std::string obstacle_to_learning(const StoredEvent& event) const;
   /// Returns nothing for an event that has a problem or is skipped.
   [[nodiscard]] std::optional<float> value_of(const StoredEvent& event) const;
 
@@ -25,17 +32,22 @@ class EventValues {
   std::string listed_;
   EventWeights weights_;
   bool needs_ratings_;
+  IntegerIds integer_ids_;
   float usual_value_;
 };
 
 struct StoredInteractions {
-  RawRatings interactions;  ///< They have values, and times in microseconds.
-  EventState state;         ///< It has all erasures.
+  RawRatings interactions;     ///< They have values, and times in microseconds.
+  EventState state;            ///< It has all erasures.
+  std::uint64_t events = 0;    ///< that were read, with those that gave no interaction
+  std::uint64_t unusable = 0;  ///< among these
 };
 
-/// Reads the events in (after, last]. Throws Error{kBadInput} for one that has a problem.
-[[nodiscard]] StoredInteractions read_interactions(EventStore& store, EventPosition after, EventPosition last,
-                                                   const EventValues& values, const Log& log);
+/// Reads the events that follow `known`, up to `last`, and warns of those that cannot be used. If there is an `archive`
+/// directory, the pruned events come from there.
+[[nodiscard]] StoredInteractions read_interactions(EventStore& store, const EventPlace& known, EventPosition last,
+                                                   const EventValues& values, const Log& log,
+                                                   const std::string& archive = "");
 
 /// Drops the erased users from `data`, and appends the events as if they were its last lines.
 void add_interactions(RawRatings& data, StoredInteractions stored);

@@ -1,4 +1,6 @@
 // PostgreSQL through libpq. No call waits without a limit, because a frozen database closes no connection.
+//
+// Nothing is kept in the session, which a pooler such as PgBouncer may give to another client after each transaction.
 #include <algorithm>
 #include <array>
 #include <cerrno>
@@ -23,7 +25,10 @@ struct PostgresLibrary : ClientLibrary {
   CONCERTO_CLIENT_FUNCTION(PQsetNoticeProcessor);
   CONCERTO_CLIENT_FUNCTION(PQsetnonblocking);
   CONCERTO_CLIENT_FUNCTION(PQsocket);
+  CONCERTO_CLIENT_FUNCTION(PQsendQuery);
   CONCERTO_CLIENT_FUNCTION(PQsendQueryParams);
+  CONCERTO_CLIENT_FUNCTION(PQsetSingleRowMode);
+  CONCERTO_CLIENT_FUNCTION(PQresultErrorField);
   CONCERTO_CLIENT_FUNCTION(PQflush);
   CONCERTO_CLIENT_FUNCTION(PQisBusy);
   CONCERTO_CLIENT_FUNCTION(PQconsumeInput);
@@ -37,7 +42,7 @@ struct PostgresLibrary : ClientLibrary {
 
 class Postgres final : public Database {
  public:
-  explicit Postgres(const std::string& url) : name_(public_address(url)) {
+  explicit Postgres(std::string url) : name_(public_address(url)), schema_(take_schema(url)) {
     require_valid(url);
     // The URL overrides the settings before it.
     const std::array<const char*, 5> keys{"connect_timeout", "application_name", "dbname", "client_encoding"};
@@ -47,9 +52,6 @@ class Postgres final : public Database {
             library_.PQsetnonblocking(connection_.get(), 1) == 0);
     library_.PQsetNoticeProcessor(
         connection_.get(), [](void*, const char*) {}, nullptr);
-    // A server that freezes in a transaction must not keep the others from writing.
-    run("SET idle_in_transaction_session_timeout = 5000", {});
-    run("SELECT set_config('synchronous_commit', 'on', false) WHERE current_setting('synchronous_commit') = 'off'", {});
     if (run("SELECT 1 WHERE current_setting('server_encoding') IN ('UTF8', 'SQL_ASCII') AND NOT pg_is_in_recovery()",
             {})
             .empty())
@@ -57,42 +59,83 @@ class Postgres final : public Database {
   }
 
   void begin(Intent intent) override {
-    run(intent == Intent::kRead ? "BEGIN ISOLATION LEVEL REPEATABLE READ" : "BEGIN ISOLATION LEVEL READ COMMITTED", {});
-    if (intent == Intent::kCreate) run("SELECT pg_advisory_xact_lock(hashtext('concerto_store'))", {});
+    // A server that freezes in a transaction must not keep the others from writing.
+    const std::string limit = "SET LOCAL idle_in_transaction_session_timeout = 5000";
+    run(intent == Intent::kRead
+            ? "BEGIN ISOLATION LEVEL REPEATABLE READ; " + limit
+            : "BEGIN ISOLATION LEVEL READ COMMITTED; " + limit +
+                  "; SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = "
+                  "'off'",
+        {});
+    if (intent != Intent::kCreate) return;
+    run("SELECT pg_advisory_xact_lock(hashtext('concerto_store'))", {});
+    if (schema_ && run("SELECT 1 FROM pg_namespace WHERE nspname = $1", {*schema_}).empty())
+      run("CREATE SCHEMA \"" + *schema_ + '"', {});
   }
 
-  std::vector<Row> run(const std::string& sql, const Row& parameters) override {
+  void for_each(const std::string& sql, const Row& parameters, const VisitRow& visit) override {
     PGconn* const connection = connection_.get();
     std::vector<const char*> values;
     for (const std::string& value : parameters) values.push_back(value.empty() ? nullptr : value.c_str());
-    require(library_.PQsendQueryParams(connection, sql.c_str(), static_cast<int>(values.size()), nullptr, values.data(),
-                                       nullptr, nullptr, 0) == 1);
+    const std::string text = in_schema(sql);
+    require((values.empty() ? library_.PQsendQuery(connection, text.c_str())
+                            : library_.PQsendQueryParams(connection, text.c_str(), static_cast<int>(values.size()),
+                                                         nullptr, values.data(), nullptr, nullptr, 0)) == 1);
+    library_.PQsetSingleRowMode(connection);
     while (library_.PQflush(connection) == 1) await(POLLIN | POLLOUT);
-    for (std::vector<Row> rows;;) {
+    for (Row row;;) {
       while (library_.PQisBusy(connection) == 1) await(POLLIN);
       const std::unique_ptr<PGresult, void (*)(PGresult*)> result(library_.PQgetResult(connection), library_.PQclear);
-      if (!result) return rows;
-      const ExecStatusType status = library_.PQresultStatus(result.get());
-      require(status == PGRES_COMMAND_OK || status == PGRES_TUPLES_OK);
+      if (!result) return;
+      require_success(result.get());
       for (int k = 0; k < library_.PQntuples(result.get()); ++k) {
-        Row& row = rows.emplace_back();
-        for (int column = 0; column < library_.PQnfields(result.get()); ++column)
-          row.emplace_back(library_.PQgetvalue(result.get(), k, column));
+        row.resize(library_.PQnfields(result.get()));
+        for (int column = 0; column < std::ssize(row); ++column)
+          row[column] = library_.PQgetvalue(result.get(), k, column);
+        visit(row);
       }
     }
   }
+
+  [[nodiscard]] const char* locking() const override { return " FOR UPDATE"; }
 
   double now() override {
     return 1e-6 * std::stod(run("SELECT (extract(epoch FROM clock_timestamp()) * 1000000)::bigint", {})[0][0]);
   }
 
   bool has_table(const std::string& name) override {
-    return !run("SELECT 1 WHERE to_regclass($1) IS NOT NULL", {name}).empty();
+    return !run("SELECT 1 WHERE to_regclass($1) IS NOT NULL", {in_schema(' ' + name)}).empty();
   }
 
  private:
+  /// In all statements, a space precedes the name of each table.
+  [[nodiscard]] std::string in_schema(std::string sql) const {
+    for (std::size_t at = 0; schema_ && (at = sql.find(" concerto_", at)) != std::string::npos;)
+      sql.insert(++at, '"' + *schema_ + "\".");
+    return sql;
+  }
+
+  void require_success(const PGresult* result) const {
+    const ExecStatusType status = library_.PQresultStatus(result);
+    if (status == PGRES_COMMAND_OK || status == PGRES_TUPLES_OK || status == PGRES_SINGLE_TUPLE) return;
+    const char* const state = library_.PQresultErrorField(result, PG_DIAG_SQLSTATE);
+    require(state != nullptr && (std::string_view(state) == "42501" || std::string_view(state) == "3F000"));
+    throw Error(
+        ErrorCode::kBadInput,
+        fmt::format("{0}; start one server with a role that has CREATE on the schema, which creates or upgrades "
+                    "the tables, and then run GRANT USAGE ON SCHEMA {1} TO this_role and GRANT SELECT, INSERT, "
+                    "UPDATE, DELETE ON ALL TABLES IN SCHEMA {1} TO this_role",
+                    library_.PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY), schema_.value_or("public")),
+        name_);
+  }
+
   /// libpq would quote a malformed URL in its error, or take a part of the password for the host.
   void require_valid(const std::string& url) const {
+    constexpr std::size_t kLongestName = 63;
+    if (schema_ && (schema_->empty() || schema_->size() > kLongestName ||
+                    schema_->find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_") != std::string::npos))
+      throw Error(ErrorCode::kBadInput, "the schema must be 1 to 63 lowercase letters, digits or underscores",
+                  "event store");
     PQconninfoOption* const options = library_.PQconninfoParse(url.c_str(), nullptr);
     const std::size_t at = url.rfind('@');
     const bool is_valid =
@@ -120,6 +163,7 @@ class Postgres final : public Database {
 
   PostgresLibrary library_{{"libpq.so.5", "libpq5"}};
   std::string name_;
+  std::optional<std::string> schema_;
   std::unique_ptr<PGconn, void (*)(PGconn*)> connection_{nullptr, library_.PQfinish};
 };
 

@@ -2,8 +2,10 @@
 #include <algorithm>
 #include <filesystem>
 #include <map>
+#include <utility>
 
 #include <sqlite3.h>
+#include <sys/stat.h>
 
 #include "data/event_store/client_library.hpp"
 #include "data/event_store/database.hpp"
@@ -15,6 +17,7 @@ struct SqliteLibrary : ClientLibrary {
   CONCERTO_CLIENT_FUNCTION(sqlite3_open_v2);
   CONCERTO_CLIENT_FUNCTION(sqlite3_close_v2);
   CONCERTO_CLIENT_FUNCTION(sqlite3_busy_timeout);
+  CONCERTO_CLIENT_FUNCTION(sqlite3_get_autocommit);
   CONCERTO_CLIENT_FUNCTION(sqlite3_errmsg);
   CONCERTO_CLIENT_FUNCTION(sqlite3_errcode);
   CONCERTO_CLIENT_FUNCTION(sqlite3_prepare_v2);
@@ -26,6 +29,12 @@ struct SqliteLibrary : ClientLibrary {
   CONCERTO_CLIENT_FUNCTION(sqlite3_column_text);
 };
 
+/// Returns 0 if there is no such file.
+ino_t inode_of(const std::string& path) {
+  struct stat status {};
+  return ::stat(path.c_str(), &status) == 0 ? status.st_ino : 0;
+}
+
 class Sqlite final : public Database {
  public:
   Sqlite(const std::string& path, bool may_create) : path_(path) {
@@ -33,37 +42,40 @@ class Sqlite final : public Database {
       throw Error(ErrorCode::kBadInput, "no such event store; `concerto serve --event-store` creates one", path);
     sqlite3* opened = nullptr;
     // An absolute path cannot have a special meaning, as :memory: does.
-    const int status = library_.sqlite3_open_v2(std::filesystem::absolute(path).c_str(), &opened,
-                                                SQLITE_OPEN_READWRITE | (may_create ? SQLITE_OPEN_CREATE : 0), nullptr);
+    const int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_NOMUTEX | (may_create ? SQLITE_OPEN_CREATE : 0);
+    const int status = library_.sqlite3_open_v2(std::filesystem::absolute(path).c_str(), &opened, flags, nullptr);
     connection_.reset(opened);
     require(status == SQLITE_OK);
+    file_ = std::filesystem::weakly_canonical(path);
+    inode_ = inode_of(file_);
     library_.sqlite3_busy_timeout(opened, kLockWaitMs);
     run("PRAGMA synchronous = FULL", {});
     run("PRAGMA secure_delete = ON", {});
+    if (may_create) use_log();
   }
 
   void begin(Intent intent) override {
-    if (intent == Intent::kCreate) run("PRAGMA journal_mode = WAL", {});
+    if (intent != Intent::kRead) use_log();
     run(intent == Intent::kRead ? "BEGIN" : "BEGIN IMMEDIATE", {});
   }
 
-  std::vector<Row> run(const std::string& sql, const Row& parameters) override {
+  void for_each(const std::string& sql, const Row& parameters, const VisitRow& visit) override {
+    if (library_.sqlite3_get_autocommit(connection_.get()) != 0) require_same_file();
     sqlite3_stmt* const statement = prepared(sql);
     int number = 0;
     for (const std::string& value : parameters)
       require(library_.sqlite3_bind_text(statement, ++number, value.empty() ? nullptr : value.c_str(), -1, nullptr) ==
               SQLITE_OK);
-    std::vector<Row> rows;
-    while (library_.sqlite3_step(statement) == SQLITE_ROW) {
-      Row& row = rows.emplace_back();
-      for (int column = 0; column < library_.sqlite3_column_count(statement); ++column) {
+    for (Row row(library_.sqlite3_column_count(statement)); library_.sqlite3_step(statement) == SQLITE_ROW;
+         visit(row)) {
+      for (int column = 0; column < std::ssize(row); ++column) {
         const unsigned char* const text = library_.sqlite3_column_text(statement, column);
-        row.emplace_back(text != nullptr ? reinterpret_cast<const char*>(text) : "");
+        row[column] = text != nullptr ? reinterpret_cast<const char*>(text) : "";
       }
     }
     require(library_.sqlite3_errcode(connection_.get()) == SQLITE_DONE);
     require(library_.sqlite3_reset(statement) == SQLITE_OK);
-    return rows;
+    if (log_inode_ == 0) log_inode_ = inode_of(file_ + "-wal");
   }
 
   bool has_table(const std::string& name) override {
@@ -78,6 +90,21 @@ class Sqlite final : public Database {
 
  private:
   static constexpr int kLockWaitMs = 5000;
+
+  /// A file that was restored from a dump or from VACUUM INTO has a journal, with which readers block writers.
+  void use_log() {
+    if (!std::exchange(uses_log_, true)) run("PRAGMA journal_mode = WAL", {});
+  }
+
+  /// SQLite would go on writing to a file that has lost its name, and would apply that file's log to the new one.
+  void require_same_file() const {
+    if (inode_of(file_) == inode_) return;
+    if (std::error_code ignored; log_inode_ != 0 && inode_of(file_) != 0 && inode_of(file_ + "-wal") == log_inode_) {
+      std::filesystem::remove(file_ + "-shm", ignored);
+      std::filesystem::remove(file_ + "-wal", ignored);
+    }
+    throw Error(ErrorCode::kIo, "the file was replaced or removed", path_);
+  }
 
   sqlite3_stmt* prepared(const std::string& sql) {
     std::shared_ptr<sqlite3_stmt>& kept = statements_[sql];
@@ -101,6 +128,10 @@ class Sqlite final : public Database {
 
   SqliteLibrary library_{{"libsqlite3.so.0", "libsqlite3-0"}};
   std::string path_;
+  std::string file_;  // without symbolic links
+  ino_t inode_ = 0;
+  ino_t log_inode_ = 0;
+  bool uses_log_ = false;
   std::unique_ptr<sqlite3, int (*)(sqlite3*)> connection_{nullptr, library_.sqlite3_close_v2};
   std::map<std::string, std::shared_ptr<sqlite3_stmt>> statements_;
 };

@@ -25,7 +25,8 @@ void note_recent_items(const Catalog& catalog, std::span<const RecentEntry> entr
   std::set<RowIndex> hidden(blend.user.items.begin(), blend.user.items.end());
   std::set<RowIndex> brought_back;
   std::vector<std::pair<RowIndex, double>> dated;
-  for (const auto& [item, value, seconds, may_hide] : entries) {
+  for (const auto& [item, value, seconds, may_hide, is_learned, is_folded] : entries) {
+    if (is_learned) continue;
     if (brings_back_item(rules, value)) {
       hidden.erase(item);
       brought_back.insert(item);
@@ -33,7 +34,7 @@ void note_recent_items(const Catalog& catalog, std::span<const RecentEntry> entr
       hidden.insert(item);
     }
     const auto& days = catalog.days();
-    if (days && (!value || (rules.accepts(*value) && *value >= 0.0F)))
+    if (days && is_folded && (!value || (rules.accepts(*value) && *value >= 0.0F)))
       dated.emplace_back(item, seconds == RecentEntry::kNow ? days->end : seconds);
   }
   blend.user.items.assign(hidden.begin(), hidden.end());
@@ -53,11 +54,11 @@ void merge_recent(const Catalog& catalog, std::vector<RecentEntry> entries, Rece
   std::map<RowIndex, std::pair<float, double>> merged;  // the value and the place in time, by item
   double place = 0.0;
   for (std::size_t k = entries.size(); k-- > 0;) {
-    const auto& [item, value, seconds, may_hide] = entries[k];
+    const auto& [item, value, seconds, may_hide, is_learned, is_folded] = entries[k];
     if (!is_implicit && !value)
       throw Error(ErrorCode::kBadInput, "a rating model needs a value for each interaction", "recent");
     if (k + 1 < entries.size() && (seconds == RecentEntry::kNow || seconds < entries[k + 1].seconds)) --place;
-    const bool counts = !value || rules.accepts(*value);
+    const bool counts = is_folded && (!value || rules.accepts(*value));
     if (!counts || (is_implicit && merged.size() == kMostRecentItems)) continue;
     const float weight = rules.use_values ? value.value_or(1.0F) : 1.0F;
     const auto [at, is_new] = merged.try_emplace(item, weight, place);

@@ -2,11 +2,8 @@
 #pragma once
 
 #include <cstdint>
-#include <map>
 #include <memory>
 #include <optional>
-#include <set>
-#include <span>
 #include <string>
 #include <vector>
 
@@ -34,22 +31,5 @@ struct ListQuery {
   std::shared_ptr<const FeatureTable> features{};              ///< One row, which describes a new user.
   std::shared_ptr<const std::vector<StoredEvent>> recent{};    ///< They have no user, and a time of 0 stands for now.
 };
-
-/// What an event store knows in addition to the model.
-struct LiveUsers {
-  std::set<std::string> erased;                            ///< What the model has of these users must be ignored.
-  std::map<std::string, std::vector<StoredEvent>> events;  ///< The events that the model lacks, by the id of a query.
-
-  [[nodiscard]] std::span<const StoredEvent> events_of(const std::string& id) const {
-    const auto found = events.find(id);
-    return found != events.end() ? found->second : std::span<const StoredEvent>();
-  }
-};
-
-/// Returns the row of an id from the event store, or kNoRow.
-[[nodiscard]] inline RowIndex row_of_stored(const Catalog& catalog, Side side, const std::string& id) {
-  if (catalog.ids(side).kind() != IdKind::kLabel && has_leading_zero(id)) return kNoRow;
-  return catalog.find(side, id).value_or(kNoRow);
-}
 
 }  // namespace concerto

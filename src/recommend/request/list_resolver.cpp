@@ -8,12 +8,16 @@
 
 #include "concerto/base/error.hpp"
 
-#include "data/event_store/interactions.hpp"
 #include "recommend/cold_rows.hpp"
 #include "setup/data/user_items.hpp"
 
 namespace concerto {
 namespace {
+
+/// Returns an entry for an unknown item or a skipped type too.
+RecentEntry entry_of(const StoredEvent& event, RowIndex item, const EventValues& values) {
+  return {item, values.value_of(event), event.time > 0 ? 1e-6 * static_cast<double>(event.time) : RecentEntry::kNow};
+}
 
 void exclude_more(std::span<const RowIndex> items, ResolvedList& list) {
   if (items.empty()) return;
@@ -97,7 +101,7 @@ void ListResolver::add_user(const ListQuery& query, RowIndex row, const std::str
     exclude_more(items_of(*inputs_.excluded, catalog_.ids(Side::kUsers), request.row, request.id), list);
   if (inputs_.seen != nullptr && request.row != kNoRow) exclude_more(inputs_.seen->row_columns(request.row), list);
   add_history(query, list);
-  add_recent(query, inputs_.live != nullptr ? inputs_.live->events_of(id) : std::span<const StoredEvent>(), list);
+  add_recent(query, inputs_.live != nullptr ? inputs_.live->user(id) : LiveUser::none(), list);
 }
 
 /// Leaves out of similar items what a list for the viewer would leave out. The viewer's factors do not matter.
@@ -151,41 +155,50 @@ void ListResolver::add_history(const ListQuery& query, ResolvedList& list) const
 }
 
 /// A history replaces the stored user, so the stored events then only count as seen.
-void ListResolver::add_recent(const ListQuery& query, std::span<const StoredEvent> stored, ResolvedList& list) const {
+void ListResolver::add_recent(const ListQuery& query, const LiveUser& live, ResolvedList& list) const {
   ListRequest& request = list.request;
-  const std::optional<RowIndex> user =
-      inputs_.recent != nullptr ? inputs_.recent->find(request.row, request.id) : std::nullopt;
-  if (!user && !query.recent && stored.empty()) return;
-  std::vector<RecentEntry> entries = user ? inputs_.recent->entries(*user) : std::vector<RecentEntry>();
+  const RowIndex user =
+      inputs_.recent != nullptr ? inputs_.recent->find(request.row, request.id).value_or(kNoRow) : kNoRow;
+  const bool is_in_file = user != kNoRow;
+  if (!is_in_file && !query.recent && live.is_empty()) return;
+  std::vector<RecentEntry> entries = is_in_file ? inputs_.recent->entries(user) : std::vector<RecentEntry>();
   std::vector<RowIndex> hidden(request.history.begin(), request.history.end());
-  if (query.recent || !stored.empty()) {
+  if (query.recent || !live.is_empty()) {
     const EventValues values(catalog_.entry_rules(), !catalog_.model().objective.is_implicit());
-    const auto entry_of = [&](const StoredEvent& event) {
-      return RecentEntry{catalog_.find(Side::kItems, event.item).value_or(kNoRow), values.value_of(event),
-                         event.time > 0 ? 1e-6 * static_cast<double>(event.time) : RecentEntry::kNow};
-    };
-    for (const StoredEvent& event : stored) {
-      RecentEntry entry = entry_of(event);
-      if (row_of_stored(catalog_, Side::kItems, event.item) == kNoRow || !entry.value) continue;
+    for (std::size_t k = 0; k < live.events.size(); ++k) {
+      const StoredEvent& event = live.events[k];
+      RecentEntry entry = entry_of(event, row_of_stored(catalog_, Side::kItems, event.item), values);
+      if (entry.item == kNoRow || !entry.value) continue;
       entry.may_hide = counts_as_seen(catalog_, query, entry.value);
+      entry.is_learned = k < live.learned;
+      entry.is_folded = live.events.size() - k <= LiveUser::kFoldedEvents;
       if (!query.history) entries.push_back(entry);
-      if (query.history && entry.may_hide) hidden.push_back(entry.item);
+      if (query.history && entry.may_hide && !entry.is_learned) hidden.push_back(entry.item);
     }
     for (const StoredEvent& event : query.recent ? *query.recent : std::span<const StoredEvent>()) {
       if (const std::string problem = values.problem_of(event); !problem.empty())
         throw Error(ErrorCode::kBadInput, problem, "recent");
-      if (const RecentEntry entry = entry_of(event); entry.value) entries.push_back(entry);
+      const RecentEntry entry = entry_of(event, catalog_.find(Side::kItems, event.item).value_or(kNoRow), values);
+      if (entry.value) entries.push_back(entry);
     }
   }
-  FactorTable earlier = side_ == Side::kItems               ? FactorTable(catalog_.shape(1))
-                        : user && request.folded == nullptr ? inputs_.recent->stored_factors(*user)
-                                                            : subjects_of(source_, side_, {&request, 1}).factors;
+  FactorTable earlier = side_ == Side::kItems                     ? FactorTable(catalog_.shape(1))
+                        : is_in_file && request.folded == nullptr ? inputs_.recent->stored_factors(user)
+                                                                  : subjects_of(source_, side_, {&request, 1}).factors;
   list.recent = blend_recent(catalog_, std::move(earlier), hidden, std::move(entries), solver(), *inputs_.backend);
   request.folded = &list.recent.user.factors;
   request.folded_row = 0;
   request.history = list.recent.user.items;
   list.counts.insert(list.counts.end(), list.recent.user.counts.begin(), list.recent.user.counts.end());
   request.counts = list.counts;
+  if (live.older && !query.include_seen && !catalog_.includes_seen()) {
+    std::vector<RowIndex> seen;
+    std::ranges::set_difference(*inputs_.live->hidden_by(live.older), list.recent.brought_back,
+                                std::back_inserter(seen));
+    std::vector<RowIndex> all;
+    std::ranges::set_union(request.exclude, seen, std::back_inserter(all));
+    request.exclude = list.excluded = std::move(all);
+  }
   const Model& model = catalog_.model();
   if (list.recent.brought_back.empty() || request.include_seen || catalog_.includes_seen() || !model.seen) return;
   const RowIndex row = request.row != kNoRow ? request.row : model.user_ids.find(request.id).value_or(kNoRow);

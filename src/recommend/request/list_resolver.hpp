@@ -11,6 +11,7 @@
 #include "recommend/model_factors.hpp"
 #include "recommend/recent/recent.hpp"
 #include "recommend/request/list_query.hpp"
+#include "recommend/request/live_users.hpp"
 
 namespace concerto {
 
@@ -67,7 +68,7 @@ class ListResolver {
   void add_viewer(const ListQuery& query, ResolvedList& list);
   [[nodiscard]] FoldIn solver() const;
   void add_history(const ListQuery& query, ResolvedList& list) const;
-  void add_recent(const ListQuery& query, std::span<const StoredEvent> stored, ResolvedList& list) const;
+  void add_recent(const ListQuery& query, const LiveUser& live, ResolvedList& list) const;
 
   const FactorSource& source_;
   const Catalog& catalog_;

@@ -182,7 +182,6 @@ UpdateEnd end_after_update(const Model& old, const UpdateData& data, const Log& 
 
 Aging aging_of(const Model& old, const UpdateData& data, double end, const Log& log) {
   constexpr double kNoticeableGap = 7.0;  // In half-lives. The weights then differ by a factor of 100.
-  constexpr double kLargestGap = 20.0;
   const double half_life = history_rules(old, data.added).half_life_seconds;
   if (half_life == 0.0) return {};
   const auto newest_of = [&](const RawRatings& raw, const std::string& name) -> std::optional<double> {
@@ -204,7 +203,7 @@ Aging aging_of(const Model& old, const UpdateData& data, double end, const Log& 
   const double gap = (*added - *earlier) / half_life;
   const std::string fact = fmt::format("the newest timestamp is {:.0f} half-lives {} that of the model", std::fabs(gap),
                                        gap > 0.0 ? "after" : "before");
-  if (gap > kLargestGap) {
+  if (gap > kLargestAgingGap) {
     throw Error(
         ErrorCode::kBadInput,
         fact + ", which would forget all earlier interactions; correct the timestamps, or train the model again",

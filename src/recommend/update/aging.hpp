@@ -9,6 +9,9 @@
 
 namespace concerto {
 
+/// An update may move the end of the log on by so many half-lives.
+inline constexpr double kLargestAgingGap = 20.0;
+
 struct UpdateEnd {
   data::LogEnd end;
   unsigned doubts = 0;  ///< The number of successive updates that lay far after the end, but did not move it.

@@ -2,32 +2,96 @@
 #include "recommend/update/from_events.hpp"
 
 #include <algorithm>
+#include <cmath>
 #include <ctime>
+
+#include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
 #include "concerto/base/pages.hpp"
 
+#include "data/dataset/extended_ids.hpp"
 #include "data/event_store/interactions.hpp"
+#include "data/text/times.hpp"
 #include "data/timeline/timeline.hpp"
 #include "model/adjustments.hpp"
 #include "model/lineage.hpp"
 #include "recommend/histories.hpp"
+#include "recommend/request/live_users.hpp"
+#include "recommend/update/aging.hpp"
 #include "recommend/update/known_input.hpp"
 #include "recommend/update/removal.hpp"
+#include "setup/json_text.hpp"
 #include "setup/provenance.hpp"
 
 namespace concerto {
 namespace {
 
-/// A server accepts such ids while a version with text ids is current.
-void require_distinct_ids(const IdMap& known, const IdColumn& stored, const std::string& address) {
-  const auto id = std::ranges::find_if(stored.labels, has_leading_zero);
-  if (known.kind() == IdKind::kLabel || id == stored.labels.end()) return;
-  throw Error(ErrorCode::kBadInput,
-              "an event has the id " + *id +
-                  ", whose leading zeros this model's integer ids cannot keep; update a newer version, or train again "
-                  "with --event-store",
-              address);
+/// A server accepts "007" while a version with text ids is current. It is another id than 7.
+void keep_leading_zeros(IdMap& known, const IdColumn& stored) {
+  if (known.kind() == IdKind::kLabel || std::ranges::none_of(stored.labels, has_leading_zero)) return;
+  std::vector<EntryIndex> uses{0};
+  for (RowIndex row = 0; row < known.size(); ++row) uses.push_back(uses.back() + (known.is_used(row) ? 1 : 0));
+  known = as_labels(known);
+  known.set_used({known.size(), uses});
+}
+
+/// Gives the end of the log to the events whose times the model cannot follow. These are all of them if it counts day
+/// numbers, and otherwise those that would make it forget everything else.
+void fit_times(const Model& model, RawRatings& events, const std::string& name, const Log& log) {
+  constexpr std::int64_t kEarliest = 100'000'000 * data::kTicksPerSecond;  // Less would be taken for another unit.
+  for (std::int64_t& time : events.times) time = std::max(time, kEarliest);
+  const double end = model.reference_time.value_or(end_of_log(model).seconds);
+  if (end > static_cast<double>(std::time(nullptr)) + 3650 * data::kDayInSeconds) {
+    events.times.assign(events.size(), data::kMissingTime);
+    return;
+  }
+  const double half_life = history_rules(model, events).half_life_seconds;
+  if (half_life == 0.0 || end <= data::kUndated) return;
+  std::size_t late = 0;
+  for (std::int64_t& time : events.times) {
+    if (1e-6 * static_cast<double>(time) < end + (kLargestAgingGap - 1.0) * half_life) continue;
+    time = 1e6 * end < kEarliest ? data::kMissingTime : std::llround(1e6 * end);
+    ++late;
+  }
+  if (late > 0)
+    log.warn(
+        fmt::format("{}: {} events are so much newer than the model's data that it would forget the rest, so they "
+                    "count as happening at its end; train the model on recent data",
+                    name, late));
+}
+
+/// Nobody can correct a stored event, so it is treated as the default settings would.
+std::string without_strict_settings(std::string config) {
+  for (const auto& [key, value] : {std::pair("/data/duplicates", ""), std::pair("/data/outliers", "cap")}) {
+    if (json_text(config, key) == "error") config = with_json_text(config, key, value);
+  }
+  return config;
+}
+
+std::vector<std::string> users_to_remove(const Model& model, const EventState& state) {
+  std::vector<std::string> erased;
+  for (const auto& [user, erasure] : state.erasures) {
+    if (model.user_ids.kind() != IdKind::kLabel && has_leading_zero(user)) continue;
+    const std::optional<RowIndex> row = model.user_ids.find(user);
+    const bool is_known = row ? model.user_ids.is_used(*row) || erasure.position > state.common
+                              : model.seen && model.seen->untrained.other_users.find(user);
+    if (is_known && erasure.hides_user_at(state.common)) erased.push_back(user);
+  }
+  return erased;
+}
+
+void require_following(const EventStore& store, const EventPlace& place, const EventState& state, const Log& log) {
+  if (place.position > 0 && state.common < state.pruned)
+    throw Error(ErrorCode::kBadInput,
+                "events that this model lacks were pruned; update a newer version, or train again", store.address());
+  if (state.common > state.head)
+    throw Error(ErrorCode::kBadInput,
+                "the store is older than the model; if it was restored from a backup, start a server on both first",
+                store.address());
+  if (state.common < place.position)
+    log.warn(store.address() +
+             ": the database has lost commits that the model has learned; they stay in it until the next training");
 }
 
 }  // namespace
@@ -36,54 +100,39 @@ Model updated_from_events(const Model& old, const std::string& address, const Up
                           const Log& log) {
   EventStore store(address);
   const EventMark mark = event_mark_of(old.trained_json);
-  const EventPosition position = store.position_of(mark);
+  const EventPlace place = store.place_of(mark);
   store.warn_of_gaps(mark, log);
-  if ((adjustments_of(old).uses_times() || weighs_times(old)) &&
-      end_of_log(old).seconds > static_cast<double>(std::time(nullptr)) + 3650 * data::kDayInSeconds)
-    throw Error(ErrorCode::kBadInput,
-                "the model's times cannot be compared with those of the events; train it on dates or Unix times "
-                "instead of day numbers",
-                store.address());
-  StoredInteractions stored = read_interactions(store, position, EventStore::kEnd,
-                                                {entry_rules(old, std::nullopt), !old.objective.is_implicit()}, log);
+  StoredInteractions stored = read_interactions(store, place, EventStore::kEnd, event_values_of(old), log);
   const EventState state = stored.state;
-  if (position > 0 && position < state.pruned)
-    throw Error(ErrorCode::kBadInput,
-                "events that this model lacks were pruned; update a newer version, or train again", store.address());
-  if (position > state.head)
-    throw Error(ErrorCode::kBadInput,
-                "the store is older than the model; if it was restored from a backup, start a server on both first",
-                store.address());
+  const std::uint64_t skipped = skipped_events_of(old.trained_json) + stored.unusable;
+  require_following(store, place, state, log);
 
-  require_distinct_ids(old.user_ids, stored.interactions.users, store.address());
-  require_distinct_ids(old.item_ids, stored.interactions.items, store.address());
-
-  std::vector<std::string> erased;
-  for (const auto& [user, erasure] : state.erasures) {
-    if (old.user_ids.kind() != IdKind::kLabel && has_leading_zero(user)) continue;
-    const std::optional<RowIndex> row = old.user_ids.find(user);
-    const bool is_known = row ? old.user_ids.is_used(*row) || erasure.position > position
-                              : old.seen && old.seen->untrained.other_users.find(user);
-    if (is_known && erasure.hides_user_at(position)) erased.push_back(user);
-  }
-  std::optional<Model> model;
+  Model model = old;
+  model.lineage = Lineage::derived_from(old.lineage);
+  const std::vector<std::string> erased = users_to_remove(old, state);
+  const std::string digest = digest_of_input(data.added);
+  RawRatings added = skips_known_input(old, data, digest, pool, log) ? RawRatings() : data.added;
+  if (stored.events == 0 && erased.empty() && added.size() == 0) return model;
   if (!erased.empty()) model = without_ids(old, erased, {}, pool, log);
   release_freed_memory();
 
-  const std::string digest = digest_of_input(data.added);
-  RawRatings added = skips_known_input(old, data, digest, pool, log) ? RawRatings() : data.added;
+  keep_leading_zeros(model.user_ids, stored.interactions.users);
+  keep_leading_zeros(model.item_ids, stored.interactions.items);
+  fit_times(model, stored.interactions, store.address(), log);
+  if (added.size() == 0) model.config_json = without_strict_settings(old.config_json);
   add_interactions(added, std::move(stored));
   if (added.size() > 0) {
     RawRatings history = data.history != nullptr ? *data.history : RawRatings();
     add_interactions(history, {{}, state});
-    model = learn_interactions(model ? *model : old,
+    model = learn_interactions(model,
                                {added, data.added.size() > 0 ? data.name : store.address(),
                                 data.history != nullptr ? &history : nullptr, false, data.backend},
                                digest, pool, log);
   }
-  if (!model) model.emplace(old).lineage = Lineage::derived_from(old.lineage);
-  model->trained_json = with_event_mark(provenance_of_change(model->trained_json), {{store.name(), state.head}});
-  return *std::move(model);
+  model.config_json = old.config_json;
+  model.trained_json =
+      with_event_mark(provenance_of_change(model.trained_json), {{store.name(), state.place()}}, skipped);
+  return model;
 }
 
 }  // namespace concerto

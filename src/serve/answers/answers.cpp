@@ -107,7 +107,7 @@ class Answerer {
     const auto add = [&](const std::string& user) { rows.push_back(row_of_stored(catalog_, Side::kUsers, user)); };
     std::ranges::for_each(reading_.live.erased, add);
     const EventValues values(catalog_.entry_rules(), !catalog_.model().objective.is_implicit());
-    for (const StoredEvent& event : reading_.live.events_of(ask.id.value_or(""))) {
+    for (const StoredEvent& event : reading_.live.user(ask.id.value_or("")).events) {
       if (counts_as_seen(catalog_, ask, values.value_of(event))) add(event.user);
     }
     std::ranges::sort(rows);

@@ -88,7 +88,8 @@ std::string history_members(const Reading& reading, const std::string& id, std::
   const Catalog& catalog = view.catalog();
   const bool is_erased = reading.live.erased.contains(id);
   const RowIndex user = is_erased ? kNoRow : catalog.find(Side::kUsers, id).value_or(kNoRow);
-  const std::span<const StoredEvent> events = reading.live.events_of(id);
+  const LiveUser& live = reading.live.user(id);
+  const std::span<const StoredEvent> events = std::span(live.events).subspan(live.learned);
   std::string text;
   std::uint32_t room = top;
   for (auto event = events.rbegin(); event != events.rend() && room > 0; ++event, --room) {
@@ -122,7 +123,7 @@ std::string history_members(const Reading& reading, const std::string& id, std::
   }
   if (user == kNoRow && events.empty() && untrained.empty()) return {};
   return fmt::format(R"("items":[{}],"count":{},"is_complete":{},"untrained_items":[{}])", text,
-                     events.size() + entries.size(), model.seen != nullptr, fmt::join(untrained, ","));
+                     events.size() + live.left_out + entries.size(), model.seen != nullptr, fmt::join(untrained, ","));
 }
 
 Reasons::Reasons(const View& view, RowIndex user, const CompressedMatrix& history, const RecentUser& recent,

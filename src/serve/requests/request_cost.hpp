@@ -40,7 +40,7 @@ namespace concerto::serve {
   const Catalog& catalog = reading.view->catalog();
   if (!reading.view->is_prepared() || !catalog.caps().empty() || !reading.live.erased.empty()) return false;
   return ask.id && is_warm(catalog.model(), Side::kUsers, catalog.find(Side::kUsers, *ask.id).value_or(kNoRow)) &&
-         std::ranges::all_of(reading.live.events, [](const auto& user) { return user.second.empty(); });
+         reading.live.user(*ask.id).is_empty();
 }
 
 /// A moving average of the time of plain lists. Thread-safe; one of two simultaneous samples may be lost.

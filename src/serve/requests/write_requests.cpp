@@ -125,4 +125,19 @@ WriteRequest parse_erasure(std::string_view user, std::string_view parameters, c
   return {{{}, id}, true, catalog.find(Side::kUsers, id).has_value()};
 }
 
+WriteRequest parse_merge(std::string_view parameters, std::string_view body, const std::shared_ptr<const View>& view) {
+  const Json object = object_of_body(body, "visitor");
+  require_names(object, {"visitor", "user", "level"});
+  if (!is_strong_write(object, is_strong_in_url(parameters))) throw unfit("a merge is always a strong write");
+  const auto id = [&](const char* name) {
+    if (member(object, name) == nullptr) throw unfit(R"(the body must be {"visitor": ID, "user": ID})");
+    return checked_id(view->catalog(), Side::kUsers, id_of(object[name], name));
+  };
+  const std::string visitor = id("visitor");
+  const std::string user = id("user");
+  if (visitor == user) throw unfit("visitor and user must differ");
+  // The files of the model are read now, and not while the store is locked.
+  return {{{}, visitor, Merge{user, {}, interactions_beyond_events(view->with_histories(), visitor)}}};
+}
+
 }  // namespace concerto::serve

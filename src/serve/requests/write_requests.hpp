@@ -2,6 +2,7 @@
 #pragma once
 
 #include "serve/views/query.hpp"
+#include "serve/views/view.hpp"
 
 namespace concerto::serve {
 
@@ -19,5 +20,8 @@ struct WriteRequest {
                                               std::size_t most_events, const Catalog& catalog, std::int64_t now);
 /// `user` is the last part of the path.
 [[nodiscard]] WriteRequest parse_erasure(std::string_view user, std::string_view parameters, const Catalog& catalog);
+/// The caller sets the place of the view's model in the store.
+[[nodiscard]] WriteRequest parse_merge(std::string_view parameters, std::string_view body,
+                                       const std::shared_ptr<const View>& view);
 
 }  // namespace concerto::serve

@@ -21,6 +21,13 @@ const std::vector<double>& View::gram(Backend& backend) const {
   return gram_ = std::move(sum);
 }
 
+SharedItems View::hidden_by(const std::shared_ptr<const OlderEvents>& events, EventPosition position) const {
+  const std::scoped_lock lock(hiding_);
+  if (const auto found = hidden_.find(events); found != hidden_.end()) return found->second;
+  std::erase_if(hidden_, [](const auto& one) { return one.first.expired(); });
+  return hidden_[events] = std::make_shared<const std::vector<RowIndex>>(hidden_items_of(*events, position, catalog()));
+}
+
 const FoldIn& View::fold_in(Backend& backend) const {
   constexpr std::uint64_t kFoldedBytes = std::uint64_t{32} << 20U;
   const std::scoped_lock lock(preparing_);

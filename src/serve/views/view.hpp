@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -11,7 +12,7 @@
 #include <vector>
 
 #include "recommend/factor_source.hpp"
-#include "recommend/request/list_query.hpp"
+#include "recommend/request/live_users.hpp"
 #include "recommend/segment.hpp"
 
 namespace concerto::serve {
@@ -46,6 +47,8 @@ class View : public FactorSource {
   [[nodiscard]] virtual const FoldIn& fold_in(Backend& backend) const;
   /// Of the trained items, without the cold ones.
   [[nodiscard]] virtual const std::vector<double>& gram(Backend& backend) const;
+  /// Returns `hidden_items_of` for this model, which is at `position`.
+  [[nodiscard]] SharedItems hidden_by(const std::shared_ptr<const OlderEvents>& events, EventPosition position) const;
 
   double overlap = 1.0;  ///< of approximate and exact lists, on sampled users
   EventMark mark;
@@ -55,6 +58,8 @@ class View : public FactorSource {
   mutable FoldIn fold_in_;
   mutable std::mutex summing_;
   mutable std::vector<double> gram_;
+  mutable std::mutex hiding_;
+  mutable std::map<std::weak_ptr<const OlderEvents>, SharedItems, std::owner_less<>> hidden_;
 };
 
 /// A view, and how current it is.

@@ -13,25 +13,75 @@ std::size_t size_of_write(const EventWrite& write) {
 
 }  // namespace
 
-std::optional<Ledger::Ticket> Ledger::submit(EventWrite write, std::optional<double> deadline) {
-  if (queued_events_ + size_of_write(write) > kMostQueuedEvents) return std::nullopt;
+Ledger::Ticket Ledger::enqueue(EventWrite write, bool is_strong) {
   queued_events_ += size_of_write(write);
   write.sequence = ++last_ticket_;
-  write.known = state_.head;
-  queue_.push_back({std::make_shared<const EventWrite>(std::move(write)), deadline.has_value()});
-  if (deadline) waiting_.emplace(last_ticket_, Waiting{*deadline});
+  write.known = state_.place();
+  queue_.push_back({std::make_shared<const EventWrite>(std::move(write)), is_strong});
   return last_ticket_;
 }
 
+std::optional<Ledger::Ticket> Ledger::submit(EventWrite write, std::optional<double> deadline) {
+  if (queued_events_ + size_of_write(write) > kMostQueuedEvents) return std::nullopt;
+  const Ticket ticket = enqueue(std::move(write), deadline.has_value());
+  if (deadline) waiting_.emplace(ticket, Waiting{*deadline});
+  return ticket;
+}
+
+EventPosition Ledger::position_of(const EventPlace& model) const {
+  const auto found = models_.find(model);
+  return found != models_.end() ? found->second : model.position;
+}
+
+std::optional<Erasure> Ledger::erasure_of(const std::string& user, const EventCache::Entry* entry) const {
+  const auto found = state_.erasures.find(user);
+  const bool is_cached = entry != nullptr && entry->erasure;
+  if (found != state_.erasures.end() && (!is_cached || found->second.position >= entry->erasure->position))
+    return found->second;
+  return is_cached ? entry->erasure : std::nullopt;
+}
+
+bool Ledger::may_lack_events(const Need& need) const {
+  return !need.is_strict() ||
+         (!need.write && need.since < quiet_at_ && quiet_head_ <= std::max<EventPosition>(position_of(need.model), 1));
+}
+
+bool Ledger::is_down() const noexcept {
+  constexpr double kMemoryOfFailure = 60.0;
+  return has_failed_ || last_round_ < write_failed_at_ + kMemoryOfFailure;
+}
+
+std::optional<Ledger::Verdict> Ledger::judge_token(const WriteToken& token) const {
+  const auto writer = state_.writers.find(token.writer);
+  if (writer == state_.writers.end() || writer->second.sequence < token.sequence) return std::nullopt;
+  const auto has_token = [&](const auto& lost) {
+    return lost.first <= token.sequence && token.sequence <= lost.second;
+  };
+  return std::ranges::any_of(writer->second.lost, has_token) ? Verdict::kLost : Verdict::kDone;
+}
+
 std::optional<Ledger::Verdict> Ledger::judge(const Need& need) {
-  needed_ = std::min(needed_, need.model);
-  if (is_down_ && !need.is_strict()) return Verdict::kDone;
-  if (need.model < floor_ || fresh_at_ <= need.since) return std::nullopt;
-  if (need.write) {
-    const auto writer = state_.sequences.find(need.write->writer);
-    if (writer == state_.sequences.end() || writer->second < need.write->sequence) return std::nullopt;
+  if (need.model.stamp && !models_.contains(need.model)) {
+    new_models_.insert(need.model);
+    if (need.is_strict() && (can_read_ || !may_lack_events(need))) return std::nullopt;
   }
-  return need.is_strict() && need.model > 0 && need.model < missed_ ? Verdict::kPruned : Verdict::kDone;
+  const EventPosition model = position_of(need.model);
+  newest_model_ = std::max(newest_model_, model);
+  bool is_complete = true;
+  bool lacks_pruned = false;
+  for (const EventCache::Pin& user : need.users) {
+    if (user->after <= model) {
+      lacks_pruned = lacks_pruned || model < user->pruned;
+    } else if (can_read() || !may_lack_events(need)) {
+      if (can_read_) cache_.want(user, model);
+      is_complete = false;
+    }
+  }
+  if (fresh_at_ <= need.since) return std::nullopt;
+  if (const auto verdict = need.write ? judge_token(*need.write) : Verdict::kDone; verdict != Verdict::kDone)
+    return verdict;
+  if (!is_complete) return std::nullopt;
+  return need.is_strict() && model > 0 && lacks_pruned ? Verdict::kPruned : Verdict::kDone;
 }
 
 Ledger::Ticket Ledger::await(Need need, double deadline) {
@@ -42,82 +92,131 @@ Ledger::Ticket Ledger::await(Need need, double deadline) {
 double Ledger::next_round() const {
   constexpr double kIdleInterval = 0.1;
   constexpr double kTokenInterval = 0.005;
-  if (is_down_) return last_round_ + kIdleInterval;
-  const auto is_stale = [this](const auto& one) { return one.second.need && fresh_at_ <= one.second.need->since; };
-  if (!queue_.empty() || needed_ < floor_ || std::ranges::any_of(waiting_, is_stale)) return last_round_;
-  return last_round_ + (waiting_.empty() ? kIdleInterval : kTokenInterval);
+  if (has_failed_) return last_round_ + kIdleInterval;
+  if (!queue_.empty() || !new_models_.empty() || fetch_round_ > 0) return last_round_;
+  double interval = kIdleInterval;
+  for (const auto& [ticket, waiting] : waiting_) {
+    if (waiting.need && fresh_at_ <= waiting.need->since) return last_round_;
+    if (waiting.need && waiting.need->write) interval = kTokenInterval;
+  }
+  return last_round_ + interval;
 }
 
 Ledger::Round Ledger::begin(double now) {
   constexpr std::size_t kEventsOfRound = 5'000;
-  forget_learned_events(now);
   last_round_ = now;
-  Round round{now, {}, state_.head, needed_ < floor_ ? needed_ : std::max(floor_, state_.head)};
+  ++rounds_;
+  Round round{now, {}, state_.place(), {new_models_.begin(), new_models_.end()}};
   for (std::size_t events = 0; round.writes.size() < queue_.size() && events < kEventsOfRound;)
     events += size_of_write(*round.writes.emplace_back(queue_[round.writes.size()].write));
   return round;
 }
 
-void Ledger::forget_learned_events(double now) {
-  constexpr double kInterval = 60.0;
-  constexpr EventPosition kNone = std::numeric_limits<EventPosition>::max();
-  if (now < forgotten_at_ + kInterval || needed_ < floor_ || needed_ == kNone) return;
-  forgotten_at_ = now;
-  const EventPosition before = std::exchange(floor_, std::exchange(needed_, kNone));
-  if (floor_ == before) return;
-  for (auto& [user, events] : events_)
-    std::erase_if(events, [this](const StoredEvent& event) { return event.position <= floor_; });
-  std::erase_if(events_, [](const auto& user) { return user.second.empty(); });
+/// Forgets the history that the database has lost, except that erased users stay erased and are erased again.
+void Ledger::take_loss(const EventState& state, double now) {
+  ++losses_;
+  models_.clear();
+  newest_model_ = 1;
+  quiet_at_ = kAnyTime;
+  const EventState before = std::exchange(state_, state);
+  for (const auto& [user, erasure] : before.erasures) {
+    const auto kept = state.erasures.find(user);
+    // An erasure that awaits its repetition has the position after which it was lost.
+    if (kept != state.erasures.end() && kept->second.position >= std::min(erasure.position, state.common + 1)) continue;
+    const EventPosition lost_after = std::min(erasure.position, state.common);
+    state_.erasures[user] = {lost_after};
+    enqueue({.erased_user = user, .lost_after = lost_after, .accepted = now}, false);
+  }
 }
 
-void Ledger::take_changes(Round& round) {
-  if (round.after < floor_) {  // An older model is served, so all events were read again.
-    events_.clear();
-    floor_ = round.after;
+void Ledger::take_news(Round& round) {
+  constexpr std::size_t kMostModels = 100;
+  EventNews& news = *round.news;
+  const EventState& state = news.state;
+  if (news.events)
+    cache_.take(state_.head, state.erasures, *std::move(news.events));
+  else
+    cache_.clear();
+  if (state.common < state_.head) {
+    take_loss(state, round.began);
+  } else {
+    for (const auto& [user, erasure] : state.erasures) {
+      if (!erasure.is_merge) state_.erasures[user] = erasure;
+    }
+    for (const auto& [name, writer] : state.writers) state_.writers[name] = writer;
+    std::tie(state_.head, state_.pruned, state_.stamp) = std::tie(state.head, state.pruned, state.stamp);
   }
-  for (const auto& [user, erasure] : round.state->erasures) {
-    if (erasure.position > state_.head) events_.erase(user);
-    state_.erasures[user] = erasure;
+  if (models_.size() > kMostModels) models_.clear();
+  for (const auto& [model, position] : news.models) {
+    models_[model] = position;
+    new_models_.erase(model);
   }
-  for (const auto& [writer, sequence] : round.state->sequences) state_.sequences[writer] = sequence;
-  for (StoredEvent& event : round.events) {
-    std::vector<StoredEvent>& own = events_[event.user];
-    own.push_back(std::move(event));
-  }
-  if (round.state->pruned > round.after) missed_ = round.state->pruned;
-  state_.head = round.state->head;
   fresh_at_ = round.began;
+  if (rounds_ >= fetch_round_) fetch_round_ = 0;
+  if (state_.head > newest_model_) return;
+  quiet_at_ = fresh_at_;
+  quiet_head_ = state_.head;
 }
 
 std::vector<Ledger::Outcome> Ledger::finish(Round round) {
   std::vector<Outcome> outcomes;
-  for (std::size_t k = 0; round.duplicates && k < round.writes.size(); ++k, queue_.pop_front()) {
+  for (std::size_t k = 0; round.counts && k < round.writes.size(); ++k, queue_.pop_front()) {
     const EventWrite& write = *round.writes[k];
     queued_events_ -= size_of_write(write);
-    if (waiting_.erase(write.sequence) > 0)
-      outcomes.push_back({write.sequence, Verdict::kDone, (*round.duplicates)[k]});
+    if (waiting_.erase(write.sequence) > 0) outcomes.push_back({write.sequence, Verdict::kDone, (*round.counts)[k]});
   }
-  if (round.state) take_changes(round);
-  is_down_ = !round.state || !round.duplicates;
-  if (is_down_) {  // Eventual writes have been promised, so they stay.
-    for (const Queued& one : queue_) queued_events_ -= one.is_strong ? size_of_write(*one.write) : 0;
-    std::erase_if(queue_, [](const Queued& one) { return one.is_strong; });
+  can_read_ = round.news.has_value();
+  has_failed_ = !round.news || !round.counts;
+  if (!round.writes.empty() || !can_read_) write_failed_at_ = round.counts || !can_read_ ? kAnyTime : round.began;
+  if (has_failed_) {  // Eventual writes have been promised, so they stay.
+    std::erase_if(queue_, [&](const Queued& one) {
+      if (one.is_strong) queued_events_ -= size_of_write(*one.write);
+      if (one.is_strong && waiting_.erase(one.write->sequence) > 0)
+        outcomes.push_back({one.write->sequence, Verdict::kUnavailable});
+      return one.is_strong;
+    });
   }
-  std::erase_if(waiting_, [&](const auto& one) {
-    const std::optional<Verdict> verdict = one.second.need ? judge(*one.second.need) : std::nullopt;
-    if (verdict || is_down_) outcomes.push_back({one.first, verdict.value_or(Verdict::kUnavailable)});
-    return verdict || is_down_;
-  });
+  if (round.news) take_news(round);
+  judge_waiting(!can_read_, outcomes);
   return outcomes;
+}
+
+Ledger::Fetch Ledger::begin_fetch(double now) {
+  fetch_began_ = now;
+  return cache_.begin_fetch(state_.head);
+}
+
+std::vector<Ledger::Outcome> Ledger::finish_fetch(Fetch fetch) {
+  const bool has_failed = !fetch.state;
+  if (!cache_.finish_fetch(std::move(fetch)) && !has_failed) fetch_round_ = rounds_ + 1;
+  fetch_began_.reset();
+  is_stalled_ = false;
+  std::vector<Outcome> outcomes;
+  judge_waiting(has_failed, outcomes);
+  return outcomes;
+}
+
+void Ledger::judge_waiting(bool has_failed, std::vector<Outcome>& outcomes) {
+  std::erase_if(waiting_, [&](const auto& one) {
+    const std::optional<Need>& need = one.second.need;
+    if (!need) return false;
+    std::optional<Verdict> verdict = judge(*need);
+    if (!verdict && has_failed) verdict = may_lack_events(*need) ? Verdict::kDone : Verdict::kUnavailable;
+    if (verdict) outcomes.push_back({one.first, *verdict});
+    return verdict.has_value();
+  });
 }
 
 std::vector<Ledger::Outcome> Ledger::expire(double now) {
   std::vector<Outcome> outcomes;
+  is_stalled_ = fetch_began_ && now >= *fetch_began_ + kFetchWait;
+  if (is_stalled_) judge_waiting(false, outcomes);
   std::erase_if(waiting_, [&](const auto& one) {
     const auto& [deadline, need] = one.second;
     if (deadline > now) return false;
-    const Verdict failure = need && need->write ? Verdict::kNotVisible : Verdict::kUnavailable;
-    outcomes.push_back({one.first, need && !need->is_strict() ? Verdict::kDone : failure});
+    const bool lacks_write = need && need->write && !judge_token(*need->write);
+    const Verdict failure = lacks_write ? Verdict::kNotVisible : Verdict::kUnavailable;
+    outcomes.push_back({one.first, need && may_lack_events(*need) ? Verdict::kDone : failure});
     return true;
   });
   return outcomes;

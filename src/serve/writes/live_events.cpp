@@ -1,11 +1,14 @@
-// One thread talks to the database. Another enforces the deadlines, because the first may hang in a call.
+// Rounds, fetches and scans each have a thread and a connection, so that no read delays a write. A fourth thread
+// enforces the deadlines, because the others may hang in a call.
 #include "serve/writes/live_events.hpp"
 
 #include <algorithm>
+#include <ctime>
 
 #include "concerto/base/error.hpp"
 
 #include "http/repeating.hpp"
+#include "setup/provenance.hpp"
 
 namespace concerto::serve {
 namespace {
@@ -28,6 +31,8 @@ Refusal refusal_of_verdict(Verdict verdict, bool is_write) {
   if (verdict == Verdict::kNotVisible)
     return {503, "not_visible",
             "the write of this token has not reached the event store; retry later, or leave out after"};
+  if (verdict == Verdict::kLost)
+    return {503, "lost", "the database has lost the write of this token in a failover or a restore; send it again"};
   if (verdict == Verdict::kPruned)
     return {503, "pruned", "events that this version of the model lacks were pruned; serve a newer version"};
   return {503, "unavailable",
@@ -39,48 +44,97 @@ std::function<void()> notice_of(LiveEvents::Done done, Verdict verdict, bool is_
   return [tell = std::move(done), refusal = refusal_of_verdict(verdict, is_write)] { tell(&refusal, ""); };
 }
 
+/// Returns the second error, or an empty string. The first attempt may find a connection that broke while it was idle.
+std::string try_twice(const std::function<void()>& read) {
+  for (bool is_last = false;; is_last = true) {
+    try {
+      read();
+      return {};
+    } catch (const std::exception& error) {
+      if (is_last) return error.what();
+    }
+  }
+}
+
 }  // namespace
 
 std::string perform_round(EventStore& store, const std::string& writer, Ledger::Round& round,
                           const EventStore::Clock& clock) {
   std::string trouble;
   try {
-    round.duplicates = round.writes.empty() ? std::vector<std::size_t>() : store.append(writer, round.writes, clock);
+    round.counts = round.writes.empty() ? std::vector<std::size_t>() : store.append(writer, round.writes, clock);
   } catch (const std::exception& error) {
     trouble = error.what();  // A full database can still be read.
   }
   try {
-    const EventState bounds = round.writes.empty() ? store.bounds() : EventState{EventStore::kEnd};
-    const auto keep = [&round](StoredEvent event) { round.events.push_back(std::move(event)); };
-    round.state = bounds.head <= std::min(round.known, round.after)
-                      ? bounds
-                      : store.read(round.known, round.after, EventStore::kEnd, keep);
+    const bool may_be_idle = round.writes.empty() && round.models.empty();
+    if (const EventState bounds = may_be_idle ? store.bounds(round.known) : EventState();
+        may_be_idle && bounds.place() == round.known) {
+      round.news = {bounds, std::vector<StoredEvent>()};
+    } else {
+      round.news = store.follow(round.known, round.models);
+    }
   } catch (const std::exception& error) {
     if (trouble.empty()) trouble = error.what();
   }
   return trouble;
 }
 
-LiveEvents::LiveEvents(const std::string& address, const SharedKey& key, Log log)
-    : store_(address, true, key), log_(std::move(log)) {}
+std::string perform_fetch(EventStore& store, Ledger::Fetch& fetch) {
+  return try_twice([&] {
+    constexpr std::size_t kSlack = 10'000;
+    fetch.events.clear();
+    const auto add = [&fetch](StoredEvent event) {
+      UserEvents& events = fetch.events[std::exchange(event.user, {})];
+      events.add(std::move(event));
+      if (events.latest().size() > kSlack) events.settle(0);
+    };
+    fetch.state =
+        store.read_users(fetch.users, fetch.after, fetch.last, std::time(nullptr) - kLongestVisitSeconds, add);
+    for (auto& [user, events] : fetch.events) events.settle(0);
+  });
+}
 
-void LiveEvents::start(const EventMark& model) {
-  if (store_.position_of(model) > store_.bounds().head) {
+LiveEvents::LiveEvents(const std::string& address, const SharedKey& key, std::size_t cache_bytes, Log log)
+    : store_(address, true, key), log_(std::move(log)), ledger_(cache_bytes) {}
+
+void LiveEvents::warn_of_other_shop(const View& view) {
+  constexpr EventPosition kSample = 100;
+  constexpr std::size_t kMoreThanChance = 5;
+  if (view.mark.contains(store_.name())) return;
+  const EventPosition head = store_.bounds().head;
+  std::set<std::string> items;
+  (void)store_.read({head - std::min(head, kSample)}, head,
+                    [&items](const StoredEvent& event) { items.insert(event.item); });
+  const auto is_known = [&view](const std::string& item) {
+    return view.catalog().find(Side::kItems, item).has_value();
+  };
+  if (items.size() >= kMoreThanChance && std::ranges::none_of(items, is_known))
+    log_.warn(store_.address() +
+              ": the model knows no item of the latest events; if they are another shop's, use another file, or add "
+              "?schema=NAME to the URL");
+}
+
+void LiveEvents::start(const View& first) {
+  const EventPlace model = store_.place_of(first.mark);
+  if (const EventState state = store_.bounds(model); state.common < model.position || state.head < model.position) {
     log_.warn(store_.address() +
               ": the store is older than the model, so the events and erasures between them are missing from it");
-    store_.skip_to(store_.position_of(model));
+    if (!model.stamp) store_.skip_to(model.position);
   }
-  store_.warn_of_gaps(model, log_);
-  follow(model);
+  store_.warn_of_gaps(first.mark, log_);
+  warn_of_other_shop(first);
+  follow(first);
   std::unique_lock lock(mutex_);
   Ledger::Round round = ledger_.begin(seconds_now());
-  lock.unlock();
   if (const std::string trouble = perform_round(store_, writer_, round, seconds_now); !trouble.empty())
     throw Error(ErrorCode::kIo, trouble);
-  log_.info(fmt::format("{}: {} events are newer than the model", store_.address(), round.events.size()));
-  lock.lock();
   (void)ledger_.finish(std::move(round));
+  scans_.emplace(
+      1, 1,
+      Workers<SharedRead>::Handlers{[](const SharedRead&) { return false; }, std::bind_front(&LiveEvents::scan, this)});
   rounds_ = std::jthread([this](const std::stop_token& stop) { run_rounds(stop); });
+  fetches_ = std::jthread([this](const std::stop_token& stop) { run_fetches(stop); });
   expiring_ = std::jthread([this](const std::stop_token& stop) {
     while (sleep_unless_stopped(std::chrono::milliseconds(100), stop)) {
       std::unique_lock own(mutex_);
@@ -89,38 +143,71 @@ void LiveEvents::start(const EventMark& model) {
   });
 }
 
-void LiveEvents::follow(const EventMark& model) {
+void LiveEvents::follow(const View& served) {
+  const std::uint64_t skipped = skipped_events_of(served.catalog().model().trained_json);
   const std::scoped_lock lock(mutex_);
-  served_ = store_.position_of(model);
+  served_ = store_.place_of(served.mark);
+  counts_.skipped = skipped;
   (void)ledger_.judge({served_});
 }
 
+void LiveEvents::wake_threads() {
+  if (round_due_ > Ledger::kAnyTime && ledger_.next_round() < round_due_) round_wanted_.notify_one();
+  if (ledger_.wants_fetch()) fetch_wanted_.notify_one();
+}
+
 void LiveEvents::run_rounds(const std::stop_token& stop) {
-  bool was_down = false;
+  std::set<std::string> troubles;  // of the current outage
   for (std::unique_lock lock(mutex_); !stop.stop_requested();) {
     if (const double due = ledger_.next_round(); due > seconds_now()) {
-      changed_.wait_for(lock, stop, std::chrono::duration<double>(due - seconds_now()),
-                        [&] { return ledger_.next_round() < due; });
+      round_due_ = due;
+      round_wanted_.wait_for(lock, stop, std::chrono::duration<double>(due - seconds_now()),
+                             [&] { return ledger_.next_round() < due; });
+      round_due_ = Ledger::kAnyTime;
       continue;
     }
     Ledger::Round round = ledger_.begin(seconds_now());
     lock.unlock();
+    constexpr std::size_t kMostTroubles = 10;
     const std::string trouble = perform_round(store_, writer_, round, seconds_now);
-    if (std::exchange(was_down, !trouble.empty()) == trouble.empty())
-      was_down ? log_.warn("the event store has failed, so strong requests get status 503: " + trouble)
-               : log_.info("the event store answers again");
+    if (!trouble.empty() && troubles.size() < kMostTroubles && troubles.insert(trouble).second)
+      log_.warn("the event store has failed, so strong requests get status 503: " + trouble);
+    if (round.news && round.news->state.common < round.known.position)
+      log_.warn(
+          fmt::format("{}: the database has lost commits, as in a failover or a restore; the events after position "
+                      "{} up to {} are gone, their tokens fail, and this server repeats the erasures among them",
+                      store_.address(), round.news->state.common, round.known.position));
     lock.lock();
-    for (std::size_t k = 0; round.duplicates && k < round.writes.size(); ++k) {
+    for (std::size_t k = 0; round.counts && k < round.writes.size(); ++k) {
+      const EventWrite& write = *round.writes[k];
+      const std::size_t duplicates = write.events.empty() ? 0 : (*round.counts)[k];
       counts_.commits += k == 0 ? 1 : 0;
-      counts_.events += round.writes[k]->events.size() - (*round.duplicates)[k];
-      counts_.duplicates += (*round.duplicates)[k];
-      counts_.erasures += round.writes[k]->erased_user.empty() ? 0 : 1;
+      counts_.events += write.events.size() - duplicates;
+      counts_.duplicates += duplicates;
+      (write.merge ? counts_.merges : counts_.erasures) += write.erased_user.empty() ? 0 : 1;
     }
     deliver(ledger_.finish(std::move(round)), lock);
+    if (!ledger_.is_down() && !std::exchange(troubles, {}).empty()) log_.info("the event store answers again");
+  }
+}
+
+void LiveEvents::run_fetches(const std::stop_token& stop) {
+  std::unique_lock lock(mutex_);
+  while (fetch_wanted_.wait(lock, stop, [this] { return ledger_.wants_fetch(); }) && !stop.stop_requested()) {
+    Ledger::Fetch fetch = ledger_.begin_fetch(seconds_now());
+    lock.unlock();
+    const std::string trouble = perform_fetch(fetching_store_, fetch);
+    lock.lock();
+    const double failed_before = std::exchange(fetch_failed_at_, trouble.empty() ? Ledger::kAnyTime : seconds_now());
+    if (!trouble.empty() && failed_before == Ledger::kAnyTime)
+      log_.warn("the events of users cannot be read, so eventual reads use the model alone: " + trouble);
+    counts_.fetched_users += fetch.users.size();
+    deliver(ledger_.finish_fetch(std::move(fetch)), lock);
   }
 }
 
 void LiveEvents::deliver(const std::vector<Ledger::Outcome>& outcomes, std::unique_lock<std::mutex>& lock) {
+  wake_threads();
   std::vector<std::function<void()>> notices;
   notices.reserve(outcomes.size());
   for (const Ledger::Outcome& outcome : outcomes) notices.push_back(waiters_.extract(outcome.ticket).mapped()(outcome));
@@ -134,30 +221,35 @@ void LiveEvents::flush(std::chrono::milliseconds patience) {
   for (Deadline deadline = std::chrono::steady_clock::now() + patience;
        ledger_.queued_events() > 0 && std::chrono::steady_clock::now() < deadline;) {
     const std::size_t before = ledger_.queued_events();
-    changed_.wait_for(lock, std::chrono::milliseconds(10));
+    lock.unlock();
+    std::this_thread::sleep_for(std::chrono::milliseconds(10));
+    lock.lock();
     if (ledger_.queued_events() < before) deadline = std::chrono::steady_clock::now() + patience;
   }
   lock.unlock();
   rounds_ = {};
+  fetches_ = {};
   expiring_ = {};
+  scans_.reset();
   if (ledger_.queued_events() == 0) return;
   throw Error(ErrorCode::kIo,
               fmt::format("{} queued events could not be written before the server stopped", ledger_.queued_events()),
               store_.address());
 }
 
-void LiveEvents::write(WriteRequest request, Deadline deadline, Done done) {
+void LiveEvents::write(WriteRequest request, const EventMark& model, Deadline deadline, Done done) {
   const std::size_t count = request.write.events.size();
   request.write.accepted = seconds_now();
+  const bool is_merge = request.write.merge.has_value();
+  if (is_merge) request.write.merge->model = store_.place_of(model);
   std::unique_lock lock(mutex_);
-  const bool was_known = request.is_of_known_user || ledger_.events().contains(request.write.erased_user);
   const std::optional<Ledger::Ticket> ticket =
       ledger_.submit(std::move(request.write), request.is_strong ? std::optional(seconds_at(deadline)) : std::nullopt);
   if (!ticket && request.is_strong && ledger_.is_down()) throw refusal_of_verdict(Verdict::kUnavailable, true);
   if (!ticket)
     throw Refusal(429, "queue_full",
                   fmt::format("the queue of {} events is full; retry later", Ledger::kMostQueuedEvents));
-  changed_.notify_all();
+  wake_threads();
   const std::string end =
       fmt::format(R"("level":"{}","token":"{}-{}"}})", request.is_strong ? "strong" : "eventual", writer_, *ticket) +
       '\n';
@@ -165,97 +257,88 @@ void LiveEvents::write(WriteRequest request, Deadline deadline, Done done) {
     lock.unlock();
     return done(nullptr, fmt::format(R"({{"queued":{},{})", count, end));
   }
-  waiters_[*ticket] = [tell = std::move(done), count, end, was_known](const Ledger::Outcome& outcome) {
+  waiters_[*ticket] = [tell = std::move(done), count, end, is_merge,
+                       is_in_model = request.is_of_known_user](const Ledger::Outcome& outcome) {
     const std::string start =
-        count == 0 ? fmt::format(R"({{"erased":true,"was_known":{},)", was_known)
-                   : fmt::format(R"({{"recorded":{},"duplicates":{},)", count - outcome.duplicates, outcome.duplicates);
+        is_merge     ? fmt::format(R"({{"merged":true,"moved":{},)", outcome.count)
+        : count == 0 ? fmt::format(R"({{"erased":true,"was_known":{},)", is_in_model || outcome.count > 0)
+                     : fmt::format(R"({{"recorded":{},"duplicates":{},)", count - outcome.count, outcome.count);
     return notice_of(tell, outcome.verdict, true, start + end);
   };
 }
 
 bool LiveEvents::complete(const Query& query, Reading& reading, Deadline began, Deadline deadline, Done done) {
   constexpr double kTokenWait = 2.0;
-  constexpr double kEventualWait = 0.25;
-  Ledger::Need need{store_.position_of(reading.view->mark), Ledger::kAnyTime, query.after};
+  Ledger::Need need{store_.place_of(reading.view->mark), Ledger::kAnyTime, query.after};
   if (query.max_staleness) need.since = seconds_at(began) - *query.max_staleness;
   if (query.level.kind == ReadLevel::Kind::kStrong) need.since = seconds_at(began);
-  const bool wants_events = need.is_strict() || query.level.kind != ReadLevel::Kind::kAt;
+  const auto read = std::make_shared<Read>(Read{{query, reading}, std::move(need), deadline, std::move(done)});
+  const bool is_strict = read->need.is_strict();
   const std::scoped_lock lock(mutex_);
-  if (const std::optional<Verdict> verdict = wants_events ? ledger_.judge(need) : Verdict::kDone) {
+  if (is_strict || query.level.kind != ReadLevel::Kind::kAt) read->gathering.pin_users(ledger_, read->need);
+  if (const std::optional<Verdict> verdict = ledger_.judge(read->need)) {
     if (verdict != Verdict::kDone) throw refusal_of_verdict(*verdict, false);
-    reading.live = gather(query, *reading.view, wants_events);
-    return true;
+    if (!gather(*read)) return true;
+    scans_->push("", read);
+    return false;
   }
   double until = seconds_at(deadline);
-  if (need.write || !need.is_strict())
-    until = std::min(until, seconds_now() + (need.write ? kTokenWait : kEventualWait));
-  waiters_[ledger_.await(std::move(need), until)] = [this, &query, &reading,
-                                                     tell = std::move(done)](const Ledger::Outcome& outcome) {
-    if (outcome.verdict == Verdict::kDone) reading.live = gather(query, *reading.view, true);
-    return notice_of(tell, outcome.verdict, false, "");
+  if (query.after || !is_strict)
+    until = std::min(until, seconds_now() + (query.after ? kTokenWait : Ledger::kFetchWait));
+  waiters_[ledger_.await(read->need, until)] = [this, read](const Ledger::Outcome& outcome) -> std::function<void()> {
+    if (outcome.verdict == Verdict::kDone && gather(*read)) return [this, read] { scans_->push("", read); };
+    return notice_of(read->done, outcome.verdict, false, "");
   };
-  changed_.notify_all();
+  wake_threads();
   return false;
 }
 
-LiveUsers LiveEvents::gather(const Query& query, const View& view, bool wants_events) const {
-  const EventPosition learned = store_.position_of(view.mark);
-  const auto newer = [&](const std::vector<StoredEvent>& events) {
-    return std::span(
-        wants_events ? std::ranges::upper_bound(events, learned, {}, &StoredEvent::position) : events.end(),
-        events.end());
-  };
-  const auto& erasures = ledger_.state().erasures;
-  LiveUsers live;
-  const auto add_user = [&](const std::string& given) {
-    const std::string id = stored_id(view.catalog().ids(Side::kUsers), given);
-    if (const auto found = erasures.find(id); found != erasures.end() && found->second.hides_user_at(learned))
-      live.erased.insert(given);
-    if (const auto found = ledger_.events().find(id); found != ledger_.events().end() && !live.events.contains(given))
-      std::ranges::copy(newer(found->second), std::back_inserter(live.events[given]));
-  };
-  std::ranges::for_each(query.users, add_user);
-  std::multimap<std::string, std::string> items;
-  for (const Ask& ask : query.asks) {
-    if (ask.id && query.side() == Side::kUsers) add_user(*ask.id);
-    if (ask.viewer) add_user(*ask.viewer);
-    if (query.kind == Query::Kind::kAudience)
-      items.emplace(stored_id(view.catalog().ids(Side::kItems), ask.id.value_or("")), ask.id.value_or(""));
+bool LiveEvents::gather(Read& read) {
+  read.gathering.take_from(ledger_, read.need.model, std::time(nullptr));
+  read.need.users.clear();
+  read.may_lack_events = ledger_.may_lack_events(read.need);
+  const bool is_silent = !ledger_.can_read() || seconds_now() - ledger_.fresh_at() > Ledger::kFetchWait;
+  return read.gathering.needs_scan() && !(is_silent && read.may_lack_events);
+}
+
+void LiveEvents::scan(const std::vector<SharedRead>& reads, unsigned /*worker*/) {
+  for (const SharedRead& read : reads) {
+    Verdict verdict = Verdict::kUnavailable;
+    if (std::chrono::steady_clock::now() < read->deadline)
+      (void)try_twice([&] { verdict = read->gathering.scan(scanning_store_) ? Verdict::kDone : Verdict::kPruned; });
+    notice_of(read->done, read->may_lack_events ? Verdict::kDone : verdict, false, "")();
   }
-  if (query.kind != Query::Kind::kAudience && query.kind != Query::Kind::kModel) return live;
-  for (const auto& [user, erasure] : erasures) {
-    if (erasure.hides_user_at(learned)) live.erased.insert(user);
-  }
-  if (items.empty()) return live;
-  for (const auto& [user, events] : ledger_.events()) {
-    for (const StoredEvent& event : newer(events)) {
-      for (auto [item, end] = items.equal_range(event.item); item != end; ++item)
-        live.events[item->second].push_back(event);
-    }
-  }
-  return live;
 }
 
 bool LiveEvents::is_stale() const {
   constexpr double kLongestSilence = 5.0;
   const std::scoped_lock lock(mutex_);
-  return ledger_.is_down() || seconds_now() - ledger_.fresh_at() > kLongestSilence;
+  return ledger_.is_down() || seconds_now() - fetch_failed_at_ < kLongestSilence ||
+         seconds_now() - ledger_.fresh_at() > kLongestSilence;
 }
 
 void LiveEvents::add_metrics(PrometheusText& text) const {
-  text.family("event_store_up", "1 if the event store answers; otherwise 0.").add(!is_stale());
+  text.family("event_store_up", "1 if the event store can be read and written; otherwise 0.").add(!is_stale());
   const std::scoped_lock lock(mutex_);
   text.family("events_recorded_total", "Number of events that this server has committed.").add(counts_.events);
   text.family("events_duplicate_total", "Number of events dropped for a known idempotency key.")
       .add(counts_.duplicates);
   text.family("erasures_total", "Number of erasures that this server has committed.").add(counts_.erasures);
+  text.family("merges_total", "Number of merges of a visitor into a user that this server has committed.")
+      .add(counts_.merges);
   text.family("event_commits_total", "Number of transactions that held these writes.").add(counts_.commits);
   text.family("events_queued", "Number of events that await their commit.").add(ledger_.queued_events());
   text.family("event_staleness_seconds", "Time since this server last read the event store.")
       .add(seconds_now() - ledger_.fresh_at());
+  const EventPosition learned = std::max<EventPosition>(ledger_.position_of(served_), 1);
   text.family("events_behind", "Number of positions in the event store that the served model has not learned.")
-      .add(std::max(ledger_.state().head, served_) -
-           std::max<EventPosition>(served_, std::min<EventPosition>(ledger_.state().head, 1)));
+      .add(std::max(ledger_.state().head, learned) - learned);
+  text.family("events_skipped", "Number of events that the updates since the served model's training could not use.")
+      .add(counts_.skipped);
+  text.family("event_store_losses_total", "Number of times that the database has lost commits.").add(ledger_.losses());
+  text.family("event_cache_bytes", "Memory of the cached events.").add(ledger_.cached_bytes());
+  text.family("event_cache_misses_total", "Number of users whose events were read from the database.")
+      .add(counts_.fetched_users);
 }
 
 }  // namespace concerto::serve

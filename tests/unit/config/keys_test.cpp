@@ -82,7 +82,7 @@ TEST(ConfigToJson, HasEveryKeyWithDefaultsFilledIn) {
   EXPECT_EQ(
       config_to_json(config),
       R"({"data": {"train": "in.txt", "test": null, "validation": null, "format": "auto", "events": null, )"
-      R"("event_store": null, "event_position": 0, )"
+      R"("event_store": null, "event_position": 0, "event_archive": null, )"
       R"("separator": null, )"
       R"("header": "auto", "encoding": null, "missing": "error", "duplicates": "last", )"
       R"("min_value": null, "max_value": null, "outliers": "cap", "min_count": 1, "ids": "auto", "users": 0, "items": 0, )"

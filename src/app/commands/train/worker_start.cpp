@@ -249,7 +249,8 @@ void WorkerStart::load(const data::Team& team, const std::stop_token& stop) {
   if (!given.data.event_store.empty()) {
     // A worker that has its data already, or resumes a run, has the earliest position.
     const EventPosition position = team.least(run_.config.data.event_position);
-    given.data.event_position = run_.config.data.event_position = run_.source.events.begin()->second = position;
+    given.data.event_position = run_.config.data.event_position = run_.source.events.begin()->second.position =
+        position;
   }
   const auto load_into = [&](std::unique_ptr<JobData>& data, const ReadingRules& rules, const Log& log) {
     if (!team.any(data == nullptr)) return;

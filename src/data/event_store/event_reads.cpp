@@ -1,0 +1,176 @@
+// The functions of EventStore that only read.
+#include <algorithm>
+#include <charconv>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "data/event_store/event_store.hpp"
+
+namespace concerto {
+namespace {
+
+constexpr Database::Intent kReading = Database::Intent::kRead;
+constexpr const char* kSelectEvents =
+    "SELECT user_id, item_id, type, value, time, position, received FROM concerto_events WHERE ";
+
+template <class Number>
+Number number_in(const std::string& cell) {
+  Number number{};
+  std::from_chars(cell.data(), cell.data() + cell.size(), number);
+  return number;
+}
+
+}  // namespace
+
+StoredEvent EventStore::event_in(const Database::Row& row) const {
+  return {cipher().unsealed(row[0]),
+          cipher().unsealed(row[1]),
+          row[2],
+          row[3].empty() ? std::nullopt : std::optional(number_in<float>(row[3])),
+          number_in<std::int64_t>(row[4]),
+          "",
+          number_in<EventPosition>(row[5]),
+          number_in<std::int64_t>(row[6])};
+}
+
+void EventStore::read_range(EventPosition after, EventPosition last, const std::string& condition,
+                            const std::string& parameter, const VisitEvent& visit) {
+  Database::Row values{std::to_string(after), std::to_string(last)};
+  if (!parameter.empty()) values.push_back(parameter);
+  database_->for_each(fmt::format("{}position > $1 AND position <= $2{} ORDER BY position", kSelectEvents, condition),
+                      values, [&](const Database::Row& row) { visit(event_in(row)); });
+}
+
+void EventStore::read_erasures(EventPosition after, bool with_merges, EventState& state) {
+  const std::string merge =
+      is_upgraded_ ? "EXISTS (SELECT 1 FROM concerto_merges m WHERE m.position = e.position AND was_erased = 0)"
+                   : "1 = 0";
+  database_->for_each(
+      fmt::format(
+          "SELECT user_id, position, returned, CASE WHEN {} THEN 1 END FROM concerto_erasures e WHERE (position "
+          "> $1 OR returned > $1){}",
+          merge, with_merges ? "" : " AND NOT " + merge),
+      {std::to_string(after)}, [&](const Database::Row& row) {
+        state.erasures[cipher().unsealed(row[0])] = {std::stoull(row[1]), std::stoull(row[2]), !row[3].empty()};
+      });
+}
+
+EventState EventStore::bounds(const EventPlace& known) {
+  EventState state;
+  connected([&] { state = read_bounds(known); });
+  return state;
+}
+
+EventState EventStore::read(const EventPlace& known, EventPosition last, const VisitEvent& visit) {
+  EventState result;
+  transact(kReading, known, [&](EventState& state) {
+    read_erasures(0, true, state);
+    last = std::min(last, state.head);
+    if (state.common < std::min(last, state.pruned))
+      read_range(state.common, std::min(last, state.pruned), std::string(" AND ") + kIsOfErasedUser, "", visit);
+    for (EventPosition after = std::max(state.common, state.pruned); after < last; after += kEventsAtATime)
+      read_range(after, std::min(last, after + kEventsAtATime), "", "", visit);
+    result = std::move(state);
+  });
+  return result;
+}
+
+EventNews EventStore::follow(const EventPlace& known, std::span<const EventPlace> models) {
+  constexpr EventPosition kMostEvents = 50'000;
+  EventNews news;
+  transact(kReading, known, [&](EventState& state) {
+    for (const EventPlace& model : models) news.models[model] = read_bounds(model).common;
+    const EventPosition after = state.common < known.position ? 0 : known.position;
+    if (after > 0 && after >= state.pruned && state.head - after <= kMostEvents) {
+      std::vector<StoredEvent>& events = news.events.emplace();
+      read_range(after, state.head, "", "", [&events](StoredEvent event) { events.push_back(std::move(event)); });
+    }
+    read_erasures(after, news.events.has_value(), state);
+    database_->for_each(
+        "SELECT writer, sequence, first, last FROM concerto_writers LEFT JOIN concerto_lost_writes USING (writer) "
+        "WHERE "
+        "position > $1 ORDER BY last",
+        {std::to_string(after)}, [&](const Database::Row& row) {
+          WriterState& writer = state.writers[row[0]];
+          writer.sequence = std::stoull(row[1]);
+          if (!row[2].empty()) writer.lost[std::stoull(row[2])] = std::stoull(row[3]);
+        });
+    news.state = std::move(state);
+  });
+  return news;
+}
+
+EventState EventStore::read_users(std::span<const std::string> users, EventPosition after, EventPosition last,
+                                  std::int64_t since, const VisitEvent& visit) {
+  Database::Row values{std::to_string(after), std::to_string(last), std::to_string(since), name()};
+  std::string keys;
+  for (const std::string& user : users) {
+    values.push_back(cipher().hashed(user));
+    keys += fmt::format("{}${}", keys.empty() ? "" : ",", values.size());
+  }
+  // One statement has one snapshot, and needs one round trip. The plus signs select the index of the users.
+  const std::string sql = fmt::format(
+      "{0}user_key IN ({1}) AND +position <= $2 AND (+position > $1 OR received > $3) "
+      "UNION ALL SELECT user_id, NULL, NULL, NULL, returned, position, 0 FROM concerto_erasures WHERE user_key IN "
+      "({1}) "
+      "UNION ALL SELECT NULL, NULL, NULL, NULL, head, pruned, 0 FROM concerto_store WHERE name = $4",
+      kSelectEvents, keys);
+  EventState state;
+  connected([&] {
+    database_->for_each(sql, values, [&](const Database::Row& row) {
+      if (!row[1].empty()) {
+        visit(event_in(row));
+      } else if (!row[0].empty()) {
+        state.erasures[cipher().unsealed(row[0])] = {std::stoull(row[5]), std::stoull(row[4])};
+      } else {
+        state.head = std::stoull(row[4]);
+        state.pruned = std::stoull(row[5]);
+      }
+    });
+    if (state.head == 0) (void)read_bounds({});  // It explains that this is another store.
+  });
+  return state;
+}
+
+EventState EventStore::read_items(const std::set<std::string>& items, EventPosition after, const VisitEvent& visit) {
+  const std::string item = cipher().is_plain() && items.size() == 1 ? *items.begin() : "";
+  EventState result;
+  transact(kReading, {}, [&](EventState& state) {
+    read_erasures(after, true, state);
+    for (; !items.empty() && after < state.head; after += kEventsAtATime) {
+      read_range(after, after + kEventsAtATime, item.empty() ? "" : " AND item_id = $3", item, [&](StoredEvent event) {
+        if (items.contains(event.item)) visit(std::move(event));
+      });
+    }
+    result = std::move(state);
+  });
+  return result;
+}
+
+void EventStore::for_each_active_user(std::int64_t time, const std::function<void(const std::string&)>& visit) {
+  transact(kReading, {}, [&](const EventState& state) {
+    for (EventPosition after = state.pruned; after < state.head; after += kEventsAtATime) {
+      read_range(after, after + kEventsAtATime, " AND received > $3", std::to_string(time),
+                 [&](const StoredEvent& event) { visit(event.user); });
+    }
+    if (is_upgraded_)
+      database_->for_each("SELECT user_id FROM concerto_merges", {},
+                          [&](const Database::Row& row) { visit(cipher().unsealed(row[0])); });
+  });
+}
+
+EventPosition EventStore::received_by(std::int64_t time, EventPosition last) {
+  transact(kReading, {}, [&](const EventState& state) {
+    last = std::min(last, state.head);
+    for (EventPosition after = state.pruned; after < last; after += kEventsAtATime) {
+      const auto later = database_->run(
+          "SELECT MIN(position) FROM concerto_events WHERE position > $1 AND position <= $2 AND received > $3",
+          {std::to_string(after), std::to_string(after + kEventsAtATime), std::to_string(time)});
+      if (!later[0][0].empty()) last = std::min<EventPosition>(last, std::stoull(later[0][0]) - 1);
+    }
+  });
+  return last;
+}
+
+}  // namespace concerto

@@ -1,0 +1,301 @@
+// The functions of EventStore that change it.
+#include <algorithm>
+#include <cmath>
+#include <ctime>
+#include <thread>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/base/checksum.hpp"
+#include "concerto/base/error.hpp"
+
+#include "data/event_store/event_store.hpp"
+
+namespace concerto {
+namespace {
+
+constexpr Database::Intent kWriting = Database::Intent::kWrite;
+
+/// Keys are distinct only within a user, so a merged event gets one that also depends on its visitor.
+std::string merged_key(const std::string& visitor, const std::string& key) {
+  const std::string both = visitor + '\x1f' + key;
+  return key.empty() ? "" : '\x1e' + checksum_text(checksum(std::as_bytes(std::span(both))));
+}
+
+}  // namespace
+
+/// The work of one call of `append`, within its transaction.
+class EventStore::Commit {
+ public:
+  Commit(EventStore& store, EventState& state, const Clock& clock)
+      : store_(store), database_(*store.database_), cipher_(store.cipher()), state_(state), began_(state.head) {
+    const double own_time = clock();
+    const double time = database_.now();
+    stamp_ = std::max<std::int64_t>(state.stamp + 1, std::llround(1e6 * time));
+    read_recent_erasures(clock, own_time - time);
+  }
+
+  /// `count` must stay valid until `finish`.
+  void add(const EventWrite& write, std::size_t& count) {
+    for (const StoredEvent& event : write.events) add_event(write, event, count);
+    if (write.erased_user.empty()) return;
+    flush();
+    count = write.merge        ? merge(write.erased_user, *write.merge)
+            : write.lost_after ? erase_again(write.erased_user, *write.lost_after)
+                               : erase_with_merged(write.erased_user);
+  }
+
+  void finish() {
+    flush();
+    database_.run("INSERT INTO concerto_commits VALUES ($1, $2)", {std::to_string(stamp_), std::to_string(began_)});
+  }
+
+ private:
+  struct RecentErasure {
+    std::int64_t stamp;
+    double time;  // on the writer's clock
+    std::string merged_into;
+  };
+  /// An event with its key as it is stored.
+  using KeyedEvents = std::vector<StoredEvent>;
+
+  void read_recent_erasures(const Clock& clock, double offset) {
+    const auto rows = database_.run(
+        "SELECT e.user_id, time, m.user_id FROM concerto_erasures e JOIN concerto_erasure_times USING (position) LEFT "
+        "JOIN concerto_merges m USING (position) WHERE position > $1",
+        {std::to_string(state_.common)});
+    // The writer's clock is read first, so a delay makes an erasure seem earlier, and no later write is lost.
+    for (int sample = 0; sample < 2 && !rows.empty(); ++sample) {
+      const double own_time = clock();
+      offset = std::max(offset, own_time - database_.now());
+    }
+    for (const auto& row : rows) {
+      erasures_[cipher_.unsealed(row[0])] = {std::stoll(row[1]), 1e-6 * std::stod(row[1]) + offset,
+                                             row[2].empty() ? "" : cipher_.unsealed(row[2])};
+    }
+  }
+
+  void add_event(const EventWrite& write, StoredEvent event, std::size_t& dropped) {
+    event.key = cipher_.hashed(event.key);
+    event.received = now_;
+    // Each merge that is followed is later than the one before, so this ends.
+    for (std::int64_t seen = write.known.stamp.value_or(0) + 1; erasures_.contains(event.user);) {
+      const RecentErasure& erasure = erasures_.at(event.user);
+      if (erasure.stamp < seen || erasure.time <= write.accepted) break;
+      if (erasure.merged_into.empty()) {
+        ++state_.head;  // Followers look for the token of a write only when the head has moved.
+        return;
+      }
+      event.key = merged_key(cipher_.hashed(event.user), event.key);
+      event.user = erasure.merged_into;
+      seen = erasure.stamp + 1;
+    }
+    push(event, &dropped);
+  }
+
+  void push(const StoredEvent& event, std::size_t* dropped) {
+    rows_.push_back({std::to_string(++state_.head), cipher_.hashed(event.user), cipher_.sealed(event.user),
+                     cipher_.sealed(event.item), event.type, event.value ? fmt::to_string(*event.value) : "",
+                     std::to_string(event.time), std::to_string(event.received), event.key});
+    if (dropped != nullptr && !event.key.empty()) ++*(keyed_[state_.head] = dropped);
+  }
+
+  void flush() {
+    constexpr std::size_t kRowsOfStatement = 100;
+    const std::vector<Database::Row> rows = std::exchange(rows_, {});
+    if (rows.empty()) return;
+    for (std::size_t first = 0; first < rows.size(); first += kRowsOfStatement) {
+      std::string sql = "INSERT INTO concerto_events VALUES ";
+      Database::Row values;
+      for (const Database::Row& row : std::span(rows).subspan(first, std::min(kRowsOfStatement, rows.size() - first))) {
+        const char* separator = values.empty() ? "($" : "),($";
+        for (const std::string& value : row) {
+          values.push_back(value);
+          sql.append(std::exchange(separator, ",$")).append(std::to_string(values.size()));
+        }
+      }
+      database_.run(sql + ") ON CONFLICT (user_key, key) DO NOTHING", values);
+    }
+    const Database::Row range{rows.front()[0], rows.back()[0]};
+    // The plus sign keeps the database from walking through all erased users.
+    database_.run(
+        "UPDATE concerto_erasures SET returned = $2 WHERE +returned = 0 AND user_key IN (SELECT user_key FROM "
+        "concerto_events WHERE position BETWEEN $1 AND $2)",
+        range);
+    if (keyed_.empty()) return;
+    for (const auto& row :
+         database_.run("SELECT position FROM concerto_events WHERE position BETWEEN $1 AND $2", range)) {
+      if (const auto stored = keyed_.find(std::stoull(row[0])); stored != keyed_.end()) --*stored->second;
+    }
+    keyed_.clear();
+  }
+
+  [[nodiscard]] std::optional<Erasure> erasure_of(const std::string& user) {
+    const auto rows = database_.run(
+        "SELECT position, returned, was_erased FROM concerto_erasures e LEFT JOIN concerto_merges USING (position) "
+        "WHERE e.user_key = $1",
+        {cipher_.hashed(user)});
+    if (rows.empty()) return std::nullopt;
+    return Erasure{std::stoull(rows[0][0]), std::stoull(rows[0][1]), rows[0][2] == "0"};
+  }
+
+  [[nodiscard]] KeyedEvents events_of(const std::string& user, EventPosition after) {
+    KeyedEvents events;
+    database_.for_each(
+        "SELECT user_id, item_id, type, value, time, position, received, key FROM concerto_events WHERE user_key = $1 "
+        "AND +position > $2 ORDER BY +position",
+        {cipher_.hashed(user), std::to_string(after)},
+        [&](const Database::Row& row) { events.emplace_back(store_.event_in(row)).key = row.back(); });
+    return events;
+  }
+
+  /// Returns the number of deleted events.
+  std::size_t erase(const std::string& user) {
+    const std::string key = cipher_.hashed(user);
+    const auto count = database_.run("SELECT COUNT(*) FROM concerto_events WHERE user_key = $1", {key});
+    database_.run("DELETE FROM concerto_events WHERE user_key = $1", {key});
+    database_.run(
+        "INSERT INTO concerto_erasures VALUES ($1, $2, $3, 0) ON CONFLICT (user_key) DO UPDATE SET position = $3, "
+        "returned = 0",
+        {key, cipher_.sealed(user), std::to_string(++state_.head)});
+    database_.run("INSERT INTO concerto_erasure_times VALUES ($1, $2)",
+                  {std::to_string(state_.head), std::to_string(stamp_)});
+    return std::stoull(count[0][0]);
+  }
+
+  /// Also erases those who got the user's interactions, and all their visitors. Two users who share only a visitor, as
+  /// on a family's computer, stay apart.
+  std::size_t erase_with_merged(const std::string& user) {
+    std::vector<std::string> users{user};
+    std::set<std::string> known{user};
+    for (const char* const sql : {"SELECT user_id FROM concerto_merges WHERE visitor_key = $1",
+                                  "SELECT visitor_id FROM concerto_merges WHERE user_key = $1"}) {
+      for (std::size_t k = 0; k < users.size(); ++k) {
+        for (const auto& row : database_.run(sql, {cipher_.hashed(users[k])})) {
+          if (const auto [other, is_new] = known.insert(cipher_.unsealed(row[0])); is_new) users.push_back(*other);
+        }
+      }
+    }
+    std::size_t count = 0;
+    for (const std::string& one : users) {
+      count += erase(one);
+      database_.run("DELETE FROM concerto_merges WHERE user_key = $1", {cipher_.hashed(one)});
+    }
+    return count;
+  }
+
+  /// The user's later events move behind the erasure, where they count as a return.
+  std::size_t erase_again(const std::string& user, EventPosition lost_after) {
+    const std::optional<Erasure> erasure = erasure_of(user);
+    if (erasure && erasure->position > lost_after && !erasure->is_merge) {  // Another server was faster.
+      ++state_.head;
+      return 0;
+    }
+    const KeyedEvents later = events_of(user, lost_after);
+    const std::size_t count = erase(user);
+    database_.run("DELETE FROM concerto_merges WHERE user_key = $1 AND position <= $2",
+                  {cipher_.hashed(user), std::to_string(lost_after)});
+    for (const StoredEvent& event : later) push(event, nullptr);
+    return count;
+  }
+
+  /// The visitor is erased, so that models and data files no longer count for it, and its events are written again.
+  std::size_t merge(const std::string& visitor, const Merge& merge) {
+    const std::optional<Erasure> erasure = erasure_of(visitor);
+    KeyedEvents events = events_of(visitor, 0);
+    const EventPosition model = store_.read_bounds(merge.model).common;
+    if (merge.earlier && !(erasure && erasure->hides_user_at(model))) {
+      const auto unlearned = std::ranges::upper_bound(events, model, {}, &StoredEvent::position);
+      const std::vector<StoredEvent> earlier = merge.earlier({events.begin(), unlearned});
+      events.insert(events.begin(), earlier.begin(), earlier.end());
+    }
+    erase(visitor);
+    database_.run("INSERT INTO concerto_merges VALUES ($1, $2, $3, $4, $5, $6)",
+                  {std::to_string(state_.head), cipher_.hashed(visitor), cipher_.sealed(visitor),
+                   cipher_.hashed(merge.user), cipher_.sealed(merge.user), erasure && !erasure->is_merge ? "1" : "0"});
+    for (StoredEvent& event : events) {
+      event.user = merge.user;
+      event.key = merged_key(cipher_.hashed(visitor), event.key);
+      push(event, nullptr);
+    }
+    return events.size();
+  }
+
+  EventStore& store_;
+  Database& database_;
+  const IdCipher& cipher_;
+  EventState& state_;
+  EventPosition began_;
+  std::int64_t now_ = std::time(nullptr);
+  std::int64_t stamp_ = 0;
+  std::map<std::string, RecentErasure> erasures_;  // that the writer of the first write did not know
+  std::vector<Database::Row> rows_;                // that are not yet inserted
+  std::map<EventPosition, std::size_t*> keyed_;    // Those of them that count as dropped until they are found.
+};
+
+std::vector<std::size_t> EventStore::append(const std::string& writer,
+                                            std::span<const std::shared_ptr<const EventWrite>> writes,
+                                            const Clock& clock) {
+  std::vector<std::size_t> counts(writes.size());
+  transact(kWriting, writes.front()->known, [&](EventState& state) {
+    const auto known = database_->run("SELECT sequence FROM concerto_writers WHERE writer = $1", {writer});
+    const std::uint64_t committed = known.empty() ? 0 : std::stoull(known[0][0]);
+    if (committed >= writes.back()->sequence) return;
+    if (committed < acknowledged_)
+      database_->run("INSERT INTO concerto_lost_writes VALUES ($1, $2, $3)",
+                     {writer, std::to_string(committed + 1), std::to_string(acknowledged_)});
+    Commit commit(*this, state, clock);
+    for (std::size_t k = 0; k < writes.size(); ++k) {
+      if (writes[k]->sequence > committed) commit.add(*writes[k], counts[k]);
+    }
+    commit.finish();
+    database_->run(
+        "INSERT INTO concerto_writers VALUES ($1, $2, $3) ON CONFLICT (writer) DO UPDATE SET sequence = $2, position = "
+        "$3",
+        {writer, std::to_string(writes.back()->sequence), std::to_string(state.head)});
+  });
+  acknowledged_ = writes.back()->sequence;
+  if (std::ranges::any_of(writes, [](const auto& write) { return !write->erased_user.empty() && !write->merge; }))
+    connected([this] { database_->forget_deleted(); });
+  return counts;
+}
+
+void EventStore::skip_to(EventPosition position) {
+  transact(kWriting, {}, [position](EventState& state) { state.head = std::max(state.head, position); });
+}
+
+void EventStore::prune(EventPosition last) {
+  // The first transaction hides all of these events from readers.
+  for (bool has_more = true; has_more;) {
+    transact(kWriting, {}, [&](EventState& state) {
+      state.pruned = std::max(state.pruned, std::min(last, state.head));
+      const std::string prunable = std::string("FROM concerto_events WHERE position <= $1 AND NOT ") + kIsOfErasedUser;
+      const auto first =
+          database_->run("SELECT position " + prunable + " ORDER BY position LIMIT 1", {std::to_string(state.pruned)});
+      has_more = !first.empty();
+      if (!has_more) return;
+      const Database::Row end{
+          std::to_string(std::min<EventPosition>(state.pruned, std::stoull(first[0][0]) + kEventsAtATime))};
+      database_->run("DELETE " + prunable, end);
+      if (is_upgraded_)
+        database_->run(
+            "DELETE FROM concerto_commits WHERE stamp < (SELECT stamp FROM concerto_commits WHERE after >= $1 OR stamp "
+            "= "
+            "(SELECT MAX(stamp) FROM concerto_commits) ORDER BY stamp LIMIT 1)",
+            end);
+    });
+    std::this_thread::sleep_for(
+        std::chrono::milliseconds(has_more ? 30 : 0));  // SQLite does not queue the writers that wait.
+  }
+}
+
+void EventStore::change_key(const AtRestKey& key) {
+  if (cipher().is_plain()) throw Error(ErrorCode::kBadInput, "the event store is not encrypted", address());
+  transact(kWriting, {}, [&](const EventState&) {
+    database_->run("UPDATE concerto_store SET secret = $1", {cipher().wrapped(key)});
+  });
+  database_->forget_deleted();
+}
+
+}  // namespace concerto

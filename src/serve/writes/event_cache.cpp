@@ -1,0 +1,173 @@
+// See event_cache.hpp.
+#include "serve/writes/event_cache.hpp"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+namespace concerto::serve {
+namespace {
+
+constexpr std::size_t kLatestEvents = 200;
+/// Moving events to OlderEvents copies that, so it is done for many at once.
+constexpr std::size_t kUsualSlack = 50;
+
+/// Includes the overhead of the allocator.
+std::size_t bytes_of_text(const std::string& text) {
+  constexpr std::size_t kInPlace = 15;
+  return text.capacity() > kInPlace ? text.capacity() + 24 : 0;
+}
+
+}  // namespace
+
+void UserEvents::settle(std::size_t slack) {
+  constexpr std::size_t kMostOlder = 100'000;
+  constexpr std::size_t kBytesOfOlder = 128;
+  if (!std::ranges::is_sorted(latest_, {}, &StoredEvent::position))
+    std::ranges::sort(latest_, {}, &StoredEvent::position);
+  if (latest_.size() <= kLatestEvents + slack) return;
+  OlderEvents older = older_ ? *older_ : OlderEvents();
+  const auto end = latest_.end() - kLatestEvents;
+  for (StoredEvent& event : std::span(latest_.begin(), end)) {
+    older.last = std::max(older.last, event.position);
+    if (older.by_item_and_type.size() == kMostOlder) continue;
+    const std::size_t bytes = kBytesOfOlder + bytes_of_text(event.item) + bytes_of_text(event.type);
+    const auto [last, is_new] = older.by_item_and_type.try_emplace({std::move(event.item), std::move(event.type)});
+    if (event.position > last->second.position) last->second = {event.position, event.value};
+    older_bytes_ += is_new ? bytes : 0;
+  }
+  latest_ = {std::make_move_iterator(end), std::make_move_iterator(latest_.end())};
+  older_ = std::make_shared<const OlderEvents>(std::move(older));
+}
+
+std::size_t UserEvents::bytes() const noexcept {
+  std::size_t bytes = older_bytes_ + latest_.capacity() * sizeof(StoredEvent);
+  for (const StoredEvent& event : latest_)
+    bytes += bytes_of_text(event.user) + bytes_of_text(event.item) + bytes_of_text(event.type);
+  return bytes;
+}
+
+EventCache::Pin EventCache::pin(const std::string& user) {
+  if (const auto found = by_user_.find(user); found != by_user_.end()) {
+    entries_.splice(entries_.begin(), entries_, found->second);
+    return entries_.front();
+  }
+  Pin entry = entries_.emplace_front(std::make_shared<Entry>(Entry{user}));
+  by_user_.emplace(entry->user, entries_.begin());
+  weigh(*entry);
+  evict();
+  return entry;
+}
+
+void EventCache::want(const Pin& entry, EventPosition model) {
+  if (entry->is_fetched_now) return;  // A read that this fetch does not satisfy asks again.
+  if (entry->wanted == kNoModel) wanted_.push_back(entry);
+  entry->wanted = std::min(entry->wanted, model);
+}
+
+EventCache::Fetch EventCache::begin_fetch(EventPosition head) {
+  constexpr std::size_t kUsersOfFetch = 100;
+  Fetch fetch{.last = head};
+  for (; !wanted_.empty() && fetch.users.size() < kUsersOfFetch; wanted_.pop_front()) {
+    Entry& entry = *fetched_now_.emplace_back(wanted_.front());
+    empty(entry);
+    entry.is_fetched_now = true;
+    fetch.users.push_back(entry.user);
+    fetch.after = std::min(fetch.after, std::exchange(entry.wanted, kNoModel));
+  }
+  return fetch;
+}
+
+bool EventCache::finish_fetch(Fetch fetch) {
+  bool is_complete = true;
+  for (const Pin& entry : std::exchange(fetched_now_, {})) {
+    if (!std::exchange(entry->is_fetched_now, false)) continue;
+    std::optional<Erasure> erasure;
+    if (fetch.state && fetch.state->erasures.contains(entry->user)) erasure = fetch.state->erasures.at(entry->user);
+    const bool is_erased_since = entry->erasure && entry->erasure->position > fetch.last;
+    if (!fetch.state || (erasure && erasure->position > fetch.last && !is_erased_since)) {
+      is_complete = false;
+      empty(*entry);
+      continue;
+    }
+    if (!is_erased_since) {
+      const UserEvents later = std::exchange(entry->events, std::move(fetch.events[entry->user]));
+      for (const StoredEvent& event : later.latest()) entry->events.add(event);
+    }
+    if (erasure && erasure->returned > fetch.last) erasure->returned = 0;
+    if (!entry->erasure) entry->erasure = erasure;
+    entry->events.settle(kUsualSlack);
+    entry->after = fetch.after;
+    entry->pruned = fetch.state->pruned;
+    weigh(*entry);
+  }
+  if (!fetch.state) {
+    for (const Pin& entry : std::exchange(wanted_, {})) entry->wanted = kNoModel;
+  }
+  evict();
+  return is_complete;
+}
+
+EventCache::Entry* EventCache::following(const std::string& user) {
+  const auto found = by_user_.find(user);
+  Entry* const entry = found != by_user_.end() ? found->second->get() : nullptr;
+  return entry != nullptr && (entry->is_fetched_now || entry->after != kNoModel) ? entry : nullptr;
+}
+
+void EventCache::take(EventPosition known, const std::map<std::string, Erasure>& erasures,
+                      std::vector<StoredEvent> events) {
+  std::set<Entry*> changed;
+  for (const auto& [user, erasure] : erasures) {
+    Entry* const entry = following(user);
+    if (entry == nullptr) continue;
+    if (erasure.position > known) entry->events = {};
+    entry->erasure = erasure;
+    changed.insert(entry);
+  }
+  for (StoredEvent& event : events) {
+    Entry* const entry = following(event.user);
+    if (entry == nullptr) continue;
+    std::string().swap(event.user);
+    entry->events.add(std::move(event));
+    changed.insert(entry);
+  }
+  for (Entry* const entry : changed) {
+    if (!entry->is_fetched_now) entry->events.settle(kUsualSlack);
+    weigh(*entry);
+  }
+  evict();
+}
+
+void EventCache::clear() {
+  for (const Pin& entry : entries_) empty(*entry);
+}
+
+void EventCache::empty(Entry& entry) {
+  entry.events = {};
+  entry.erasure.reset();
+  entry.after = kNoModel;
+  entry.is_fetched_now = false;
+  weigh(entry);
+}
+
+void EventCache::weigh(Entry& entry) {
+  constexpr std::size_t kBytesOfNodes = 160;
+  const std::size_t bytes = sizeof(Entry) + kBytesOfNodes + bytes_of_text(entry.user) + entry.events.bytes();
+  bytes_ += bytes - std::exchange(entry.bytes, bytes);
+}
+
+void EventCache::evict() {
+  // An entry that is held counts as used, so that a large batch is not examined again and again.
+  for (std::size_t held = 0; bytes_ > most_bytes_ && held < std::min<std::size_t>(entries_.size(), 8);) {
+    if (entries_.back().use_count() > 1) {
+      entries_.splice(entries_.begin(), entries_, std::prev(entries_.end()));
+      ++held;
+      continue;
+    }
+    bytes_ -= entries_.back()->bytes;
+    by_user_.erase(entries_.back()->user);
+    entries_.pop_back();
+  }
+}
+
+}  // namespace concerto::serve
