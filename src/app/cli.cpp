@@ -15,6 +15,7 @@
 #include "app/cli_mistakes.hpp"
 #include "app/cli_options.hpp"
 #include "app/commands/commands.hpp"
+#include "app/commands/follow/follow.hpp"
 #include "app/commands/job/job.hpp"
 #include "app/commands/snapshot.hpp"
 #include "app/output/wrapping.hpp"
@@ -95,13 +96,15 @@ SharedKey take_at_rest_key(const std::string& name, AllArguments& arguments) {
   return name == "train" || name == "doctor" ? nullptr : AtRestKey::read(source);
 }
 
-int run_chosen(const CLI::App& program, AllArguments& arguments, Console& console) {
+int run_chosen(const CLI::App& program, AllArguments& arguments, const std::vector<std::string>& words,
+               Console& console) {
   const std::string name = program.get_subcommands().front()->get_name();
   const SharedKey key = take_at_rest_key(name, arguments);
   if (name == "serve") run_serve(arguments.serve, console);
   if (name == "token") run_token(arguments.token, console);
   if (name == "audit") run_audit(arguments.audit, console);
   if (name == "key") run_key(arguments.key, console);
+  if (!arguments.train.follow.interval.empty()) return run_follow(arguments.train, words, console);
   if (name == "train" && !arguments.train.lists_keys) return run_train(arguments.train, console);
   if (name == "train") run_list_keys(console);
   if (name == "tune") run_tune(arguments.tune, console);
@@ -218,7 +221,7 @@ int parse_and_run(const std::vector<std::string>& words, std::ostream& out, std:
   Console console{out, err, log, !is_quiet && !events::is_json() && &err == &std::cerr && isatty(STDERR_FILENO) == 1,
                   is_quiet};
   console.is_terminal = &out == &std::cout && isatty(STDOUT_FILENO) == 1;
-  const int status = run_chosen(program, arguments, console);
+  const int status = run_chosen(program, arguments, words, console);
   if (console.has_settled && !out.flush()) {
     log.warn("the command has done its work, but could not write to standard output");
     may_lose_output = true;

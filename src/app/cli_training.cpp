@@ -203,6 +203,40 @@ void add_synth(CLI::App& program, SynthArguments& arguments) {
       "  concerto train generated/train.txt --test generated/test.txt --out my.model");
 }
 
+namespace {
+
+void add_follow(CLI::App& command, FollowArguments& follow) {
+  CLI::Option* const follows =
+      command
+          .add_option(
+              "--follow", follow.interval,
+              "Keep the model fresh: at this interval, such as 1m, learn the new events of --event-store and add "
+              "the new items of --item-features, and retrain on a schedule. With once, do all that and exit")
+          ->type_name("TIME")
+          ->check([](const std::string& given) { return given.empty() ? "pass a duration such as 1m, or once" : ""; });
+  const auto add = [&](const char* name, const char* type, auto& value, const char* help) {
+    return command.add_option(name, value, help)->type_name(type)->needs(follows);
+  };
+  add("--retrain", "WHEN", follow.retrain,
+      "When to retrain, if a candidate passes output.publish_if: an interval, a local time such as 03:00, or never. "
+      "The "
+      "default is 1d");
+  add("--retrain-with", "COMMAND", follow.launcher, "Retrain as a job, as in \"concerto-launch --nproc-per-node 4\"");
+  add("--keep-versions", "UINT", follow.kept_versions,
+      "Write versions, and keep the latest so many as well as so many retrained ones")
+      ->check(whole(2, kMost32));
+  add("--keep-events", "TIME", follow.kept_events,
+      "Move older events from the store to an archive, which retraining reads");
+  add("--keep-visitors", "TIME", follow.kept_visitors,
+      "Remove the users who are not in the training data from the model after this time without an event");
+  add("--follow-step", "", follow.step, "")
+      ->group("")
+      ->check(CLI::IsMember({"add", "update", "test", "train", "expire"}));
+  add("--follow-tag", "", follow.tag, "")->group("");
+}
+
+}  // namespace
+
 void add_train(CLI::App& program, TrainArguments& arguments) {
   CLI::App& command = *program.add_subcommand("train", "Train a model from a data file or a configuration file");
   add_key_flag(command, "--out", "output.model", "Directory to write the model to", arguments.settings.flags)
@@ -225,6 +259,7 @@ void add_train(CLI::App& program, TrainArguments& arguments) {
           "Resume if output.checkpoints has an unfinished run with the same data and settings, and otherwise start "
           "anew. Use this where a scheduler retries the command")
       ->envname("CONCERTO_AUTO_RESUME");
+  add_follow(command, arguments.follow);
   command.add_flag("--list-keys", arguments.lists_keys, "Describe all configuration keys and exit");
   command.footer(
       "Hyperparameters that you do not set are chosen from the data.\n\n"
@@ -232,7 +267,8 @@ void add_train(CLI::App& program, TrainArguments& arguments) {
       "  concerto train orders.csv --auto --item-features catalog.csv --split 14d --out my.model\n"
       "  concerto train ratings.csv --out my.model\n"
       "  concerto train clicks.csv --objective implicit --factors 128 --split 0.1 --out my.model\n"
-      "  concerto train run.toml --solver als --set model.seed=2\n\n"
+      "  concerto train run.toml --solver als --set model.seed=2\n"
+      "  concerto train orders.csv --auto --event-store events.db --out my.model --follow 1m\n\n"
       "Ctrl-C stops training and saves the last complete epoch; a second Ctrl-C exits at once. SIGTERM also\n"
       "stops training, but never replaces an existing model: the epoch is then saved as MODEL.partial.\n\n"
       "The exit status is 3 if a condition of output.publish_if fails, and 4 if SIGTERM left the existing\n"

@@ -49,10 +49,12 @@ class MetricsServer::Impl final : public serve::HttpHandler {
     if (!options.tokens.empty()) gate_.tokens = &tokens_.emplace(options.tokens, log_, AuditSink());
   }
 
-  void serve(JobWatch& watch) {
-    watch_ = &watch;
+  /// Only a `watch` gives a page.
+  void serve(JobWatch* watch, std::function<void(serve::PrometheusText&)> write) {
+    watch_ = watch;
+    write_ = std::move(write);
     log_.info(fmt::format("metrics are at {}/metrics{}", server_.url(),
-                          server_.is_loopback() ? ", and a live page is at " + server_.url() + "/" : ""));
+                          has_page() ? ", and a live page is at " + server_.url() + "/" : ""));
     serving_ = std::jthread([this](const std::stop_token& stop) {
       try {
         server_.run(*this, stop);
@@ -72,9 +74,11 @@ class MetricsServer::Impl final : public serve::HttpHandler {
   }
 
  private:
+  [[nodiscard]] bool has_page() const { return watch_ != nullptr && server_.is_loopback(); }
+
   [[nodiscard]] serve::HttpResponse answer(const serve::HttpRequest& request) const {
     const std::string path = request.target.substr(0, request.target.find('?'));
-    const bool is_page = server_.is_loopback() && (path == "/" || path == "/progress.json");
+    const bool is_page = has_page() && (path == "/" || path == "/progress.json");
     if (path != "/metrics" && !is_page) return plain_response(404, "unknown path; the metrics are at /metrics");
     if (request.method != "GET" && request.method != "HEAD") {
       serve::HttpResponse response = plain_response(405, "method not allowed; use GET");
@@ -92,7 +96,7 @@ class MetricsServer::Impl final : public serve::HttpHandler {
               "text/html; charset=utf-8"};
     if (is_page) return {200, watch_->with([now](const JobHistory& history) { return history_json(history, now); })};
     serve::PrometheusText text;
-    write_metrics(watch_->with([](const JobHistory& history) { return history.state(); }), now, text);
+    write_(text);
     gate_.add_metrics(text);
     return std::move(text).response();
   }
@@ -102,6 +106,7 @@ class MetricsServer::Impl final : public serve::HttpHandler {
   std::optional<serve::TokenFile> tokens_;
   serve::Gate gate_{&server_};
   JobWatch* watch_ = nullptr;
+  std::function<void(serve::PrometheusText&)> write_;
   std::jthread serving_;
   std::jthread reloading_;
 };
@@ -111,7 +116,13 @@ MetricsServer::MetricsServer(const MetricsOptions& options, Log log)
 MetricsServer::~MetricsServer() = default;
 
 void MetricsServer::serve(JobWatch& watch) {
-  impl_->serve(watch);
+  impl_->serve(&watch, [&watch](serve::PrometheusText& text) {
+    write_metrics(watch.with([](const JobHistory& history) { return history.state(); }), seconds_since_1970(), text);
+  });
+}
+
+void MetricsServer::serve(std::function<void(serve::PrometheusText&)> write) {
+  impl_->serve(nullptr, std::move(write));
 }
 
 }  // namespace concerto::monitor

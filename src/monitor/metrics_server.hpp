@@ -1,11 +1,13 @@
 // Serves a run's /metrics, and on loopback its live page, for the launcher and for training in one process.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <string>
 
 #include "concerto/base/log.hpp"
 
+#include "http/prometheus_text.hpp"
 #include "monitor/job_watch.hpp"
 
 namespace concerto::monitor {
@@ -40,6 +42,8 @@ class MetricsServer {
 
   /// Logs the address, and answers on a thread of its own. `watch` must outlive this. Call it once.
   void serve(JobWatch& watch);
+  /// The same for other metrics, without a page.
+  void serve(std::function<void(serve::PrometheusText&)> write);
 
  private:
   class Impl;

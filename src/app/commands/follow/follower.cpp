@@ -1,0 +1,285 @@
+// Decides when the steps of `train --follow` run, and reports how they went.
+#include <atomic>
+#include <chrono>
+#include <iterator>
+#include <map>
+#include <mutex>
+#include <sstream>
+#include <thread>
+
+#include <fmt/chrono.h>
+#include <fmt/format.h>
+
+#include "concerto/base/checksum.hpp"
+#include "concerto/base/error.hpp"
+#include "concerto/base/file.hpp"
+#include "concerto/comm/job_environment.hpp"
+#include "concerto/model/versions.hpp"
+
+#include "app/commands/follow/follow.hpp"
+#include "app/commands/follow/step_process.hpp"
+#include "app/commands/follow/steps.hpp"
+#include "app/process/signals.hpp"
+#include "base/storage/storage.hpp"
+#include "data/event_store/event_store.hpp"
+#include "http/repeating.hpp"
+#include "setup/json_text.hpp"
+#include "setup/paths.hpp"
+#include "setup/provenance.hpp"
+
+namespace concerto {
+namespace {
+
+constexpr int kRejected = 3;
+constexpr std::chrono::milliseconds kFollowTick{100};
+
+double unix_now() {
+  return std::chrono::duration<double>(std::chrono::system_clock::now().time_since_epoch()).count();
+}
+
+/// Changes whenever a file, or any file of a directory, is written.
+std::string stamp_of_files(const std::string& path) {
+  std::string stamp;
+  for (const storage::Entry& entry :
+       storage::is_folder(path) ? storage::list(path, true) : std::vector{storage::status(path)})
+    stamp += fmt::format("{} {} {} {}\n", entry.name, entry.size, entry.modified_ns, entry.tag);
+  return stamp;
+}
+
+std::filesystem::path lock_file_of(const FollowPlan& plan) {
+  if (!storage::is_remote(plan.folder)) return plan.folder + "/lock";
+  return std::filesystem::temp_directory_path() /
+         ("concerto-follow-" + checksum_text(checksum(std::as_bytes(std::span(plan.folder)))));
+}
+
+class Follower {
+ public:
+  Follower(const FollowPlan& plan, const std::string& launcher, std::vector<std::string> words, const Log& log,
+           std::stop_token stop)
+      : plan_(plan), command_(std::move(words)), log_(log), stop_(std::move(stop)) {
+    command_.insert(command_.begin(), std::filesystem::read_symlink("/proc/self/exe").string());
+    std::istringstream text(launcher);
+    launcher_.assign(std::istream_iterator<std::string>(text), {});
+    if (!launcher_.empty() && launcher_.back() != "--") launcher_.emplace_back("--");
+  }
+
+  /// Returns the status of the last step that failed, if it runs once or cannot train a first model, and otherwise 0.
+  int run(const SharedKey& key) {
+    is_active_ = true;
+    const DataConfig& data = plan_.config.data;
+    if (!data.event_store.empty()) store_.emplace(data.event_store, true, key);
+    read_state();
+    if (!is_model(plan_.model())) {
+      log_.info("there is no model yet, so the first one is trained without a test");
+      if (const int status = perform("train"); status != 0) return stop_.stop_requested() ? 0 : status;
+      has_trained_ = true;
+    }
+    if (plan_.kept_versions == 0 && has_versions(plan_.model()))
+      log_.warn("each update adds a version; pass --keep-versions, or the disk will fill up");
+    if (!plan_.interval) {
+      retrain_if_due();
+      refresh();
+      expire_if_due();
+      return last_failure_;
+    }
+    const std::jthread retraining([this] {
+      do {
+        retrain_if_due();
+        expire_if_due();
+      } while (serve::sleep_unless_stopped(kFollowTick, stop_));
+    });
+    for (double next = 0.0; !stop_.stop_requested(); serve::sleep_unless_stopped(kFollowTick, stop_)) {
+      if (!has_new_model_.exchange(false) && unix_now() < next) continue;
+      next = unix_now() + *plan_.interval;
+      refresh();
+    }
+    return 0;
+  }
+
+  void add_metrics(serve::PrometheusText& text) const {
+    const std::scoped_lock lock(mutex_);
+    text.family("follow_active", "1 if this process follows the model, and 0 if it waits for another one.")
+        .add(is_active_.load());
+    text.family("follow_step_up", "1 if the last run of a step has succeeded; otherwise 0.");
+    for (const auto& [step, record] : records_) text.add(record.is_up, {{"step", step}});
+    text.family("follow_failures_total", "Number of failed runs of a step.");
+    for (const auto& [step, record] : records_) text.add(record.failures, {{"step", step}});
+    text.family("follow_step_running_seconds", "Time for which a step has been running, or 0.");
+    for (const auto& [step, record] : records_)
+      text.add(record.began ? unix_now() - *record.began : 0.0, {{"step", step}});
+  }
+
+ private:
+  struct Record {
+    bool is_up = true;
+    std::uint64_t failures = 0;
+    std::optional<double> began{};
+  };
+
+  /// Records how `work` ends, and returns its status.
+  int attempt(const std::string& step, const std::function<int()>& work) {
+    std::unique_lock lock(mutex_);
+    records_[step].began = unix_now();
+    lock.unlock();
+    int status = 1;
+    try {
+      status = work();
+    } catch (const std::exception& error) {
+      log_.warn(error.what());
+    }
+    if (status != 0 && !stop_.stop_requested()) {
+      last_failure_ = status;
+      log_.warn(status == kRejected
+                    ? fmt::format("the candidate has failed its test, so the model is not retrained; see {}.json",
+                                  plan_.candidate())
+                    : fmt::format("the step {} has failed with status {}, so the model stays as it is", step, status));
+    }
+    lock.lock();
+    records_[step] = {status == 0, records_[step].failures + (status == 0 ? 0 : 1)};
+    return status;
+  }
+
+  [[nodiscard]] int run_process(const std::string& step) const {
+    const bool trains = step == "test" || step == "train";
+    std::vector<std::string> command = trains ? launcher_ : std::vector<std::string>();
+    command.insert(command.end(), command_.begin(), command_.end());
+    command.push_back("--follow-step=" + step);
+    if (plan_.kept_versions > 0 || has_versions(plan_.model())) {
+      const std::string tag = fmt::format("{}-{:%Y%m%dT%H%M%SZ}", step, fmt::gmtime(std::time(nullptr)));
+      command.push_back("--follow-tag=" + (has_versions(plan_.model()) ? free_version_name(plan_.model(), tag) : tag));
+    }
+    return run_step_process(command, stop_);
+  }
+
+  int perform(const std::string& step) {
+    return attempt(step, [&] { return run_process(step); });
+  }
+
+  /// Skips a step whose inputs look as they did before its last success.
+  void perform_if_changed(const std::string& step, const std::function<std::string(const std::string&)>& look) {
+    attempt(step, [&] {
+      const std::string inputs = look(json_object(read_manifest(plan_.model()), "/trained"));
+      const int status = inputs == inputs_[step] ? 0 : run_process(step);
+      if (status == 0) inputs_[step] = inputs;
+      return status;
+    });
+  }
+
+  /// New products come first, so that their first events find their features.
+  void refresh() {
+    if (const std::string& catalog = plan_.config.data.item_features; !catalog.empty()) {
+      perform_if_changed("add", [&](const std::string& trained) {
+        return fmt::format("{} {} {}", stamp_of_files(catalog), time_of_training(trained),
+                           json_number(read_manifest(plan_.model()), "/items").value_or(0.0));
+      });
+    }
+    if (store_) {
+      perform_if_changed("update", [&](const std::string& trained) {
+        const EventState state = store_->bounds();
+        return fmt::format("{} {} {}", state.head, state.stamp, trained);
+      });
+    }
+    if (plan_.kept_versions > 0) attempt("remove", [&] { return remove_old_versions(plan_, log_), 0; });
+  }
+
+  [[nodiscard]] std::string state_file() const { return plan_.folder + "/state.json"; }
+
+  void read_state() {
+    const std::string state = storage::is_file(state_file()) ? read_file(state_file()) : "{}";
+    if (const std::optional<double> time = json_number(state, "/tested_at"); time && plan_.retrains()) {
+      retrain_due_ = plan_.retraining_after(*time);
+      const std::scoped_lock lock(mutex_);
+      records_["test"].is_up = json_flag(state, "/passed").value_or(true);
+    }
+  }
+
+  /// A rejected candidate waits for the next retraining. After an error, it is tried again sooner.
+  void retrain_if_due() {
+    constexpr double kLongestPause = 3600.0;
+    const double began = unix_now();
+    if (!plan_.retrains() || began < retrain_due_) return;
+    const int verdict = attempt("test", [&] {
+      const std::string data = stamp_of_files(plan_.config.data.train);
+      const int status = run_process("test");
+      if (status != 0 || data == stamp_of_files(plan_.config.data.train)) return status;
+      throw Error(ErrorCode::kIo, "the data has changed during the test, so it is tested again",
+                  plan_.config.data.train);
+    });
+    // The test after the first training only sets the standard for later ones.
+    const bool has_ended =
+        verdict == kRejected || (verdict == 0 && (std::exchange(has_trained_, false) || perform("train") == 0));
+    if (!has_ended) {
+      retry_pause_ = std::min(std::max(2.0 * retry_pause_, plan_.interval.value_or(0.0)), kLongestPause);
+      retrain_due_ = unix_now() + retry_pause_;
+      return;
+    }
+    has_trained_ = false;
+    has_new_model_ = true;
+    retry_pause_ = expiry_due_ = 0.0;
+    retrain_due_ = plan_.retraining_after(began);
+    try {
+      write_file(state_file(), fmt::format(R"({{"tested_at":{:.3f},"passed":{}}})", began, verdict == 0) + '\n');
+    } catch (const Error& error) {
+      log_.warn(error.what());
+    }
+  }
+
+  void expire_if_due() {
+    constexpr double kRunsInLifetime = 24.0;
+    const std::optional<double> lifetime = plan_.kept_visitors ? plan_.kept_visitors : plan_.kept_events;
+    if (!lifetime || unix_now() < expiry_due_ || stop_.stop_requested()) return;
+    perform("expire");
+    expiry_due_ = unix_now() + std::max(plan_.interval.value_or(0.0), std::min(*lifetime / kRunsInLifetime, 86'400.0));
+  }
+
+  const FollowPlan& plan_;
+  std::vector<std::string> command_;
+  std::vector<std::string> launcher_;
+  const Log& log_;
+  std::stop_token stop_;
+  std::atomic<bool> is_active_ = false;
+  std::atomic<bool> has_new_model_ = false;
+  std::atomic<int> last_failure_ = 0;
+  mutable std::mutex mutex_;
+  std::map<std::string, Record> records_;
+  // These two belong to the thread that updates, and the rest to the one that retrains.
+  std::optional<EventStore> store_;
+  std::map<std::string, std::string> inputs_;
+  bool has_trained_ = false;
+  double retrain_due_ = 0.0;
+  double retry_pause_ = 0.0;
+  double expiry_due_ = 0.0;
+};
+
+}  // namespace
+
+int run_follow(const TrainArguments& arguments, const std::vector<std::string>& words, Console& console) {
+  const FollowPlan plan(arguments);
+  const SharedKey key = AtRestKey::read(plan.config.security.at_rest_key);
+  if (!arguments.follow.step.empty()) return run_follow_step(arguments, plan, console);
+  if (job_of_this_process())
+    throw Error(ErrorCode::kBadInput, R"(run it by itself, with --retrain-with "concerto-launch OPTIONS")", "--follow");
+  StopSignals signals(console.err);
+  signals.leaves("the model stays as it is");
+  arguments.metrics.check();
+  require_output_parent(plan.model(), "--out");
+  if (!is_model(plan.model())) require_data(plan.config.data.train, "data.train");
+  Follower follower(plan, arguments.follow.launcher, words, console.log, signals.token());
+  std::optional<monitor::MetricsServer> metrics;
+  if (!arguments.metrics.listen.empty())
+    metrics.emplace(arguments.metrics, console.log).serve(std::bind_front(&Follower::add_metrics, &follower));
+  const FollowLock lock(lock_file_of(plan));
+  if (!lock.try_lock()) {
+    if (!plan.interval) throw Error(ErrorCode::kIo, "another process is following this model", plan.model());
+    console.log.warn(plan.model() + ": another process is following this model; this one takes over when it ends");
+    while (!lock.try_lock()) {
+      if (!serve::sleep_unless_stopped(kFollowTick, signals.token())) return 0;
+    }
+  }
+  const int status = follower.run(key);
+  if (!plan.interval && signals.token().stop_requested())
+    throw Error(ErrorCode::kCancelled, "stopped before the last step");
+  return status;
+}
+
+}  // namespace concerto

@@ -1,0 +1,83 @@
+// See plan.hpp.
+#include "app/commands/follow/plan.hpp"
+
+#include <ctime>
+
+#include "concerto/base/error.hpp"
+#include "concerto/model/versions.hpp"
+
+#include "base/storage/storage.hpp"
+#include "setup/paths.hpp"
+
+namespace concerto {
+namespace {
+
+void require_for_follow(bool holds, const char* problem, const std::string& where) {
+  if (!holds) throw Error(ErrorCode::kBadInput, problem, where);
+}
+
+std::optional<double> duration_if_given(const std::string& text, const char* option) {
+  return text.empty() ? std::nullopt : std::optional(parse_duration(text, option));
+}
+
+int minutes_of_day(const std::string& text) {
+  std::tm time{};
+  const char* const end = ::strptime(text.c_str(), "%H:%M", &time);
+  require_for_follow(end != nullptr && *end == '\0', "must be a duration such as 1d, a time such as 03:00, or never",
+                     "--retrain " + text);
+  return 60 * time.tm_hour + time.tm_min;
+}
+
+}  // namespace
+
+FollowPlan::FollowPlan(const TrainArguments& arguments)
+    : config(config::load_run_config(arguments.settings, ConfigUse::kAny).config),
+      folder(storage::normal(model()).string() + ".follow"),
+      kept_versions(arguments.follow.kept_versions),
+      kept_events(duration_if_given(arguments.follow.kept_events, "--keep-events")),
+      kept_visitors(duration_if_given(arguments.follow.kept_visitors, "--keep-visitors")) {
+  const FollowArguments& given = arguments.follow;
+  if (given.interval != "once") interval = parse_duration(given.interval, "--follow");
+  if (given.retrain.find(':') != std::string::npos) {
+    retrain_at = minutes_of_day(given.retrain);
+  } else if (given.retrain != "never") {
+    retrain_every = given.retrain.empty() && !interval
+                        ? 0.0
+                        : parse_duration(given.retrain.empty() ? "1d" : given.retrain, "--retrain");
+  }
+  require_for_follow(!model().empty() && split_reference(model()).version.empty(),
+                     "pass --out with the model directory to keep fresh, without a version", "--follow");
+  require_for_follow(config.output.tag.empty(), "--follow names the versions itself; use --keep-versions instead",
+                     "output.tag");
+  require_for_follow(config.data.event_position == 0, "--follow learns all events; remove this setting",
+                     "data.event_position");
+  require_for_follow(!arguments.resume, "--follow resumes an interrupted run by itself; remove this option",
+                     "--resume");
+  require_for_follow(config.model.warm_start.empty() || !is_same_place(config.model.warm_start, model()),
+                     "the model has seen the test set, and is updated during a run; remove this setting for --follow",
+                     "model.warm_start");
+  require_for_follow(!config.data.event_store.empty() || (!kept_events && !kept_visitors),
+                     "required for --keep-events and --keep-visitors", "--event-store");
+  require_for_follow(!kept_events || !kept_visitors || *kept_events >= *kept_visitors,
+                     "must be at least --keep-visitors, because the events show which visitors are active",
+                     "--keep-events " + given.kept_events);
+  if (!config.data.event_store.empty() && config.data.event_archive.empty())
+    config.data.event_archive = folder + "/events";
+}
+
+double FollowPlan::retraining_after(double last) const {
+  if (retrain_every) return last + *retrain_every;
+  const auto time = static_cast<std::time_t>(last);
+  for (int days = 0;; ++days) {
+    std::tm day{};
+    ::localtime_r(&time, &day);
+    day.tm_mday += days;
+    day.tm_hour = retrain_at.value() / 60;
+    day.tm_min = retrain_at.value() % 60;
+    day.tm_sec = 0;
+    day.tm_isdst = -1;
+    if (const std::time_t next = std::mktime(&day); next > time) return static_cast<double>(next);
+  }
+}
+
+}  // namespace concerto

@@ -1,0 +1,66 @@
+// See step_process.hpp.
+#include "app/commands/follow/step_process.hpp"
+
+#include <cerrno>
+#include <csignal>
+#include <system_error>
+
+#include <fcntl.h>
+#include <sys/file.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "concerto/base/error.hpp"
+
+namespace concerto {
+
+int run_step_process(const std::vector<std::string>& command, const std::stop_token& stop) {
+  constexpr int kNotRun = 127;
+  std::vector<char*> words;
+  words.reserve(command.size() + 1);
+  for (const std::string& word : command) words.push_back(const_cast<char*>(word.c_str()));
+  words.push_back(nullptr);
+  const pid_t parent = ::getpid();
+  const pid_t child = ::fork();
+  if (child < 0) throw Error(ErrorCode::kIo, "cannot start a process: " + std::generic_category().message(errno));
+  if (child == 0) {
+    sigset_t none;
+    sigemptyset(&none);
+    ::pthread_sigmask(SIG_SETMASK, &none, nullptr);
+    ::setsid();  // Ctrl-C reaches only the follower.
+    ::prctl(PR_SET_PDEATHSIG, SIGKILL);
+    if (::getppid() == parent) ::execvp(words[0], words.data());
+    ::_exit(kNotRun);
+  }
+  siginfo_t end{};
+  {  // The child keeps its number until it is reaped, so no other process can be killed.
+    const std::stop_callback kill(stop, [child] { ::kill(child, SIGKILL); });
+    while (::waitid(P_PID, child, &end, WEXITED | WNOWAIT) != 0 && errno == EINTR) {
+    }
+  }
+  ::waitpid(child, nullptr, 0);
+  if (end.si_code == CLD_EXITED && end.si_status == kNotRun)
+    throw Error(ErrorCode::kIo, "cannot run this program; check its name and the PATH", command.front());
+  return end.si_code == CLD_EXITED ? end.si_status : 128 + end.si_status;
+}
+
+FollowLock::FollowLock(const std::filesystem::path& file) {
+  std::error_code ignored;
+  std::filesystem::create_directory(file.parent_path(), ignored);
+  descriptor_ = ::open(file.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0666);
+  if (descriptor_ < 0)
+    throw Error(ErrorCode::kIo,
+                std::generic_category().message(errno) + "; --follow needs a writable directory beside the model",
+                file.string());
+}
+
+FollowLock::~FollowLock() {
+  ::close(descriptor_);
+}
+
+bool FollowLock::try_lock() const {
+  return ::flock(descriptor_, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK;
+}
+
+}  // namespace concerto

@@ -1,0 +1,167 @@
+// See steps.hpp.
+#include "app/commands/follow/steps.hpp"
+
+#include <algorithm>
+#include <ctime>
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/base/processors.hpp"
+#include "concerto/model/versions.hpp"
+
+#include "app/commands/derived_model.hpp"
+#include "data/event_store/event_store.hpp"
+#include "model/version_files.hpp"
+#include "recommend/cold_rows.hpp"
+#include "recommend/histories.hpp"
+#include "recommend/update/removal.hpp"
+#include "setup/data/prepared_source.hpp"
+#include "setup/data/reading_rules.hpp"
+#include "setup/data/user_items.hpp"
+#include "setup/json_text.hpp"
+#include "setup/model/model_files.hpp"
+
+namespace concerto {
+namespace {
+
+bool data_has_times(const DataConfig& data) {
+  ThreadPool pool(1);
+  if (Dataset::is_prepared(data.train)) return PreparedSource(data.train, pool).has_times();
+  return !recognize(data.train, read_options(data, {.use_values = false, .need_values = false})).columns.time.empty();
+}
+
+/// Returns the settings of the test that the user has left out.
+std::vector<std::string> default_gate(const TrainArguments& arguments, const FollowPlan& plan) {
+  SharedKey key;
+  const Config config =
+      config::load_run_config(arguments.settings, ConfigUse::kTraining, kind_of_values_keeping(key)).config;
+  const DataConfig& data = config.data;
+  const bool has_test_set = data.splits_test() || !data.test.empty();
+  const bool ranks = config.model.objective == "implicit";
+  const bool names_other_split =
+      data.split && data.split->by != "time" && std::ranges::count(config.named, "data.split.by") > 0;
+  const bool is_by_time =
+      has_test_set ? data.split && data.split->by == "time" : ranks && !names_other_split && data_has_times(data);
+  std::vector<std::string> settings;
+  if (!has_test_set) settings.emplace_back(is_by_time ? "data.split.test=7d" : "data.split.test=0.1");
+  if (!config.output.publish_if.empty()) return settings;
+  std::vector<std::string> conditions{"entries >= 0.9 * previous"};
+  conditions.emplace_back(!ranks       ? "rmse < popularity"
+                          : is_by_time ? "ndcg@20 > recent_popularity"
+                                       : "ndcg@20 > popularity");
+  // A model of a scrambled export can still match the bestsellers.
+  if (const auto usual =
+          is_model(plan.candidate()) ? json_number(read_manifest(plan.candidate()), "/metrics/ndcg@20") : std::nullopt)
+    conditions.push_back(fmt::format("ndcg@20 > {:.4f}", *usual / 2));
+  settings.push_back(fmt::format(R"(output.publish_if=["{}"])", fmt::join(conditions, R"(",")")));
+  return settings;
+}
+
+int run_training(TrainArguments arguments, const FollowPlan& plan, Console& console) {
+  const DataConfig& data = plan.config.data;
+  std::vector<std::string> settings;
+  if (arguments.follow.step == "test") {
+    settings = default_gate(arguments, plan);
+    settings.insert(settings.end(), {text_override("output.model", plan.candidate()),
+                                     "output.checkpoints=", "output.factor_log=", "output.keep_seen=true"});
+    arguments.report = plan.candidate() + ".json";
+    arguments.page.clear();
+  } else {
+    const bool keeps_split = data.splits_validation() || plan.config.model.automatic;
+    settings = {
+        "output.publish_if=", "data.test=", keeps_split ? "data.split.test=" : "data.split=", "output.keep_seen=true"};
+    if (!arguments.follow.tag.empty()) settings.push_back("output.tag=" + arguments.follow.tag);
+    arguments.auto_resume = true;
+  }
+  if (!data.event_archive.empty()) settings.push_back(text_override("data.event_archive", data.event_archive));
+  std::ranges::copy(settings, std::back_inserter(arguments.settings.overrides));
+  arguments.metrics = {};
+  return run_train(arguments, console);
+}
+
+/// Returns the users whom only the events have brought, who were never the target of a merge, and who are idle.
+std::vector<std::string> idle_visitors(const Model& model, const FollowPlan& plan, ThreadPool& pool, const Log& log) {
+  const DataConfig& data = plan.config.data;
+  std::vector<bool> stays(model.user_ids.size());
+  const auto keep = [&](const std::string& user) {
+    if (const std::optional<RowIndex> row = model.user_ids.find(user)) stays[*row] = true;
+  };
+  const auto since = std::time(nullptr) - static_cast<std::int64_t>(std::min(*plan.kept_visitors, 1e12));
+  EventStore(data.event_store).for_each_active_user(since, keep);
+  for (const std::string& file : {data.train, data.validation_file}) {
+    if (file.empty()) continue;
+    const IdMap users =
+        ids_of(read_entries(file, of_pairs(file_rules(model, data, {file}, std::nullopt, log)), pool).users);
+    for (RowIndex row = 0; row < users.size(); ++row) keep(users.text(row));
+  }
+  std::vector<std::string> idle;
+  for (RowIndex row = 0; row < model.user_ids.size(); ++row) {
+    if (!stays[row] && is_warm(model, Side::kUsers, row)) idle.push_back(model.user_ids.text(row));
+  }
+  return idle;
+}
+
+void expire_visitors(const FollowPlan& plan, const std::string& tag, const Log& log) {
+  ThreadPool pool(plan.config.compute.threads > 0 ? plan.config.compute.threads : default_threads());
+  const auto open = [&plan] { return open_model(plan.model(), "--out", 2, SeenPart::kPairsAndValues); };
+  // Reading the data may take longer than an update, so it is not repeated.
+  const std::vector<std::string> idle = idle_visitors(open(), plan, pool, log);
+  if (idle.empty()) return;
+  ModelTarget target(plan.model(), tag, true);
+  target.keeps_seen = true;
+  repeat_while_superseded(plan.model(), log, [&] { save_model(without_ids(open(), idle, {}, pool, log), target); });
+}
+
+}  // namespace
+
+int run_follow_step(const TrainArguments& arguments, const FollowPlan& plan, Console& console) {
+  const auto& [step, tag] = std::tie(arguments.follow.step, arguments.follow.tag);
+  const DataConfig& data = plan.config.data;
+  if (step == "test" || step == "train") return run_training(arguments, plan, console);
+  if (step == "add") {
+    run_add({plan.model(), data.item_features, "", "", tag, /*skips_if_unchanged=*/true}, console);
+  } else if (step == "update") {
+    UpdateArguments update;
+    update.model = update.out = plan.model();
+    update.tag = tag;
+    update.event_store = data.event_store;
+    update.compute.threads = plan.config.compute.threads;
+    update.skips_if_unchanged = true;
+    run_update(update, console);
+  } else {
+    if (plan.kept_visitors) expire_visitors(plan, tag, console.log);
+    std::vector<std::string> models{plan.model()};
+    if (plan.retrains() && is_model(plan.candidate())) models.push_back(plan.candidate());
+    if (plan.kept_events)
+      run_prune({data.event_store, models, arguments.follow.kept_events, "", data.event_archive}, console);
+  }
+  return 0;
+}
+
+void remove_old_versions(const FollowPlan& plan, const Log& log) {
+  if (!has_versions(plan.model())) return;
+  // A version that is being published is listed before it is in the history, so the history is read last.
+  std::vector<std::string> names = version_names(plan.model());
+  model::History kept = model::read_history(plan.model());
+  kept.resize(std::min<std::size_t>(kept.size(), plan.kept_versions));
+  std::vector<std::string> trained;  // The model that the follower has found comes first.
+  std::ranges::copy_if(names, std::back_inserter(trained),
+                       [](const std::string& name) { return name.starts_with("train-"); });
+  if (std::ranges::count(names, "untagged") > 0) trained.insert(trained.begin(), "untagged");
+  kept.insert(kept.end(), trained.end() - std::min<std::ptrdiff_t>(std::ssize(trained), plan.kept_versions),
+              trained.end());
+  std::erase_if(names, [&kept](const std::string& name) {
+    const auto has_written = [&name](std::string_view step) {
+      return name.starts_with(fmt::format("{}-", step)) && name.find('T') == step.size() + 9;
+    };
+    return std::ranges::count(kept, name) > 0 ||
+           (name != "untagged" && std::ranges::none_of(kFollowSteps, has_written));
+  });
+  if (names.empty()) return;
+  remove_versions(plan.model(), names);
+  log.info(fmt::format("removed the versions {}", fmt::join(names, ", ")));
+}
+
+}  // namespace concerto
