@@ -109,9 +109,11 @@ EventState EventStore::read_users(std::span<const std::string> users, EventPosit
     values.push_back(cipher().hashed(user));
     keys += fmt::format("{}${}", keys.empty() ? "" : ",", values.size());
   }
-  // One statement has one snapshot, and needs one round trip. The plus signs select the index of the users.
+  // One statement has one snapshot, and needs one round trip. The plus signs select the index of the users, and
+  // make SQLite need the casts.
   const std::string sql = fmt::format(
-      "{0}user_key IN ({1}) AND +position <= $2 AND (+position > $1 OR received > $3) "
+      "{0}user_key IN ({1}) AND +position <= CAST($2 AS BIGINT) "
+      "AND (+position > CAST($1 AS BIGINT) OR received > $3) "
       "UNION ALL SELECT user_id, NULL, NULL, NULL, returned, position, 0 FROM concerto_erasures WHERE user_key IN "
       "({1}) "
       "UNION ALL SELECT NULL, NULL, NULL, NULL, head, pruned, 0 FROM concerto_store WHERE name = $4",

@@ -37,7 +37,10 @@ constexpr std::array kAddedTables = {
     "NULL, user_key TEXT NOT NULL, user_id TEXT NOT NULL, was_erased INTEGER NOT NULL)",
     R"(INDEX IF NOT EXISTS "concerto_merged_visitors" ON concerto_merges (visitor_key))",
     R"(INDEX IF NOT EXISTS "concerto_merged_users" ON concerto_merges (user_key))"};
-constexpr const char* kNewestTable = "concerto_merges";
+
+bool has_added_tables(Database& database) {
+  return database.has_table("concerto_merges") && database.has_table("concerto_erasure_times");
+}
 
 std::unique_ptr<Database> open_database(const std::string& address, bool may_create) {
   if (is_postgres_url(address)) return open_postgres(address);
@@ -64,7 +67,7 @@ std::string draw_event_name() {
 EventStore::EventStore(const std::string& address, bool may_create, const SharedKey& key, Connect connect)
     : about_{public_address(address), std::move(connect), may_create},
       database_(about_.connect ? about_.connect() : open_database(address, may_create)),
-      is_upgraded_(database_->has_table(kNewestTable)) {
+      is_upgraded_(has_added_tables(*database_)) {
   if (!about_.connect) about_.connect = [address] { return open_database(address, false); };
   if (may_create && !is_upgraded_) add_tables(key);
   if (!database_->has_table("concerto_store"))
@@ -94,7 +97,7 @@ void EventStore::add_tables(const SharedKey& key) {
     database_->run("INSERT INTO concerto_store VALUES (1, $1, $2, 1, 0) ON CONFLICT DO NOTHING",
                    {draw_event_name(), key ? IdCipher::drawn().wrapped(*key) : ""});
   }
-  if (!database_->has_table(kNewestTable)) {
+  if (!has_added_tables(*database_)) {
     for (const char* const table : kAddedTables) database_->run(std::string("CREATE ") + table, {});
   }
   database_->run("COMMIT", {});
@@ -104,7 +107,7 @@ void EventStore::add_tables(const SharedKey& key) {
 void EventStore::connected(const std::function<void()>& work) try {
   if (!database_) {
     database_ = about_.connect();
-    is_upgraded_ = database_->has_table(kNewestTable);
+    is_upgraded_ = has_added_tables(*database_);
     if (about_.may_upgrade && !is_upgraded_) {  // The backup of an older version was restored.
       (void)read_bounds({});
       add_tables(nullptr);

@@ -144,7 +144,7 @@ class EventStore::Commit {
     KeyedEvents events;
     database_.for_each(
         "SELECT user_id, item_id, type, value, time, position, received, key FROM concerto_events WHERE user_key = $1 "
-        "AND +position > $2 ORDER BY +position",
+        "AND +position > CAST($2 AS BIGINT) ORDER BY +position",
         {cipher_.hashed(user), std::to_string(after)},
         [&](const Database::Row& row) { events.emplace_back(store_.event_in(row)).key = row.back(); });
     return events;

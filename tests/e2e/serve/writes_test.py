@@ -134,7 +134,9 @@ class WritesTest(ProgramTest):
         self.run_well("update", "m@integers", *EVENTS, "--out", "updated")
         self.assertCountEqual(items(Server(self, "updated").answer("/history?user=7")), expected)
         server.answer("/interactions", clicks("007", 10))
-        self.assert_fails("leading zeros", "update", "m@integers", *EVENTS, "--out", "updated")
+        self.run_well("update", "m@integers", *EVENTS, "--out", "updated")
+        histories = Server(self, "updated").answer("/history?users=007,7")["results"]
+        self.assertEqual([sorted(items(one)) for one in histories], [["10"], sorted(expected)])
         self.train(*EVENTS, "--set", "output.tag=trained", data="numbers.csv")
         self.assertCountEqual(items(server.answer("/history?user=7&strong")), expected)
 
