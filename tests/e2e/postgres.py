@@ -1,4 +1,4 @@
-"""A PostgreSQL cluster of its own, on loopback."""
+"""A PostgreSQL cluster of its own, its standby and PgBouncer, all on loopback."""
 import contextlib
 import glob
 import os
@@ -12,23 +12,48 @@ import time
 from ports import reserved_port
 
 PROGRAMS = max(glob.glob("/usr/lib/postgresql/*/bin/initdb"), default="").removesuffix("initdb")
+PGBOUNCER = PROGRAMS and (shutil.which("pgbouncer") or shutil.which("/usr/sbin/pgbouncer"))
 PASSWORD = "not-for-logs"
 
 
-class Postgres:
-    """A context manager. PostgreSQL does not run as root, so it then runs as nobody."""
+def wait_until(is_done, complaint):
+    deadline = time.monotonic() + 120
+    while not is_done():
+        assert time.monotonic() < deadline, complaint
+        time.sleep(0.02)
 
-    def __enter__(self):
+
+class Service:
+    """A folder and a port. Neither PostgreSQL nor PgBouncer runs as root, so they then run as nobody."""
+
+    def prepare(self):
         self.folder = pathlib.Path(tempfile.mkdtemp(prefix="concerto_postgres_"))
-        self.options = {"user": "nobody" if os.geteuid() == 0 else None, "cwd": self.folder,
-                        "stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
-        (self.folder / "password").write_text(PASSWORD)
         if os.geteuid() == 0:
             shutil.chown(self.folder, "nobody")
-        subprocess.run([f"{PROGRAMS}initdb", "data", "--no-sync", "--no-locale", "--encoding=UTF8", "--username=shop",
-                        "--auth=md5", "--pwfile=password"], check=True, **self.options)
         self.port = reserved_port()
         self.url = f"postgresql://shop:{PASSWORD}@127.0.0.1:{self.port}/postgres"
+
+    def launch(self, *words):
+        return subprocess.Popen(words, user="nobody" if os.geteuid() == 0 else None, cwd=self.folder,
+                                stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+
+    def is_ready(self):
+        return subprocess.run([f"{PROGRAMS}pg_isready", "-qd", self.url], check=False).returncode == 0
+
+    def query(self, sql):
+        text = subprocess.check_output([f"{PROGRAMS}psql", "-XAtqc", sql, self.url], text=True)
+        return [tuple(line.split("|")) for line in text.splitlines()]
+
+
+class Postgres(Service):
+    """A context manager. Each setting is written as NAME=VALUE."""
+
+    def __init__(self, *settings):
+        self.settings = settings
+
+    def __enter__(self):
+        self.prepare()
+        self.create()
         self.start()
         return self
 
@@ -38,15 +63,21 @@ class Postgres:
         self.process.wait()
         shutil.rmtree(self.folder)
 
+    def create(self):
+        (self.folder / "password").write_text(PASSWORD)
+        assert self.launch(f"{PROGRAMS}initdb", "data", "--no-sync", "--no-locale", "--encoding=UTF8",
+                           "--username=shop", "--auth=md5", "--pwfile=password").wait() == 0, "initdb has failed"
+
     def start(self):
         self.process = None
-        deadline = time.monotonic() + 120
-        while not self.process or subprocess.run([f"{PROGRAMS}pg_isready", "-qd", self.url], check=False).returncode:
-            assert time.monotonic() < deadline, "PostgreSQL does not start"
+
+        def has_started():
             if not self.process or self.process.poll() is not None:  # It exits until all killed processes are gone.
-                self.process = subprocess.Popen([f"{PROGRAMS}postgres", "-D", "data", "-h", "127.0.0.1", "-k", "",
-                                                 "-p", str(self.port)], **self.options)
-            time.sleep(0.02)
+                self.process = self.launch(f"{PROGRAMS}postgres", "-D", "data", "-h", "127.0.0.1", "-k", "",
+                                           "-p", str(self.port), *(f"--{setting}" for setting in self.settings))
+            return self.is_ready()
+
+        wait_until(has_started, "PostgreSQL does not start")
 
     def signal(self, number):
         """Sends a signal to the server and all its children."""
@@ -63,6 +94,53 @@ class Postgres:
         self.signal(signal.SIGKILL)
         self.process.wait()
 
-    def query(self, sql):
-        text = subprocess.check_output([f"{PROGRAMS}psql", "-XAtqc", sql, self.url], text=True)
-        return [tuple(line.split("|")) for line in text.splitlines()]
+
+class Standby(Postgres):
+    """Follows a primary by asynchronous streaming replication."""
+
+    def __init__(self, primary):
+        super().__init__(*primary.settings)
+        self.primary = primary
+
+    def create(self):
+        assert self.launch(f"{PROGRAMS}pg_basebackup", "-D", "data", "-d", self.primary.url, "--write-recovery-conf",
+                           "--checkpoint=fast", "--no-sync", "--no-manifest").wait() == 0, "pg_basebackup has failed"
+
+    def promote(self):
+        """Ends the replication. The standby has all earlier commits of the primary, and gets no later one."""
+        (end,), = self.primary.query("SELECT pg_current_wal_flush_lsn()")
+        wait_until(lambda: self.query(f"SELECT 1 WHERE pg_last_wal_receive_lsn() >= '{end}'"), "the standby lags")
+        assert self.query("SELECT pg_promote()") == [("t",)]
+
+    def take_over(self):
+        """Kills the primary and exchanges the data of the two. `start` then shows what the former primary had."""
+        self.primary.kill()
+        self.process.send_signal(signal.SIGINT)
+        self.process.wait()
+        self.folder, self.primary.folder = self.primary.folder, self.folder
+        self.primary.start()
+
+
+class PgBouncer(Service):
+    """A context manager. All clients share a few connections, which change hands after each transaction."""
+
+    def __init__(self, database, connections=2):
+        self.database, self.connections = database, connections
+
+    def __enter__(self):
+        self.prepare()
+        (self.folder / "users").write_text(f'"shop" "{PASSWORD}"\n')
+        settings = {"listen_addr": "127.0.0.1", "listen_port": self.port, "unix_socket_dir": "", "auth_type": "md5",
+                    "auth_file": "users", "pool_mode": "transaction", "default_pool_size": self.connections,
+                    "server_round_robin": 1, "server_login_retry": 0.1}
+        (self.folder / "pool.ini").write_text(
+            f"[databases]\npostgres = host=127.0.0.1 port={self.database.port}\n[pgbouncer]\n"
+            + "".join(f"{name} = {value}\n" for name, value in settings.items()))
+        self.process = self.launch(PGBOUNCER, "pool.ini")
+        wait_until(self.is_ready, "PgBouncer does not start")
+        return self
+
+    def __exit__(self, *_):
+        self.process.kill()
+        self.process.wait()
+        shutil.rmtree(self.folder)
