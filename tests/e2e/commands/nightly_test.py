@@ -1,37 +1,33 @@
 #!/usr/bin/env python3
-"""Thirty nights of the script in docs/nightly.md, some of them bad: every morning the model and the lists are right, or
-those of the day before, and a bad night has a status and a line."""
-import contextlib
+"""Thirty nights of the cron recipe in docs/nightly.md, some of them bad: every morning the model and the lists are
+right, or those of the day before, and a bad night has a status and a message."""
 import json
 import os
 import pathlib
 import random
-import re
 import resource
 import signal
 import subprocess
+import time
 import unittest
 
-from program import PROGRAM, SOURCE, ProgramTest
+from launching import children_of, is_alive
+from program import PROGRAM, ProgramTest
 
 GROUPS = 4
 ITEMS = 30  # of a group
-ALWAYS = {"nightly.sh", "nightly.toml", "nightly.lock", "nightly.log", "orders.csv", "report.json", "lists.tsv",
-          "shop.model"}
-
-
-def block(language):
-    """The first code block of docs/nightly.md in this language."""
-    return re.search(rf"```{language}\n(.*?)```", (SOURCE / "docs/nightly.md").read_text(), re.DOTALL).group(1)
-
-
-def trainer_of(script):
-    """The process that trains for this one, once it does."""
-    for child in pathlib.Path(f"/proc/{script}/task/{script}/children").read_text().split():
-        with contextlib.suppress(OSError):  # others come and go
-            if b"train" in pathlib.Path(f"/proc/{child}/cmdline").read_bytes().split(b"\0"):
-                return int(child)
-    return None
+ALWAYS = {"nightly.sh", "nightly.toml", "orders.csv", "report.json", "lists.tsv", "shop.model", "shop.model.follow"}
+SCRIPT = """concerto train nightly.toml --follow once --quiet --report report.json > /dev/null &&
+  concerto recommend shop.model --users-file orders.csv --exclude orders.csv --fallback popular \\
+    --top 20 --out lists.tsv --quiet --strict
+"""
+# The test set is small, so metrics vary more than those of a real shop. Nonsense has a recall of 0.2.
+CONFIG = """data.train = "orders.csv"
+data.split.test = 0.1
+model.objective = "implicit"
+output.model = "shop.model"
+output.publish_if = ["entries >= 0.9 * previous", "recall@20 >= 0.8 * previous", "recall@20 > 0.4"]
+"""
 
 
 class Shop:
@@ -71,44 +67,39 @@ class NightlyTest(ProgramTest):
     def setUp(self):
         super().setUp()
         self.shop = Shop()
-        # The test part is small, so figures vary more than those of a real shop. Nonsense has a recall of 0.2.
-        self.config = block("toml").replace("0.95 * previous", "0.8 * previous").replace("> 0.05", "> 0.4")
-        self.assertIn('"recall@20 >= 0.8 * previous", "recall@20 > 0.4"]', self.config)
-        self.write("nightly.toml", self.config)
-        self.write("nightly.sh", block("sh")).chmod(0o755)
+        self.write("nightly.toml", CONFIG)
+        self.write("nightly.sh", SCRIPT)
 
     def start_night(self, **how):
         folder = str(pathlib.Path(PROGRAM).resolve().parent)
         environment = {**os.environ, "PATH": f"{folder}:{os.environ['PATH']}"}
-        return subprocess.Popen([self.scratch / "nightly.sh"], env=environment, text=True, stdin=subprocess.DEVNULL,
-                                stdout=subprocess.PIPE, stderr=subprocess.PIPE, **how)
+        return subprocess.Popen(["sh", "nightly.sh"], cwd=self.scratch, env=environment, text=True,
+                                stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, **how)
 
     def night(self, **how):
         """Exit status of the script, and what cron would mail."""
         process = self.start_night(**how)
-        out, err = process.communicate(timeout=120)
-        self.assertEqual(out, "")
-        return process.returncode, err
+        mail, _ = process.communicate(timeout=120)
+        return process.returncode, mail
 
-    def ended_night(self, number):
-        """A night whose training is ended by a signal."""
-        self.write("nightly.toml", self.config + "solver.epochs = 1000000\n")
-        script = self.scratch / "nightly.sh"
-        good = script.read_text()
-        script.write_text(good.replace("train nightly.toml --quiet", "train nightly.toml"))  # which tells of epochs
-        log = self.scratch / "nightly.log"
-        before = log.stat().st_size
-        process = self.start_night()
-        trainer = None
-        while process.poll() is None and trainer is None:
-            trainer = trainer_of(process.pid)
-        while "epoch 2/" not in log.read_text()[before:]:
-            self.assertIsNone(process.poll(), log.read_text()[before:])
-        os.kill(trainer, number)
-        _, err = process.communicate(timeout=120)
-        script.write_text(good)
-        self.write("nightly.toml", self.config)
-        return process.returncode, err
+    def ended_night(self, number, of_step=False):
+        """A night in which a signal ends the command, or only its step that trains."""
+        self.write("nightly.toml", CONFIG + "solver.epochs = 1000000\n")
+        self.write("nightly.sh", SCRIPT.replace("once --quiet", "once"))  # which tells of epochs
+        with self.start_night() as process:
+            self.assertTrue(any("epoch 2/" in line for line in process.stdout))
+            (follower,) = children_of(process.pid)
+            (step,) = children_of(follower)
+            os.kill(step if of_step else follower, number)
+            mail = "".join(line for line in process.stdout if " epoch " not in line)
+        while is_alive(step):  # It has closed its output.
+            time.sleep(0.01)
+        self.write("nightly.sh", SCRIPT)
+        self.write("nightly.toml", CONFIG)
+        return process.returncode, mail
+
+    def report(self, name):
+        return json.loads((self.scratch / name).read_text())
 
     def standing(self):
         """What other programs read."""
@@ -126,10 +117,11 @@ class NightlyTest(ProgramTest):
 
     def check_model(self):
         model = json.loads(self.run_well("inspect", "shop.model", "--json"))
-        report = json.loads((self.scratch / "report.json").read_text())
+        report, candidate = self.report("report.json"), self.report("shop.model.follow/candidate.json")
         self.assertEqual(model["trained"], report["trained"])
-        self.assertEqual(report["data"]["train_entries"] + report["data"]["test_entries"], len(self.shop.orders))
-        self.assertTrue(report["final"]["published"])
+        self.assertEqual(report["data"]["train_entries"], len(self.shop.orders))
+        self.assertEqual(candidate["data"]["train_entries"] + candidate["data"]["test_entries"], len(self.shop.orders))
+        self.assertTrue(report["final"]["published"] and candidate["final"]["published"])
 
     def broken_file(self):
         self.write("orders.csv", self.shop.table()[:9000] + '\nu7,"g1-\n' + "u1\n" * 50)
@@ -137,11 +129,9 @@ class NightlyTest(ProgramTest):
 
     def wrong_exclude(self):
         self.write("other.csv", "user,item\n" + "".join(f"u{k % 90},x{k}\n" for k in range(900)))
-        script = self.scratch / "nightly.sh"
-        good = script.read_text()
-        script.write_text(good.replace("--exclude orders.csv", "--exclude other.csv"))
+        self.write("nightly.sh", SCRIPT.replace("--exclude orders.csv", "--exclude other.csv"))
         ended = self.night()
-        script.write_text(good)
+        self.write("nightly.sh", SCRIPT)
         (self.scratch / "other.csv").unlink()
         return ended
 
@@ -178,21 +168,22 @@ class NightlyTest(ProgramTest):
             self.shop.orders |= {(f"new{user}", f"g{item // ITEMS}-{item % ITEMS}")
                                  for item in self.shop.draw.sample(range(GROUPS * ITEMS), 12)}
         self.write("orders.csv", self.shop.table())
-        self.assertEqual(self.night(), (0, ""), (self.scratch / "nightly.log").read_text()[-2000:])
-        final = json.loads((self.scratch / "report.json").read_text())["final"]
+        self.assertEqual(self.night(), (0, ""))
+        final = self.report("shop.model.follow/candidate.json")["final"]
         self.assertLess(final["metrics"]["recall@20"], 0.8 * final["previous"]["recall@20"])
         self.assertGreater(final["conditions"][1]["value"], 0.8 * final["previous"]["recall@20"])
 
     def test_thirty_nights(self):
-        bad_nights = {  # night: what happens, status, what the line says, whether the model is new
+        bad_nights = {  # night: what happens, status, what the mail says, whether the model is new
             5: (self.broken_file, 2, "orders.csv", False),
             10: (self.wrong_exclude, 2, "other.csv", True),
             14: (self.killed, 137, "Killed", False),
+            16: (lambda: self.ended_night(signal.SIGKILL, of_step=True), 137, "the step test has failed", False),
             18: (self.full_disk, 1, "shop.model", False),
             20: (self.half_an_export, 3, "entries >= 0.9 * previous is not satisfied", False),
             22: (self.nonsense, 3, "recall@20", False),
             24: (self.other_ids, 3, "knows no user in the test set", False),
-            26: (lambda: self.ended_night(signal.SIGTERM), 4, "shop.model.partial", False),
+            26: (lambda: self.ended_night(signal.SIGTERM), 130, "stopped before the last step", False),
         }
         for night in range(1, 31):
             self.shop.next_day()
@@ -200,17 +191,19 @@ class NightlyTest(ProgramTest):
             if night not in bad_nights:
                 status, mail = self.night()
                 with self.subTest(night=night):
-                    self.assertEqual((status, mail), (0, ""), (self.scratch / "nightly.log").read_text()[-2000:])
+                    self.assertEqual((status, mail), (0, ""))
                     self.check_lists()
                     self.check_model()
                     self.assertEqual({path.name for path in self.scratch.iterdir()}, ALWAYS)
+                    self.assertEqual({path.name for path in (self.scratch / "shop.model.follow").iterdir()},
+                                     {"candidate", "candidate.json", "lock", "state.json"})
                 continue
             happens, expected, words, is_model_new = bad_nights[night]
             model, lists = self.standing()
             status, mail = happens()
             with self.subTest(night=night):
                 self.assertEqual(status, expected, mail)
-                self.assertRegex(mail, rf"\Anightly: status {expected}: .*{re.escape(words)}.*\n\Z")
+                self.assertIn(words, mail)
                 self.assertEqual(self.standing()[1], lists)
                 self.assertEqual(self.standing()[0] != model, is_model_new)
 
