@@ -1,5 +1,6 @@
 """What the tests of containers share: the image of the programs under test in a podman of their own, and a volume with
 data."""
+import contextlib
 import json
 import os
 import pathlib
@@ -98,6 +99,12 @@ class ImageTest(TrainingTest):
     def setUp(self):
         super().setUp()
         self.give_to_user()
+
+    def remove_pods(self):
+        for pod in self.podman.output("podman", "pod", "rm", "--all", "--force", "--time=0").split():
+            for group in pathlib.Path("/sys/fs/cgroup").glob(f"*/libpod_parent/{pod}"):  # podman leaves some of v1
+                with contextlib.suppress(OSError):
+                    group.rmdir()
 
     def give_to_user(self):
         for path in (self.scratch, *self.scratch.rglob("*")):

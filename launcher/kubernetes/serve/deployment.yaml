@@ -1,11 +1,14 @@
-# Serves a model from the volume that the training Job writes to. Set the image and the model's path, and run:
+# Serves a model from the volume that follow.yaml or the training Job writes to, and records events in PostgreSQL. Set
+# the image, the model's path and the address of the event store, which must be the same as in follow.yaml. Then run:
 #
-#   concerto token new tokens shop --out shop.token
+#   concerto token new tokens shop --role writer --out shop.token
+#   kubectl create secret generic concerto-event-store --from-file=password
 #   kubectl create secret generic concerto-serve-tokens --from-file=tokens
 #   kubectl create secret tls concerto-serve-tls --cert=cert.pem --key=key.pem
 #   kubectl apply -f launcher/kubernetes/serve/deployment.yaml
 #
-# The servers pick up a new model, and changes to either Secret, without a restart. See docs/serving.md.
+# The file `password` must not end with a newline. For servers that only read, remove --event-store and PGPASSWORD.
+# The servers pick up a new model, new tokens and a new certificate without a restart. See docs/serving.md.
 apiVersion: v1
 kind: Service
 metadata:
@@ -64,8 +67,13 @@ spec:
           terminationMessagePolicy: FallbackToLogsOnError
           # --drain-delay keeps the server answering until the Service has stopped sending requests to it.
           command: ["concerto", "serve", "/data/my.model", "--listen", "0.0.0.0:8443",
+                    "--event-store", "postgresql://concerto@postgres:5432/concerto",
                     "--certificate", "/run/tls/tls.crt", "--private-key", "/run/tls/tls.key",
                     "--tokens", "/run/tokens/tokens", "--drain-delay", "5s", "--log-format", "json"]
+          env:
+            - name: PGPASSWORD
+              valueFrom:
+                secretKeyRef: {name: concerto-event-store, key: password}
           ports:
             - name: https
               containerPort: 8443

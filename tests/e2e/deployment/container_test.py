@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
 """The image under a real podman: one container, and the job of two with what can happen to one of them."""
+import re
 import signal
 import unittest
 
+from catalogs import write_catalog
 from containers import ENDLESS, USER, ImageTest
 from launching import SOURCE
 from program import HAS_ARROW, gpu_code_bytes
@@ -64,6 +66,36 @@ class ContainerTest(ImageTest):
                                              "--join-limit=1", "--store-silence=1",
                                              "--rendezvous=etcd://127.0.0.1:2379", "--", "id"))
         self.assertRegex(finished.stderr, "(?i)(couldn't|failed to) connect")  # libcurl's words
+
+    def test_the_image_has_what_speaks_to_postgresql(self):
+        finished = self.podman.run(*self.one(*TRAIN, "--event-store=postgresql://shop@127.0.0.1/shop", "--follow=once"))
+        self.assertIn("Connection refused", finished.stderr)  # libpq's words
+
+    def test_a_follower_retrains_on_two_workers(self):
+        self.podman.output("podman", "run", "--rm", "--network=none", "--read-only", "--cap-drop=all",
+                           f"--volume={self.scratch}:/data", "concerto", *TRAIN, "--follow=once",
+                           "--retrain-with=concerto-launch --nproc-per-node 2")
+        self.assertEqual(self.report()["replication"]["ranks"], 2)
+
+    def test_the_pod_of_a_shop_learns_events(self):
+        def ask(port, path, *more):
+            return self.podman.run("curl", "-sf", "--noproxy", "*", f"127.0.0.1:{port}{path}", *more).stdout
+
+        write_catalog(self.scratch)
+        (self.scratch / "train.csv").rename(self.scratch / "orders.csv")
+        (self.scratch / "items.csv").rename(self.scratch / "catalog.csv")
+        self.give_to_user()
+        text = (SOURCE / "launcher/container/shop.yaml").read_text()
+        self.addCleanup(self.podman.run, "podman", "volume", "rm", "--all", "--force")
+        self.addCleanup(self.remove_pods)
+        copy = re.search(r"#   (podman run .*)", text)[1].replace(" .:", f" {self.scratch}:")
+        self.podman.output(*copy.split())
+        self.podman.output("podman", "kube", "play", "-", given=text.replace('"1m"', '"0.2s"'))
+        self.await_that(lambda: ask(8080, "/readyz"), "the server")
+        self.assertIn('"recorded":1', ask(8080, "/interactions", "--data", '{"user": "u1", "item": "new"}'))
+        self.await_that(lambda: ask(8080, "/similar?item=new"), "an update")
+        self.await_that(lambda: 'step_running_seconds{step="expire"} 0\n' in ask(9400, "/metrics"), "all steps")
+        self.assertNotRegex(ask(9400, "/metrics"), r"concerto_follow_failures_total\S+ [^0]")
 
     def test_one_container_is_healthy_and_sigterm_keeps_the_epoch_and_the_older_model(self):
         self.podman.output(*self.one(*TRAIN, "--set", "solver.epochs=1"))

@@ -3,14 +3,16 @@
 Containerfile names what is there."""
 import contextlib
 import http.client
-import json
 import re
 import shutil
 import ssl
 import subprocess
 import unittest
 
+import postgres
+from catalogs import write_catalog
 from launching import PROGRAM, SOURCE, LaunchingTest, clean_environment
+from ports import reserved_port
 from training_jobs import TrainingJobsTest
 
 try:
@@ -73,28 +75,79 @@ class KubernetesTest(LaunchingTest):
             self.assertIn(f"rendezvous  {self.variables['CONCERTO_RENDEZVOUS']}\n", finished.stdout)
 
 
+def pod_of(name):
+    *_, deployment = yaml.safe_load_all((SOURCE / "launcher/kubernetes/serve" / name).read_text())
+    return deployment["spec"]["template"]["spec"]
+
+
 @unittest.skipIf(yaml is None or not shutil.which("openssl"), "SKIPPED: the Deployment needs python3-yaml and openssl")
 class DeploymentTest(TrainingJobsTest):
-    def test_its_command_serves_and_its_probes_succeed(self):
-        *_, deployment = yaml.safe_load_all((SOURCE / "launcher/kubernetes/serve/deployment.yaml").read_text())
-        (container,) = deployment["spec"]["template"]["spec"]["containers"]
-        address = f"0.0.0.0:{container['ports'][0]['containerPort']}"
-        command = " ".join(container["command"][1:]).replace(address, "127.0.0.1:0")
+    STORE = "postgresql://concerto@postgres:5432/concerto"
+
+    def setUp(self):
+        super().setUp()
+        self.pods = [pod_of("deployment.yaml"), pod_of("follow.yaml")]
+        self.server, self.follower = (pod["containers"][0] for pod in self.pods)
+
+    def start_container(self, container, store):
+        """Runs its command on this machine, with all its volumes in the scratch folder. Returns its port."""
+        port = reserved_port()
+        command = " ".join(container["command"][1:]).replace(self.STORE, store).replace("--follow 1m", "--follow 0.2s")
+        command = command.replace(f"0.0.0.0:{container['ports'][0]['containerPort']}", f"127.0.0.1:{port}")
         for mount in container["volumeMounts"]:
             command = command.replace(mount["mountPath"] + "/", "./")
-        self.train(0, "solver.epochs=1", "output.model=my.model")
-        self.call(PROGRAM, "token", "new", "tokens", "shop")
-        self.call("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=shop", "-keyout", "tls.key",
-                  "-out", "tls.crt")
-        server = subprocess.Popen([PROGRAM, *command.split()], cwd=self.scratch, stdout=subprocess.PIPE)
-        self.addCleanup(self.end, server)
-        port = int(json.loads(server.stdout.readline())["url"].rpartition(":")[2])
+        (password,) = container["env"]
+        process = subprocess.Popen([PROGRAM, *command.split()], cwd=self.scratch, stdout=subprocess.DEVNULL,
+                                   env=clean_environment(**{password["name"]: postgres.PASSWORD}))
+        self.addCleanup(self.end, process)
+        return port
+
+    def ask(self, port, path, role=None, body=None):
+        """Returns the status and the text of the response, or 0 if nobody listens."""
         unverified = ssl.create_default_context()  # as the kubelet probes
         unverified.check_hostname, unverified.verify_mode = False, ssl.CERT_NONE
+        headers = {"Host": f"pod:{port}"}
+        if role:
+            headers["Authorization"] = "Bearer " + (self.scratch / f"{role}.token").read_text().strip()
+        with (contextlib.suppress(ConnectionRefusedError),
+              contextlib.closing(http.client.HTTPSConnection("127.0.0.1", port, context=unverified)) as connection):
+            connection.request("POST" if body else "GET", path, body, headers)
+            response = connection.getresponse()
+            return response.status, response.read().decode()
+        return 0, ""
+
+    def test_the_follower_has_the_hardening_and_the_password_of_the_servers(self):
+        for key in ("automountServiceAccountToken", "enableServiceLinks", "securityContext"):
+            self.assertEqual(self.pods[0][key], self.pods[1][key])
+        for key in ("image", "securityContext", "env"):
+            self.assertEqual(self.server[key], self.follower[key])
+        self.assertIn("secretKeyRef", self.follower["env"][0]["valueFrom"])
+
+    def test_the_commands_share_a_store_and_the_probes_succeed(self):
+        store = "events.db"
+        if postgres.PROGRAMS:
+            store = self.enterContext(postgres.Postgres()).url.replace(f":{postgres.PASSWORD}", "")
+        else:
+            print("SKIPPED: the store's password, because PostgreSQL is not installed")
+        write_catalog(self.scratch)
+        (self.scratch / "train.csv").rename(self.scratch / "orders.csv")
+        (self.scratch / "items.csv").rename(self.scratch / "catalog.csv")
+        for role in ("writer", "monitor"):
+            self.call(PROGRAM, "token", "new", "tokens", role, "--role", role, "--out", f"{role}.token")
+        self.call("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=shop", "-keyout", "tls.key",
+                  "-out", "tls.crt")
+        follower = self.start_container(self.follower, store)
+        self.await_that((self.scratch / "my.model.follow/state.json").exists, "the first model and its test")
+        server = self.start_container(self.server, store)
         for probe in ("livenessProbe", "readinessProbe"):
-            with contextlib.closing(http.client.HTTPSConnection("127.0.0.1", port, context=unverified)) as connection:
-                connection.request("GET", container[probe]["httpGet"]["path"], headers={"Host": "pod:8443"})
-                self.assertEqual(connection.getresponse().status, 200)
+            path = self.server[probe]["httpGet"]["path"]
+            self.await_that(lambda path=path: self.ask(server, path)[0] == 200, probe)
+        self.assertEqual(self.ask(server, "/interactions", "writer", '{"user": "u1", "item": "new"}')[0], 200)
+        self.await_that(lambda: self.ask(server, "/similar?item=new", "writer")[0] == 200, "an update")
+        self.assertEqual(self.ask(follower, "/metrics")[0], 401)
+        metrics = self.ask(follower, "/metrics", "monitor")[1]
+        self.assertIn('concerto_follow_step_up{step="test"} 1\n', metrics)
+        self.assertNotRegex(metrics, r"concerto_follow_failures_total\S+ [^0]")
 
 
 class ContainerTest(unittest.TestCase):

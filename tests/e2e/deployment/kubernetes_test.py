@@ -2,9 +2,7 @@
 """The kustomization as kubectl renders it: against the schemas, against the exit statuses of real runs, and its Pods
 under `podman kube play`. No cluster takes part: what the Job's controller adds to a Pod is added here."""
 import base64
-import contextlib
 import json
-import pathlib
 import shutil
 import subprocess
 import unittest
@@ -37,8 +35,9 @@ class DescriptionTest(TrainingTest):
         path.write_text(rendered())
         versions = [f"--kubernetes-version=1.{minor}" for minor in range(29, 38)]
         said = tool("kubernetes-validate", "--strict", *versions, path, FILES / "train.yaml",
-                    FILES / "serve/deployment.yaml")
-        self.assertEqual(said.count(" passed for resource "), 7 * len(versions), said)
+                    FILES / "serve/deployment.yaml", FILES / "serve/follow.yaml",
+                    SOURCE / "launcher/container/shop.yaml")
+        self.assertEqual(said.count(" passed for resource "), 10 * len(versions), said)
         path.write_text(rendered().replace("workingDir", "workDir"))
         self.assertRaises(subprocess.CalledProcessError, tool, "kubernetes-validate", "--strict", path)
 
@@ -93,12 +92,6 @@ class PodsTest(ImageTest):
         self.addCleanup(self.podman.run, "podman", "network", "rm", "cluster")
         self.addCleanup(self.podman.run, "podman", "volume", "rm", "--all", "--force")
         self.addCleanup(self.remove_pods)
-
-    def remove_pods(self):
-        for pod in self.podman.output("podman", "pod", "rm", "--all", "--force", "--time=0").split():
-            for group in pathlib.Path("/sys/fs/cgroup").glob(f"*/libpod_parent/{pod}"):  # podman leaves some of v1
-                with contextlib.suppress(OSError):
-                    group.rmdir()
 
     def play(self, job):
         """Starts its Pods, which DNS knows by the names that the Service would give them. Returns their containers."""
