@@ -71,6 +71,47 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Most lists consist of popular items, because the model does not know the users."
+  - name: concerto-events
+    rules:
+      - alert: ConcertoEventStoreDown
+        expr: concerto_event_store_up == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The server cannot read or write the event store. See its log."
+      - alert: ConcertoEventStoreLostCommits
+        expr: increase(concerto_event_store_losses_total[1h]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The database has lost commits within the last hour, as after a failover or a restore."
+      - alert: ConcertoEventsSkipped
+        expr: concerto_events_skipped > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "Updates could not use {{ $value }} events. Their log gives the reason."
+  - name: concerto-following
+    rules:
+      - alert: ConcertoFollowStepFails
+        expr: concerto_follow_step_up{step!="test"} == 0
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: "The follower's step {{ $labels.step }} has not recovered from a failure. See its log."
+      - alert: ConcertoCandidateRejected
+        expr: concerto_follow_step_up{step="test"} == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The model is not retrained, because the candidate was rejected or could not be trained. See the follower's
+            log and MODEL.follow/candidate.json.
+      - alert: ConcertoFollowStepHangs
+        expr: >-
+          concerto_follow_step_running_seconds{step=~"test|train"} > 6 * 3600
+          or concerto_follow_step_running_seconds{step!~"test|train"} > 1800
+        labels: {severity: critical}
+        annotations:
+          summary: "The follower's step {{ $labels.step }} has been running for {{ $value | humanizeDuration }}."
   - name: concerto-credentials
     rules:
       - alert: ConcertoTokenExpires

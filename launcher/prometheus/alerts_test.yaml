@@ -110,3 +110,68 @@ tests:
         exp_alerts:
           - exp_labels: {instance: bad, severity: critical}
             exp_annotations: {summary: "No epoch has ended for 1h 10m 0s."}
+  - name: The event store
+    interval: 1m
+    input_series:
+      - {series: 'concerto_event_store_up{instance="bad"}', values: 1x20 0x100}
+      - {series: 'concerto_event_store_up{instance="good"}', values: 1x28 0 0 1x90}
+      - {series: 'concerto_event_store_losses_total{instance="bad"}', values: 0x20 1x100}
+      # This server saw a loss long ago, and is restarted.
+      - {series: 'concerto_event_store_losses_total{instance="good"}', values: 1x20 0x100}
+      - {series: 'concerto_events_skipped{instance="bad"}', values: 0x20 7x100}
+      - {series: 'concerto_events_skipped{instance="good"}', values: 7x20 0x100}
+    alert_rule_test:
+      - alertname: ConcertoEventStoreDown
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: critical}
+            exp_annotations: {summary: "The server cannot read or write the event store. See its log."}
+      - alertname: ConcertoEventStoreLostCommits
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: critical}
+            exp_annotations:
+              summary: "The database has lost commits within the last hour, as after a failover or a restore."
+      - {alertname: ConcertoEventStoreLostCommits, eval_time: 90m, exp_alerts: []}
+      - alertname: ConcertoEventsSkipped
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning}
+            exp_annotations: {summary: "Updates could not use 7 events. Their log gives the reason."}
+  - name: A follower
+    interval: 1m
+    input_series:
+      - {series: 'concerto_follow_step_up{instance="bad",step="update"}', values: 1x10 0x30}
+      - {series: 'concerto_follow_step_up{instance="good",step="update"}', values: 1x25 0x5 1x10}
+      - {series: 'concerto_follow_step_up{instance="bad",step="test"}', values: 0x40}
+      - {series: 'concerto_follow_step_up{instance="good",step="test"}', values: 0x3 1x37}
+      - {series: 'concerto_follow_step_running_seconds{instance="bad",step="add"}', values: 0+60x400}
+      - {series: 'concerto_follow_step_running_seconds{instance="good",step="add"}', values: 20x400}
+      - {series: 'concerto_follow_step_running_seconds{instance="bad",step="train"}', values: 0+60x400}
+      - {series: 'concerto_follow_step_running_seconds{instance="good",step="train"}', values: 0+60x200 0x200}
+    alert_rule_test:
+      - alertname: ConcertoFollowStepFails
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: critical, step: update}
+            exp_annotations: {summary: "The follower's step update has not recovered from a failure. See its log."}
+      - alertname: ConcertoCandidateRejected
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning, step: test}
+            exp_annotations:
+              summary: >-
+                The model is not retrained, because the candidate was rejected or could not be trained. See the
+                follower's log and MODEL.follow/candidate.json.
+      - alertname: ConcertoFollowStepHangs
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: critical, step: add}
+            exp_annotations: {summary: "The follower's step add has been running for 40m 0s."}
+      - alertname: ConcertoFollowStepHangs
+        eval_time: 370m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: critical, step: add}
+            exp_annotations: {summary: "The follower's step add has been running for 6h 10m 0s."}
+          - exp_labels: {instance: bad, severity: critical, step: train}
+            exp_annotations: {summary: "The follower's step train has been running for 6h 10m 0s."}
