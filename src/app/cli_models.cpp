@@ -281,6 +281,10 @@ void add_versions(CLI::App& program, VersionsArguments& arguments) {
       "  back            Return to the version that was current before\n"
       "  remove NAME...  Delete versions other than the current one\n\n"
       "In other commands, MODEL means the current version and MODEL@NAME any version.\n\n"
+      "With --json, diff prints the two names as from and to, the keys that differ under settings, trained\n"
+      "and metrics, and for users and items the fields kept, gained, lost, gained_ids and lost_ids. The other\n"
+      "actions print current, which may be null, and versions, oldest first. Each version has name, current,\n"
+      "bytes, trained, metrics and config. Corruption is reported in a field problem.\n\n"
       "Example:\n"
       "  concerto versions my.model diff 2026-01-30");
 }

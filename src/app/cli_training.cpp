@@ -233,6 +233,7 @@ void add_follow(CLI::App& command, FollowArguments& follow) {
       ->group("")
       ->check(CLI::IsMember({"add", "update", "test", "train", "expire"}));
   add("--follow-tag", "", follow.tag, "")->group("");
+  add("--follow-tested", "", follow.tested_data, "")->group("");
 }
 
 }  // namespace

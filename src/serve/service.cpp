@@ -17,12 +17,12 @@
 #include "concerto/compute/backends.hpp"
 
 #include "http/access/rate_limit.hpp"
+#include "http/workers.hpp"
 #include "serve/answers/answers.hpp"
 #include "serve/metrics.hpp"
 #include "serve/pages.hpp"
 #include "serve/requests/request_cost.hpp"
 #include "serve/requests/requests.hpp"
-#include "serve/workers.hpp"
 #include "setup/json_text.hpp"
 
 namespace concerto::serve {

@@ -86,7 +86,7 @@ std::string provenance_of_update(const std::string& before, const DataSource& so
   if (!digest.empty()) inputs.push_back(digest);
   if (inputs.size() > kMostInputs) inputs.erase(inputs.begin());
   if (!inputs.empty()) json["update_digests"] = inputs;
-  return with_event_mark(json.dump(), event_mark_of(before), skipped_events_of(before));
+  return with_event_mark(json.dump(), event_mark_of(before), event_notes_of(before));
 }
 
 bool was_updated(const Model& model) {
@@ -156,19 +156,21 @@ EventMark event_mark_of(const std::string& provenance) {
   return mark;
 }
 
-std::string with_event_mark(const std::string& provenance, const EventMark& mark, std::uint64_t skipped) {
+std::string with_event_mark(const std::string& provenance, const EventMark& mark, const EventNotes& notes) {
   if (mark.empty()) return provenance;
   auto json = nlohmann::ordered_json::parse(json_object(provenance, ""));
   for (const auto& [store, place] : mark) {
     json["event_positions"][store] = place.position;
     if (place.stamp) json["event_stamps"][store] = {place.position, *place.stamp};
   }
-  if (skipped > 0) json["skipped_events"] = skipped;
+  if (notes.skipped > 0) json["skipped_events"] = notes.skipped;
+  if (notes.value_limit) json["event_value_limit"] = *notes.value_limit;
   return json.dump();
 }
 
-std::uint64_t skipped_events_of(const std::string& provenance) {
-  return static_cast<std::uint64_t>(json_number(provenance, "/skipped_events").value_or(0.0));
+EventNotes event_notes_of(const std::string& provenance) {
+  return {static_cast<std::uint64_t>(json_number(provenance, "/skipped_events").value_or(0.0)),
+          json_number(provenance, "/event_value_limit")};
 }
 
 }  // namespace concerto

@@ -57,10 +57,15 @@ struct Model;
 /// Returns the digests of the latest timed inputs of updates.
 [[nodiscard]] std::vector<std::string> inputs_of_updates(const std::string& provenance);
 
+/// What the updates from an event store since the last training have recorded.
+struct EventNotes {
+  std::uint64_t skipped = 0;            ///< events that could not be used
+  std::optional<double> value_limit{};  ///< It is kept, so that extreme values do not raise it step by step.
+};
+
 [[nodiscard]] EventMark event_mark_of(const std::string& provenance);
+[[nodiscard]] EventNotes event_notes_of(const std::string& provenance);
 [[nodiscard]] std::string with_event_mark(const std::string& provenance, const EventMark& mark,
-                                          std::uint64_t skipped = 0);
-/// Returns the number of stored events that the updates since the last training could not use.
-[[nodiscard]] std::uint64_t skipped_events_of(const std::string& provenance);
+                                          const EventNotes& notes = {});
 
 }  // namespace concerto

@@ -153,6 +153,9 @@ FOLDERS = {
                           "src/comm/etcd", "src/data/npz", "src/setup", "src/sweep", "src/tune",
                           "src/data/bytes", "src/data/event_store", "src/data/parser", "src/data/table",
                           "src/data/text"]),
+    "src/app/commands/follow": (ORDER, ["fmt", "posix"],
+                                ["src/app", "src/app/commands", "src/base", "src/data/event_store", "src/http",
+                                 "src/model", "src/recommend", "src/recommend/update", "src/setup"]),
     "launcher": (ORDER, EVERYTHING, ["src/base/help", "src/monitor", "src/monitor/log", "src/http"]),
 }
 

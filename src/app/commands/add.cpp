@@ -15,16 +15,17 @@ namespace concerto {
 
 void run_add(const AddArguments& arguments, Console& console) {
   require_model(arguments.model, "MODEL");
-  if (arguments.item_features.empty() && arguments.user_features.empty())
+  std::vector<NamedPath> files{{"--item-features", arguments.item_features},
+                               {"--user-features", arguments.user_features}};
+  std::erase_if(files, [](const NamedPath& file) { return file.path.empty(); });
+  if (files.empty())
     throw Error(ErrorCode::kBadInput, "there is nothing to add; pass --item-features or --user-features", "add");
-  if (!arguments.item_features.empty()) require_data(arguments.item_features, "--item-features");
-  if (!arguments.user_features.empty()) require_data(arguments.user_features, "--user-features");
+  for (const NamedPath& file : files) require_data(file.path, file.what);
   const std::string out = arguments.out.empty() ? split_reference(arguments.model).directory.string() : arguments.out;
   if (arguments.tag.empty() && has_versions(out))
     throw Error(ErrorCode::kBadInput, "the directory contains versions; name the new one with --tag", out);
   require_output_parent(out, "--out");
-  require_apart({"--out", out},
-                {{"--item-features", arguments.item_features}, {"--user-features", arguments.user_features}});
+  require_apart({"--out", out}, files);
   ModelTarget target(out, arguments.tag, true);
   bool is_written = false;
   repeat_while_superseded(arguments.model, console.log, [&] {

@@ -27,8 +27,9 @@ struct FollowArguments {
   std::uint32_t kept_versions = 0;  ///< 0 keeps all.
   std::string kept_events;
   std::string kept_visitors;
-  std::string step;  ///< The follower passes this and the next to its own processes.
+  std::string step;  ///< The follower passes this and the rest to its own processes.
   std::string tag;
+  std::string tested_data;
 };
 
 struct TrainArguments {

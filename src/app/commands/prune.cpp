@@ -134,9 +134,10 @@ void run_prune(const PruneArguments& arguments, Console& console) {
   if (last == old && old < std::min(learners.position, state.head))
     console.out << "; the others are newer than " << arguments.older_than;
   if (last == learners.position && last < state.head)
-    console.out << "; " << learners.oldest
-                << " has not learned the others from this store; update it, or delete old versions with `concerto "
-                   "versions MODEL remove`";
+    console.out << "; " << learners.oldest << " has not learned the others from this store"
+                << (arguments.archive.empty()
+                        ? "; update it, or delete old versions with `concerto versions MODEL remove`"
+                        : "");
   console.out << '\n';
 }
 

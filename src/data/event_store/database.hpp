@@ -19,7 +19,8 @@ class Database {
   enum class Intent : std::uint8_t { kRead, kWrite, kCreate };
 
   virtual ~Database() = default;
-  /// Begins a transaction. A reader sees one snapshot, and a commit is durable when it returns.
+  /// Begins a transaction. A reader sees one snapshot, a writer has the lock of the store, and a commit is durable when
+  /// it returns.
   virtual void begin(Intent intent) = 0;
   /// Runs one statement, whose parameters are written as $1, $2 and so on.
   virtual void for_each(const std::string& sql, const Row& parameters, const VisitRow& visit) = 0;
@@ -28,8 +29,6 @@ class Database {
     for_each(sql, parameters, [&rows](const Row& row) { rows.push_back(row); });
     return rows;
   }
-  /// Returns the end of a SELECT that locks its rows, if the transaction does not do so anyway.
-  [[nodiscard]] virtual const char* locking() const { return ""; }
   [[nodiscard]] virtual bool has_table(const std::string& name) = 0;
   /// Returns the time in seconds on the one clock that all clients of the database share.
   [[nodiscard]] virtual double now() {

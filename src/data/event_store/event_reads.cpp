@@ -43,6 +43,10 @@ void EventStore::read_range(EventPosition after, EventPosition last, const std::
 }
 
 void EventStore::read_erasures(EventPosition after, bool with_merges, EventState& state) {
+  // There usually are none, and this statement is quicker to plan.
+  const Database::Row since{std::to_string(after)};
+  if (database_->run("SELECT 1 FROM concerto_erasures WHERE position > $1 OR returned > $1 LIMIT 1", since).empty())
+    return;
   const std::string merge =
       is_upgraded_ ? "EXISTS (SELECT 1 FROM concerto_merges m WHERE m.position = e.position AND was_erased = 0)"
                    : "1 = 0";
@@ -51,7 +55,7 @@ void EventStore::read_erasures(EventPosition after, bool with_merges, EventState
           "SELECT user_id, position, returned, CASE WHEN {} THEN 1 END FROM concerto_erasures e WHERE (position "
           "> $1 OR returned > $1){}",
           merge, with_merges ? "" : " AND NOT " + merge),
-      {std::to_string(after)}, [&](const Database::Row& row) {
+      since, [&](const Database::Row& row) {
         state.erasures[cipher().unsealed(row[0])] = {std::stoull(row[1]), std::stoull(row[2]), !row[3].empty()};
       });
 }
@@ -101,9 +105,10 @@ EventNews EventStore::follow(const EventPlace& known, std::span<const EventPlace
   return news;
 }
 
-EventState EventStore::read_users(std::span<const std::string> users, EventPosition after, EventPosition last,
+EventState EventStore::read_users(std::span<const std::string> users, EventPosition after, const EventPlace& last,
                                   std::int64_t since, const VisitEvent& visit) {
-  Database::Row values{std::to_string(after), std::to_string(last), std::to_string(since), name()};
+  Database::Row values{std::to_string(after), std::to_string(last.position), std::to_string(since), name(),
+                       std::to_string(last.stamp.value_or(kEnd))};
   std::string keys;
   for (const std::string& user : users) {
     values.push_back(cipher().hashed(user));
@@ -116,7 +121,8 @@ EventState EventStore::read_users(std::span<const std::string> users, EventPosit
       "AND (+position > CAST($1 AS BIGINT) OR received > $3) "
       "UNION ALL SELECT user_id, NULL, NULL, NULL, returned, position, 0 FROM concerto_erasures WHERE user_key IN "
       "({1}) "
-      "UNION ALL SELECT NULL, NULL, NULL, NULL, head, pruned, 0 FROM concerto_store WHERE name = $4",
+      "UNION ALL SELECT NULL, NULL, NULL, NULL, head, pruned, COALESCE((SELECT after FROM concerto_commits "
+      "WHERE stamp > $5 ORDER BY stamp LIMIT 1), head) FROM concerto_store WHERE name = $4",
       kSelectEvents, keys);
   EventState state;
   connected([&] {
@@ -128,6 +134,7 @@ EventState EventStore::read_users(std::span<const std::string> users, EventPosit
       } else {
         state.head = std::stoull(row[4]);
         state.pruned = std::stoull(row[5]);
+        state.common = std::min<EventPosition>(last.position, std::stoull(row[6]));
       }
     });
     if (state.head == 0) (void)read_bounds({});  // It explains that this is another store.
@@ -135,10 +142,11 @@ EventState EventStore::read_users(std::span<const std::string> users, EventPosit
   return state;
 }
 
-EventState EventStore::read_items(const std::set<std::string>& items, EventPosition after, const VisitEvent& visit) {
+EventState EventStore::read_items(const std::set<std::string>& items, EventPosition after, const EventPlace& known,
+                                  const VisitEvent& visit) {
   const std::string item = cipher().is_plain() && items.size() == 1 ? *items.begin() : "";
   EventState result;
-  transact(kReading, {}, [&](EventState& state) {
+  transact(kReading, known, [&](EventState& state) {
     read_erasures(after, true, state);
     for (; !items.empty() && after < state.head; after += kEventsAtATime) {
       read_range(after, after + kEventsAtATime, item.empty() ? "" : " AND item_id = $3", item, [&](StoredEvent event) {

@@ -140,8 +140,6 @@ EventState EventStore::read_bounds(const EventPlace& known) {
 void EventStore::transact(Intent intent, const EventPlace& known, const std::function<void(EventState&)>& work) {
   connected([&] {
     database_->begin(intent);
-    if (intent == Intent::kWrite && *database_->locking() != '\0')
-      database_->run(std::string("SELECT 1 FROM concerto_store") + database_->locking(), {});
     EventState state = read_bounds(known);
     work(state);
     if (intent == Intent::kWrite)

@@ -53,11 +53,12 @@ class EventStore {
   /// Returns what has changed after `known`, and finds the positions of `models`, in one snapshot.
   [[nodiscard]] EventNews follow(const EventPlace& known, std::span<const EventPlace> models);
   /// Visits the events of these users up to `last` that follow `after` or were received after `since`, in any order.
-  /// Returns `pruned` and the erasures of the users, from the same snapshot.
-  EventState read_users(std::span<const std::string> users, EventPosition after, EventPosition last, std::int64_t since,
-                        const VisitEvent& visit);
+  /// Returns the bounds and the erasures of the users, from the same snapshot.
+  EventState read_users(std::span<const std::string> users, EventPosition after, const EventPlace& last,
+                        std::int64_t since, const VisitEvent& visit);
   /// Visits the events of these items after `after`, and returns the later erasures. It reads all of those events.
-  EventState read_items(const std::set<std::string>& items, EventPosition after, const VisitEvent& visit);
+  EventState read_items(const std::set<std::string>& items, EventPosition after, const EventPlace& known,
+                        const VisitEvent& visit);
   /// Visits the users with events that were received after `time`, and those who were the target of a merge. A user may
   /// be visited several times.
   void for_each_active_user(std::int64_t time, const std::function<void(const std::string&)>& visit);

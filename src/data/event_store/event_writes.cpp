@@ -28,12 +28,12 @@ std::string merged_key(const std::string& visitor, const std::string& key) {
 /// The work of one call of `append`, within its transaction.
 class EventStore::Commit {
  public:
-  Commit(EventStore& store, EventState& state, const Clock& clock)
+  Commit(EventStore& store, EventState& state, const Clock& clock, bool has_recent_erasures)
       : store_(store), database_(*store.database_), cipher_(store.cipher()), state_(state), began_(state.head) {
     const double own_time = clock();
     const double time = database_.now();
     stamp_ = std::max<std::int64_t>(state.stamp + 1, std::llround(1e6 * time));
-    read_recent_erasures(clock, own_time - time);
+    if (has_recent_erasures) read_recent_erasures(clock, own_time - time);
   }
 
   /// `count` must stay valid until `finish`.
@@ -66,7 +66,7 @@ class EventStore::Commit {
         "JOIN concerto_merges m USING (position) WHERE position > $1",
         {std::to_string(state_.common)});
     // The writer's clock is read first, so a delay makes an erasure seem earlier, and no later write is lost.
-    for (int sample = 0; sample < 2 && !rows.empty(); ++sample) {
+    for (int sample = 0; sample < 2; ++sample) {
       const double own_time = clock();
       offset = std::max(offset, own_time - database_.now());
     }
@@ -239,13 +239,15 @@ std::vector<std::size_t> EventStore::append(const std::string& writer,
                                             const Clock& clock) {
   std::vector<std::size_t> counts(writes.size());
   transact(kWriting, writes.front()->known, [&](EventState& state) {
-    const auto known = database_->run("SELECT sequence FROM concerto_writers WHERE writer = $1", {writer});
-    const std::uint64_t committed = known.empty() ? 0 : std::stoull(known[0][0]);
+    const Database::Row known = database_->run(
+        "SELECT (SELECT sequence FROM concerto_writers WHERE writer = $1), MAX(position) FROM concerto_erasures",
+        {writer})[0];
+    const std::uint64_t committed = known[0].empty() ? 0 : std::stoull(known[0]);
     if (committed >= writes.back()->sequence) return;
     if (committed < acknowledged_)
       database_->run("INSERT INTO concerto_lost_writes VALUES ($1, $2, $3)",
                      {writer, std::to_string(committed + 1), std::to_string(acknowledged_)});
-    Commit commit(*this, state, clock);
+    Commit commit(*this, state, clock, !known[1].empty() && std::stoull(known[1]) > state.common);
     for (std::size_t k = 0; k < writes.size(); ++k) {
       if (writes[k]->sequence > committed) commit.add(*writes[k], counts[k]);
     }

@@ -117,11 +117,12 @@ TimeConversion align_times(std::span<const std::int64_t> times, std::vector<std:
   };
 }
 
-EventValues::EventValues(const DatasetOptions& rules, bool needs_ratings, IntegerIds integer_ids)
+EventValues::EventValues(const DatasetOptions& rules, bool needs_ratings, IntegerIds integer_ids, float limit)
     : listed_(rules.events),
       weights_(rules.events),
       needs_ratings_(needs_ratings),
       integer_ids_(integer_ids),
+      limit_(limit),
       usual_value_(static_cast<float>(rules.accepts(1.0F)      ? 1.0
                                       : rules.is_too_low(1.0F) ? *rules.min_value
                                                                : *rules.max_value)) {}
@@ -141,9 +142,16 @@ std::string EventValues::obstacle_to_learning(const StoredEvent& event) const {
   return problem_of(event);
 }
 
+bool EventValues::is_beyond_limit(const StoredEvent& event) const {
+  return (weights_.empty() || event.type.empty()) && std::fabs(event.value.value_or(0.0F)) > limit_;
+}
+
 std::optional<float> EventValues::value_of(const StoredEvent& event) const {
-  if (event.type.empty() && event.value && weights_.shows_some()) return EventWeights::marked(*event.value, false);
-  if (weights_.empty() || event.type.empty()) return event.value || needs_ratings_ ? event.value : usual_value_;
+  if (weights_.empty() || event.type.empty()) {
+    if (!event.value) return needs_ratings_ ? std::nullopt : std::optional(usual_value_);
+    const float value = std::clamp(*event.value, -limit_, limit_);
+    return weights_.shows_some() ? EventWeights::marked(value, false) : value;
+  }
   const std::optional<float> weight = weights_.weight_of(event.type);
   return weight == EventWeights::kSkip ? std::nullopt : weight;
 }
@@ -155,11 +163,13 @@ StoredInteractions read_interactions(EventStore& store, const EventPlace& known,
   EventIds users;
   EventIds items;
   std::string first_obstacle;
+  std::uint64_t capped = 0;
   const auto add = [&](StoredEvent event) {
     ++stored.events;
     if (std::string obstacle = values.obstacle_to_learning(event); !obstacle.empty()) {
       if (stored.unusable++ == 0) first_obstacle = std::move(obstacle);
     } else if (const std::optional<float> value = values.value_of(event)) {
+      capped += values.is_beyond_limit(event) ? 1 : 0;
       users.add(std::move(event.user));
       items.add(std::move(event.item));
       raw.values.push_back(*value);
@@ -176,6 +186,9 @@ StoredInteractions read_interactions(EventStore& store, const EventPlace& known,
     return read_interactions(store, known, last, values, log, archive);
   if (!is_complete)
     log.warn(archive + ": some pruned events are not in this archive, so the model has them only if the data does");
+  if (capped > 0)
+    log.warn(fmt::format("{}: the values of {} events lie far outside those of the model, so they are capped",
+                         store.address(), capped));
   if (stored.unusable > 0)
     log.warn(
         fmt::format("{}: skipped {} events that cannot be used, the first because {}; they stay in the store for a "

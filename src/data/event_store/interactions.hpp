@@ -2,6 +2,7 @@
 #pragma once
 
 #include <functional>
+#include <limits>
 #include <span>
 
 #include "concerto/base/log.hpp"
@@ -19,13 +20,15 @@ class EventValues {
     bool users;
     bool items;
   };
-  EventValues(const DatasetOptions& rules, bool needs_ratings, IntegerIds integer_ids = {false, false});
+  EventValues(const DatasetOptions& rules, bool needs_ratings, IntegerIds integer_ids = {false, false},
+              float limit = std::numeric_limits<float>::max());
 
   /// Returns why the model cannot use an event, or an empty string.
   [[nodiscard]] std::string problem_of(const StoredEvent& event) const;
   /// The same for learning a stored event, whose ids must fit too.
   [[nodiscard]] std::string obstacle_to_learning(const StoredEvent& event) const;
-  /// Returns nothing for an event that has a problem or is skipped.
+  [[nodiscard]] bool is_beyond_limit(const StoredEvent& event) const;
+  /// Returns nothing for an event that has a problem or is skipped. The magnitude of a value is at most `limit`.
   [[nodiscard]] std::optional<float> value_of(const StoredEvent& event) const;
 
  private:
@@ -33,6 +36,7 @@ class EventValues {
   EventWeights weights_;
   bool needs_ratings_;
   IntegerIds integer_ids_;
+  float limit_;
   float usual_value_;
 };
 

@@ -60,13 +60,12 @@ class Postgres final : public Database {
 
   void begin(Intent intent) override {
     // A server that freezes in a transaction must not keep the others from writing.
-    const std::string limit = "SET LOCAL idle_in_transaction_session_timeout = 5000";
-    run(intent == Intent::kRead
-            ? "BEGIN ISOLATION LEVEL REPEATABLE READ; " + limit
-            : "BEGIN ISOLATION LEVEL READ COMMITTED; " + limit +
-                  "; SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = "
-                  "'off'",
-        {});
+    std::string sql = fmt::format("BEGIN ISOLATION LEVEL {}; SET LOCAL idle_in_transaction_session_timeout = 5000",
+                                  intent == Intent::kRead ? "REPEATABLE READ" : "READ COMMITTED");
+    if (intent != Intent::kRead)
+      sql +=
+          "; SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'";
+    run(intent == Intent::kWrite ? sql + "; SELECT 1 FROM concerto_store FOR UPDATE" : sql, {});
     if (intent != Intent::kCreate) return;
     run("SELECT pg_advisory_xact_lock(hashtext('concerto_store'))", {});
     if (schema_ && run("SELECT 1 FROM pg_namespace WHERE nspname = $1", {*schema_}).empty())
@@ -96,8 +95,6 @@ class Postgres final : public Database {
       }
     }
   }
-
-  [[nodiscard]] const char* locking() const override { return " FOR UPDATE"; }
 
   double now() override {
     return 1e-6 * std::stod(run("SELECT (extract(epoch FROM clock_timestamp()) * 1000000)::bigint", {})[0][0]);

@@ -163,19 +163,20 @@ void ListResolver::add_recent(const ListQuery& query, const LiveUser& live, Reso
   if (!is_in_file && !query.recent && live.is_empty()) return;
   std::vector<RecentEntry> entries = is_in_file ? inputs_.recent->entries(user) : std::vector<RecentEntry>();
   std::vector<RowIndex> hidden(request.history.begin(), request.history.end());
-  if (query.recent || !live.is_empty()) {
+  for (std::size_t k = 0; k < live.events.size(); ++k) {
+    const StoredEvent& event = live.events[k];
+    RecentEntry entry = entry_of(event, row_of_stored(catalog_, Side::kItems, event.item), *inputs_.live->values);
+    if (entry.item == kNoRow || !entry.value) continue;
+    entry.may_hide = counts_as_seen(catalog_, query, entry.value);
+    entry.is_learned = k < live.learned;
+    entry.is_folded = live.events.size() - k <= LiveUser::kFoldedEvents;
+    entry.is_in_order = true;
+    if (!query.history) entries.push_back(entry);
+    if (query.history && entry.may_hide && !entry.is_learned) hidden.push_back(entry.item);
+  }
+  if (query.recent) {
     const EventValues values(catalog_.entry_rules(), !catalog_.model().objective.is_implicit());
-    for (std::size_t k = 0; k < live.events.size(); ++k) {
-      const StoredEvent& event = live.events[k];
-      RecentEntry entry = entry_of(event, row_of_stored(catalog_, Side::kItems, event.item), values);
-      if (entry.item == kNoRow || !entry.value) continue;
-      entry.may_hide = counts_as_seen(catalog_, query, entry.value);
-      entry.is_learned = k < live.learned;
-      entry.is_folded = live.events.size() - k <= LiveUser::kFoldedEvents;
-      if (!query.history) entries.push_back(entry);
-      if (query.history && entry.may_hide && !entry.is_learned) hidden.push_back(entry.item);
-    }
-    for (const StoredEvent& event : query.recent ? *query.recent : std::span<const StoredEvent>()) {
+    for (const StoredEvent& event : *query.recent) {
       if (const std::string problem = values.problem_of(event); !problem.empty())
         throw Error(ErrorCode::kBadInput, problem, "recent");
       const RecentEntry entry = entry_of(event, catalog_.find(Side::kItems, event.item).value_or(kNoRow), values);

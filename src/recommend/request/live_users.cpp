@@ -21,10 +21,21 @@ RowIndex row_of_stored(const Catalog& catalog, Side side, const std::string& id)
   return catalog.find(side, id).value_or(kNoRow);
 }
 
+double event_value_limit(const Model& model) {
+  constexpr double kLargestFactor = 1000.0;
+  const double largest = std::max({std::fabs(model.lowest_value), std::fabs(model.highest_value), 1.0F});
+  const double width = model.highest_value - model.lowest_value;
+  const double limit = model.values_ignored                            ? std::numeric_limits<float>::max()
+                       : model.objective.is_implicit() || width <= 0.0 ? kLargestFactor * largest
+                                                                       : largest + width;
+  return event_notes_of(model.trained_json).value_limit.value_or(limit);
+}
+
 EventValues event_values_of(const Model& model) {
   return {entry_rules(model, std::nullopt),
           !model.objective.is_implicit(),
-          {is_integer(model.user_id_type), is_integer(model.item_id_type)}};
+          {is_integer(model.user_id_type), is_integer(model.item_id_type)},
+          static_cast<float>(event_value_limit(model))};
 }
 
 std::vector<RowIndex> hidden_items_of(const OlderEvents& events, EventPosition position, const Catalog& catalog) {

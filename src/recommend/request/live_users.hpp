@@ -32,6 +32,7 @@ using SharedItems = std::shared_ptr<const std::vector<RowIndex>>;
 struct LiveUsers {
   std::set<std::string> erased;           ///< What the model has of these users must be ignored.
   std::map<std::string, LiveUser> users;  ///< By the id of a query. That of an audience is an item.
+  const EventValues* values = nullptr;    ///< of the model; it is set if there are users
   /// Remembers the results of `hidden_items_of`, so that a list costs little however many events its user has.
   std::function<SharedItems(const std::shared_ptr<const OlderEvents>&)> hidden_by;
 
@@ -44,6 +45,8 @@ struct LiveUsers {
 /// Returns the row of an id from the event store, or kNoRow.
 [[nodiscard]] RowIndex row_of_stored(const Catalog& catalog, Side side, const std::string& id);
 
+/// Returns the magnitude beyond which a stored value would break the solver, or a rating makes no sense.
+[[nodiscard]] double event_value_limit(const Model& model);
 [[nodiscard]] EventValues event_values_of(const Model& model);
 
 /// Returns the ascending items that the events after `position` keep out of their user's lists.

@@ -61,14 +61,6 @@ void fit_times(const Model& model, RawRatings& events, const std::string& name, 
                     name, late));
 }
 
-/// Returns whether any value was further from zero than all those of the model.
-bool cap_values(const Model& model, RawRatings& events) {
-  const float limit = std::max({std::fabs(model.lowest_value), std::fabs(model.highest_value), 1.0F});
-  const std::vector<float> before = events.values;
-  for (float& value : events.values) value = std::clamp(value, -limit, limit);
-  return events.values != before;
-}
-
 /// Nobody can correct a stored event, so it is treated as the default settings would.
 std::string without_strict_settings(std::string config) {
   for (const auto& [key, value] : {std::pair("/data/duplicates", ""), std::pair("/data/outliers", "cap")}) {
@@ -112,7 +104,7 @@ Model updated_from_events(const Model& old, const std::string& address, const Up
   store.warn_of_gaps(mark, log);
   StoredInteractions stored = read_interactions(store, place, EventStore::kEnd, event_values_of(old), log);
   const EventState state = stored.state;
-  const std::uint64_t skipped = skipped_events_of(old.trained_json) + stored.unusable;
+  const EventNotes notes{event_notes_of(old.trained_json).skipped + stored.unusable, event_value_limit(old)};
   require_following(store, place, state, log);
 
   Model model = old;
@@ -132,20 +124,14 @@ Model updated_from_events(const Model& old, const std::string& address, const Up
   if (added.size() > 0) {
     RawRatings history = data.history != nullptr ? *data.history : RawRatings();
     add_interactions(history, {{}, state});
-    const UpdateData all{added, data.added.size() > 0 ? data.name : store.address(),
-                         data.history != nullptr ? &history : nullptr, false, data.backend};
-    try {
-      model = learn_interactions(model, all, digest, pool, log);
-    } catch (const Error& error) {
-      if (error.code() != ErrorCode::kBadInput || data.added.size() > 0 || !cap_values(model, added)) throw;
-      log.warn(fmt::format("{}: some values are too extreme to be learned, so they are capped at those of the model",
-                           store.address()));
-      model = learn_interactions(model, all, digest, pool, log);
-    }
+    model = learn_interactions(model,
+                               {added, data.added.size() > 0 ? data.name : store.address(),
+                                data.history != nullptr ? &history : nullptr, false, data.backend},
+                               digest, pool, log);
   }
   model.config_json = old.config_json;
   model.trained_json =
-      with_event_mark(provenance_of_change(model.trained_json), {{store.name(), state.place()}}, skipped);
+      with_event_mark(provenance_of_change(model.trained_json), {{store.name(), state.place()}}, notes);
   return model;
 }
 

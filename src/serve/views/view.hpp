@@ -52,6 +52,7 @@ class View : public FactorSource {
 
   double overlap = 1.0;  ///< of approximate and exact lists, on sampled users
   EventMark mark;
+  std::optional<EventValues> event_values;  ///< A running job has none.
 
  private:
   mutable std::mutex preparing_;

@@ -65,7 +65,7 @@ void EventCache::want(const Pin& entry, EventPosition model) {
   entry->wanted = std::min(entry->wanted, model);
 }
 
-EventCache::Fetch EventCache::begin_fetch(EventPosition head) {
+EventCache::Fetch EventCache::begin_fetch(const EventPlace& head) {
   constexpr std::size_t kUsersOfFetch = 100;
   Fetch fetch{.last = head};
   for (; !wanted_.empty() && fetch.users.size() < kUsersOfFetch; wanted_.pop_front()) {
@@ -84,8 +84,9 @@ bool EventCache::finish_fetch(Fetch fetch) {
     if (!std::exchange(entry->is_fetched_now, false)) continue;
     std::optional<Erasure> erasure;
     if (fetch.state && fetch.state->erasures.contains(entry->user)) erasure = fetch.state->erasures.at(entry->user);
-    const bool is_erased_since = entry->erasure && entry->erasure->position > fetch.last;
-    if (!fetch.state || (erasure && erasure->position > fetch.last && !is_erased_since)) {
+    const bool is_erased_since = entry->erasure && entry->erasure->position > fetch.last.position;
+    if (!fetch.state || fetch.state->common < fetch.last.position ||
+        (erasure && erasure->position > fetch.last.position && !is_erased_since)) {
       is_complete = false;
       empty(*entry);
       continue;
@@ -94,7 +95,7 @@ bool EventCache::finish_fetch(Fetch fetch) {
       const UserEvents later = std::exchange(entry->events, std::move(fetch.events[entry->user]));
       for (const StoredEvent& event : later.latest()) entry->events.add(event);
     }
-    if (erasure && erasure->returned > fetch.last) erasure->returned = 0;
+    if (erasure && erasure->returned > fetch.last.position) erasure->returned = 0;
     if (!entry->erasure) entry->erasure = erasure;
     entry->events.settle(kUsualSlack);
     entry->after = fetch.after;

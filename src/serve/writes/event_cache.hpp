@@ -53,7 +53,7 @@ class EventCache {
   struct Fetch {
     std::vector<std::string> users{};
     EventPosition after = kNoModel;  ///< This and the next are the arguments of EventStore::read_users.
-    EventPosition last = 0;
+    EventPlace last{};
     // The driver sets these if it succeeds.
     std::optional<EventState> state{};
     std::unordered_map<std::string, UserEvents> events{};
@@ -67,8 +67,9 @@ class EventCache {
   void want(const Pin& entry, EventPosition model);
   [[nodiscard]] bool wants_fetch() const noexcept { return !wanted_.empty(); }
   /// One fetch runs at a time.
-  [[nodiscard]] Fetch begin_fetch(EventPosition head);
-  /// Returns false if some entries stay incomplete, because the store has erased their users after `fetch.last`.
+  [[nodiscard]] Fetch begin_fetch(const EventPlace& head);
+  /// Returns false if some entries stay incomplete, because the store has erased their users after `fetch.last`, or has
+  /// lost that place.
   bool finish_fetch(Fetch fetch);
 
   /// Applies what follows the position `known`.

@@ -58,8 +58,9 @@ void Gathering::pin_users(Ledger& ledger, Ledger::Need& need) {
 
 void Gathering::take_from(const Ledger& ledger, const EventPlace& model, std::int64_t now) {
   position_ = ledger.position_of(model);
-  head_ = ledger.state().head;
+  head_ = ledger.state().place();
   LiveUsers& live = reading_.live;
+  live.values = &reading_.view->event_values.value();
   live.hidden_by = [view = reading_.view.get(), position = position_](const auto& events) {
     return view->hidden_by(events, position);
   };
@@ -83,20 +84,22 @@ void Gathering::take_from(const Ledger& ledger, const EventPlace& model, std::in
 }
 
 bool Gathering::needs_scan() const {
-  if (query_.kind == Query::Kind::kAudience) return wants_events_ && position_ < head_;
+  if (query_.kind == Query::Kind::kAudience) return wants_events_ && position_ < head_.position;
   return query_.kind == Query::Kind::kHistory &&
          std::ranges::any_of(reading_.live.users, [](const auto& user) { return user.second.older != nullptr; });
 }
 
-bool Gathering::scan(EventStore& store) {
-  EventPosition pruned = query_.kind == Query::Kind::kAudience ? scan_audiences(store) : 0;
+Ledger::Verdict Gathering::scan(EventStore& store) {
+  EventState state{.common = head_.position};
+  if (query_.kind == Query::Kind::kAudience) state = scan_audiences(store);
   for (const User& user : users_) {
-    if (reading_.live.user(user.given).older) pruned = scan_history(store, user);
+    if (reading_.live.user(user.given).older && state.common == head_.position) state = scan_history(store, user);
   }
-  return position_ == 0 || position_ >= pruned;
+  if (state.common < head_.position) return Ledger::Verdict::kUnavailable;  // The ledger has yet to notice a failover.
+  return position_ > 0 && position_ < state.pruned ? Ledger::Verdict::kPruned : Ledger::Verdict::kDone;
 }
 
-EventPosition Gathering::scan_audiences(EventStore& store) {
+EventState Gathering::scan_audiences(EventStore& store) {
   const Catalog& catalog = reading_.view->catalog();
   std::multimap<std::string, std::string> given;
   std::set<std::string> items;
@@ -107,7 +110,7 @@ EventPosition Gathering::scan_audiences(EventStore& store) {
   }
   std::set<std::tuple<RowIndex, std::string, std::string, std::optional<float>>> distinct;
   reading_.live.users.clear();
-  const EventState state = store.read_items(items, position_, [&](const StoredEvent& event) {
+  EventState state = store.read_items(items, position_, head_, [&](const StoredEvent& event) {
     const RowIndex user = row_of_stored(catalog, Side::kUsers, event.user);
     if (user == kNoRow || !distinct.emplace(user, event.item, event.type, event.value).second) return;
     for (auto [item, end] = given.equal_range(event.item); item != end; ++item)
@@ -116,10 +119,10 @@ EventPosition Gathering::scan_audiences(EventStore& store) {
   for (const auto& [user, erasure] : state.erasures) {
     if (erasure.hides_user_at(position_)) reading_.live.erased.insert(user);
   }
-  return state.pruned;
+  return state;
 }
 
-EventPosition Gathering::scan_history(EventStore& store, const User& user) {
+EventState Gathering::scan_history(EventStore& store, const User& user) {
   const std::size_t top = std::ranges::max(query_.asks, {}, &Ask::top).top;
   LiveUser whole;
   const auto keep_latest = [&] {
@@ -128,16 +131,15 @@ EventPosition Gathering::scan_history(EventStore& store, const User& user) {
     whole.events.erase(whole.events.begin(), whole.events.begin() + static_cast<std::ptrdiff_t>(excess));
     whole.left_out += excess;
   };
-  const EventState state =
-      store.read_users({&user.stored, 1}, position_, head_, EventStore::kEnd, [&](StoredEvent event) {
-        whole.events.push_back(std::move(event));
-        if (whole.events.size() > 2 * top) keep_latest();
-      });
+  EventState state = store.read_users({&user.stored, 1}, position_, head_, EventStore::kEnd, [&](StoredEvent event) {
+    whole.events.push_back(std::move(event));
+    if (whole.events.size() > 2 * top) keep_latest();
+  });
   keep_latest();
-  if (state.erasures.contains(user.stored) && state.erasures.at(user.stored).position > head_)
+  if (state.erasures.contains(user.stored) && state.erasures.at(user.stored).position > head_.position)
     reading_.live.erased.insert(user.given);
   reading_.live.users[user.given] = std::move(whole);
-  return state.pruned;
+  return state;
 }
 
 }  // namespace concerto::serve

@@ -25,8 +25,8 @@ class Gathering {
   void take_from(const Ledger& ledger, const EventPlace& model, std::int64_t now);
   /// Whether the query needs more than a cache has. These are audiences, and the histories of very active users.
   [[nodiscard]] bool needs_scan() const;
-  /// Completes `take_from`. Returns false if events that the model lacks were pruned.
-  bool scan(EventStore& store);
+  /// Completes `take_from`. Throws the errors of the store.
+  [[nodiscard]] Ledger::Verdict scan(EventStore& store);
 
  private:
   struct User {
@@ -35,15 +35,15 @@ class Gathering {
     EventCache::Pin entry{};
   };
 
-  [[nodiscard]] EventPosition scan_audiences(EventStore& store);
-  [[nodiscard]] EventPosition scan_history(EventStore& store, const User& user);
+  [[nodiscard]] EventState scan_audiences(EventStore& store);
+  [[nodiscard]] EventState scan_history(EventStore& store, const User& user);
 
   const Query& query_;
   Reading& reading_;
   std::vector<User> users_;
   bool wants_events_ = false;
   EventPosition position_ = 0;  // of the model
-  EventPosition head_ = 0;
+  EventPlace head_;
 };
 
 }  // namespace concerto::serve

@@ -163,7 +163,9 @@ std::vector<Ledger::Outcome> Ledger::finish(Round round) {
   for (std::size_t k = 0; round.counts && k < round.writes.size(); ++k, queue_.pop_front()) {
     const EventWrite& write = *round.writes[k];
     queued_events_ -= size_of_write(write);
-    if (waiting_.erase(write.sequence) > 0) outcomes.push_back({write.sequence, Verdict::kDone, (*round.counts)[k]});
+    // Only the news make the ledger hide an erased user, and repeat the erasure if it is lost.
+    const Verdict verdict = write.erased_user.empty() || round.news ? Verdict::kDone : Verdict::kUnavailable;
+    if (waiting_.erase(write.sequence) > 0) outcomes.push_back({write.sequence, verdict, (*round.counts)[k]});
   }
   can_read_ = round.news.has_value();
   has_failed_ = !round.news || !round.counts;
@@ -183,7 +185,7 @@ std::vector<Ledger::Outcome> Ledger::finish(Round round) {
 
 Ledger::Fetch Ledger::begin_fetch(double now) {
   fetch_began_ = now;
-  return cache_.begin_fetch(state_.head);
+  return cache_.begin_fetch(state_.place());
 }
 
 std::vector<Ledger::Outcome> Ledger::finish_fetch(Fetch fetch) {

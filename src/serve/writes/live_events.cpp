@@ -144,7 +144,7 @@ void LiveEvents::start(const View& first) {
 }
 
 void LiveEvents::follow(const View& served) {
-  const std::uint64_t skipped = skipped_events_of(served.catalog().model().trained_json);
+  const std::uint64_t skipped = event_notes_of(served.catalog().model().trained_json).skipped;
   const std::scoped_lock lock(mutex_);
   served_ = store_.place_of(served.mark);
   counts_.skipped = skipped;
@@ -305,7 +305,7 @@ void LiveEvents::scan(const std::vector<SharedRead>& reads, unsigned /*worker*/)
   for (const SharedRead& read : reads) {
     Verdict verdict = Verdict::kUnavailable;
     if (std::chrono::steady_clock::now() < read->deadline)
-      (void)try_twice([&] { verdict = read->gathering.scan(scanning_store_) ? Verdict::kDone : Verdict::kPruned; });
+      (void)try_twice([&] { verdict = read->gathering.scan(scanning_store_); });
     notice_of(read->done, read->may_lack_events ? Verdict::kDone : verdict, false, "")();
   }
 }

@@ -5,8 +5,8 @@
 #include <thread>
 
 #include "http/prometheus_text.hpp"
+#include "http/workers.hpp"
 #include "serve/requests/write_requests.hpp"
-#include "serve/workers.hpp"
 #include "serve/writes/gathering.hpp"
 
 namespace concerto::serve {

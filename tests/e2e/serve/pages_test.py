@@ -93,7 +93,7 @@ class PagesTest(ProgramTest):
             self.assert_on_screen("#items li:nth-child(3) .note")
 
     def test_the_address_records_the_user_and_never_the_token(self):
-        awkward = f"007 +&user=#%41/?é{MARKUP}"
+        awkward = f"007 +&user=#%41/?\u00e9{MARKUP}"
         token = self.run_well("token", "new", "tokens", "person", "--role", "writer").strip()
         server = Server(self, "m", "--tokens", "tokens", "--event-store", "events.db")
         server.answer("/interactions", {"user": awkward, "item": "i7"}, token=token)

@@ -1,5 +1,5 @@
 // The order in which waiting requests are taken.
-#include "serve/workers.hpp"
+#include "http/workers.hpp"
 
 #include <future>
 

@@ -37,15 +37,6 @@ double unix_now() {
   return std::chrono::duration<double>(std::chrono::system_clock::now().time_since_epoch()).count();
 }
 
-/// Changes whenever a file, or any file of a directory, is written.
-std::string stamp_of_files(const std::string& path) {
-  std::string stamp;
-  for (const storage::Entry& entry :
-       storage::is_folder(path) ? storage::list(path, true) : std::vector{storage::status(path)})
-    stamp += fmt::format("{} {} {} {}\n", entry.name, entry.size, entry.modified_ns, entry.tag);
-  return stamp;
-}
-
 std::filesystem::path lock_file_of(const FollowPlan& plan) {
   if (!storage::is_remote(plan.folder)) return plan.folder + "/lock";
   return std::filesystem::temp_directory_path() /
@@ -129,7 +120,7 @@ class Follower {
     }
     if (status != 0 && !stop_.stop_requested()) {
       last_failure_ = status;
-      log_.warn(status == kRejected
+      log_.warn(status == kRejected && step == "test"
                     ? fmt::format("the candidate has failed its test, so the model is not retrained; see {}.json",
                                   plan_.candidate())
                     : fmt::format("the step {} has failed with status {}, so the model stays as it is", step, status));
@@ -144,6 +135,8 @@ class Follower {
     std::vector<std::string> command = trains ? launcher_ : std::vector<std::string>();
     command.insert(command.end(), command_.begin(), command_.end());
     command.push_back("--follow-step=" + step);
+    if ((step == "train" || step == "expire") && !tested_data_.empty())
+      command.push_back("--follow-tested=" + tested_data_);
     if (plan_.kept_versions > 0 || has_versions(plan_.model())) {
       const std::string tag = fmt::format("{}-{:%Y%m%dT%H%M%SZ}", step, fmt::gmtime(std::time(nullptr)));
       command.push_back("--follow-tag=" + (has_versions(plan_.model()) ? free_version_name(plan_.model(), tag) : tag));
@@ -188,6 +181,7 @@ class Follower {
     const std::string state = storage::is_file(state_file()) ? read_file(state_file()) : "{}";
     if (const std::optional<double> time = json_number(state, "/tested_at"); time && plan_.retrains()) {
       retrain_due_ = plan_.retraining_after(*time);
+      tested_data_ = json_text(state, "/data").value_or("");
       const std::scoped_lock lock(mutex_);
       records_["test"].is_up = json_flag(state, "/passed").value_or(true);
     }
@@ -198,13 +192,12 @@ class Follower {
     constexpr double kLongestPause = 3600.0;
     const double began = unix_now();
     if (!plan_.retrains() || began < retrain_due_) return;
+    std::string data;
     const int verdict = attempt("test", [&] {
-      const std::string data = stamp_of_files(plan_.config.data.train);
-      const int status = run_process("test");
-      if (status != 0 || data == stamp_of_files(plan_.config.data.train)) return status;
-      throw Error(ErrorCode::kIo, "the data has changed during the test, so it is tested again",
-                  plan_.config.data.train);
+      data = stamp_of_files(plan_.config.data.train);
+      return run_process("test");
     });
+    if (verdict == 0) tested_data_ = data;
     // The test after the first training only sets the standard for later ones.
     const bool has_ended =
         verdict == kRejected || (verdict == 0 && (std::exchange(has_trained_, false) || perform("train") == 0));
@@ -218,7 +211,9 @@ class Follower {
     retry_pause_ = expiry_due_ = 0.0;
     retrain_due_ = plan_.retraining_after(began);
     try {
-      write_file(state_file(), fmt::format(R"({{"tested_at":{:.3f},"passed":{}}})", began, verdict == 0) + '\n');
+      write_file(
+          state_file(),
+          fmt::format(R"({{"tested_at":{:.3f},"passed":{},"data":"{}"}})", began, verdict == 0, tested_data_) + '\n');
     } catch (const Error& error) {
       log_.warn(error.what());
     }
@@ -246,6 +241,7 @@ class Follower {
   std::optional<EventStore> store_;
   std::map<std::string, std::string> inputs_;
   bool has_trained_ = false;
+  std::string tested_data_;  // the stamp of the data that last passed the test
   double retrain_due_ = 0.0;
   double retry_pause_ = 0.0;
   double expiry_due_ = 0.0;
@@ -277,9 +273,9 @@ int run_follow(const TrainArguments& arguments, const std::vector<std::string>& 
     }
   }
   const int status = follower.run(key);
-  if (!plan.interval && signals.token().stop_requested())
-    throw Error(ErrorCode::kCancelled, "stopped before the last step");
-  return status;
+  if (plan.interval || !signals.token().stop_requested()) return status;
+  if (signals.was_terminated()) return 4;
+  throw Error(ErrorCode::kCancelled, "stopped before the last step");
 }
 
 }  // namespace concerto

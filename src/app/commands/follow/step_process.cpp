@@ -35,7 +35,10 @@ int run_step_process(const std::vector<std::string>& command, const std::stop_to
   }
   siginfo_t end{};
   {  // The child keeps its number until it is reaped, so no other process can be killed.
-    const std::stop_callback kill(stop, [child] { ::kill(child, SIGKILL); });
+    const std::stop_callback kill(stop, [child] {
+      ::kill(-child, SIGKILL);
+      ::kill(child, SIGKILL);  // It may not have its own group yet.
+    });
     while (::waitid(P_PID, child, &end, WEXITED | WNOWAIT) != 0 && errno == EINTR) {
     }
   }

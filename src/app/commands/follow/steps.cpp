@@ -7,11 +7,13 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/base/processors.hpp"
 #include "concerto/model/versions.hpp"
 
 #include "app/commands/derived_model.hpp"
+#include "base/storage/storage.hpp"
 #include "data/event_store/event_store.hpp"
 #include "model/version_files.hpp"
 #include "recommend/cold_rows.hpp"
@@ -74,28 +76,34 @@ int run_training(TrainArguments arguments, const FollowPlan& plan, Console& cons
         "output.publish_if=", "data.test=", keeps_split ? "data.split.test=" : "data.split=", "output.keep_seen=true"};
     if (!arguments.follow.tag.empty()) settings.push_back("output.tag=" + arguments.follow.tag);
     arguments.auto_resume = true;
+    if (const std::string& tested = arguments.follow.tested_data; !tested.empty()) {
+      if (tested != stamp_of_files(data.train))
+        throw Error(ErrorCode::kIo, "the data has changed since its test began, so it must be tested again",
+                    data.train);
+      // This guards against an export that is rewritten while it is read.
+      const double entries = json_number(read_manifest(plan.candidate()), "/trained/entries").value_or(0.0);
+      settings.push_back(fmt::format(R"(output.publish_if=["entries >= {:.0f}"])", 0.9 * entries));
+    }
   }
   if (!data.event_archive.empty()) settings.push_back(text_override("data.event_archive", data.event_archive));
   std::ranges::copy(settings, std::back_inserter(arguments.settings.overrides));
   arguments.metrics = {};
+  console.is_quiet = true;  // The long summary gives advice for single runs.
   return run_train(arguments, console);
 }
 
 /// Returns the users whom only the events have brought, who were never the target of a merge, and who are idle.
-std::vector<std::string> idle_visitors(const Model& model, const FollowPlan& plan, ThreadPool& pool, const Log& log) {
-  const DataConfig& data = plan.config.data;
+std::vector<std::string> idle_visitors(const Model& model, const std::vector<IdMap>& customers,
+                                       const FollowPlan& plan) {
   std::vector<bool> stays(model.user_ids.size());
   const auto keep = [&](const std::string& user) {
     if (const std::optional<RowIndex> row = model.user_ids.find(user)) stays[*row] = true;
   };
-  const auto since = std::time(nullptr) - static_cast<std::int64_t>(std::min(*plan.kept_visitors, 1e12));
-  EventStore(data.event_store).for_each_active_user(since, keep);
-  for (const std::string& file : {data.train, data.validation_file}) {
-    if (file.empty()) continue;
-    const IdMap users =
-        ids_of(read_entries(file, of_pairs(file_rules(model, data, {file}, std::nullopt, log)), pool).users);
+  for (const IdMap& users : customers) {
     for (RowIndex row = 0; row < users.size(); ++row) keep(users.text(row));
   }
+  const auto since = std::time(nullptr) - static_cast<std::int64_t>(std::min(*plan.kept_visitors, 1e12));
+  EventStore(plan.config.data.event_store).for_each_active_user(since, keep);
   std::vector<std::string> idle;
   for (RowIndex row = 0; row < model.user_ids.size(); ++row) {
     if (!stays[row] && is_warm(model, Side::kUsers, row)) idle.push_back(model.user_ids.text(row));
@@ -104,17 +112,33 @@ std::vector<std::string> idle_visitors(const Model& model, const FollowPlan& pla
 }
 
 void expire_visitors(const FollowPlan& plan, const std::string& tag, const Log& log) {
+  const DataConfig& data = plan.config.data;
   ThreadPool pool(plan.config.compute.threads > 0 ? plan.config.compute.threads : default_threads());
   const auto open = [&plan] { return open_model(plan.model(), "--out", 2, SeenPart::kPairsAndValues); };
-  // Reading the data may take longer than an update, so it is not repeated.
-  const std::vector<std::string> idle = idle_visitors(open(), plan, pool, log);
-  if (idle.empty()) return;
+  std::vector<IdMap> customers;
+  for (const std::string& file : {data.train, data.validation_file}) {
+    if (!file.empty())
+      customers.push_back(
+          ids_of(read_entries(file, of_pairs(file_rules(open(), data, {file}, std::nullopt, log)), pool).users));
+  }
   ModelTarget target(plan.model(), tag, true);
   target.keeps_seen = true;
-  repeat_while_superseded(plan.model(), log, [&] { save_model(without_ids(open(), idle, {}, pool, log), target); });
+  repeat_while_superseded(plan.model(), log, [&] {
+    const Model model = open();
+    if (const std::vector<std::string> idle = idle_visitors(model, customers, plan); !idle.empty())
+      save_model(without_ids(model, idle, {}, pool, log), target);
+  });
 }
 
 }  // namespace
+
+std::string stamp_of_files(const std::string& path) {
+  std::string all;
+  for (const storage::Entry& entry :
+       storage::is_folder(path) ? storage::list(path, true) : std::vector{storage::status(path)})
+    all += fmt::format("{} {} {} {}\n", entry.name, entry.size, entry.modified_ns, entry.tag);
+  return checksum_text(checksum(std::as_bytes(std::span(all))));
+}
 
 int run_follow_step(const TrainArguments& arguments, const FollowPlan& plan, Console& console) {
   const auto& [step, tag] = std::tie(arguments.follow.step, arguments.follow.tag);
@@ -131,7 +155,9 @@ int run_follow_step(const TrainArguments& arguments, const FollowPlan& plan, Con
     update.skips_if_unchanged = true;
     run_update(update, console);
   } else {
-    if (plan.kept_visitors) expire_visitors(plan, tag, console.log);
+    // After a bad export, customers would be taken for visitors.
+    const bool trusts_data = !plan.retrains() || arguments.follow.tested_data == stamp_of_files(data.train);
+    if (plan.kept_visitors && trusts_data) expire_visitors(plan, tag, console.log);
     std::vector<std::string> models{plan.model()};
     if (plan.retrains() && is_model(plan.candidate())) models.push_back(plan.candidate());
     if (plan.kept_events)

@@ -236,10 +236,8 @@ class Simulation {
     for (const std::string& item : seen) ASSERT_TRUE(seen.count(item) == 1 || lost_.contains(item)) << item;
     for (const auto& [item, time] : committed_)
       ASSERT_TRUE(time > need.since || seen.contains(item) || lost_.contains(item)) << item;
-    if (!required.empty() && (ledger.fresh_at() > failed_over_at_ || !lost_.contains(required))) {
-      ASSERT_TRUE(seen.contains(required)) << required;
-      ASSERT_TRUE(stored("user").contains(required)) << required;
-    }
+    ASSERT_TRUE(required.empty() || seen.contains(required)) << required;
+    ASSERT_TRUE(required.empty() || ledger.fresh_at() <= failed_over_at_ || stored("user").contains(required));
     const std::optional<Erasure> erasure = ledger.erasure_of("erasable", need.users[1].get());
     for (const std::string& item : unlearned(*need.users[1], position))
       ASSERT_TRUE(has_failovers_ || !erasure || erasure->returned > 0) << item;
@@ -341,8 +339,8 @@ TEST(EventCache, KeepsToItsLimitHoweverManyUsersAndEventsThereAre) {
   for (int user = 0; user < 2'000; ++user) {
     const EventCache::Pin entry = user == 0 ? bot : cache.pin(std::to_string(user));
     cache.want(entry, 0);
-    EventCache::Fetch fetch = cache.begin_fetch(head);
-    fetch.state.emplace();
+    EventCache::Fetch fetch = cache.begin_fetch({head});
+    fetch.state = {.head = head, .common = head};
     ASSERT_TRUE(cache.finish_fetch(std::move(fetch)));
     std::vector<StoredEvent> events;
     for (int k = 0; k < 20; ++k) events.emplace_back(click(head + 1 + k, 1, 1)).user = k < 5 ? entry->user : "bot";
