@@ -57,6 +57,7 @@ if(CMAKE_CXX_FLAGS_DEBUG MATCHES "sanitize=thread")
 endif()
 
 if(CONCERTO_LONG_TESTS)
+  set_tests_properties(write_history_test PROPERTIES TIMEOUT 3600)  # It has three runs of 200 kills.
   return()
 endif()
 

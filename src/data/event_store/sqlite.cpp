@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <filesystem>
 #include <map>
+#include <mutex>
 #include <utility>
 
 #include <sqlite3.h>
@@ -35,9 +36,47 @@ ino_t inode_of(const std::string& path) {
   return ::stat(path.c_str(), &status) == 0 ? status.st_ino : 0;
 }
 
+/// The files that this process has open under one name. SQLite would go on writing to a file that has lost its name,
+/// and would apply that file's log to the one that has replaced it. Thread-safe.
+class OpenFiles {
+ public:
+  explicit OpenFiles(std::string path) : path_(std::move(path)) {}
+
+  /// Call it before opening `path`, and keep the result while the connection is open.
+  static std::shared_ptr<OpenFiles> of(const std::string& path) {
+    static std::mutex mutex;
+    static std::map<std::string, std::weak_ptr<OpenFiles>> all;
+    const std::scoped_lock lock(mutex);
+    const std::string canonical = std::filesystem::weakly_canonical(std::filesystem::absolute(path));
+    std::shared_ptr<OpenFiles> files = all[canonical].lock();
+    if (!files || !files->are_in_place()) all[canonical] = files = std::make_shared<OpenFiles>(canonical);
+    return files;
+  }
+
+  /// It notes the files when it first sees them, and removes the log of a file that was replaced.
+  bool are_in_place() {
+    const std::scoped_lock lock(mutex_);
+    const ino_t file = inode_of(path_);
+    const ino_t log = inode_of(path_ + "-wal");
+    if (file_ == 0) file_ = file;
+    if (log_ == 0 && file == file_) log_ = log;
+    if (std::error_code ignored; file != file_ && file != 0 && log_ != 0 && log == log_) {
+      std::filesystem::remove(path_ + "-shm", ignored);
+      std::filesystem::remove(path_ + "-wal", ignored);
+    }
+    return file == file_ && log == log_;
+  }
+
+ private:
+  std::mutex mutex_;
+  std::string path_;
+  ino_t file_ = 0;
+  ino_t log_ = 0;
+};
+
 class Sqlite final : public Database {
  public:
-  Sqlite(const std::string& path, bool may_create) : path_(path) {
+  Sqlite(const std::string& path, bool may_create) : path_(path), files_(OpenFiles::of(path)) {
     if (!may_create && !std::filesystem::exists(path))
       throw Error(ErrorCode::kBadInput, "no such event store; `concerto serve --event-store` creates one", path);
     sqlite3* opened = nullptr;
@@ -46,8 +85,6 @@ class Sqlite final : public Database {
     const int status = library_.sqlite3_open_v2(std::filesystem::absolute(path).c_str(), &opened, flags, nullptr);
     connection_.reset(opened);
     require(status == SQLITE_OK);
-    file_ = std::filesystem::weakly_canonical(path);
-    inode_ = inode_of(file_);
     library_.sqlite3_busy_timeout(opened, kLockWaitMs);
     run("PRAGMA synchronous = FULL", {});
     run("PRAGMA secure_delete = ON", {});
@@ -60,7 +97,9 @@ class Sqlite final : public Database {
   }
 
   void for_each(const std::string& sql, const Row& parameters, const VisitRow& visit) override {
-    if (library_.sqlite3_get_autocommit(connection_.get()) != 0) require_same_file();
+    // From its first statement on, the connection keeps the log from being deleted.
+    if (!statements_.empty() && library_.sqlite3_get_autocommit(connection_.get()) != 0 && !files_->are_in_place())
+      throw Error(ErrorCode::kIo, "the file was replaced or removed", path_);
     sqlite3_stmt* const statement = prepared(sql);
     int number = 0;
     for (const std::string& value : parameters)
@@ -75,7 +114,6 @@ class Sqlite final : public Database {
     }
     require(library_.sqlite3_errcode(connection_.get()) == SQLITE_DONE);
     require(library_.sqlite3_reset(statement) == SQLITE_OK);
-    if (log_inode_ == 0) log_inode_ = inode_of(file_ + "-wal");
   }
 
   bool has_table(const std::string& name) override {
@@ -94,16 +132,6 @@ class Sqlite final : public Database {
   /// A file that was restored from a dump or from VACUUM INTO has a journal, with which readers block writers.
   void use_log() {
     if (!std::exchange(uses_log_, true)) run("PRAGMA journal_mode = WAL", {});
-  }
-
-  /// SQLite would go on writing to a file that has lost its name, and would apply that file's log to the new one.
-  void require_same_file() const {
-    if (inode_of(file_) == inode_) return;
-    if (std::error_code ignored; log_inode_ != 0 && inode_of(file_) != 0 && inode_of(file_ + "-wal") == log_inode_) {
-      std::filesystem::remove(file_ + "-shm", ignored);
-      std::filesystem::remove(file_ + "-wal", ignored);
-    }
-    throw Error(ErrorCode::kIo, "the file was replaced or removed", path_);
   }
 
   sqlite3_stmt* prepared(const std::string& sql) {
@@ -128,12 +156,10 @@ class Sqlite final : public Database {
 
   SqliteLibrary library_{{"libsqlite3.so.0", "libsqlite3-0"}};
   std::string path_;
-  std::string file_;  // without symbolic links
-  ino_t inode_ = 0;
-  ino_t log_inode_ = 0;
   bool uses_log_ = false;
   std::unique_ptr<sqlite3, int (*)(sqlite3*)> connection_{nullptr, library_.sqlite3_close_v2};
   std::map<std::string, std::shared_ptr<sqlite3_stmt>> statements_;
+  std::shared_ptr<OpenFiles> files_;  // It is released first, so the numbers of its files cannot have been reused.
 };
 
 }  // namespace

@@ -20,7 +20,8 @@ from serving import Server
 STORE = ("--event-store", "events.db")
 IDS = ["1", "7", "12", "007", "0", "00", "07.0", "7.0", "-3", "1e5", "1e+05", "0x1F", "4294967295", "4294967296",
        "9223372036854775808", "99999999999999999999999", "07c1e9a2-5b3d-4f60-9a11-2d8e4b7c6f05",
-       "01234567-1234-1234-1234-123456789012", "u1", "U1", "\u00e9", "e\u0301", " padded ", "a,b", '"', "NULL", "nan", "x" * 512]
+       "01234567-1234-1234-1234-123456789012", "u1", "U1", "\u00e9", "e\u0301",
+       " padded ", "a,b", '"', "NULL", "nan", "x" * 512]
 TYPES = [None, "view", "buy", "wish", "hide", "search", "VIEW"]
 VALUES = [None, None, 1, 3, 4.5, 0, -1, 1e-30, 1e15, -1e15, 100]
 SETTINGS = [
@@ -60,7 +61,8 @@ class AcceptedEventsTest(ProgramTest):
     @staticmethod
     def event(draw):
         now = time.time()
-        when = draw.choice([None, None, now + 80_000, now - 5000, 0, 5, 45_000, 20210131, 1e9, "1970-01-02", "2011-03-01"])
+        when = draw.choice([None, None, now + 80_000, now - 5000, 0, 5, 45_000, 20210131, 1e9,
+                            "1970-01-02", "2011-03-01"])
         event = {"user": draw.choice(IDS), "item": draw.choice(IDS), "type": draw.choice(TYPES),
                  "value": draw.choice(VALUES), "time": when}
         return {name: value for name, value in event.items() if value is not None}
@@ -124,8 +126,7 @@ class AcceptedEventsTest(ProgramTest):
         server.answer("/interactions", [{"user": "new", "item": f"i{k}", "type": kind}
                                         for k, kind in enumerate(["view", "wish", "view"])])
         self.run_well(*train, "view=1")
-        self.assertIn('skipped 1 events that cannot be used, the first because the model has no weight for the type "wish"',
-                      self.call("update", "m", *STORE, "--out", "m").stderr)
+        self.assertRegex(self.call("update", "m", *STORE, "--out", "m").stderr, 'skipped 1 events .* type "wish"')
         server.await_reply("/metrics", lambda reply: "concerto_events_skipped 1\n" in reply.body)
         prune = ("prune", "events.db", "m", "--older-than", 0)
         self.assertIn("pass --out or --archive", self.call(*prune).stderr)

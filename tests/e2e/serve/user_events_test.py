@@ -38,7 +38,8 @@ class UserEventsTest(ProgramTest):
     def weights(server, user):
         reply, weights = server.ask(f"/history?strong&top=10000&user={user}"), {}
         for one in reply.body.get("items", []):
-            weights[one["item"]] = weights.get(one["item"], 0) + {"view": 1, "buy": 3}.get(one.get("type"), one.get("value"))
+            weight = {"view": 1, "buy": 3}.get(one.get("type"), one.get("value"))
+            weights[one["item"]] = weights.get(one["item"], 0) + weight
         return weights
 
     def test_a_learned_visit_counts_until_the_user_is_idle(self):
@@ -87,7 +88,7 @@ class UserEventsTest(ProgramTest):
             for query in ({"users": users}, {"user": draw.choice(users), "fallback": "popular"}):
                 answers = [one.answer("/recommend?strong", query) | {"age_seconds": 0} for one in (large, small)]
                 self.assertEqual(*answers)
-        metrics = dict(line.split() for line in small.answer("/metrics").splitlines() if "_event_cache" in line[:25] and "#" not in line)
+        metrics = dict(line.rsplit(maxsplit=1) for line in small.answer("/metrics").splitlines())
         self.assertLessEqual(int(metrics["concerto_event_cache_bytes"]), 20_000)
         self.assertGreater(int(metrics["concerto_event_cache_misses_total"]), 600)
 
