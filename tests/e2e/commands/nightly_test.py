@@ -183,7 +183,7 @@ class NightlyTest(ProgramTest):
             20: (self.half_an_export, 3, "entries >= 0.9 * previous is not satisfied", False),
             22: (self.nonsense, 3, "recall@20", False),
             24: (self.other_ids, 3, "knows no user in the test set", False),
-            26: (lambda: self.ended_night(signal.SIGTERM), 130, "stopped before the last step", False),
+            26: (lambda: self.ended_night(signal.SIGTERM), 4, "the model stays as it is", False),
         }
         for night in range(1, 31):
             self.shop.next_day()

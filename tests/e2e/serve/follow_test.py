@@ -418,7 +418,8 @@ class RetentionTest(ShopTest):
         self.erase("u1")
         self.merge("visitor-1", "u13")
         self.follower.wait_for(lambda: self.stored_events() == 0)
-        # The events of these users are only in the archive.
+        self.await_learning()
+        # The events of these users are only in the model and the archive.
         self.erase("u2")
         self.erase("visitor-2")
         self.merge("visitor-3", "u3")
