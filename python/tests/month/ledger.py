@@ -1,28 +1,30 @@
 """The shop's own record of its events, from which the test knows what models must contain and how good lists are."""
 import collections
-import datetime
 
 from deployment import WEIGHTS
 
 
 class Ledger:
-    def __init__(self, events):
-        self.weights = {}  # For each customer, the summed weight of each product.
-        self._events = []
-        self.record(events)
+    def __init__(self, days):
+        self.weights = {}  # For each customer and visitor, the summed weight of each product.
+        self._days = []
+        for events in days:
+            self.record_day(events)
 
-    def record(self, events):
-        self._events += events
+    def record_day(self, events):
+        self._days.append(events)
         for event in events:
             self.weights.setdefault(event.customer_id, collections.Counter())[event.product_id] += WEIGHTS[event.event]
+
+    def merge(self, visitor, customer):
+        self.weights.setdefault(customer, collections.Counter()).update(self.weights.pop(visitor))
 
     def seen_by(self, customer):
         return set(self.weights.get(customer, ()))
 
     def bestsellers(self):
         """Ranks the products by their customers in the last seven days. Views count, because they are scored too."""
-        start = self._events[-1].time - datetime.timedelta(days=7)
-        pairs = {(event.customer_id, event.product_id) for event in self._events if event.time > start}
+        pairs = {(event.customer_id, event.product_id) for events in self._days[-7:] for event in events}
         counts = collections.Counter(product for _, product in pairs)
         return sorted(counts, key=lambda product: (-counts[product], product))
 
