@@ -129,7 +129,7 @@ class Month:
         self.shop, self.bucket, self.ledger, self.follower = shop, bucket, ledger, follower
         self.server, self.plain_server = server, plain_server
         self.day, self.recalls, self.posted, self.erased, self.merged = 0, [], [], set(), {}
-        self.bot_shares, self.rejections = [], 0
+        self.bots, self.bot_shares, self.rejections = ["999"], [], 0
         self.check_contents(plain_server)
         # The follower will remove the first version, so its lists are saved, with room for what customers see later.
         self.first_lists = lists_of(plain_server, users=[*ledger.weights, "guest"], top=100)
@@ -197,6 +197,7 @@ class Month:
         events = [body_of(event) for event in bot_views("bot", product, self.day, views)]
         for start in range(0, views, 5000):
             assert self.server.ask("/interactions", events=events[start:start + 5000])["recorded"] == 5000
+        self.bots.append("bot")
         self.await_update()
 
     def expire_visitors(self, past):
@@ -270,3 +271,6 @@ class Month:
         counts = collections.Counter(product for products in lists for product in products)
         self.bot_shares.append(max(counts[product] for product in self.shop.outmoded_products()) / len(lists))
         assert self.bot_shares[-1] < 0.06, self.bot_shares
+        for bot in self.bots:
+            (views,) = self.plain_server.ask("/history", user=bot)["items"]
+            assert views["value"] < 1000, "the bot's weight is not capped"
