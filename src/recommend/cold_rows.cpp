@@ -156,8 +156,14 @@ void add_feature_file(Model& model, Side side, const std::filesystem::path& path
   std::vector<RowIndex> rows;
   std::vector<RowIndex> warm_rows;
   std::vector<RowIndex> warm_places;
+  // An update may have brought an item before its features were known. These say more than its first interactions.
+  const auto is_still_new = [&, stored = model.features_of(side).rows](RowIndex item) {
+    return side == Side::kItems && item < std::min<std::size_t>(stored.rows.rows, model.item_counts.size()) &&
+           stored.rows.count(item) == 0 && model.item_counts[item] < kInteractionsOfWarmItem;
+  };
   for (RowIndex row = 0; row < table.ids.size(); ++row) {
-    if (const RowIndex place = ids.find(table.spelled_id(row)).value_or(kNoRow); is_warm(model, side, place)) {
+    if (const RowIndex place = ids.find(table.spelled_id(row)).value_or(kNoRow);
+        is_warm(model, side, place) && !is_still_new(place)) {
       warm_rows.push_back(row);
       warm_places.push_back(place);
     } else if (side == Side::kUsers || !filtered_items.contains(std::string(table.ids[row]))) {

@@ -17,6 +17,9 @@
 
 namespace concerto {
 
+/// Fewer interactions of an item say less than its features, and would give it very short factors.
+inline constexpr EntryIndex kInteractionsOfWarmItem = 5;
+
 /// Gives these ids, which have no interactions, the factors of their features. A reader of users and the seen items are
 /// extended too. Throws Error{kBadInput} naming `source` if the model's ids are integers and a new one is not.
 void add_cold_rows(Model& model, Side side, const EncodedRows& rows, const std::string& source);

@@ -34,7 +34,8 @@ void run_add(const AddArguments& arguments, Console& console) {
     if (!model.key) model.key = AtRestKey::held_or_read("");
     const Model before = model;
     add_feature_files(model, arguments.item_features, arguments.user_features, console.log);
-    is_written = !arguments.skips_if_unchanged || model.item_ids.used() > before.item_ids.used();
+    is_written = !arguments.skips_if_unchanged ||
+                 model.features_of(Side::kItems).cold_rows != before.features_of(Side::kItems).cold_rows;
     if (!is_written) return;
     limit_added_items(model, before);
     target.keeps_seen = model.seen != nullptr;

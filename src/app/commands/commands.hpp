@@ -224,7 +224,7 @@ struct AddArguments {
   std::string user_features;
   std::string out;  ///< empty: `model`
   std::string tag;
-  bool skips_if_unchanged = false;  ///< Whether it writes nothing unless there are new ids.
+  bool skips_if_unchanged = false;  ///< Whether it writes nothing unless there are new cold items.
 };
 void run_add(const AddArguments& arguments, Console& console);
 

@@ -109,7 +109,7 @@ void run_prune(const PruneArguments& arguments, Console& console) {
   if (!arguments.archive.empty() && old > before.pruned) archive.emplace(arguments.archive, store, before.pruned, old);
   EventPosition last = old;
   std::uint64_t count = 0;
-  const EventState state = store.read({before.pruned}, old, [&](const StoredEvent& event) {
+  const auto add = [&](const StoredEvent& event) {
     if (before.erasures.contains(event.user)) return;
     const auto has_skipped = [&event](const EventValues& one) { return !one.obstacle_to_learning(event).empty(); };
     if (!csv && !archive && std::ranges::any_of(learners.values, has_skipped))
@@ -117,7 +117,8 @@ void run_prune(const PruneArguments& arguments, Console& console) {
     if (event.position <= last) ++count;
     if (csv) csv->add(event);
     if (archive) archive->add(event);
-  });
+  };
+  const EventState state = store.read({before.pruned}, old, add, EventStore::Merges::kNew);
   if (state.pruned != before.pruned)
     throw Error(ErrorCode::kIo, "another process has pruned the store meanwhile; try again", store.address());
   if (csv && count > 0) csv->commit();

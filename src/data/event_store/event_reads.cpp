@@ -66,10 +66,11 @@ EventState EventStore::bounds(const EventPlace& known) {
   return state;
 }
 
-EventState EventStore::read(const EventPlace& known, EventPosition last, const VisitEvent& visit) {
+EventState EventStore::read(const EventPlace& known, EventPosition last, const VisitEvent& visit, Merges merges) {
   EventState result;
   transact(kReading, known, [&](EventState& state) {
-    read_erasures(0, true, state);
+    read_erasures(0, merges == Merges::kAll, state);
+    if (merges == Merges::kNew) read_erasures(state.common, true, state);
     last = std::min(last, state.head);
     if (state.common < std::min(last, state.pruned))
       read_range(state.common, std::min(last, state.pruned), std::string(" AND ") + kIsOfErasedUser, "", visit);

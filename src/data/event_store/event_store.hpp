@@ -23,8 +23,11 @@ namespace concerto {
 class EventStore {
  public:
   static constexpr EventPosition kEnd = std::numeric_limits<std::int64_t>::max();
+  /// The result of a merge that was not made, because its model lacks pruned events.
+  static constexpr std::size_t kNotMerged = std::numeric_limits<std::size_t>::max();
   using Connect = std::function<std::unique_ptr<Database>()>;
   using Clock = std::function<double()>;
+  enum class Merges : std::uint8_t { kAll, kNew };
 
   /// A process that `may_create` a store also adds the tables that an older one lacks. If it has a `key`, the store
   /// must be encrypted. Tests may replace `connect`.
@@ -48,8 +51,9 @@ class EventStore {
 
   /// Returns a state without erasures and writers, with the position that it has in common with `known`.
   [[nodiscard]] EventState bounds(const EventPlace& known = {});
-  /// Visits the events after the common position up to `last` in order, and returns all erasures, in one snapshot.
-  EventState read(const EventPlace& known, EventPosition last, const VisitEvent& visit);
+  /// Visits the events after the common position up to `last` in order, and returns the erasures, in one snapshot.
+  /// Merges are many, and only data files need those before the common position.
+  EventState read(const EventPlace& known, EventPosition last, const VisitEvent& visit, Merges merges = Merges::kAll);
   /// Returns what has changed after `known`, and finds the positions of `models`, in one snapshot.
   [[nodiscard]] EventNews follow(const EventPlace& known, std::span<const EventPlace> models);
   /// Visits the events of these users up to `last` that follow `after` or were received after `since`, in any order.

@@ -164,13 +164,14 @@ class EventStore::Commit {
     return std::stoull(count[0][0]);
   }
 
-  /// Also erases those who got the user's interactions, and all their visitors. Two users who share only a visitor, as
-  /// on a family's computer, stay apart.
+  /// Also erases the user into whom this one was merged last, and the visitors of both. Two users who share only a
+  /// visitor, as on a family's computer, stay apart.
   std::size_t erase_with_merged(const std::string& user) {
     std::vector<std::string> users{user};
     std::set<std::string> known{user};
-    for (const char* const sql : {"SELECT user_id FROM concerto_merges WHERE visitor_key = $1",
-                                  "SELECT visitor_id FROM concerto_merges WHERE user_key = $1"}) {
+    for (const char* const sql :
+         {"SELECT user_id FROM concerto_merges WHERE visitor_key = $1 ORDER BY position DESC LIMIT 1",
+          "SELECT visitor_id FROM concerto_merges WHERE user_key = $1"}) {
       for (std::size_t k = 0; k < users.size(); ++k) {
         for (const auto& row : database_.run(sql, {cipher_.hashed(users[k])})) {
           if (const auto [other, is_new] = known.insert(cipher_.unsealed(row[0])); is_new) users.push_back(*other);
@@ -180,7 +181,7 @@ class EventStore::Commit {
     std::size_t count = 0;
     for (const std::string& one : users) {
       count += erase(one);
-      database_.run("DELETE FROM concerto_merges WHERE user_key = $1", {cipher_.hashed(one)});
+      database_.run("DELETE FROM concerto_merges WHERE user_key = $1 OR visitor_key = $1", {cipher_.hashed(one)});
     }
     return count;
   }
@@ -205,6 +206,10 @@ class EventStore::Commit {
     const std::optional<Erasure> erasure = erasure_of(visitor);
     KeyedEvents events = events_of(visitor, 0);
     const EventPosition model = store_.read_bounds(merge.model).common;
+    if (model > 0 && model < state_.pruned) {
+      ++state_.head;
+      return kNotMerged;
+    }
     if (merge.earlier && !(erasure && erasure->hides_user_at(model))) {
       const auto unlearned = std::ranges::upper_bound(events, model, {}, &StoredEvent::position);
       const std::vector<StoredEvent> earlier = merge.earlier({events.begin(), unlearned});
@@ -269,23 +274,25 @@ void EventStore::skip_to(EventPosition position) {
 
 void EventStore::prune(EventPosition last) {
   // The first transaction hides all of these events from readers.
+  std::string done = "0";
   for (bool has_more = true; has_more;) {
     transact(kWriting, {}, [&](EventState& state) {
       state.pruned = std::max(state.pruned, std::min(last, state.head));
-      const std::string prunable = std::string("FROM concerto_events WHERE position <= $1 AND NOT ") + kIsOfErasedUser;
-      const auto first =
-          database_->run("SELECT position " + prunable + " ORDER BY position LIMIT 1", {std::to_string(state.pruned)});
+      const std::string prunable =
+          std::string("FROM concerto_events WHERE position > $1 AND position <= $2 AND NOT ") + kIsOfErasedUser;
+      const auto first = database_->run("SELECT position " + prunable + " ORDER BY position LIMIT 1",
+                                        {done, std::to_string(state.pruned)});
       has_more = !first.empty();
       if (!has_more) return;
-      const Database::Row end{
-          std::to_string(std::min<EventPosition>(state.pruned, std::stoull(first[0][0]) + kEventsAtATime))};
-      database_->run("DELETE " + prunable, end);
+      const std::string end =
+          std::to_string(std::min<EventPosition>(state.pruned, std::stoull(first[0][0]) + kEventsAtATime));
+      database_->run("DELETE " + prunable, {std::exchange(done, end), end});
       if (is_upgraded_)
         database_->run(
             "DELETE FROM concerto_commits WHERE stamp < (SELECT stamp FROM concerto_commits WHERE after >= $1 OR stamp "
             "= "
             "(SELECT MAX(stamp) FROM concerto_commits) ORDER BY stamp LIMIT 1)",
-            end);
+            {end});
     });
     std::this_thread::sleep_for(
         std::chrono::milliseconds(has_more ? 30 : 0));  // SQLite does not queue the writers that wait.

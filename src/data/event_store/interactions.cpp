@@ -66,6 +66,11 @@ void drop_erased_users(RawRatings& data, const std::map<std::string, Erasure>& e
   drop(data.users.labels, [&](std::size_t k) { return places[k] == places[k + 1]; });
 }
 
+void warn_of_capped(std::int64_t events, const std::string& store, const Log& log) {
+  if (events > 0)
+    log.warn(fmt::format("{}: the values of {} events lie far outside the others, so they are capped", store, events));
+}
+
 }  // namespace
 
 std::optional<std::uint32_t> value_in_column(const IdColumn& column, const std::string& id) {
@@ -157,13 +162,14 @@ std::optional<float> EventValues::value_of(const StoredEvent& event) const {
 }
 
 StoredInteractions read_interactions(EventStore& store, const EventPlace& known, EventPosition last,
-                                     const EventValues& values, const Log& log, const std::string& archive) {
+                                     const EventValues& values, const Log& log, const std::string& archive,
+                                     EventStore::Merges merges) {
   StoredInteractions stored;
   RawRatings& raw = stored.interactions;
   EventIds users;
   EventIds items;
   std::string first_obstacle;
-  std::uint64_t capped = 0;
+  std::int64_t capped = 0;
   const auto add = [&](StoredEvent event) {
     ++stored.events;
     if (std::string obstacle = values.obstacle_to_learning(event); !obstacle.empty()) {
@@ -181,14 +187,12 @@ StoredInteractions read_interactions(EventStore& store, const EventPlace& known,
   const bool is_complete = archive.empty() || read_archive(archive, store, before.pruned, [&](StoredEvent event) {
                              if (!before.erasures.contains(event.user)) add(std::move(event));
                            });
-  stored.state = store.read(known, last, add);
+  stored.state = store.read(known, last, add, merges);
   if (!archive.empty() && stored.state.pruned != before.pruned)
-    return read_interactions(store, known, last, values, log, archive);
+    return read_interactions(store, known, last, values, log, archive, merges);
   if (!is_complete)
     log.warn(archive + ": some pruned events are not in this archive, so the model has them only if the data does");
-  if (capped > 0)
-    log.warn(fmt::format("{}: the values of {} events lie far outside those of the model, so they are capped",
-                         store.address(), capped));
+  warn_of_capped(capped, store.address(), log);
   if (stored.unusable > 0)
     log.warn(
         fmt::format("{}: skipped {} events that cannot be used, the first because {}; they stay in the store for a "
@@ -199,10 +203,25 @@ StoredInteractions read_interactions(EventStore& store, const EventPlace& known,
   raw.users = std::move(users).column();
   raw.items = std::move(items).column();
   raw.lines = raw.size();
-  log.info(fmt::format("{}: read {} events; {} users have been erased", store.address(), raw.size(),
+  log.info(fmt::format("{}: read {} events; {} users have been erased or merged", store.address(), raw.size(),
                        stored.state.erasures.size()));
 
   return stored;
+}
+
+float limit_of_values(float lowest, float highest, bool are_ratings) {
+  constexpr float kLargestFactor = 1000.0F;
+  const float largest = std::max({std::fabs(lowest), std::fabs(highest), 1.0F});
+  return are_ratings && highest > lowest ? largest + highest - lowest : kLargestFactor * largest;
+}
+
+decltype(StoredInteractions::cap) cap_by_data(bool are_ratings, const std::string& store, const Log& log) {
+  return [=](std::span<float> values, float lowest, float highest) {
+    const float limit = limit_of_values(lowest, highest, are_ratings);
+    warn_of_capped(std::ranges::count_if(values, [limit](float value) { return std::fabs(value) > limit; }), store,
+                   log);
+    for (float& value : values) value = std::clamp(value, -limit, limit);
+  };
 }
 
 void add_interactions(RawRatings& data, StoredInteractions stored) {
@@ -212,6 +231,10 @@ void add_interactions(RawRatings& data, StoredInteractions stored) {
   if (data.size() == 0) {
     data = std::move(added);
     return;
+  }
+  if (stored.cap) {
+    const auto [lowest, highest] = data.values.empty() ? std::ranges::minmax({1.0F}) : std::ranges::minmax(data.values);
+    stored.cap(added.values, lowest, highest);
   }
   data.shape_users = number_like(data.users, data.shape_users, added.users);
   data.shape_items = number_like(data.items, data.shape_items, added.items);

@@ -40,18 +40,28 @@ class EventValues {
   float usual_value_;
 };
 
+/// Returns the magnitude beyond which a value would break the solver, or a rating makes no sense, if the others lie
+/// between `lowest` and `highest`.
+[[nodiscard]] float limit_of_values(float lowest, float highest, bool are_ratings);
+
 struct StoredInteractions {
   RawRatings interactions;     ///< They have values, and times in microseconds.
   EventState state;            ///< It has all erasures.
   std::uint64_t events = 0;    ///< that were read, with those that gave no interaction
   std::uint64_t unusable = 0;  ///< among these
+  /// If it is set, it gets the values of the events, and the range of those of the data that they are added to.
+  std::function<void(std::span<float>, float lowest, float highest)> cap{};
 };
 
 /// Reads the events that follow `known`, up to `last`, and warns of those that cannot be used. If there is an `archive`
-/// directory, the pruned events come from there.
+/// directory, the pruned events come from there. `merges` is as in EventStore::read.
 [[nodiscard]] StoredInteractions read_interactions(EventStore& store, const EventPlace& known, EventPosition last,
                                                    const EventValues& values, const Log& log,
-                                                   const std::string& archive = "");
+                                                   const std::string& archive = "",
+                                                   EventStore::Merges merges = EventStore::Merges::kAll);
+
+/// Returns StoredInteractions::cap for training, which has no model to take the limit from.
+[[nodiscard]] decltype(StoredInteractions::cap) cap_by_data(bool are_ratings, const std::string& store, const Log& log);
 
 /// Drops the erased users from `data`, and appends the events as if they were its last lines.
 void add_interactions(RawRatings& data, StoredInteractions stored);

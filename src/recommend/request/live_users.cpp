@@ -22,12 +22,9 @@ RowIndex row_of_stored(const Catalog& catalog, Side side, const std::string& id)
 }
 
 double event_value_limit(const Model& model) {
-  constexpr double kLargestFactor = 1000.0;
-  const double largest = std::max({std::fabs(model.lowest_value), std::fabs(model.highest_value), 1.0F});
-  const double width = model.highest_value - model.lowest_value;
-  const double limit = model.values_ignored                            ? std::numeric_limits<float>::max()
-                       : model.objective.is_implicit() || width <= 0.0 ? kLargestFactor * largest
-                                                                       : largest + width;
+  const double limit = model.values_ignored
+                           ? std::numeric_limits<float>::max()
+                           : limit_of_values(model.lowest_value, model.highest_value, !model.objective.is_implicit());
   return event_notes_of(model.trained_json).value_limit.value_or(limit);
 }
 

@@ -45,7 +45,7 @@ struct LiveUsers {
 /// Returns the row of an id from the event store, or kNoRow.
 [[nodiscard]] RowIndex row_of_stored(const Catalog& catalog, Side side, const std::string& id);
 
-/// Returns the magnitude beyond which a stored value would break the solver, or a rating makes no sense.
+/// Returns `limit_of_values` for the model as it was trained.
 [[nodiscard]] double event_value_limit(const Model& model);
 [[nodiscard]] EventValues event_values_of(const Model& model);
 

@@ -102,7 +102,9 @@ Model updated_from_events(const Model& old, const std::string& address, const Up
   const EventMark mark = event_mark_of(old.trained_json);
   const EventPlace place = store.place_of(mark);
   store.warn_of_gaps(mark, log);
-  StoredInteractions stored = read_interactions(store, place, EventStore::kEnd, event_values_of(old), log);
+  const bool has_files = data.added.size() > 0 || data.history != nullptr;
+  StoredInteractions stored = read_interactions(store, place, EventStore::kEnd, event_values_of(old), log, "",
+                                                has_files ? EventStore::Merges::kAll : EventStore::Merges::kNew);
   const EventState state = stored.state;
   const EventNotes notes{event_notes_of(old.trained_json).skipped + stored.unusable, event_value_limit(old)};
   require_following(store, place, state, log);

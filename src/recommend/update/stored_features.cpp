@@ -5,6 +5,7 @@
 
 #include "compute/row_copies.hpp"
 #include "model/feature_map.hpp"
+#include "recommend/cold_rows.hpp"
 #include "setup/model/fitted_settings.hpp"
 #include "train/solvers/support.hpp"
 
@@ -35,8 +36,7 @@ void keep_cold_rows(const Model& old, const RowLengths& lengths, Side side, Chan
   }
   SideFeatures& features = model.features[static_cast<std::size_t>(side)] = old.features_of(side);
   if (features.rows.owner) features.rows = with_more_rows(features.rows, lengths.rows, features.rows.rows.column_count);
-  // The first few interactions of an item say less than its features, and would give it very short factors.
-  const EntryIndex enough = side == Side::kItems ? 5 : 1;
+  const EntryIndex enough = side == Side::kItems ? kInteractionsOfWarmItem : 1;
   std::vector<bool> has_warmed(lengths.rows);
   for (RowIndex k = 0; k < changed.rows.size(); ++k) {
     RowIndex& row = changed.rows[k];

@@ -136,6 +136,9 @@ WriteRequest parse_merge(std::string_view parameters, std::string_view body, con
   const std::string visitor = id("visitor");
   const std::string user = id("user");
   if (visitor == user) throw unfit("visitor and user must differ");
+  if (!view->with_histories().seen && row_of_stored(view->catalog(), Side::kUsers, visitor) != kNoRow)
+    throw unfit(
+        "the model does not store the visitor's interactions, so they would be lost; train with output.keep_seen");
   // The files of the model are read now, and not while the store is locked.
   return {{{}, visitor, Merge{user, {}, interactions_beyond_events(view->with_histories(), visitor)}}};
 }

@@ -11,7 +11,7 @@ namespace {
 /// A time that is over a year old comes from an unset clock or from the replay of a log, and says nothing about a
 /// visit.
 std::int64_t time_of_activity(const StoredEvent& event) {
-  constexpr std::int64_t kYear = 365 * 24 * 60 * 60;
+  constexpr std::int64_t kYear = std::int64_t{365} * 86'400;
   const std::int64_t time = event.time / 1'000'000;
   return time < event.received - kYear ? event.received : std::min(time, event.received);
 }
@@ -52,11 +52,11 @@ Gathering::Gathering(const Query& query, Reading& reading) : query_(query), read
 }
 
 void Gathering::pin_users(Ledger& ledger, Ledger::Need& need) {
-  wants_events_ = true;
+  wants_events_ = need.is_strict() || query_.level.kind != ReadLevel::Kind::kAt;  // Merges always count.
   for (User& user : users_) need.users.push_back(user.entry = ledger.pin(user.stored));
 }
 
-void Gathering::take_from(const Ledger& ledger, const EventPlace& model, std::int64_t now) {
+bool Gathering::take_from(const Ledger& ledger, const EventPlace& model, std::int64_t now) {
   position_ = ledger.position_of(model);
   head_ = ledger.state().place();
   LiveUsers& live = reading_.live;
@@ -66,21 +66,24 @@ void Gathering::take_from(const Ledger& ledger, const EventPlace& model, std::in
   };
   // An update gives ratings their full weight, so they need no more.
   const bool has_visits = reading_.view->catalog().model().objective.is_implicit();
+  bool is_complete = true;
   for (User& user : users_) {
     const EventCache::Pin entry = std::move(user.entry);
     const std::optional<Erasure> erasure = ledger.erasure_of(user.stored, entry.get());
     if (erasure && erasure->hides_user_at(position_)) live.erased.insert(user.given);
-    if (!entry || entry->after > position_ || entry->events.latest().empty()) continue;
+    is_complete = is_complete && entry->after <= position_;
+    if (!wants_events_ || entry->after > position_ || entry->events.latest().empty()) continue;
     // The store still has earlier events if it has lost the erasure.
     const bool is_erased_again = erasure && entry->events.latest().front().position <= erasure->position;
     live.users[user.given] =
         live_user(entry->events, is_erased_again ? std::max(position_, erasure->position) : position_,
                   has_visits && !is_erased_again ? std::optional(now) : std::nullopt);
   }
-  if (query_.kind != Query::Kind::kAudience && query_.kind != Query::Kind::kModel) return;
+  if (query_.kind != Query::Kind::kAudience && query_.kind != Query::Kind::kModel) return is_complete;
   for (const auto& [user, erasure] : ledger.state().erasures) {
     if (erasure.hides_user_at(position_)) live.erased.insert(user);
   }
+  return is_complete;
 }
 
 bool Gathering::needs_scan() const {

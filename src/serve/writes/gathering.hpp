@@ -9,8 +9,8 @@
 namespace concerto::serve {
 
 /// A visit ends after so many seconds without an event.
-inline constexpr std::int64_t kIdleSeconds = 30 * 60;
-inline constexpr std::int64_t kLongestVisitSeconds = 24 * 60 * 60;
+inline constexpr std::int64_t kIdleSeconds = 1'800;
+inline constexpr std::int64_t kLongestVisitSeconds = 86'400;
 
 /// Returns the events that a model at `position` lacks. With the time `now`, those of the current visit precede them.
 [[nodiscard]] LiveUser live_user(const UserEvents& events, EventPosition position, std::optional<std::int64_t> now);
@@ -22,7 +22,8 @@ class Gathering {
 
   /// Adds the users to `need`, so that the ledger has their events.
   void pin_users(Ledger& ledger, Ledger::Need& need);
-  void take_from(const Ledger& ledger, const EventPlace& model, std::int64_t now);
+  /// Returns false if the ledger lacks the events of some user.
+  bool take_from(const Ledger& ledger, const EventPlace& model, std::int64_t now);
   /// Whether the query needs more than a cache has. These are audiences, and the histories of very active users.
   [[nodiscard]] bool needs_scan() const;
   /// Completes `take_from`. Throws the errors of the store.

@@ -119,7 +119,8 @@ void LiveEvents::start(const View& first) {
   const EventPlace model = store_.place_of(first.mark);
   if (const EventState state = store_.bounds(model); state.common < model.position || state.head < model.position) {
     log_.warn(store_.address() +
-              ": the store is older than the model, so the events and erasures between them are missing from it");
+              ": the store is older than the model, so the events and erasures between them are missing from it; "
+              "repeat those erasures");
     if (!model.stamp) store_.skip_to(model.position);
   }
   store_.warn_of_gaps(first.mark, log_);
@@ -184,7 +185,8 @@ void LiveEvents::run_rounds(const std::stop_token& stop) {
       counts_.commits += k == 0 ? 1 : 0;
       counts_.events += write.events.size() - duplicates;
       counts_.duplicates += duplicates;
-      (write.merge ? counts_.merges : counts_.erasures) += write.erased_user.empty() ? 0 : 1;
+      (write.merge ? counts_.merges : counts_.erasures) +=
+          write.erased_user.empty() || (*round.counts)[k] == EventStore::kNotMerged ? 0 : 1;
     }
     deliver(ledger_.finish(std::move(round)), lock);
     if (!ledger_.is_down() && !std::exchange(troubles, {}).empty()) log_.info("the event store answers again");
@@ -259,6 +261,7 @@ void LiveEvents::write(WriteRequest request, const EventMark& model, Deadline de
   }
   waiters_[*ticket] = [tell = std::move(done), count, end, is_merge,
                        is_in_model = request.is_of_known_user](const Ledger::Outcome& outcome) {
+    if (outcome.count == EventStore::kNotMerged) return notice_of(tell, Verdict::kPruned, false, "");
     const std::string start =
         is_merge     ? fmt::format(R"({{"merged":true,"moved":{},)", outcome.count)
         : count == 0 ? fmt::format(R"({{"erased":true,"was_known":{},)", is_in_model || outcome.count > 0)
@@ -275,7 +278,7 @@ bool LiveEvents::complete(const Query& query, Reading& reading, Deadline began, 
   const auto read = std::make_shared<Read>(Read{{query, reading}, std::move(need), deadline, std::move(done)});
   const bool is_strict = read->need.is_strict();
   const std::scoped_lock lock(mutex_);
-  if (is_strict || query.level.kind != ReadLevel::Kind::kAt) read->gathering.pin_users(ledger_, read->need);
+  read->gathering.pin_users(ledger_, read->need);
   if (const std::optional<Verdict> verdict = ledger_.judge(read->need)) {
     if (verdict != Verdict::kDone) throw refusal_of_verdict(*verdict, false);
     if (!gather(*read)) return true;
@@ -294,7 +297,7 @@ bool LiveEvents::complete(const Query& query, Reading& reading, Deadline began, 
 }
 
 bool LiveEvents::gather(Read& read) {
-  read.gathering.take_from(ledger_, read.need.model, std::time(nullptr));
+  if (!read.gathering.take_from(ledger_, read.need.model, std::time(nullptr))) ++counts_.incomplete_reads;
   read.need.users.clear();
   read.may_lack_events = ledger_.may_lack_events(read.need);
   const bool is_silent = !ledger_.can_read() || seconds_now() - ledger_.fresh_at() > Ledger::kFetchWait;
@@ -339,6 +342,8 @@ void LiveEvents::add_metrics(PrometheusText& text) const {
   text.family("event_cache_bytes", "Memory of the cached events.").add(ledger_.cached_bytes());
   text.family("event_cache_misses_total", "Number of users whose events were read from the database.")
       .add(counts_.fetched_users);
+  text.family("event_reads_incomplete_total", "Number of reads that were answered without the events of a user.")
+      .add(counts_.incomplete_reads);
 }
 
 }  // namespace concerto::serve

@@ -82,6 +82,7 @@ class LiveEvents {
     std::uint64_t merges = 0;
     std::uint64_t commits = 0;
     std::uint64_t fetched_users = 0;
+    std::uint64_t incomplete_reads = 0;
     std::uint64_t skipped = 0;
   } counts_;
   std::optional<Workers<SharedRead>> scans_;

@@ -2,6 +2,7 @@
 #include "setup/data/spilled_events.hpp"
 
 #include <algorithm>
+#include <limits>
 #include <set>
 #include <unordered_set>
 #include <utility>
@@ -107,15 +108,23 @@ void add_spilled_events(spill::SpilledRatings& file, StoredInteractions stored, 
   spill::EntryFile& entries = file.entries;
   const std::vector<std::int64_t> sample = spill::times_of(entries, space).sample();
   const TimeConversion convert = sample.empty() ? nullptr : align_times(sample, added.times);
-  const bool gains_values = !team.any(entries.values.is_there()) &&
-                            team.any(std::ranges::count(added.values, 1.0F) < std::ssize(added.values));
+  const bool has_values = team.any(entries.values.is_there());
+  const bool gains_values = !has_values && team.any(std::ranges::count(added.values, 1.0F) < std::ssize(added.values));
+  float lowest = std::numeric_limits<float>::max();
+  float highest = -lowest;
   space.for_each_batch(entries.size, [&](EntryIndex begin, EntryIndex end) {
+    const std::vector<float> values = has_values ? entries.values.read(begin, end) : std::vector{1.0F};
+    for (const float value : values)
+      std::tie(lowest, highest) = std::pair(std::min(lowest, value), std::max(highest, value));
     if (gains_values) entries.values.write(begin, std::vector(end - begin, 1.0F));
     if (!convert) return;
     std::vector<std::int64_t> times = entries.times.read(begin, end);
     convert(times);
     entries.times.write(begin, times);
   });
+  lowest = team.least(lowest);
+  highest = team.most(highest);
+  if (stored.cap && lowest <= highest) stored.cap(added.values, lowest, highest);
   spill::append_spilled(file, spill_lines_of_first(std::move(added), space), space);
 }
 

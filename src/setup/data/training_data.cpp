@@ -472,8 +472,11 @@ StoredInteractions Loader::stored_events() const {
   if (data.event_store.empty()) return {};
   EventStore store(data.event_store);
   if (data.event_archive.empty()) store.warn_of_gaps({}, log);
-  return read_interactions(store, {}, data.event_position > 0 ? data.event_position : EventStore::kEnd,
-                           {dataset_options(data, rules), !rules.is_implicit}, log, data.event_archive);
+  StoredInteractions stored =
+      read_interactions(store, {}, data.event_position > 0 ? data.event_position : EventStore::kEnd,
+                        {dataset_options(data, rules), !rules.is_implicit}, log, data.event_archive);
+  if (rules.use_values && data.events.empty()) stored.cap = cap_by_data(!rules.is_implicit, store.address(), log);
+  return stored;
 }
 
 LoadedData Loader::build(std::optional<RawRatings> lines,

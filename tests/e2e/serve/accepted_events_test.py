@@ -9,10 +9,12 @@ import json
 import random
 import re
 import sqlite3
+import subprocess
 import time
 import unittest
 import urllib.parse
 
+from launching import LAUNCHER, PROGRAM, clean_environment
 from long_runs import variants
 from program import ProgramTest
 from serving import Server
@@ -55,8 +57,7 @@ class AcceptedEventsTest(ProgramTest):
         columns = "user=user,item=item,time=time," + ("event=event" if "--events" in settings else "value=rating")
         words = ("train", f"{tag}.csv", "--columns", columns, "--factors", 4, "--epochs", 2, "--threads", 1, *settings)
         self.run_well(*words, "--out", "m", "--set", f"output.tag={tag}")
-        # Training on clicks as if they were ratings, or with a setting that asks for errors, may well fail.
-        return words if has_dates and not re.search("explicit|=error", str(settings)) else None
+        return words if has_dates and "=error" not in str(settings) else None
 
     @staticmethod
     def event(draw):
@@ -137,6 +138,22 @@ class AcceptedEventsTest(ProgramTest):
         self.assertIn("some pruned events are not in this archive", done.stderr)
         self.assertEqual(server.answer("/history?user=new&strong")["items"],
                          [{"item": "i1", "value": 2}, {"item": "i2", "value": 1}])
+
+    def test_extreme_values_are_capped_in_updates_in_training_and_in_jobs(self):
+        self.write("log.csv", "user,item,count\n" + "".join(f"u{k % 37},i{k % 53},{1 + k % 2}\n" for k in range(900)))
+        train = ("train", "log.csv", "--objective", "implicit", "--factors", 4, "--epochs", 2, "--out", "m",
+                 "--set", "model.values=weight", "--set", "data.outliers=keep")
+        self.run_well(*train)
+        server = Server(self, "m", *STORE)
+        job = [LAUNCHER, "--nproc-per-node", "2", "--", PROGRAM]
+        update = [PROGRAM, "update", "m", "--out", "m"]
+        for step, command in enumerate([update, update, [PROGRAM, *train], [*job, *train]]):
+            server.answer("/interactions", [{"user": f"v{step}", "item": f"i{k}", "value": 1e15} for k in range(50)])
+            done = subprocess.run([*map(str, command), *STORE], cwd=self.scratch, text=True, capture_output=True,
+                                  env=clean_environment(), check=True)
+            self.assertIn("so they are capped", done.stderr)
+            history = server.answer(f"/history?strong&user=v{step}")["items"]
+            self.assertEqual({one["value"] for one in history}, {2000})
 
     def test_an_update_with_nothing_to_learn_leaves_its_input_alone(self):
         self.write("log.csv", "user,item\n" + "".join(f"u{k % 7},i{k % 11}\n" for k in range(40)))

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The events of one user in a server: the current visit, very active users, the cache, and merges."""
 import random
+import shutil
 import time
 import unittest
 
@@ -105,6 +106,7 @@ class UserEventsTest(ProgramTest):
         expected = {item: visitor.get(item, 0) + customer.get(item, 0) for item in visitor | customer}
         merge = {"visitor": "u1", "user": "u0"}
         self.assertEqual([server.answer("/merge", merge)["moved"] > 0 for _ in range(2)], [True, False])
+        self.assertEqual(server.ask(f"/recommend?user=u1&at={server.answer('/model?strong')['version']}").status, 404)
         for change in (lambda: None, self.update, lambda: self.train(*STORE, "--set", "data.event_archive=archive")):
             change()
             for one in (server, Server(self, "m", *STORE)):
@@ -117,18 +119,33 @@ class UserEventsTest(ProgramTest):
         server.stop()
         self.assertRegex((self.scratch / "audit").read_text(), '"merged".*user u1 into u0')
 
+    def test_a_merge_that_would_lose_interactions_is_refused(self):
+        self.train("--set", "output.keep_seen=false")
+        server = Server(self, "m", *STORE)
+        self.assertIn("keep_seen", server.ask("/merge", {"visitor": "u1", "user": "u0"}).body["error"]["message"])
+        server.answer("/merge", {"visitor": "new", "user": "u0"})
+        self.train(*STORE)
+        shutil.copytree(self.scratch / "m", self.scratch / "old")
+        server.answer("/interactions", views("guest", "c1"))
+        self.update()
+        self.run_well("prune", "events.db", "m", "--older-than", 0)
+        merge = {"visitor": "guest", "user": "u0"}
+        self.assertEqual(Server(self, "old", *STORE).ask("/merge", merge).body["error"]["code"], "pruned")
+        self.assertEqual(Server(self, "m", *STORE).answer("/merge", merge)["moved"], 1)
+
     def test_an_erasure_of_either_id_covers_both(self):
         server = Server(self, "m", *STORE)
-        merges = [("phone", "u0"), ("laptop", "u0"), ("tablet", "u1"), ("shared", "u2"), ("shared", "u3")]
+        merges = [("phone", "u0"), ("laptop", "u0"), ("tablet", "u1"), ("shared", "u2"), ("shared", "u3"),
+                  ("public", "u4"), ("public", "u5")]
         for visitor, user in merges:
             server.answer("/interactions", views(visitor, "c1"))
             server.answer("/merge", {"visitor": visitor, "user": user})
             server.answer("/interactions", views(visitor, "c2"))
-        for user in ("phone", "u1", "u2"):
+        for user in ("phone", "u1", "u2", "public", "public"):
             server.answer(f"/users/{user}", method="DELETE")
         for change in (lambda: None, self.update, lambda: self.train(*STORE)):
             change()
-            self.assertEqual({user for merge in merges for user in merge if self.weights(server, user)}, {"u3"})
+            self.assertEqual({user for merge in merges for user in merge if self.weights(server, user)}, {"u3", "u4"})
 
 
 if __name__ == "__main__":

@@ -141,7 +141,7 @@ class Follower {
       const std::string tag = fmt::format("{}-{:%Y%m%dT%H%M%SZ}", step, fmt::gmtime(std::time(nullptr)));
       command.push_back("--follow-tag=" + (has_versions(plan_.model()) ? free_version_name(plan_.model(), tag) : tag));
     }
-    return run_step_process(command, stop_);
+    return run_step_process(std::move(command), stop_);
   }
 
   int perform(const std::string& step) {
@@ -192,16 +192,15 @@ class Follower {
     constexpr double kLongestPause = 3600.0;
     const double began = unix_now();
     if (!plan_.retrains() || began < retrain_due_) return;
-    std::string data;
-    const int verdict = attempt("test", [&] {
-      data = stamp_of_files(plan_.config.data.train);
+    const std::string accepted = tested_data_;
+    int verdict = attempt("test", [&] {
+      tested_data_ = stamp_of_files(plan_.config.data.train);
       return run_process("test");
     });
-    if (verdict == 0) tested_data_ = data;
     // The test after the first training only sets the standard for later ones.
-    const bool has_ended =
-        verdict == kRejected || (verdict == 0 && (std::exchange(has_trained_, false) || perform("train") == 0));
-    if (!has_ended) {
+    if (verdict == 0 && !std::exchange(has_trained_, false)) verdict = perform("train");
+    if (verdict != 0) tested_data_ = accepted;
+    if (verdict != 0 && verdict != kRejected) {
       retry_pause_ = std::min(std::max(2.0 * retry_pause_, plan_.interval.value_or(0.0)), kLongestPause);
       retrain_due_ = unix_now() + retry_pause_;
       return;

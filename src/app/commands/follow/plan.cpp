@@ -16,34 +16,47 @@ void require_for_follow(bool holds, const char* problem, const std::string& wher
   if (!holds) throw Error(ErrorCode::kBadInput, problem, where);
 }
 
+constexpr const char* kRetrainRule = "must be a duration such as 1d, a time such as 03:00, or never";
+
+double duration_or(const std::string& text, const char* rule, const std::string& option) try {
+  return parse_duration(text, option);
+} catch (const Error&) {
+  throw Error(ErrorCode::kBadInput, rule, option + " " + text);
+}
+
 std::optional<double> duration_if_given(const std::string& text, const char* option) {
   return text.empty() ? std::nullopt : std::optional(parse_duration(text, option));
+}
+
+/// It comes first, because the option may have taken the name of the data for its value.
+std::optional<double> interval_of(const std::string& text) {
+  return text == "once" ? std::nullopt
+                        : std::optional(duration_or(text, "must be an interval such as 1m, or once", "--follow"));
 }
 
 int minutes_of_day(const std::string& text) {
   std::tm time{};
   const char* const end = ::strptime(text.c_str(), "%H:%M", &time);
-  require_for_follow(end != nullptr && *end == '\0', "must be a duration such as 1d, a time such as 03:00, or never",
-                     "--retrain " + text);
+  require_for_follow(end != nullptr && *end == '\0', kRetrainRule, "--retrain " + text);
   return 60 * time.tm_hour + time.tm_min;
 }
 
 }  // namespace
 
 FollowPlan::FollowPlan(const TrainArguments& arguments)
-    : config(config::load_run_config(arguments.settings, ConfigUse::kAny).config),
+    : interval(interval_of(arguments.follow.interval)),
+      config(config::load_run_config(arguments.settings, ConfigUse::kAny).config),
       folder(storage::normal(model()).string() + ".follow"),
       kept_versions(arguments.follow.kept_versions),
       kept_events(duration_if_given(arguments.follow.kept_events, "--keep-events")),
       kept_visitors(duration_if_given(arguments.follow.kept_visitors, "--keep-visitors")) {
   const FollowArguments& given = arguments.follow;
-  if (given.interval != "once") interval = parse_duration(given.interval, "--follow");
   if (given.retrain.find(':') != std::string::npos) {
     retrain_at = minutes_of_day(given.retrain);
   } else if (given.retrain != "never") {
     retrain_every = given.retrain.empty() && !interval
                         ? 0.0
-                        : parse_duration(given.retrain.empty() ? "1d" : given.retrain, "--retrain");
+                        : duration_or(given.retrain.empty() ? "1d" : given.retrain, kRetrainRule, "--retrain");
   }
   require_for_follow(!model().empty() && split_reference(model()).version.empty(),
                      "pass --out with the model directory to keep fresh, without a version", "--follow");

@@ -19,9 +19,9 @@ struct FollowPlan {
   /// Returns when the retraining after one at `last` is due.
   [[nodiscard]] double retraining_after(double last) const;
 
-  Config config;  ///< It names the archive of the events.
-  std::string folder;
   std::optional<double> interval;  ///< Without it, each step runs once.
+  Config config;                   ///< It names the archive of the events.
+  std::string folder;
   std::optional<double> retrain_every;
   std::optional<int> retrain_at;  ///< in minutes after the local midnight
   std::uint32_t kept_versions = 0;

@@ -15,11 +15,11 @@
 
 namespace concerto {
 
-int run_step_process(const std::vector<std::string>& command, const std::stop_token& stop) {
+int run_step_process(std::vector<std::string> command, const std::stop_token& stop) {
   constexpr int kNotRun = 127;
   std::vector<char*> words;
   words.reserve(command.size() + 1);
-  for (const std::string& word : command) words.push_back(const_cast<char*>(word.c_str()));
+  for (std::string& word : command) words.push_back(word.data());
   words.push_back(nullptr);
   const pid_t parent = ::getpid();
   const pid_t child = ::fork();

@@ -10,7 +10,7 @@ namespace concerto {
 
 /// Runs a command, and returns its exit status, or 128 plus the signal that ended it. It is killed on `stop`, and with
 /// the calling thread. Throws Error{kIo} if it cannot be started.
-[[nodiscard]] int run_step_process(const std::vector<std::string>& command, const std::stop_token& stop);
+[[nodiscard]] int run_step_process(std::vector<std::string> command, const std::stop_token& stop);
 
 /// A lock that its holder keeps until it ends.
 class FollowLock {

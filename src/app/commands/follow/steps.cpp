@@ -80,15 +80,14 @@ int run_training(TrainArguments arguments, const FollowPlan& plan, Console& cons
       if (tested != stamp_of_files(data.train))
         throw Error(ErrorCode::kIo, "the data has changed since its test began, so it must be tested again",
                     data.train);
-      // This guards against an export that is rewritten while it is read.
-      const double entries = json_number(read_manifest(plan.candidate()), "/trained/entries").value_or(0.0);
-      settings.push_back(fmt::format(R"(output.publish_if=["entries >= {:.0f}"])", 0.9 * entries));
+      // This also holds without an earlier candidate, and if the export is rewritten while it is read.
+      settings.emplace_back(R"(output.publish_if=["entries >= 0.9 * previous"])");
     }
   }
   if (!data.event_archive.empty()) settings.push_back(text_override("data.event_archive", data.event_archive));
   std::ranges::copy(settings, std::back_inserter(arguments.settings.overrides));
   arguments.metrics = {};
-  console.is_quiet = true;  // The long summary gives advice for single runs.
+  console.is_quiet = console.is_quiet || !events::is_json();  // The long summary gives advice for single runs.
   return run_train(arguments, console);
 }
 
@@ -168,16 +167,17 @@ int run_follow_step(const TrainArguments& arguments, const FollowPlan& plan, Con
 
 void remove_old_versions(const FollowPlan& plan, const Log& log) {
   if (!has_versions(plan.model())) return;
-  // A version that is being published is listed before it is in the history, so the history is read last.
   std::vector<std::string> names = version_names(plan.model());
-  model::History kept = model::read_history(plan.model());
-  kept.resize(std::min<std::size_t>(kept.size(), plan.kept_versions));
-  std::vector<std::string> trained;  // The model that the follower has found comes first.
-  std::ranges::copy_if(names, std::back_inserter(trained),
-                       [](const std::string& name) { return name.starts_with("train-"); });
-  if (std::ranges::count(names, "untagged") > 0) trained.insert(trained.begin(), "untagged");
-  kept.insert(kept.end(), trained.end() - std::min<std::ptrdiff_t>(std::ssize(trained), plan.kept_versions),
-              trained.end());
+  model::History kept;
+  std::uint32_t trained = 0;
+  for (const std::string& name : model::read_history(plan.model())) {
+    // Without retraining, a trained version would never be replaced, and would keep all events from being pruned.
+    const bool is_trained = plan.retrains() && (name.starts_with("train-") || name == "untagged");
+    if ((is_trained && ++trained <= plan.kept_versions) || kept.size() < plan.kept_versions) kept.push_back(name);
+  }
+  const auto newest =
+      std::find_if(names.rbegin(), names.rend(), [](const std::string& name) { return name.starts_with("train-"); });
+  if (plan.retrains() && newest != names.rend()) kept.push_back(*newest);  // It may be about to become current.
   std::erase_if(names, [&kept](const std::string& name) {
     const auto has_written = [&name](std::string_view step) {
       return name.starts_with(fmt::format("{}-", step)) && name.find('T') == step.size() + 9;
