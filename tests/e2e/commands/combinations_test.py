@@ -220,6 +220,30 @@ class CombinationsTest(ProgramTest):
                 self.assertEqual(self.call("recommend", "m", "--users", "u1").returncode, 2)
                 server.stop()
 
+    def test_every_kind_follows_events_and_merges(self):
+        events = [{"user": "guest", "item": f"i{item}", "value": 5, "time": "2026-02-01"} for item in (5, 17, 29)]
+        for number, name in enumerate(variants("ALS with time", "ratings with features", long=list(KINDS))):
+            with self.subTest(name):
+                job = list(JOBS.values())[number % len(JOBS)] if number else []
+                store, model = f"{number}.db", f"followed-{number}"
+                settings = [word for one in (*KINDS[name], *job) for word in ("--set", one)]
+                launcher = ("--retrain-with", f"{PROGRAM}-launch --nproc-per-node 2") if job else ()
+                follow = ("train", "run.toml", *settings, "--event-store", store, "--out", model, *launcher,
+                          "--set", 'output.publish_if=["entries >= 0.9 * previous"]', "--follow", "once")
+                self.run_well(*follow)
+                server, plain = Server(self, model, "--event-store", store), Server(self, model)
+                server.answer("/interactions", events)
+                self.run_well(*follow, "--retrain", "never")
+                server.answer("/merge", {"visitor": "guest", "user": "member"})
+                for retraining in ("never", "1d"):
+                    self.run_well(*follow, "--retrain", retraining)
+                    for one in (server, plain):
+                        history = one.answer("/history?user=member&strong")["items"]
+                        self.assertCountEqual([entry["item"] for entry in history], ["i5", "i17", "i29"])
+                        self.assertEqual(one.ask("/history?user=guest&strong").status, 404)
+                server.stop()
+                plain.stop()
+
     def test_owners_finish_every_kind_as_one_process_does(self):
         def outcome():
             final = self.report()["final"]

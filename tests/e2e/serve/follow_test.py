@@ -226,6 +226,14 @@ class FreshnessTest(ShopTest):
         self.assertEqual((self.follower.metric("active"), self.follower.failures()), (1, {}))
         self.follower.stop()
 
+    def test_a_product_that_is_clicked_before_it_is_catalogued_gets_its_features(self):
+        self.open_shop()
+        self.server.answer("/interactions", {"user": "u1", "item": f"i{ITEMS}", "type": "view"})
+        self.plain.await_reply(f"/similar?item=i{ITEMS}")
+        self.export_catalog(ITEMS + 1)
+        self.follower.wait_for(lambda: {int(one["item"][1:]) % GROUPS for one in self.plain.answer(
+            f"/similar?item=i{ITEMS}&top=5")["items"]} == {ITEMS % GROUPS})
+
     def test_an_idle_follower_writes_nothing(self):
         self.open_shop("--keep-versions", 5)
         self.post()
@@ -342,6 +350,14 @@ class GateTest(ShopTest):
         self.assertNotEqual(done.returncode, 0, done.stderr[-2000:])
         self.assertEqual(self.digests("m"), before)
 
+    def test_the_first_retraining_rejects_a_truncated_export(self):
+        self.run_well("train", *SHOP, "--follow", "once", "--retrain", "never")
+        before = self.digests("m")
+        self.export(self.orders[:len(self.orders) // 2])
+        done = self.call("train", *SHOP, "--follow", "once")
+        self.assertEqual(done.returncode, REJECTED, done.stderr)
+        self.assertEqual(self.digests("m"), before)
+
     def test_once_runs_every_step_and_exits_with_the_verdict(self):
         self.run_well("train", *SHOP, "--follow", "once")
         self.assertLessEqual({"entries >= 0.9 * previous", "ndcg@20 > recent_popularity"}, set(self.conditions()))
@@ -439,6 +455,17 @@ class RetentionTest(ShopTest):
         self.run_well("key", "new", "shop.key")
         self.key = ("--at-rest-key", "shop.key")
         self.assertNotIn(b"visitor-", self.check_archive())
+
+    def test_no_trained_version_holds_back_events_without_retraining(self):
+        options = ("--retrain", "never", "--keep-versions", 2, "--keep-events", "1s")
+        self.follow(*options).wait_for((self.scratch / "m").exists)
+        self.start_servers()
+        self.post()
+        self.await_learning()
+        self.post("u1")
+        self.await_learning()
+        self.follower.wait_for(lambda: self.stored_events() == 3)  # The older version lacks the last three.
+        self.assertEqual([name.split("-")[0] for name in self.versions()], ["update", "update"])
 
     def test_only_idle_visitors_expire(self):
         options = ("--keep-visitors", "2s")
