@@ -73,7 +73,8 @@ def key_page(programs: Path) -> str:
 
 
 def solver_page() -> str:
-    words = {"kYes": "yes", "kOnGpu": "only on a GPU", "kIgnored": "ignored", "kNo": "no"}
+    words = {"kYes": "yes", "kOnGpu": "only on a GPU", "kWithBf16": "only on a GPU or with AVX-512 BF16",
+             "kIgnored": "ignored", "kNo": "no"}
     solvers = solver_support.solvers()
     table = [["Setting", *(f'`{key} = "{name}"`' for name, key in solvers.items())], ["---"] * (len(solvers) + 1)]
     table += [[f'`{key} = "{value}"`' if value else f"`{key}`", *(words[cell] for cell in support.values())]

@@ -27,12 +27,13 @@
 namespace concerto {
 namespace {
 
-std::string why_unused_by_solver(const std::string& key, const Config& config, bool is_on_gpu) {
+std::string why_unused_by_solver(const std::string& key, const Config& config, bool is_on_gpu, bool multiplies_bf16) {
   const SolverConfig& solver = config.solver;
   const SolverInfo& chosen = config::solver_of(config);
   for (const SettingSupport& row : kSupportTable) {
     const Support support = row.of(chosen.kind);
-    const bool needs_gpu = support == Support::kOnGpu && !is_on_gpu;
+    const bool needs_gpu =
+        !is_on_gpu && (support == Support::kOnGpu || (support == Support::kWithBf16 && !multiplies_bf16));
     if (row.key != key || !(support == Support::kIgnored || needs_gpu) || !config::is_in_use(row, config)) continue;
     return fmt::format(R"(with {} = "{}"{}; it applies to {})", chosen.key, chosen.name, needs_gpu ? " on a CPU" : "",
                        config::solvers_that_support(row));
@@ -113,6 +114,7 @@ void TrainingSetup::continue_from(const std::string& json) {
 
 void TrainingSetup::take_data(LoadedData& data, Engine& engine, const Log& log) {
   is_on_gpu = engine.backend().name() == "cuda";
+  multiplies_bf16 = engine.backend().description().ends_with("bf16 gathers and products");
   kept.data = remembered_reading(kept.data, data.format, data.read_as);
   if (!rules.use_values) log_ignored_weights(config.data, R"(set model.values = "weight")", log);
   require_test_set_for_conditions(config.output, data.test.is_there());
@@ -183,7 +185,8 @@ void TrainingSetup::settle(const Dataset& train, const Log& log, std::span<const
                          effect_of_defaults));
   }
   warn_of_unused_settings(
-      config, [this](const std::string& key) { return why_unused_by_solver(key, config, is_on_gpu); }, log);
+      config, [this](const std::string& key) { return why_unused_by_solver(key, config, is_on_gpu, multiplies_bf16); },
+      log);
 }
 
 void require_test_set_for_conditions(const OutputConfig& output, bool is_there) {

@@ -69,6 +69,7 @@ struct TrainingSetup {
   std::string effect_of_defaults;
   std::optional<bool> began_warm;  ///< as continue_from has found it
   bool is_on_gpu = false;
+  bool multiplies_bf16 = false;          ///< Whether the CPU backend does, which depends on the processor.
   std::pair<IdType, IdType> id_types{};  ///< of users and items
   std::shared_ptr<Lineage> lineage;      ///< Set by load_start().
   bool is_choice_open = config.model.needs_trials();

@@ -25,7 +25,7 @@ void note_recent_items(const Catalog& catalog, std::span<const RecentEntry> entr
   std::set<RowIndex> hidden(blend.user.items.begin(), blend.user.items.end());
   std::set<RowIndex> brought_back;
   std::vector<std::pair<RowIndex, double>> dated;
-  for (const auto& [item, value, seconds, may_hide, is_learned, is_folded, is_in_order] : entries) {
+  for (const auto& [item, value, seconds, may_hide, is_learned, is_folded] : entries) {
     if (is_learned) continue;
     if (brings_back_item(rules, value)) {
       hidden.erase(item);
@@ -54,11 +54,10 @@ void merge_recent(const Catalog& catalog, std::vector<RecentEntry> entries, Rece
   std::map<RowIndex, std::pair<float, double>> merged;  // the value and the place in time, by item
   double place = 0.0;
   for (std::size_t k = entries.size(); k-- > 0;) {
-    const auto& [item, value, seconds, may_hide, is_learned, is_folded, is_in_order] = entries[k];
+    const auto& [item, value, seconds, may_hide, is_learned, is_folded] = entries[k];
     if (!is_implicit && !value)
       throw Error(ErrorCode::kBadInput, "a rating model needs a value for each interaction", "recent");
-    if (k + 1 < entries.size() && (is_in_order || seconds == RecentEntry::kNow || seconds < entries[k + 1].seconds))
-      --place;
+    if (k + 1 < entries.size() && (seconds == RecentEntry::kNow || seconds < entries[k + 1].seconds)) --place;
     const bool counts = is_folded && (!value || rules.accepts(*value));
     if (!counts || (is_implicit && merged.size() == kMostRecentItems)) continue;
     const float weight = rules.use_values ? value.value_or(1.0F) : 1.0F;

@@ -19,9 +19,8 @@ struct RecentEntry {
   std::optional<float> value{};
   double seconds = kNow;  ///< Entries without a time are the newest, and their order counts.
   bool may_hide = true;
-  bool is_learned = false;   ///< The model has counted it already, so it is only folded in.
-  bool is_folded = true;     ///< Otherwise it only counts as seen.
-  bool is_in_order = false;  ///< Whether it precedes the later entries with the same time.
+  bool is_learned = false;  ///< The model has counted it already, so it is only folded in.
+  bool is_folded = true;    ///< Otherwise it only counts as seen.
 };
 
 struct RecentUser {

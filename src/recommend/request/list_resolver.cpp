@@ -170,7 +170,6 @@ void ListResolver::add_recent(const ListQuery& query, const LiveUser& live, Reso
     entry.may_hide = counts_as_seen(catalog_, query, entry.value);
     entry.is_learned = k < live.learned;
     entry.is_folded = live.events.size() - k <= LiveUser::kFoldedEvents;
-    entry.is_in_order = true;
     if (!query.history) entries.push_back(entry);
     if (query.history && entry.may_hide && !entry.is_learned) hidden.push_back(entry.item);
   }

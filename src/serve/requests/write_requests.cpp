@@ -110,7 +110,8 @@ WriteRequest parse_interactions(std::string_view parameters, std::string_view bo
   const std::string key = member(object, "key") != nullptr ? storable(id_of(object["key"], "key"), "key") : "";
   for (const Json& json : *batch) {
     try {
-      StoredEvent& event = events.emplace_back(checked_event(json, catalog, values, now));
+      // Events without a time are a microsecond apart, so that their order counts as it does in `recent`.
+      StoredEvent& event = events.emplace_back(checked_event(json, catalog, values, now + std::ssize(events)));
       if (event.key.empty() && !key.empty()) event.key = fmt::format("{}\x1f{}", key, events.size());
     } catch (const Refusal& refusal) {
       throw unfit(fmt::format("events[{}]: {}", events.size(), refusal.what()));

@@ -28,8 +28,9 @@ inline constexpr std::array kSolverTable{SolverInfo{SolverKind::kAls, "squared",
 enum class Support : std::uint8_t {
   kNo,  ///< The setting is rejected. A missing cell has this value.
   kYes,
-  kOnGpu,    ///< On a CPU, the setting is ignored with a warning.
-  kIgnored,  ///< The setting is ignored with a warning.
+  kOnGpu,     ///< On a CPU, the setting is ignored with a warning.
+  kWithBf16,  ///< The same, unless the CPU multiplies in bf16.
+  kIgnored,   ///< The setting is ignored with a warning.
 };
 
 struct SettingSupport {
@@ -69,7 +70,7 @@ inline constexpr auto kSupportTable = [] {
       {"solver.decay", {kIgnored, kIgnored, kYes, kNo}},
       {"solver.value_scale", {kIgnored, kIgnored, kYes, kNo}},
       {"solver.negatives", {kNo, kNo, kNo, kYes}},
-      {"compute.gather", {kYes, kOnGpu, kIgnored, kOnGpu}, "bf16"},
+      {"compute.gather", {kYes, kOnGpu, kIgnored, kWithBf16}, "bf16"},
       {"replication.layout", {kYes, kNo, kYes, kYes}, "partitioned"},
       {"replication.collective", {kYes, kNo, kNo, kYes}, "grams"},
       {"replication.users.hot.rows", {kYes, kYes, kNo, kYes}},

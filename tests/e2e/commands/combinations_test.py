@@ -87,8 +87,10 @@ class CombinationsTest(ProgramTest):
                         self.assertEqual(done.returncode, 2, done.stderr)
                         self.assertIn("model.alpha" if key == "model.confidence" else key, done.stderr)
                         continue
-                    is_used = support[solver] == "kYes"
-                    self.assertEqual(f"{key} has no effect" not in self.train(*usual, setting), is_used)
+                    said = self.train(*usual, setting)
+                    has_bf16 = "bf16 gathers and products" in json.dumps(self.report())
+                    is_used = support[solver] == "kYes" or (support[solver] == "kWithBf16" and has_bf16)
+                    self.assertEqual(f"{key} has no effect" not in said, is_used)
                     if key in ("model.objective", selector) or key.startswith("replication."):
                         continue
                     changed = self.factors()

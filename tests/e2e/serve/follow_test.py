@@ -458,7 +458,7 @@ class RetentionTest(ShopTest):
 
     def test_no_trained_version_holds_back_events_without_retraining(self):
         options = ("--retrain", "never", "--keep-versions", 2, "--keep-events", "1s")
-        self.follow(*options).wait_for((self.scratch / "m").exists)
+        self.follow(*options).wait_for(lambda: self.follower.metric("step_up", "update"))
         self.start_servers()
         self.post()
         self.await_learning()
