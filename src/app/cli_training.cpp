@@ -219,8 +219,7 @@ void add_follow(CLI::App& command, FollowArguments& follow) {
   };
   add("--retrain", "WHEN", follow.retrain,
       "When to retrain, if a candidate passes output.publish_if: an interval, a local time such as 03:00, or never. "
-      "The "
-      "default is 1d");
+      "The default is 1d");
   add("--retrain-with", "COMMAND", follow.launcher, "Retrain as a job, as in \"concerto-launch --nproc-per-node 4\"");
   add("--keep-versions", "UINT", follow.kept_versions,
       "Write versions, and keep the latest so many as well as so many retrained ones")

@@ -39,7 +39,7 @@ struct ServeArguments {
   CatalogArguments catalog;
   double overlap = 1.0;
   std::string event_store;
-  std::string event_cache = "48MiB";
+  std::string event_cache = "32MiB";
   std::string at_rest_key;
 };
 void run_serve(const ServeArguments& arguments, Console& console);

@@ -139,6 +139,9 @@ class Sqlite final : public Database {
     if (kept) return kept.get();
     std::string numbered = sql;
     std::ranges::replace(numbered, '$', '?');
+    // Only a key of this type needs no separate index, which would cost every commit another page.
+    if (const std::size_t key = numbered.find("BIGINT PRIMARY KEY"); key != std::string::npos)
+      numbered.replace(key, std::size("BIGINT") - 1, "INTEGER");
     sqlite3_stmt* statement = nullptr;
     require(library_.sqlite3_prepare_v2(connection_.get(), numbered.c_str(), -1, &statement, nullptr) == SQLITE_OK);
     kept.reset(statement, library_.sqlite3_finalize);
