@@ -5,7 +5,8 @@
 #   podman kube play launcher/container/shop.yaml
 #
 # The server answers at localhost:8080 once the first model is trained. To serve other machines, add TLS and tokens as
-# launcher/kubernetes/serve/deployment.yaml does. See docs/nightly.md.
+# launcher/kubernetes/serve/deployment.yaml does. The image's local time, as in --retrain 03:00, is UTC. See
+# docs/nightly.md.
 apiVersion: v1
 kind: Pod
 metadata:
