@@ -142,7 +142,7 @@ FOLDERS = {
     "src/sweep/relay": (["base"], ["fmt", "boost"], []),
     "src/app": (ORDER, ["fmt", "CLI11", "spdlog", "posix"],
                 ["src/app/commands", "src/app/output", "src/base/help", "src/config", "src/monitor/log",
-                 "src/data/event_store"]),
+                 "src/data/event_store", "src/app/commands/follow"]),
     "src/app/output": (ORDER, ["fmt", "nlohmann", "zlib"],
                        ["src/app", "src/base", "src/cluster/metrics", "src/monitor/log", "src/pipeline", "src/setup",
                         "src/recommend"]),
