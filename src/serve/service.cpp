@@ -380,7 +380,7 @@ class Service final : public HttpHandler {
   void finish(Call& call, HttpResponse response) {
     const std::chrono::duration<double> took = ServiceClock::now() - call.began;
     metrics_.count(call.route != nullptr ? call.route->path : kOtherPath, response.status, took.count());
-    if (response.status == 405) response.headers.emplace_back("Allow", call.route->methods);
+    if (response.status == 405 && call.route != nullptr) response.headers.emplace_back("Allow", call.route->methods);
     if (!call.challenge.empty()) response.headers.emplace_back("WWW-Authenticate", call.challenge);
     --in_flight_;
     if (const std::scoped_lock lock(placing_); call.has_place && --places_[call.client] == 0)

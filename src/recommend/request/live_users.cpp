@@ -12,8 +12,8 @@
 namespace concerto {
 
 const LiveUser& LiveUser::none() {
-  static const LiveUser kNone;
-  return kNone;
+  static const LiveUser none;
+  return none;
 }
 
 RowIndex row_of_stored(const Catalog& catalog, Side side, const std::string& id) {

@@ -212,7 +212,7 @@ class Simulation {
           tokens_[tokens_.size() - 1 - random_.below(std::min<std::size_t>(tokens_.size(), 8))];
     else
       need.since = now_ - 0.05 * double(random_.below(3));
-    const auto on_outcome = [=, this, &server](Verdict verdict) {
+    const auto on_outcome = [this, &server, need, model, required](Verdict verdict) {
       if (verdict == Verdict::kDone) check(server.ledger, need, model, required);
       if (verdict == Verdict::kLost) ++lost_tokens;
       ASSERT_TRUE(verdict != Verdict::kLost || lost_.contains(required)) << required;
@@ -319,7 +319,7 @@ TEST(LiveUser, AVisitEndsAfterThirtyIdleMinutes) {
   constexpr std::int64_t kStart = 1'800'000'000;
   UserEvents events;
   for (const std::int64_t minute : {0, 31, 60, 89})
-    events.add(click(events.latest().size() + 1, kStart + 60 * minute, kStart + 60 * 89));
+    events.add(click(events.latest().size() + 1, kStart + 60 * minute, kStart + std::int64_t{60} * 89));
   const auto counts = [&](EventPosition model, std::int64_t minute) {
     const LiveUser user = live_user(events, model, kStart + 60 * minute);
     return std::vector{user.learned, user.events.size()};
