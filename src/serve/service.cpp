@@ -221,7 +221,10 @@ class Service final : public HttpHandler {
       PrometheusText text;
       metrics_.write(text, status, in_flight_ - 1, !obstacle);
       options_.gate.add_metrics(text);
-      if (options_.events != nullptr) options_.events->add_metrics(text);
+      if (options_.events != nullptr) {
+        const std::optional<Reading> served = status.version.empty() ? std::nullopt : source_.at_once({});
+        options_.events->add_metrics(text, served ? served->view.get() : nullptr);
+      }
       return std::move(text).response();
     }
     if (obstacle) throw Refusal(*obstacle);

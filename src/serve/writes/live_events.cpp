@@ -145,11 +145,8 @@ void LiveEvents::start(const View& first) {
 }
 
 void LiveEvents::follow(const View& served) {
-  const std::uint64_t skipped = event_notes_of(served.catalog().model().trained_json).skipped;
   const std::scoped_lock lock(mutex_);
-  served_ = store_.place_of(served.mark);
-  counts_.skipped = skipped;
-  (void)ledger_.judge({served_});
+  (void)ledger_.judge({store_.place_of(served.mark)});
 }
 
 void LiveEvents::wake_threads() {
@@ -320,7 +317,9 @@ bool LiveEvents::is_stale() const {
          seconds_now() - ledger_.fresh_at() > kLongestSilence;
 }
 
-void LiveEvents::add_metrics(PrometheusText& text) const {
+void LiveEvents::add_metrics(PrometheusText& text, const View* served) const {
+  const EventPlace model = served != nullptr ? store_.place_of(served->mark) : EventPlace();
+  const std::uint64_t skipped = served != nullptr ? event_notes_of(served->catalog().model().trained_json).skipped : 0;
   text.family("event_store_up", "1 if the event store can be read and written; otherwise 0.").add(!is_stale());
   const std::scoped_lock lock(mutex_);
   text.family("events_recorded_total", "Number of events that this server has committed.").add(counts_.events);
@@ -333,11 +332,11 @@ void LiveEvents::add_metrics(PrometheusText& text) const {
   text.family("events_queued", "Number of events that await their commit.").add(ledger_.queued_events());
   text.family("event_staleness_seconds", "Time since this server last read the event store.")
       .add(seconds_now() - ledger_.fresh_at());
-  const EventPosition learned = std::max<EventPosition>(ledger_.position_of(served_), 1);
+  const EventPosition learned = std::max<EventPosition>(ledger_.position_of(model), 1);
   text.family("events_behind", "Number of positions in the event store that the served model has not learned.")
       .add(std::max(ledger_.state().head, learned) - learned);
   text.family("events_skipped", "Number of events that the updates since the served model's training could not use.")
-      .add(counts_.skipped);
+      .add(skipped);
   text.family("event_store_losses_total", "Number of times that the database has lost commits.").add(ledger_.losses());
   text.family("event_cache_bytes", "Memory of the cached events.").add(ledger_.cached_bytes());
   text.family("event_cache_misses_total", "Number of users whose events were read from the database.")

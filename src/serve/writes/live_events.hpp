@@ -27,7 +27,7 @@ class LiveEvents {
 
   /// Reads the erasures, and starts to follow the store. It comes before all other calls.
   void start(const View& first);
-  /// Says which model is served, for the metrics.
+  /// Has the next round find the served model's position, which the metrics need even if nobody reads.
   void follow(const View& served);
   /// Waits until the queue is empty, and stops. Throws Error{kIo} if the store fails for longer than `patience`.
   void flush(std::chrono::milliseconds patience);
@@ -39,7 +39,8 @@ class LiveEvents {
   [[nodiscard]] bool complete(const Query& query, Reading& reading, Deadline began, Deadline deadline, Done done);
 
   [[nodiscard]] bool is_stale() const;
-  void add_metrics(PrometheusText& text) const;
+  /// `served` is null while the model is being loaded.
+  void add_metrics(PrometheusText& text, const View* served) const;
 
  private:
   /// It is called with the lock, and what it returns is called without.
@@ -73,7 +74,6 @@ class LiveEvents {
   double round_due_ = Ledger::kAnyTime;  // until which the thread of the rounds sleeps
   Ledger ledger_;
   std::map<Ledger::Ticket, Waiter> waiters_;
-  EventPlace served_;
   double fetch_failed_at_ = Ledger::kAnyTime;  // unless a later one has succeeded
   struct {
     std::uint64_t events = 0;
@@ -83,7 +83,6 @@ class LiveEvents {
     std::uint64_t commits = 0;
     std::uint64_t fetched_users = 0;
     std::uint64_t incomplete_reads = 0;
-    std::uint64_t skipped = 0;
   } counts_;
   std::optional<Workers<SharedRead>> scans_;
   std::jthread rounds_;

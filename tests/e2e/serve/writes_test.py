@@ -58,6 +58,16 @@ class WritesTest(ProgramTest):
         self.assertEqual(server.ask("/recommend?user=u0&after=0123456789abcdef-1").status, 503)
         self.assertIn("concerto_events_duplicate_total 2\n", server.answer("/metrics"))
 
+    def test_the_metrics_describe_the_version_that_has_just_answered(self):
+        self.train("--set", "output.tag=old")
+        server = Server(self, "m", *EVENTS)
+        server.answer("/interactions", clicks("u0", "i1", "i2", "i3"))
+        self.update("--tag", "new")
+        for version, behind in (("new", 0), ("old", 3)) * 3:
+            self.run_well("versions", "m", "use", version)
+            self.assertEqual(server.answer("/recommend?user=u0&strong")["version"], version)
+            self.assertIn(f"concerto_events_behind {behind}\n", server.answer("/metrics"))
+
     def test_a_bad_event_rejects_its_whole_batch(self):
         self.write("log.csv", "user,item,event\n" + "".join(f"u{k % 7},i{k % 11},view\n" for k in range(40)))
         self.train("--events", "view=1,buy=5,hide=0,search=skip", data="log.csv")
