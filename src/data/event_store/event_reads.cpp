@@ -94,12 +94,13 @@ EventNews EventStore::follow(const EventPlace& known, std::span<const EventPlace
     read_erasures(after, news.events.has_value(), state);
     database_->for_each(
         "SELECT writer, sequence, first, last FROM concerto_writers LEFT JOIN concerto_lost_writes USING (writer) "
-        "WHERE "
-        "position > $1 ORDER BY last",
+        "WHERE position > $1",
         {std::to_string(after)}, [&](const Database::Row& row) {
           WriterState& writer = state.writers[row[0]];
           writer.sequence = std::stoull(row[1]);
-          if (!row[2].empty()) writer.lost[std::stoull(row[2])] = std::stoull(row[3]);
+          if (row[2].empty()) return;
+          std::uint64_t& last = writer.lost[std::stoull(row[2])];
+          last = std::max<std::uint64_t>(last, std::stoull(row[3]));
         });
     news.state = std::move(state);
   });

@@ -121,8 +121,8 @@ void EventStore::connected(const std::function<void()>& work) try {
 
 EventState EventStore::read_bounds(const EventPlace& known) {
   const std::string stamps =
-      is_upgraded_ ? "(SELECT MAX(stamp) FROM concerto_commits), (SELECT after FROM concerto_commits WHERE stamp > $2 "
-                     "ORDER BY stamp LIMIT 1)"
+      is_upgraded_ ? "(SELECT stamp FROM concerto_commits ORDER BY stamp DESC LIMIT 1), (SELECT after FROM "
+                     "concerto_commits WHERE stamp > $2 ORDER BY stamp LIMIT 1)"
                    : "0, NULL + CAST($2 AS BIGINT)";
   const auto rows = database_->run("SELECT head, pruned, " + stamps + " FROM concerto_store WHERE name = $1",
                                    {name(), known.stamp ? std::to_string(*known.stamp) : ""});

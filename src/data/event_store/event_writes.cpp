@@ -106,29 +106,41 @@ class EventStore::Commit {
     const std::vector<Database::Row> rows = std::exchange(rows_, {});
     if (rows.empty()) return;
     for (std::size_t first = 0; first < rows.size(); first += kRowsOfStatement) {
-      std::string sql = "INSERT INTO concerto_events VALUES ";
-      Database::Row values;
-      for (const Database::Row& row : std::span(rows).subspan(first, std::min(kRowsOfStatement, rows.size() - first))) {
-        const char* separator = values.empty() ? "($" : "),($";
-        for (const std::string& value : row) {
-          values.push_back(value);
-          sql.append(std::exchange(separator, ",$")).append(std::to_string(values.size()));
-        }
-      }
-      database_.run(sql + ") ON CONFLICT (user_key, key) DO NOTHING", values);
+      const auto some = std::span(rows).subspan(first, std::min(kRowsOfStatement, rows.size() - first));
+      insert(some);
+      mark_returns(some, rows.back()[0]);
     }
-    const Database::Row range{rows.front()[0], rows.back()[0]};
-    // The plus sign keeps the database from walking through all erased users.
-    database_.run(
-        "UPDATE concerto_erasures SET returned = $2 WHERE +returned = 0 AND user_key IN (SELECT user_key FROM "
-        "concerto_events WHERE position BETWEEN $1 AND $2)",
-        range);
     if (keyed_.empty()) return;
-    for (const auto& row :
-         database_.run("SELECT position FROM concerto_events WHERE position BETWEEN $1 AND $2", range)) {
+    for (const auto& row : database_.run("SELECT position FROM concerto_events WHERE position BETWEEN $1 AND $2",
+                                         {rows.front()[0], rows.back()[0]})) {
       if (const auto stored = keyed_.find(std::stoull(row[0])); stored != keyed_.end()) --*stored->second;
     }
     keyed_.clear();
+  }
+
+  void insert(std::span<const Database::Row> rows) {
+    std::string sql = "INSERT INTO concerto_events VALUES ";
+    Database::Row values;
+    for (const Database::Row& row : rows) {
+      const char* separator = values.empty() ? "($" : "),($";
+      for (const std::string& value : row) {
+        values.push_back(value);
+        sql.append(std::exchange(separator, ",$")).append(std::to_string(values.size()));
+      }
+    }
+    database_.run(sql + ") ON CONFLICT (user_key, key) DO NOTHING", values);
+  }
+
+  /// An erased user has no stored events, so that user's first row cannot have been dropped as a duplicate.
+  void mark_returns(std::span<const Database::Row> rows, const std::string& position) {
+    // The plus sign keeps the database from walking through all erased users.
+    std::string sql = "UPDATE concerto_erasures SET returned = $1 WHERE +returned = 0 AND user_key IN ";
+    Database::Row values{position};
+    for (const Database::Row& row : rows) {
+      sql.append(values.size() == 1 ? "($" : ",$").append(std::to_string(values.size() + 1));
+      values.push_back(row[1]);
+    }
+    database_.run(sql + ')', values);
   }
 
   [[nodiscard]] std::optional<Erasure> erasure_of(const std::string& user) {
@@ -245,7 +257,8 @@ std::vector<std::size_t> EventStore::append(const std::string& writer,
   std::vector<std::size_t> counts(writes.size());
   transact(kWriting, writes.front()->known, [&](EventState& state) {
     const Database::Row known = database_->run(
-        "SELECT (SELECT sequence FROM concerto_writers WHERE writer = $1), MAX(position) FROM concerto_erasures",
+        "SELECT (SELECT sequence FROM concerto_writers WHERE writer = $1), (SELECT position FROM concerto_erasures "
+        "ORDER BY position DESC LIMIT 1)",
         {writer})[0];
     const std::uint64_t committed = known[0].empty() ? 0 : std::stoull(known[0]);
     if (committed >= writes.back()->sequence) return;
@@ -290,8 +303,7 @@ void EventStore::prune(EventPosition last) {
       if (is_upgraded_)
         database_->run(
             "DELETE FROM concerto_commits WHERE stamp < (SELECT stamp FROM concerto_commits WHERE after >= $1 OR stamp "
-            "= "
-            "(SELECT MAX(stamp) FROM concerto_commits) ORDER BY stamp LIMIT 1)",
+            "= (SELECT MAX(stamp) FROM concerto_commits) ORDER BY stamp LIMIT 1)",
             {end});
     });
     std::this_thread::sleep_for(

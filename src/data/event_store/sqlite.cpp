@@ -5,6 +5,7 @@
 #include <mutex>
 #include <utility>
 
+#include <fcntl.h>
 #include <sqlite3.h>
 #include <sys/stat.h>
 
@@ -30,10 +31,11 @@ struct SqliteLibrary : ClientLibrary {
   CONCERTO_CLIENT_FUNCTION(sqlite3_column_text);
 };
 
-/// Returns 0 if there is no such file.
+/// Returns 0 if there is no such file. After a query for the times of a file, as by stat(), Linux would update its
+/// inode on the next write, which slows down every commit.
 ino_t inode_of(const std::string& path) {
-  struct stat status {};
-  return ::stat(path.c_str(), &status) == 0 ? status.st_ino : 0;
+  struct statx status {};
+  return ::statx(AT_FDCWD, path.c_str(), 0, STATX_INO, &status) == 0 ? status.stx_ino : 0;
 }
 
 /// The files that this process has open under one name. SQLite would go on writing to a file that has lost its name,
