@@ -113,6 +113,8 @@ class WriteHistoryTest(ProgramTest):
                 if victim < len(servers):
                     servers[victim].process.kill()
                     servers[victim].process.wait()
+                    if database:  # A pool refuses clients for a moment after a crash, and no server can start then.
+                        await_store(ports[victim - 1])
                     servers[victim] = self.serve(store, ports[victim], *options[victim])
                 elif turn % 2 == 0:
                     self.fail_over(witness, store, ports, kill)
@@ -120,7 +122,7 @@ class WriteHistoryTest(ProgramTest):
                     database.kill()
                     database.start()
                 if kill % 4 == 1:
-                    await_store(ports[0])  # A pool refuses clients for a moment after a crash.
+                    await_store(ports[0])
                     self.update(store, f"v{kill}")
                 if kill % 8 == 7:
                     self.run_well("versions", "m", "back")
