@@ -1,4 +1,5 @@
-// The page without its data. cmake/embed.cmake generates the definition.
+// The HTML template of the results page of a hyperparameter sweep, without data. cmake/embed.cmake generates the
+// definition.
 #pragma once
 
 #include <string_view>

@@ -1,4 +1,4 @@
-// Data as one line of JSON.
+// Describes a data set as one line of JSON.
 #include "app/output/data_json.hpp"
 
 #include <algorithm>

@@ -25,7 +25,7 @@ namespace {
 
 struct NamedFormat {
   std::string_view extension;
-  std::string_view format;  ///< the value of --format; empty if there is none
+  std::string_view format;  ///< The matching value of --output-format, or empty if the format is unsupported.
 };
 
 constexpr auto kNamedFormats = std::to_array<NamedFormat>(
@@ -52,7 +52,7 @@ void warn_of_misleading_name(const ListArguments& arguments, const Log& log) {
   const std::string_view format = named == kNamedFormats.end() ? std::string_view() : named->format;
   if (format == arguments.format) return;
   const std::string remedy = fmt::format("pass --output-format {} to match the name", format);
-  if (arguments.format == "excel") {  // spreadsheets choose how to open a file by its name
+  if (arguments.format == "excel") {  // Spreadsheet programs choose the format by the file name.
     log.warn(fmt::format("--out {}: the file will contain an Excel workbook; use a name that ends in .xlsx{}",
                          arguments.out, format.empty() ? "" : ", or " + remedy));
     return;
@@ -138,7 +138,7 @@ std::vector<std::string> with_title(std::vector<std::string> columns, const std:
 class ListOutput::File : private std::streambuf {
  public:
   explicit File(const std::string& path) : file_(path), stream_(this) {
-    stream_.exceptions(std::ios::badbit);  // with it a stream passes on what its buffer throws
+    stream_.exceptions(std::ios::badbit);  // Makes the stream rethrow exceptions from its buffer.
   }
   [[nodiscard]] std::ostream& stream() noexcept { return stream_; }
   void commit() {
@@ -260,7 +260,7 @@ void ListOutput::write_lists(std::span<const NamedList> lists, const IdMap& item
   }
   std::vector<ListText> parts(std::min(lists.size(), std::size_t{4} * pool.size()));
   pool.parallel_for(parts.size(), 1, [&](std::size_t part, std::size_t, unsigned) {
-    ListText own{format_, titles, lists_users_};  // Neighboring parts share a cache line.
+    ListText own{format_, titles, lists_users_};  // A local object avoids false sharing between elements of `parts`.
     for (std::size_t k = part * lists.size() / parts.size(); k < (part + 1) * lists.size() / parts.size(); ++k)
       format_ == ListFormat::kJson ? own.add_object(lists[k], items) : own.add_rows(lists[k], items);
     parts[part] = std::move(own);

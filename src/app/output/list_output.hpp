@@ -1,4 +1,4 @@
-// Where a command writes its lists: standard output, or a file that is written atomically.
+// Writes a command's lists to standard output, or atomically to a file.
 #pragma once
 
 #include <initializer_list>
@@ -24,15 +24,15 @@ namespace concerto {
 
 /// Where and how a command writes its lists.
 struct ListArguments {
-  std::string format = "tsv";  ///< "tsv", "csv", "json", "excel" or "parquet"
-  std::string out;             ///< a file; empty: standard output
+  std::string format = "tsv";  ///< One of "tsv", "csv", "json", "excel" and "parquet".
+  std::string out;             ///< The output file, or empty for standard output.
   bool writes_header = false;
-  bool is_format_given = false;  ///< If not, a name that ends in .parquet selects that format.
+  bool is_format_given = false;  ///< If false, a file name that ends in .parquet selects the Parquet format.
 };
 
 [[nodiscard]] bool is_parquet_name(const std::string& path);
 
-/// Adds the column of titles before the last one, unless `catalog` is empty.
+/// Returns `columns` with a "title" column inserted before the last one, or unchanged if `catalog` is empty.
 [[nodiscard]] std::vector<std::string> with_title(std::vector<std::string> columns, const std::string& catalog);
 
 struct NamedList {
@@ -51,17 +51,19 @@ class ListOutput {
   ListOutput& operator=(const ListOutput&) = delete;
 
   [[nodiscard]] ListFormat format() const noexcept { return format_; }
-  /// Gives the columns of ids the types of these sides of the model, in formats that have types.
+  /// In Parquet output, makes an id column an integer column if the model's ids are integers. `columns` says for each
+  /// id column whether it holds users or items.
   void use_id_types(const Model& model, std::initializer_list<Side> columns);
-  /// The first call writes the header, so a command that fails earlier prints nothing. Writing may throw Error{kIo}.
+  /// Returns the output stream. The first call writes the header, so a command that fails earlier prints nothing.
+  /// Writing may throw Error{kIo}.
   [[nodiscard]] std::ostream& stream();
   /// Writes one row in any format but JSON. In CSV, the first id that a spreadsheet would evaluate causes a warning.
   void write_row(std::initializer_list<std::string_view> ids, double number);
-  /// Writes each list as rows `query item score`, or as one JSON object. All threads format the text.
-  /// If `titles` has a table, the title follows each item.
+  /// Writes each list as rows `query item score`, or as one JSON object. The text is formatted in parallel on `pool`.
+  /// If `titles` has a catalog table, each item is followed by its title.
   void write_lists(std::span<const NamedList> lists, const IdMap& items, ThreadPool& pool,
                    const Catalog* titles = nullptr);
-  /// All is written: the file takes its place.
+  /// Flushes the output, and atomically moves the file to its destination.
   void finish();
 
  private:
@@ -71,9 +73,9 @@ class ListOutput {
   Console& console_;
   ListFormat format_;
   bool lists_users_;
-  std::string header_;  ///< empty once it is written
+  std::string header_;  ///< The header line. Cleared once it is written.
   std::unique_ptr<File> file_;
-  Workbook workbook_;  ///< the rows of the Excel format, until `finish` writes them
+  Workbook workbook_;  ///< Buffers the rows in the Excel format until `finish` writes them.
   std::optional<ParquetRowOutput> parquet_;
   bool has_warned_of_formula_ = false;
 };

@@ -1,4 +1,4 @@
-// Manifests and versions for programs that ask about a model.
+// Formats model manifests, version lists and version differences as JSON.
 #include "app/output/model_json.hpp"
 
 #include <nlohmann/json.hpp>

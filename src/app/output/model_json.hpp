@@ -1,4 +1,4 @@
-// What a model is, as one line of JSON.
+// Describes models and model versions as JSON.
 #pragma once
 
 #include <string>
@@ -9,11 +9,11 @@
 
 namespace concerto {
 
-/// `manifest`, that of `model`, without its list of files. Users and items are those that have training entries.
-/// `tag`: its name, if it is a version.
+/// Returns the model's `manifest` as one line of JSON, without the list of files and the checksum. "users" and "items"
+/// count only ids that have training interactions. `tag` is the model's version name, or empty if it has none.
 [[nodiscard]] std::string model_to_json(const Model& model, const std::string& manifest, const std::string& tag);
 
-/// One line each; docs/versions.md has the fields.
+/// These functions return one line of JSON. docs/versions.md describes the fields.
 [[nodiscard]] std::string versions_to_json(const VersionList& list);
 [[nodiscard]] std::string difference_to_json(const VersionDifference& difference);
 

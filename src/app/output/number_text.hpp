@@ -1,4 +1,4 @@
-// Numbers as they appear in lists, which can have billions of them.
+// Fast number formatting for top-N lists, which can contain billions of numbers.
 #pragma once
 
 #include <array>
@@ -17,7 +17,8 @@ void append_number(std::string& text, Number number, Format... format) {
   text.append(digits.data(), static_cast<std::size_t>(end - digits.data()));
 }
 
-/// Appends what printf writes for "%g". The slower standard function handles exponents and ties in rounding.
+/// Appends `score` as printf would with "%g". Falls back to the slower `std::to_chars` for very small or large numbers
+/// and for near ties in rounding.
 inline void append_score(double score, std::string& text) {
   const auto append_slowly = [&] { append_number(text, score, std::chars_format::general, 6); };
   double scaled = std::fabs(score);

@@ -13,12 +13,12 @@ namespace concerto {
 
 class ParquetRowOutput {
  public:
-  /// The last of `columns` is the number.
+  /// `columns` are the column names. The last column holds the number, and the others hold ids.
   ParquetRowOutput(const std::vector<std::string>& columns, storage::ParquetWriter::Sink sink);
 
-  /// Makes a column of ids int64, unless the first row group has another id there.
+  /// Stores an id column as int64. It falls back to strings if the first row group contains a non-integer id.
   void expect_integers(std::size_t column);
-  /// Throws Error{kBadInput} if an int64 column meets another id.
+  /// Adds a row. Throws Error{kBadInput} for a non-integer id in a column that has already been written as int64.
   void add(std::initializer_list<std::string_view> ids, double number);
   void finish();
 

@@ -1,4 +1,4 @@
-// Summaries of training.
+// Formats the summary of a training run.
 #include "app/output/train_summary.hpp"
 
 #include <algorithm>
@@ -14,7 +14,8 @@
 namespace concerto {
 namespace {
 
-/// "my.model: epoch 12 of 15, recall@20 0.3046 (popularity 0.1203, previous 0.3011), 3.2 s".
+/// Returns a one-line summary, such as "my.model: epoch 12 of 15, recall@20 0.3046 (popularity 0.1203, previous
+/// 0.3011), 3.2 s".
 std::string outcome(const Config& config, const TrainReport& report) {
   const Publication& publication = report.publication;
   if (publication.fate == Fate::kRefused) return refusal_text(config.output.model, publication);
@@ -40,11 +41,11 @@ std::string outcome(const Config& config, const TrainReport& report) {
   return line;
 }
 
-/// Of at least one change.
+/// Returns a line that summarizes the changes of the consistency level. `facts.changes` must not be empty.
 std::string level_changes_line(const DialFacts& facts) {
   double cost = 0.0;
   for (const DialChangeFacts& one : facts.changes) cost += one.cost_seconds;
-  // Some change only the steps, or who decides.
+  // Some changes keep the level, and affect only the steps or whether the level is chosen automatically.
   const auto is_of_level = [](const DialChangeFacts& one) {
     return describe(one.from) != describe(one.change.wish.setting);
   };
@@ -73,7 +74,8 @@ void print_choices(std::ostream& out, const ChoiceReport& report) {
   if (!others.empty()) out << fmt::format("  no clear gain from: {}\n", fmt::join(others, ", "));
 }
 
-/// A command that can be pasted into a shell. A command that prints a key may contain a secret, so it is not repeated.
+/// Returns a `concerto recommend` command that can be pasted into a shell. An encryption key of the form "command:..."
+/// is shown as KEY, because it may contain a secret.
 std::string recommend_command(const Config& config, const TrainReport& report) {
   const std::string& user = report.data.first_user;
   const auto is_control = [](unsigned char letter) { return letter < ' ' || letter == 0x7F; };
@@ -100,7 +102,7 @@ void print_summary(const Config& config, const TrainReport& report, Console& con
   }
   if (console.is_quiet) {
     if (report.publication.fate == Fate::kPublished) out << outcome(config, report) << std::endl;
-    return;  // the log has said what went wrong
+    return;  // If the model was not published, the log already says why.
   }
   out << fmt::format(
       "trained {} with {} factors: {} epoch{} in {} ({} per epoch, {} updates/s)\n",

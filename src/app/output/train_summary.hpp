@@ -1,4 +1,4 @@
-// What `train` ends with, for people: all of it, or one line.
+// Prints the human-readable summary at the end of `concerto train`.
 #pragma once
 
 #include "concerto/config/config.hpp"
@@ -8,7 +8,8 @@
 
 namespace concerto {
 
-/// Ends with a command to try next or, if the model was not published, with the reason. With --quiet it is one line.
+/// Prints the summary. It ends with a command to try next or, if the model was not published, with the reason. With
+/// --quiet it is at most one line.
 void print_summary(const Config& config, const TrainReport& report, Console& console);
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// Versions and their differences in columns.
+// Formats model versions and their differences in aligned columns.
 #include "app/output/version_tables.hpp"
 
 #include <algorithm>
@@ -31,7 +31,7 @@ void print_version_rows(std::ostream& out, const std::vector<VersionRow>& rows) 
   }
 }
 
-/// Of JSON text: texts without their quotes, and a dash for what is not there.
+/// Formats a JSON value for display. Strings lose their quotes, and null or an empty string becomes a dash.
 std::string shown_value(const std::string& json) {
   const std::string text = json_text(json, "").value_or(json);
   return json == "null" || text.empty() ? "-" : text;

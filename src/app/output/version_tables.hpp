@@ -1,4 +1,4 @@
-// The versions of a model, for people. For programs they are in model_json.hpp.
+// Prints the versions of a model as human-readable tables. See model_json.hpp for the JSON form.
 #pragma once
 
 #include <ostream>
@@ -7,10 +7,10 @@
 
 namespace concerto {
 
-/// A line for each, the current one with a star.
+/// Prints one line per version, and marks the current version with a star.
 void print_versions(std::ostream& out, const VersionList& list);
 
-/// A line for each thing that differs.
+/// Prints one line for each setting, training fact or metric that differs, followed by the changes in users and items.
 void print_difference(std::ostream& out, const VersionDifference& difference);
 
 }  // namespace concerto

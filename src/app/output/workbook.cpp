@@ -18,7 +18,7 @@ namespace {
 
 constexpr std::uint32_t kMostSheetRows = 1U << 20U;
 constexpr std::size_t kMostCellCharacters = 32'767;
-constexpr std::size_t kMostSheetBytes = std::size_t{1} << 30U;  // a zip archive without extensions has 32-bit sizes
+constexpr std::size_t kMostSheetBytes = std::size_t{1} << 30U;  // Without ZIP64, a zip archive has 32-bit sizes.
 
 // {0} stands for the common beginning of the schema addresses. Cell format 1 is "Text", so an id also stays text when
 // its cell is edited.
@@ -78,9 +78,10 @@ std::pair<std::uint32_t, std::size_t> first_code_point(std::string_view text) {
   return {code, length};
 }
 
-/// Characters that XML cannot hold are written as _xHHHH_, and so is the underscore of text that looks like that.
+/// Appends `text` as XML. Characters that XML cannot hold are escaped as _xHHHH_. If the text itself looks like such an
+/// escape, its underscore is escaped too.
 void append_cell_text(std::string& xml, std::string_view text) {
-  std::size_t characters = 0;  // in UTF-16, as Excel counts them
+  std::size_t characters = 0;  // The length in UTF-16 code units, which is how Excel counts.
   while (!text.empty()) {
     const auto [code, length] = first_code_point(text);
     const bool looks_escaped =
@@ -109,10 +110,10 @@ class ZipBuilder {
     uLongf size = compressBound(content.size());
     std::string packed(size, '\0');
     if (compress2(reinterpret_cast<Bytef*>(packed.data()), &size, data, content.size(), Z_BEST_SPEED) != Z_OK) {
-      throw std::bad_alloc();  // the only failure that is possible with a buffer of this size
+      throw std::bad_alloc();  // No other failure is possible with a buffer of `compressBound` bytes.
     }
     const std::string_view deflated =
-        std::string_view(packed).substr(2, size - 6);  // without zlib's header and checksum
+        std::string_view(packed).substr(2, size - 6);  // Strips zlib's header and checksum.
     // Version 2.0, no flags, deflate, and the date 1980-01-01, so that equal lists give equal files.
     const std::string header = number(20, 2) + number(0, 2) + number(8, 2) + number(0, 2) + number(0x21, 2) +
                                number(crc32_z(0, data, content.size()), 4) + number(deflated.size(), 4) +
@@ -129,7 +130,7 @@ class ZipBuilder {
   }
 
  private:
-  /// `value` in little-endian order.
+  /// Encodes `value` as `size` bytes in little-endian order.
   static std::string number(std::uint64_t value, std::size_t size) {
     std::string text;
     for (; text.size() < size; value >>= 8U) text += static_cast<char>(value & 0xffU);

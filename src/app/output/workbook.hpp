@@ -16,11 +16,11 @@ class Workbook {
   /// exceeds a limit of Excel, or if a text is not UTF-8.
   void add_row(std::span<const std::string_view> texts, std::optional<double> number);
 
-  /// The contents of the file.
+  /// Returns the contents of the .xlsx file.
   [[nodiscard]] std::string bytes() &&;
 
  private:
-  std::string rows_;  // as XML
+  std::string rows_;  // The rows of the sheet as XML.
   std::uint32_t row_count_ = 0;
 };
 

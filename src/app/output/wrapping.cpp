@@ -1,4 +1,4 @@
-// Fills each line greedily.
+// Wraps text by filling each line greedily.
 #include "app/output/wrapping.hpp"
 
 #include <algorithm>

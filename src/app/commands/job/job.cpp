@@ -1,4 +1,4 @@
-// `concerto job`: checks its words, finds the job, and asks it.
+// Implements `concerto job`: validates the arguments, finds the job, and sends it the request.
 #include "app/commands/job/job.hpp"
 
 #include <algorithm>
@@ -33,7 +33,9 @@ namespace {
   throw Error(ErrorCode::kBadInput, problem + " (see --help)", "command line");
 }
 
-/// Empty where the control file says it. `operand` names the word that must follow, if any.
+/// Returns the job's name from the command line, or an empty string if it is omitted because a control file or access
+/// file was passed. `operand` is the name, for error messages, of the argument that must follow. It is empty if there
+/// is none.
 std::string named_job(const JobArguments& arguments, const std::string& operand = {}) {
   const std::size_t operands = operand.empty() ? 0 : 1;
   if (arguments.words.size() == operands &&
@@ -74,7 +76,7 @@ void print_job_token(const JobArguments& arguments, Console& console) {
   const std::chrono::seconds life = arguments.life(std::chrono::hours(1));
   if (!arguments.place.access_file.empty())
     refuse_job_words("only the job's owner can create join tokens; use the control file instead of --access-file");
-  (void)reach_job(arguments.place, name);  // no token of a job that is over
+  (void)reach_job(arguments.place, name);  // Fails if the job has ended, so that no token is issued for it.
   if (!arguments.place.rendezvous.empty()) {
     console.err << events::notice(fmt::format(
                        "no token is needed with etcd; run concerto-launch --join --job {} --rendezvous {} ...", name,
@@ -88,7 +90,8 @@ void print_job_token(const JobArguments& arguments, Console& console) {
               << '\n';
 }
 
-/// `word_request` makes the request of the newest roster.
+/// Sends a request to the job and waits for the outcome. `word_request` builds the text of the request from the newest
+/// membership view.
 template <class WordRequest>
 void ask_job(const JobArguments& arguments, const std::string& name, const WordRequest& word_request,
              Console& console) {

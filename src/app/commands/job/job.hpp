@@ -1,4 +1,4 @@
-// `concerto job`: what its actions are given, and how a job is reached.
+// The arguments of `concerto job`, and how the command connects to a running job.
 #pragma once
 
 #include <chrono>
@@ -14,38 +14,42 @@
 
 namespace concerto {
 
-/// Without any of the first three, a job is found by its name among this user's.
+/// The options that locate a job. If the first three fields are empty, the job is looked up by name among the current
+/// user's jobs.
 struct JobPlace {
   std::string control_file;
   std::string access_file;
-  std::string rendezvous;  ///< "etcd://..."; empty: the store is embedded
+  std::string rendezvous;  ///< An address "etcd://...", or empty if the job uses the built-in store.
   StoreFiles store_files;
   bool is_trusted_fabric = false;
   [[nodiscard]] bool is_given() const noexcept {
     return !control_file.empty() || !access_file.empty() || !rendezvous.empty();
   }
 };
-/// `name` is empty where a file says it. The errors of JobClient.
+/// Connects to the job. `name` may be empty if a control file or access file identifies the job. Errors from
+/// `JobClient` propagate.
 [[nodiscard]] JobClient reach_job(const JobPlace& place, const std::string& name);
-/// Error{kBadInput} where the rendezvous is no etcd.
+/// Returns the settings for connecting to etcd. Throws Error{kBadInput} if `place.rendezvous` is not an etcd address.
 [[nodiscard]] EtcdConfig etcd_of(const JobPlace& place, const std::string& name);
 
 struct JobArguments {
   std::string action;
-  std::vector<std::string>
-      words;  ///< the job's name, which a control file makes needless; then level, rank or snapshot
+  /// The positional arguments. The first is the job's name, which may be omitted with a control file or access file. It
+  /// is followed by the action's operand, such as a level, a rank or a checkpoint.
+  std::vector<std::string> words;
   JobPlace place;
-  std::string expires;  ///< token, grant
-  std::string out;      ///< grant, init
+  std::string expires;  ///< The value of --expires, for the actions `token` and `grant`.
+  std::string out;      ///< The value of --out, for the actions `grant` and `init`.
   bool applies = false;
   bool is_json = false;
-  std::optional<std::string> table{};  ///< level
+  std::optional<std::string> table{};  ///< The value of --table, for the action `level`.
   std::optional<std::uint32_t> max_lag{};
 
-  /// What `expires` says, if anything.
+  /// Returns the duration in `expires`, or `otherwise` if `expires` is empty.
   [[nodiscard]] std::chrono::seconds life(std::chrono::seconds otherwise) const;
 };
-/// Error{kBadInput} where there is no such job or it refuses; kIo where it does not answer, or ends first.
+/// Runs one action of `concerto job`. Throws Error{kBadInput} if the job does not exist or rejects the request, and
+/// Error{kIo} if it does not answer or ends before the request is carried out.
 void run_job_action(const JobArguments& arguments, Console& console);
 
 }  // namespace concerto

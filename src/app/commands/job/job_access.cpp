@@ -1,4 +1,4 @@
-// See job_access.hpp.
+// Implements the access control actions of `concerto job`: grant, access, revoke and init.
 #include "app/commands/job/job_access.hpp"
 
 #include <algorithm>
@@ -26,17 +26,18 @@ std::string expiry_text(std::int64_t seconds) {
   return seconds > 0 ? fmt::format("{:%Y-%m-%dT%H:%M:%SZ}", fmt::gmtime(std::time_t{seconds})) : "-";
 }
 
-/// A number that is mistyped would else be revoked without a word.
+/// Throws Error{kBadInput} if the job does not know `identity`. Otherwise, revoking a mistyped number would silently
+/// succeed.
 void require_known(const JobClient& client, const Identity& identity, const Log& log) {
   const auto is_it = [&](const AccessStatus& one) { return one.identity == identity; };
   if (std::ranges::any_of(client.access(), is_it)) return;
-  std::this_thread::sleep_for(std::chrono::seconds(1));  // the launcher lists a grant a moment after it is made
+  std::this_thread::sleep_for(std::chrono::seconds(1));  // The launcher lists a new grant with a short delay.
   if (std::ranges::any_of(client.access(), is_it)) return;
   if (identity.role == Role::kLauncher) {
     const auto found = client.store().get(kPolicyKey);
     const auto policy = found && found.value() ? parse_policy(found.value()->value) : std::nullopt;
     if (policy && identity.index < policy->nodes) return;
-    // One that has not listed itself is still in the audit log.
+    // A launcher that joined later may appear only in the audit log, if it has not added itself to the access list.
     if (identity.index >= kFirstLateIndex)
       return log.warn(name_in_keys(identity) + " is not listed by `concerto job access`; check the number");
   }
@@ -151,7 +152,8 @@ void init_etcd(const JobArguments& arguments, const std::string& name, Console& 
   std::filesystem::create_directories(arguments.out);
   for (const EtcdUser& user : users) {
     const std::string password = draw_join_secret();
-    write_secret_file(file_of(user), fmt::format("{}:{}\n", user.name, password));  // first: no password is lost
+    // The file is written before the user is created, so that no password can be lost.
+    write_secret_file(file_of(user), fmt::format("{}:{}\n", user.name, password));
     try {
       add_etcd_user(admin, user, password);
     } catch (const Error&) {

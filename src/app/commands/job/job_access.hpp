@@ -1,5 +1,5 @@
-// `concerto job grant|access|revoke|init`: who may reach a job, in which role. `name` is the job's, or empty where a
-// file says it.
+// The actions `concerto job grant|access|revoke|init`, which manage who may access a job and in which role. In each
+// function, `name` is the job's name. It may be empty if a control file or access file identifies the job.
 #pragma once
 
 #include <string>

@@ -1,4 +1,4 @@
-// Jobs, members and changes as text.
+// Formats jobs, their workers and their membership changes as text and as JSON.
 #include "app/commands/job/job_status.hpp"
 
 #include <algorithm>
@@ -18,10 +18,11 @@
 namespace concerto {
 namespace {
 
-/// Of the changes of level and of leases, which may be hundreds, people are shown the last of each kind.
+/// A job can have hundreds of level changes and lease changes. The text output shows only this many of each kind, the
+/// newest ones.
 constexpr std::ptrdiff_t kOrdersShown = 10;
 
-/// Nothing until training has begun.
+/// Returns the job's current consistency settings and their history, or nothing if training has not begun.
 std::optional<JobDial> dial_of_job(const JobStatus& status) {
   const auto training = std::ranges::find(status.rosters, RunStage::kTraining, &Roster::stage);
   if (training == status.rosters.end() || training->note.empty()) return std::nullopt;
@@ -96,7 +97,7 @@ std::string job_changes_text(const std::vector<Roster>& rosters) {
   return text;
 }
 
-/// A JSON array of what `to_json` makes of each.
+/// Returns a JSON array with the result of `to_json` for each item.
 template <class Item, class ToJson>
 std::string job_array(const std::vector<Item>& items, const ToJson& to_json) {
   std::string text;

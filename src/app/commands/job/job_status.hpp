@@ -1,4 +1,4 @@
-// What `concerto job list` and `status` print: tables for people, or one line of JSON.
+// Formats the output of `concerto job list` and `concerto job status`, as human-readable tables or as one line of JSON.
 #pragma once
 
 #include <string>
@@ -13,15 +13,15 @@ namespace concerto {
 
 struct JobStatus {
   std::string job;
-  std::vector<Roster> rosters;          ///< none until ranks have met
-  std::vector<MemberStatus> members{};  ///< of the last
+  std::vector<Roster> rosters;          ///< All membership views, oldest first. Empty until the rendezvous is complete.
+  std::vector<MemberStatus> members{};  ///< The members of the newest view.
   std::optional<AuditHead> audit{};
   std::vector<monitor::WorkerProgress> progress{};
 };
 
 [[nodiscard]] std::string job_status_text(const JobStatus& status);
 [[nodiscard]] std::string job_status_json(const JobStatus& status);
-/// Neither tells a secret.
+/// Formats a list of jobs. Neither the text nor the JSON form includes a job's secrets.
 [[nodiscard]] std::string job_list_text(const std::vector<FoundJob>& jobs);
 [[nodiscard]] std::string job_list_json(const std::vector<FoundJob>& jobs);
 

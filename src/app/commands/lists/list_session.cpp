@@ -1,4 +1,4 @@
-// See list_session.hpp.
+// Opens the model and reads the input files for the commands that compute top-N lists.
 #include "app/commands/lists/list_session.hpp"
 
 #include <utility>

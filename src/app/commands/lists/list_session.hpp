@@ -1,4 +1,4 @@
-// The model and the files from which `recommend`, `similar` and `audience` make their lists.
+// Holds the model and the input files that the commands `recommend`, `similar` and `audience` compute their lists from.
 #pragma once
 
 #include <optional>
@@ -18,9 +18,9 @@ class ListSession {
   /// Opens the model. The arguments and the log must outlive the session.
   ListSession(const ItemListArguments& arguments, bool include_seen, const Log& log);
 
-  /// Reads the files of the arguments, starts the backend, and fills `inputs`.
+  /// Reads the files named in the arguments, starts the backend, and fills `inputs`.
   void read_files();
-  // These two need `read_files` first.
+  // Call `read_files` before using these two accessors.
   [[nodiscard]] ModelFactors& source() { return source_.value(); }
   [[nodiscard]] ThreadPool& pool() { return engine_.value().pool(); }
 

@@ -1,5 +1,6 @@
-// `concerto similar MODEL --items A,B|all`: the items whose factors point in the most similar direction.
-// `concerto audience MODEL --items A,B|all`: the users who score highest for them.
+// Implements two commands that compute a list for each given item. `concerto similar MODEL --items A,B|all` lists the
+// items with the highest cosine similarity. `concerto audience MODEL --items A,B|all` lists the users with the highest
+// scores for the item.
 #include <utility>
 
 #include "app/commands/lists/list_session.hpp"
@@ -9,14 +10,15 @@
 namespace concerto {
 namespace {
 
-/// `unknown` takes the ids that the model does not know, unless it is null.
+/// Returns the rows of the items in --items. Ids that the model does not know are appended to `unknown`, or are an
+/// error if it is null.
 std::vector<RowIndex> given_items(const SimilarArguments& arguments, const IdMap& ids,
                                   std::vector<std::string>* unknown) {
   if (arguments.items == std::vector<std::string>{"all"} && !ids.find("all")) return ids.used_rows();
   return rows_of(arguments.items, ids, "--items", "train on data that includes this item", unknown);
 }
 
-/// The lists contain ids of the side `listed`.
+/// Returns a callback that writes lists to `out`. `listed` says whether the lists contain users or items.
 VisitLists writer_of_lists(ListSession& session, Side listed, ListOutput& out) {
   out.use_id_types(session.catalog.model(), {Side::kItems, listed});
   return [&session, listed, &out](std::span<const ListRequest> requests, std::span<ItemList> lists) {

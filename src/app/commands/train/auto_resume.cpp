@@ -19,13 +19,15 @@
 namespace concerto {
 namespace {
 
-/// Compares with the settings that the run would choose without a checkpoint, except for the choice of the loss.
+/// Describes each setting in which the checkpoint differs from a fresh run. Settings that are chosen automatically by
+/// trial runs, such as the loss, are taken from the checkpoint and are not chosen again.
 std::vector<std::string> changed_settings(TrainingSetup fresh, const Dataset& train, const Snapshot& snapshot) {
   const std::string& earlier = snapshot.head.config;
   if (fresh.config.model.automatic) fresh.config = with_settings_of(fresh.config, earlier);
   if (fresh.config.model.loss == "auto")
     fresh.config = with_loss(fresh.config, json_text(earlier, "/model/loss").value_or("squared"));
-  // The model that the run would start from may be the one that it saved when it was stopped.
+  // If the earlier run had no warm start, ignore the current one. It may be the model that the earlier run saved when
+  // it was stopped.
   if (json_text(earlier, "/model/warm_start").value_or("").empty()) fresh.config.model.warm_start.clear();
   fresh.config = with_iteration_of(fresh.config, earlier);
   fresh.settle(train, Log{});
@@ -39,7 +41,7 @@ std::vector<std::string> changed_settings(TrainingSetup fresh, const Dataset& tr
   return changes;
 }
 
-/// An empty string if the run can continue from the checkpoint.
+/// Returns the reason why the run cannot resume from the checkpoint, or an empty string if it can.
 std::string why_not_continue(TrainRun& run, const Dataset& train, const SharedHeldOut& validation,
                              const Snapshot& snapshot) {
   if (!run.config.output.versions.empty()) return "output.factor_log must cover a whole run";
@@ -59,7 +61,7 @@ void prepare_auto_resume(TrainRun& run, const Dataset& train, const SharedHeldOu
   if (first == entries.end()) return;
   const SnapshotFolder folder(output.snapshots, output.snapshot_keep, log);
   std::optional<Snapshot> newest;
-  try {  // Resuming warns of those that are damaged.
+  try {  // Nothing is logged here, because damaged checkpoints are reported when the run resumes.
     newest = restore_snapshot(
         output.snapshots, [](const Snapshot&) { return std::vector<SnapshotTarget>(); }, run.engine.pool(), Log{});
   } catch (const Error& error) {

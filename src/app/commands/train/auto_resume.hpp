@@ -8,9 +8,10 @@
 
 namespace concerto {
 
-/// Called by the first process, when the data is loaded but no setting has been chosen from it. Either the
-/// checkpoints fit `run`, or this resets `run.resumes` and sets `run.spared_checkpoint`. It changes no file, because
-/// the run may still be rejected. Throws Error if another run uses the directory or it cannot be read.
+/// Decides whether to resume. Only one process calls this, after the data is loaded and before any setting is derived
+/// from the data. If the checkpoints do not match `run`, it clears `run.resumes` and sets `run.spared_checkpoint`. It
+/// changes no file, because the run may still be rejected. Throws Error if the checkpoint directory is unreadable or in
+/// use by another run.
 void prepare_auto_resume(TrainRun& run, const Dataset& train, const SharedHeldOut& validation);
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// Keeps the history of a run in one process up to date, for its metrics and its page.
+// Records the progress of a single-process run in its `JobHistory`, which feeds the metrics endpoint and the HTML page.
 #pragma once
 
 #include <cstdint>
@@ -10,7 +10,7 @@ namespace concerto {
 
 class LocalProgress {
  public:
-  /// Training begins now. `watch` and `snapshots`, which may be null, must outlive this.
+  /// Call this when training begins. `snapshots` may be null. `watch` and `snapshots` must outlive this object.
   LocalProgress(monitor::JobWatch& watch, std::uint32_t epochs, std::uint64_t interactions,
                 const RunSnapshots* snapshots)
       : watch_(watch), snapshots_(snapshots), meter_(epochs, interactions) {
@@ -38,7 +38,7 @@ class LocalProgress {
       monitor::WorkerProgress progress = meter_.take();
       complete_progress(progress, snapshots_, began_);
       watch_.with([&](monitor::JobHistory& history) { history.take(std::move(progress)); });
-    } catch (const std::exception&) {  // Memory may be short, and training matters more.
+    } catch (const std::exception&) {  // A failed update, such as from a lack of memory, must not end training.
       return;
     }
   }

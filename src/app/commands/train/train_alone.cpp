@@ -1,4 +1,5 @@
-// A run of `concerto train` in one process: the pipeline, with progress, signals, checkpoints, audit and the report.
+// Runs `concerto train` in a single process. Adds progress output, signal handling, checkpoints, the audit log and the
+// report to the training pipeline.
 #include <functional>
 #include <memory>
 #include <optional>
@@ -25,7 +26,8 @@ namespace {
 constexpr const char* kLeavesLastEpoch = "the last complete epoch will be saved";
 constexpr const char* kLeavesFirstModel = "the model from before the refit is kept";
 
-/// Shows progress, and after the first epoch tells the signal handler what a stop `leaves`.
+/// Returns an observer that shows progress. Once an epoch is complete, it passes `leaves` to the signal handler, as the
+/// message that says what a stop would save.
 TrainObserver progress_observer(TrainRun& run, std::uint32_t epochs, EntryIndex entries, const char* leaves) {
   const auto progress = std::make_shared<Progress>(run.console, epochs, entries);
   TrainObserver shown = progress->observer();
@@ -98,7 +100,8 @@ int train_alone(TrainRun& run) {
     const storage::Patience patience;
     if (snapshots) log.info("the refit writes no checkpoints; --resume restarts it from the beginning");
     run.signals.leaves(kLeavesFirstModel);
-    const Log without_warnings([&log](LogLevel level, const std::string& line) {  // They would be the same again.
+    // The first load has logged the same warnings.
+    const Log without_warnings([&log](LogLevel level, const std::string& line) {
       if (level == LogLevel::kInfo) log.info(line);
     });
     return load_data(config.data, run.for_refit(0).rules, run.budget(), run.engine.pool(), without_warnings, stop);

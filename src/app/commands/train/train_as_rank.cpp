@@ -1,4 +1,4 @@
-// A run of `concerto train` by this process as one rank of several.
+// Runs `concerto train` as one worker of a distributed job.
 #include <cstdint>
 #include <exception>
 #include <functional>
@@ -19,10 +19,11 @@
 namespace concerto {
 namespace {
 
-/// True of a user's signal and of that of a launcher which ends a failed run: a rank cannot tell them apart.
+/// The message for a stop signal. It must be true both if the user sent the signal and if the launcher is ending a
+/// failed run, because a worker cannot tell the two apart.
 constexpr const char* kLeavesEpochOfAll = "the last epoch that all workers complete, if any, will be saved";
 
-/// Returns this rank's exit status.
+/// Trains and publishes the model, and returns this worker's exit status.
 int train_and_publish(TrainRun& run, const JobEnvironment& job, RankedTraining& training) {
   std::optional<Progress> progress;
   const RankedInputs* shown = nullptr;
@@ -38,7 +39,8 @@ int train_and_publish(TrainRun& run, const JobEnvironment& job, RankedTraining& 
     const bool is_rolled_back = record.epoch <= std::exchange(last_epoch, record.epoch);
     if (shown != &training.inputs()) restart_progress();
     if (is_first) progress->observer().on_epoch(record);
-    // The time that is left is estimated from the epochs that were shown in a row.
+    // The remaining time is estimated from consecutively displayed epochs, so restart the estimate after a gap or a
+    // rollback.
     if (!is_first || is_rolled_back) restart_progress();
   };
   LastEpochKeeper keeper(run, training);
@@ -81,7 +83,7 @@ int train_as_rank(TrainRun& run, const JobEnvironment& job) {
     return load_and_train(run, job, has_met);
   } catch (const Error& error) {
     if (!job.joins || error.code() != ErrorCode::kCancelled || has_met) throw;
-    // What a stop makes of the job is for its members to say.
+    // Exit with success, because only members of the job may determine the job's exit status after a stop.
     run.console.log.info("this worker was stopped before it joined the run");
     return 0;
   }

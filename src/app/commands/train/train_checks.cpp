@@ -1,4 +1,4 @@
-// What a run of `concerto train` cannot do, by its configuration.
+// Rejects configurations that `concerto train` cannot run.
 #include "app/commands/train/train_checks.hpp"
 
 #include <string>
@@ -21,7 +21,7 @@
 namespace concerto {
 namespace {
 
-/// What only ranks do, and what a GPU's steps have not.
+/// Rejects `emulation.pace` and `output.factor_log` outside a distributed job, and `emulation.pace` on a GPU.
 void check_emulation(const Config& config, bool is_rank, Engine& engine) {
   const std::string key = config.emulation.pace > 0.0 ? "emulation.pace" : "output.factor_log";
   const bool is_asked = config.emulation.pace > 0.0 || !config.output.versions.empty();
@@ -34,7 +34,7 @@ void check_emulation(const Config& config, bool is_rank, Engine& engine) {
   }
 }
 
-/// The baseline is refused before data is read where it cannot be measured.
+/// Rejects the item-to-item baseline if it cannot be evaluated, so that the run fails before it reads the data.
 void check_item_to_item(const Config& config, const TrainOptions& options, bool is_rank) {
   const std::string key = "evaluate.item_to_item";
   if (!config.evaluate.item_to_item) return;
@@ -57,7 +57,8 @@ void check_paths(const Config& config, const std::string& config_file, bool is_f
     storage::require_writable(config.output.snapshots, storage::Kind::kDirectory);
   std::vector<NamedPath> inputs = inputs_of(config.data, {{"CONFIG", config_file}});
   require_apart({"output.model", config.output.model}, inputs);
-  inputs.push_back({"model.warm_start", config.model.warm_start});  // which a model may replace
+  // Added only now, because the output model may replace it.
+  inputs.push_back({"model.warm_start", config.model.warm_start});
   require_apart({"output.report", config.output.report}, inputs);
   require_apart({"output.factor_log", config.output.versions}, inputs);
   require_apart({"output.checkpoints", config.output.snapshots}, inputs);

@@ -1,4 +1,4 @@
-// What `concerto train` refuses before it trains. Each throws Error that names the key to change.
+// Checks that `concerto train` makes before training. A failed check throws an Error that names the key to change.
 #pragma once
 
 #include <string>
@@ -10,17 +10,20 @@
 
 namespace concerto {
 
-/// Is there what is read, and a place for what is written? What is written is written by the first rank: others may be
-/// where there is no place for it.
+/// Checks that the inputs exist, that the outputs can be written, and that no output overwrites an input. Writability
+/// is checked only if `is_first`, because the coordinator writes the outputs and other workers may be on machines
+/// without those directories.
 void check_paths(const Config& config, const std::string& config_file, bool is_first);
 
-/// What one process, several ranks or this backend cannot do.
+/// Rejects settings that the backend or the kind of run does not support. `is_rank` is true in a distributed job.
 void check_abilities(const Config& config, const TrainOptions& options, bool is_rank, Engine& engine);
 
-/// The item-to-item baseline needs a test set.
+/// Throws Error{kBadInput} if the item-to-item baseline is requested without a test set. `is_there` says whether a test
+/// set exists.
 void require_test_set_for_baseline(const Config& config, bool is_there);
 
-/// A job that starts from what it wrote the last time has nothing to start from the first time.
+/// Clears `model.warm_start` if it names the output model and that model does not exist yet. This lets a recurring job
+/// that starts from its previous output run for the first time.
 void begin_without_warm_start(Config& config, const Log& log);
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// The last complete epoch of a failed run (see train_keeping.hpp).
+// Saves the last complete epoch of a failed distributed run.
 #include "app/commands/train/train_keeping.hpp"
 
 #include <chrono>
@@ -30,7 +30,8 @@ constexpr std::chrono::milliseconds kAllNoticeWithin{3000};
 std::string file_of_survivors_turn(const Config& config) {
   const std::string partial = partial_path(config.output.model).string();
   if (!storage::is_remote(partial)) return partial + ".lock";
-  // Workers on other machines may then upload the same epoch too, of which one copy stays.
+  // For a remote model, the lock file is local. Workers on other machines may therefore upload the same epoch too, and
+  // one of the copies is kept.
   const std::string name = fmt::format("concerto-{}.lock", checksum_text(checksum(std::as_bytes(std::span(partial)))));
   return (storage::folder_beside(partial) / name).string();
 }
@@ -68,7 +69,7 @@ void LastEpochKeeper::keep(const std::exception& failure, RankAchievement achiev
     run_.signals.leaves("this worker will save nothing");
     return;
   }
-  // A model that all together could not write, or must not, is not written by one.
+  // Do not save a model that was rejected, or that the workers failed to write together although none of them was lost.
   const bool is_settled =
       achieved.fate && (!is_written(*achieved.fate, run_.config.output) || !training_.has_lost_touch());
   const ErrorReason reason = reason_of(failure);
@@ -78,7 +79,8 @@ void LastEpochKeeper::keep(const std::exception& failure, RankAchievement achiev
     if (training_.kept_epoch() == 0) log.info("this worker has no complete epoch to save");
     return;
   }
-  // Where the store itself is lost, all members find that out at about the same time.
+  // If the store itself is down, all workers notice at about the same time and withdraw. If some do not, the run may be
+  // continuing without this worker.
   const bool may_go_on = training_.has_ended(GroupEnd::Kind::kCutOff) && !presence_.await_absence(kAllNoticeWithin);
   try {
     write_in_turn(std::move(achieved), may_go_on);
@@ -95,10 +97,10 @@ void LastEpochKeeper::write_in_turn(RankAchievement achieved, bool may_go_on) {
   const std::filesystem::path partial = partial_path(output.model);
   const auto turn = take_survivors_turn(run_.config);
   clear_abandoned(output.model, log);
-  // What is kept of a run that may go on must not pass for its end.
+  // If the run may be continuing, use a different mark, so that this model is not mistaken for the run's last one.
   const std::string mark = training_.mark() + (may_go_on ? fmt::format("-{}", training_.roster().epoch) : "");
   auto kept = places_.newcomer(mark);
-  // The first member may have put the judged model in its place, which bears no mark.
+  // The coordinator may already have written the final model, which has no mark.
   if (!kept && (achieved.fate || training_.has_ended(GroupEnd::Kind::kCutOff))) kept = places_.newcomer("");
   if (kept) {
     log.info(fmt::format("this run's model is already saved in {}", kept->string()));

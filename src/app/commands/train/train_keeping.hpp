@@ -1,4 +1,4 @@
-// What a rank of `concerto train` keeps of a run that cannot go on, and what it says of that.
+// Lets a worker of `concerto train` save the last complete epoch when a distributed run fails.
 #pragma once
 
 #include <exception>
@@ -15,26 +15,28 @@
 
 namespace concerto {
 
-/// How far a rank has come.
+/// The results that a worker had when the run failed.
 struct RankAchievement {
-  std::optional<Model> model;  ///< training is over
-  std::optional<Fate> fate;    ///< and the model is judged
+  std::optional<Model> model;  ///< The trained model. Set if training had finished.
+  std::optional<Fate> fate;    ///< The decision on publishing the model. Set if it had been made.
 };
 
-/// For the first member while all write the model: a survivor must not look at its place during a commit. nullptr where
-/// the turn cannot be had, which is no reason not to write.
+/// Takes the lock that surviving workers need to save a model. The coordinator holds it while all workers write the
+/// final model, so that no survivor inspects the output path during the commit. Returns null if the lock cannot be
+/// taken, in which case the model should be written anyway.
 [[nodiscard]] std::unique_ptr<SurvivorsTurn> hold_off_survivors(const Config& config);
-/// For its successor: the turn that it may have had keeps nobody waiting.
+/// Removes the lock file of `hold_off_survivors`. A new coordinator calls this, so that a lock held by its predecessor
+/// blocks no worker.
 void break_survivors_turn(const Config& config);
 
 class LastEpochKeeper {
  public:
-  /// Before training. What is given outlives this.
+  /// Construct this before training starts. `run` and `training` must outlive this object.
   LastEpochKeeper(TrainRun& run, RankedTraining& training);
 
-  /// Writes the last complete epoch, unless another survivor has, and says where it is or why there is none. What goes
-  /// wrong is a warning: the run ends with `failure`. A rank that is expelled writes nothing, and one that is cut off
-  /// from members that live writes beside the model.
+  /// Saves the last complete epoch unless another surviving worker has done so, and logs where it is or why there is
+  /// none. An error while saving is only a warning, because the run ends with `failure` anyway. An expelled worker
+  /// writes nothing. A worker that is cut off while others still run writes to MODEL.partial.
   void keep(const std::exception& failure, RankAchievement achieved);
 
  private:

@@ -1,4 +1,4 @@
-// The end of a run: judging, telling, reporting.
+// Logs the outcome of a training run, and writes its report and HTML page.
 #include "app/commands/train/train_outcome.hpp"
 
 #include <algorithm>
@@ -39,14 +39,16 @@ std::string first_user(const IdMap& users) {
   return row == rows.end() ? std::string() : users.text(*row);
 }
 
-/// An earlier run's file is removed if this one cannot be written, so that it does not pass for this run's.
+/// Writes `text` to `path`, or logs a warning. On failure, an earlier run's file is removed, so that it is not mistaken
+/// for this run's.
 void write_or_warn(const std::string& path, const char* what, const std::string& text,
                    const std::function<void()>& confirm, const Log& log) {
   const auto give_up = [&](const Error& error) {
     confirm();
     std::error_code ignored;
     const bool is_stream = path.starts_with("/dev/std") || path.starts_with("/dev/fd/") || path.starts_with("/proc/");
-    const std::filesystem::path file = std::filesystem::canonical(path, ignored);  // A link stays.
+    // Remove a link's target, not the link.
+    const std::filesystem::path file = std::filesystem::canonical(path, ignored);
     const bool is_removed =
         !is_stream && std::filesystem::is_regular_file(file, ignored) && std::filesystem::remove(file, ignored);
     log.warn(fmt::format("{} was not written{}: {}", what, is_removed ? ", and the previous one was removed" : "",
@@ -58,11 +60,12 @@ void write_or_warn(const std::string& path, const char* what, const std::string&
     file.write(text);
     file.commit();
   } catch (const Error& error) {
-    give_up(error);  // If it was `confirm` that failed, it fails again.
+    give_up(error);  // If `confirm` threw this error, `give_up` calls it again and it throws again.
   }
 }
 
-/// The result has the whole learning curve, also of a run that was resumed.
+/// Returns the HTML page of the finished run. The learning curve is taken from `result`, which also has the epochs from
+/// before a resume.
 std::string final_page(const TrainRun& run, const TrainResult& result, const TrainReport& report) {
   const std::string facts =
       fmt::format(R"({{"users":{},"items":{},"train":{},"test":{},"popularity":{},"model":{},"solver":{}}})",
@@ -137,7 +140,7 @@ void complete_report(TrainRun& run, const TrainingOutcome& outcome, TrainReport&
   report.choices = run.choices;
   report.parts = outcome.parts;
   report.refit = outcome.refit;
-  Config shown = run.kept;  // a report is plain, and a command may hold a secret
+  Config shown = run.kept;  // The report is not encrypted, and a key command may contain a secret.
   if (shown.security.at_rest_key.starts_with("command:")) shown.security.at_rest_key = "command:...";
   report.config_json = config_to_json(shown);
   report.machine = machine_facts(run.engine);

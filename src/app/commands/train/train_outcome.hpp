@@ -1,4 +1,4 @@
-// What comes of a run of `concerto train`: whether its model is published, and what is said and reported of it.
+// Reports the outcome of `concerto train`: the log messages, the report, the HTML page and the exit status.
 #pragma once
 
 #include <functional>
@@ -14,7 +14,8 @@
 
 namespace concerto {
 
-/// Says where the model is, or why not, and removes what an earlier run has left. `writers`: who wrote it, if many.
+/// Logs where the model was written, or why it was rejected. If the model was published, removes a MODEL.partial left
+/// by an earlier run. `writers` is appended to the message, to say how many workers wrote the model.
 void tell_of_publication(const std::string& model, const Publication& publication, const Log& log,
                          const std::string& writers = "");
 
@@ -23,16 +24,18 @@ void tell_of_publication(const std::string& model, const Publication& publicatio
 
 [[nodiscard]] int exit_status(Fate fate);
 
-/// Adds the result, and what this process knows of itself.
+/// Adds the training results, the configuration, and this process's hardware and resource usage to `report`.
 void complete_report(TrainRun& run, const TrainingOutcome& outcome, TrainReport& report);
 
-/// The model has its place, or has none: writes the report, says what came out, and returns the exit status.
+/// Writes the report, prints the summary, and returns the exit status. Call this after the model was written or
+/// rejected.
 [[nodiscard]] int report_run(TrainRun& run, const TrainingOutcome& outcome, TrainReport& report);
 
 [[nodiscard]] AuditEvent event_of_publication(const OutputConfig& output, const Publication& publication);
 
-/// Writes the report and the page, and notes among the checkpoints that the run has finished. The fate of the model is
-/// settled by then, so a failure is only a warning. `confirm` throws if this process may no longer write.
+/// Writes the report and the HTML page, and records in the checkpoint directory that the run has finished, unless it
+/// was stopped. A failure is only a warning, because the model has already been written or rejected. `confirm` must
+/// throw if this process is no longer allowed to write.
 void write_reports(TrainRun& run, const TrainResult& result, const TrainReport& report,
                    const std::function<void()>& confirm);
 

@@ -1,4 +1,4 @@
-// Judging, writing and reporting by the members of a roster (see train_publishing.hpp).
+// Evaluates and writes the model and the report at the end of a distributed run.
 #include "app/commands/train/train_publishing.hpp"
 
 #include <algorithm>
@@ -37,7 +37,8 @@
 namespace concerto {
 namespace {
 
-/// What the first member has to say of the model to other machines, where its paths may mean nothing.
+/// Returns the coordinator's message that says where the model is. Local paths include the host name, because the
+/// message is also logged on other machines.
 std::string whereabouts(const std::string& target, const Publication& publication) {
   const auto placed = [](const std::string& path) {
     return storage::is_remote(path) ? path : machine_name() + ":" + absolute_place(path).string();
@@ -53,7 +54,8 @@ std::string whereabouts(const std::string& target, const Publication& publicatio
   return "the previous model is unchanged; the last complete epoch is at " + placed(publication.model);
 }
 
-/// Only the machine of the founders' rank 0 was asked to have a place for the outputs. Writing tells what is wrong.
+/// Creates the parent directories of the outputs. At startup they were checked only on the machine of the initial rank
+/// 0, and the coordinator may have changed. Errors are ignored here, because writing the outputs reports them.
 void make_places_for_outputs(const OutputConfig& output, const std::string& page) {
   for (const std::string& path : {output.model, output.report, page}) {
     std::error_code ignored;
@@ -90,7 +92,8 @@ int RankPublisher::publish(const Roster& roster, Communicator& communicator) {
   enter_phase(JobPhase::kPublishing);
   place_model(roster, writing, steps);
   is_settled_ = true;
-  // After the model, which a slow or lost disk of snapshots must not cost.
+  // Checkpoints are finished after the model is written, so that a slow or failed checkpoint disk cannot cause the loss
+  // of the model.
   if (snapshots_ != nullptr) finish_snapshots(roster, steps);
   if (is_first_ && has_new_first) clear_abandoned(run_.config.output.model, run_.console.log);
   training_.measure_critical_path(steps);
@@ -99,12 +102,12 @@ int RankPublisher::publish(const Roster& roster, Communicator& communicator) {
     write_report();
     advice_ = find_advice();
   }
-  (void)sum_over_ranks(steps, 0);  // nobody calls the run done before that
+  (void)sum_over_ranks(steps, 0);  // A barrier, so that no worker declares the run done before the report is written.
   return exit_status(verdict_.publication.fate);
 }
 
 void RankPublisher::fence_predecessor() {
-  if (!has_verdict_) return;  // nothing is written before all have it
+  if (!has_verdict_) return;  // Nothing is written until all workers have the verdict.
   constexpr std::chrono::milliseconds kLivingWritersEndWithin{1000};
   const OutputConfig& output = run_.config.output;
   const Publication& publication = verdict_.publication;
@@ -148,7 +151,8 @@ void RankPublisher::measure(const Roster& roster, Communicator& communicator, Ra
   training_.release_share();
 }
 
-/// Nothing is written before all members have the verdict, so a first member that has none may judge.
+/// Finalizes the model and shares the verdict on it among the workers. Nothing is written until all workers have the
+/// verdict, so a new coordinator that lacks it can safely decide again.
 void RankPublisher::finish_together(const data::Team& team, const ModelWriting& writing) {
   const OutputConfig& output = run_.config.output;
   const Log log = is_first_ ? run_.console.log : Log();
@@ -165,7 +169,8 @@ void RankPublisher::finish_together(const data::Team& team, const ModelWriting& 
   finish_model(model, run_, data(), output.keep_seen || has_conditions, &outcome_, run_.engine, log, own);
   if (has_conditions && !outcome_.test && data().test.is_there()) outcome_.test = data().test.read(own);
 
-  // An unfinished refit replaces no model, because it is worse than the epochs that the user has watched.
+  // An unfinished refit must not replace a model, because it is worse than the first training, whose progress the user
+  // has seen.
   const bool was_terminated =
       team.any(result.was_stopped && (run_.signals.was_terminated() || training_.is_refitting()));
   ModelVerdict verdict = verdict_;
@@ -200,7 +205,8 @@ ModelWriting RankPublisher::model_writing(const Roster& roster, Communicator& co
 void RankPublisher::place_model(const Roster& roster, const ModelWriting& writing, RankSteps& steps) {
   const Publication& publication = verdict_.publication;
   const OutputConfig& output = run_.config.output;
-  // Before the writing, so that no exchange can fail a run whose model is in its place.
+  // This is exchanged before the model is written, so that the exchange cannot fail a run whose model is already in
+  // place.
   std::string word = steps.text_of_first(is_first_ ? whereabouts(output.model, publication) : "");
   const bool is_elsewhere = is_first_ && model_address(output.model) != training_.founder().model;
   const bool is_displaced = roster.formed > 1 && sum_over_ranks(steps, is_elsewhere ? 1 : 0) > 0;
@@ -221,7 +227,7 @@ void RankPublisher::place_model(const Roster& roster, const ModelWriting& writin
   tell(word, writers, is_displaced);
 }
 
-/// The first of each machine says where the model is.
+/// Logs where the model is. Only the coordinator and the first worker on each machine log anything.
 void RankPublisher::tell(const std::string& word, const std::string& writers, bool is_displaced) {
   const Log& log = run_.console.log;
   if (is_first_) {
@@ -239,7 +245,8 @@ void RankPublisher::tell(const std::string& word, const std::string& writers, bo
     return;
   }
   if (job_.local_size == job_.world_size) return;
-  if (verdict_.publication.fate == Fate::kPublished || is_first_) {  // which has warned already
+  // The coordinator has already logged a warning if the model was not published.
+  if (verdict_.publication.fate == Fate::kPublished || is_first_) {
     log.info(word);
   } else {
     log.warn(word);
@@ -250,7 +257,9 @@ void RankPublisher::finish_snapshots(const Roster& roster, RankSteps& steps) {
   SnapshotFacts facts;
   steps.work_together([&] { snapshots_->wait(); });
   steps.work_together([&] { facts = snapshots_->finish(); });
-  if (const Rank eldest = training_.eldest(roster); eldest != 0) {  // which has less where the first writes alone
+  // Report the totals of the longest-serving worker, unless they are smaller, as they are if the coordinator writes
+  // checkpoints alone.
+  if (const Rank eldest = training_.eldest(roster); eldest != 0) {
     facts.bytes = std::max(facts.bytes, values_of_ranks(steps, facts.bytes)[eldest]);
     facts.seconds = std::max(facts.seconds, values_of_ranks(steps, facts.seconds)[eldest]);
   }
@@ -270,7 +279,8 @@ void RankPublisher::write_report() {
   if (job_.joins) report_.total_seconds = std::max(report_.total_seconds, training_.seconds());
   run_.watch = training_.watch();
   if (run_.watch != nullptr) run_.watch->catch_up(training_.meeting_place().store());
-  // A successor that comes after this question finds the staged files, and takes them away. A failed run has none.
+  // If a new coordinator takes over after this check, it finds the staged files and revokes them. A failed run gets no
+  // new coordinator, so it needs no check.
   write_reports(run_, outcome_.result, report_, [this] {
     if (!training_.has_ended(GroupEnd::Kind::kFailed)) training_.confirm();
   });
@@ -300,7 +310,8 @@ std::string RankPublisher::find_advice() const {
 }
 
 int RankPublisher::finish() {
-  if (!is_first_) return 0;  // the launcher ends a job at the first other status, and the summary is still to come
+  // The launcher ends the job at the first nonzero status, which could cut off the coordinator's summary.
+  if (!is_first_) return 0;
   if (!has_reported_) {
     if (snapshots_ != nullptr) report_.snapshots = snapshots_->finish();
     write_report();

@@ -1,5 +1,5 @@
-// The end of a run of ranks: its model is judged and written, then its report. After a loss the survivors begin anew,
-// and find out how far they had come.
+// Finishes a distributed run: the workers evaluate the model, decide whether to publish it, and write it and the
+// report. If a worker is lost meanwhile, the survivors start over and skip the steps that are already done.
 #pragma once
 
 #include <ctime>
@@ -19,16 +19,19 @@ namespace concerto {
 
 class RankPublisher {
  public:
-  /// What is referred to outlives this.
+  /// All arguments must outlive this object.
   RankPublisher(TrainRun& run, const JobEnvironment& job, RankedTraining& training);
 
-  /// RankedTraining::Publish.
+  /// Evaluates and writes the model together with the other workers, and returns the run's exit status. This is the
+  /// callback `RankedTraining::Publish`, so it is called again after a worker is lost.
   [[nodiscard]] int publish(const Roster& roster, Communicator& communicator);
-  /// Has the model its place, or is it to have none, and has this rank not failed at the report?
+  /// Returns true if the model was written or rejected, and this worker has not failed while writing the report.
   [[nodiscard]] bool is_settled() const noexcept { return is_settled_; }
-  /// Then, alone: the first member writes the report if it has not, and the summary. Returns this rank's exit status.
+  /// Returns this worker's exit status. The coordinator first writes the report if it has not yet, and prints the
+  /// summary. Call this after `publish`. It involves no collectives.
   [[nodiscard]] int finish();
-  /// Instead, where the run cannot go on.
+  /// Moves out the model and the publishing decision, as far as they exist. Call this instead of `finish` if the run
+  /// has failed.
   [[nodiscard]] RankAchievement take_achievement();
 
  private:
@@ -51,13 +54,14 @@ class RankPublisher {
   TrainReport report_;
   Model model_;
   TrainingOutcome outcome_;
-  /// The finished model, if its factors are not those of `model_`. After a loss, it is made again with other users.
+  /// The final model, if its factors differ from those of `model_`. It is rebuilt after a worker is lost, because this
+  /// worker may then own other users.
   std::optional<Model> changed_;
   WritingFacts written_;
-  std::vector<RowRange> held_rows_;  ///< if they are partitioned
-  ShardPlan plan_;                   ///< who writes which rows
+  std::vector<RowRange> held_rows_;  ///< The rows of the partitioned matrix that this worker holds, if any.
+  ShardPlan plan_;                   ///< Says which worker writes which rows.
   ModelVerdict verdict_;
-  std::vector<std::filesystem::path> staged_;  ///< temporary directories that the members were told of
+  std::vector<std::filesystem::path> staged_;  ///< The staging directories that were announced to the workers.
   double began_ = training_.seconds();
   std::clock_t clock_at_start_ = std::clock();
   std::optional<double> busy_cores_;  ///< The mean number of cores that this process used during training.

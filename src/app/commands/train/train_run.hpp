@@ -1,4 +1,4 @@
-// A run of `concerto train`: what it is, whoever trains, and the two ways that it goes.
+// The state of a `concerto train` run, and the entry points for single-process and distributed training.
 #pragma once
 
 #include <chrono>
@@ -20,16 +20,17 @@ struct TrainRun : TrainingSetup {
   StopSignals& signals;
   Console& console;
   bool resumes = false;
-  bool resumes_automatically = false;  ///< `resumes` then holds until prepare_auto_resume has decided
+  bool resumes_automatically = false;  ///< If set, `resumes` is true until `prepare_auto_resume` has decided.
   std::string page{};
-  monitor::JobWatch* watch = nullptr;              ///< of one process, if it has a page or serves metrics
-  std::optional<std::string> spared_checkpoint{};  ///< for RunSnapshots::replace_earlier_run
+  monitor::JobWatch* watch = nullptr;  ///< The progress record for the HTML page and the metrics endpoint, or null.
+  std::optional<std::string> spared_checkpoint{};  ///< The argument for `RunSnapshots::replace_earlier_run`.
   Clock::time_point begin = Clock::now();
 
   [[nodiscard]] double seconds() const { return std::chrono::duration<double>(Clock::now() - begin).count(); }
 };
 
-/// Each has a file of its own, and returns the exit status of the command.
+/// These functions run the training in a single process, or as one worker of a job. They return the command's exit
+/// status.
 [[nodiscard]] int train_alone(TrainRun& run);
 [[nodiscard]] int train_as_rank(TrainRun& run, const JobEnvironment& job);
 

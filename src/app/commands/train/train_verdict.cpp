@@ -1,4 +1,4 @@
-// A verdict as bytes (see train_verdict.hpp).
+// Serializes a `ModelVerdict`, so that the coordinator can send it to the other workers.
 #include "app/commands/train/train_verdict.hpp"
 
 #include "data/team/record_bytes.hpp"

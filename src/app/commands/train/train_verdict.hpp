@@ -1,5 +1,5 @@
-// How the first member has judged a run's model. All members are told before anything is written: a successor that
-// judged again might hold the model against itself.
+// The coordinator's decision on publishing a run's model. It is sent to all workers before anything is written.
+// Otherwise a new coordinator would decide again, and might compare the model with its own published copy.
 #pragma once
 
 #include <optional>
@@ -12,12 +12,12 @@ namespace concerto {
 
 struct ModelVerdict {
   Publication publication;
-  std::optional<MetricValues> test;  ///< that it was judged by
-  std::string trained_json;          ///< with the time of judging
+  std::optional<MetricValues> test;  ///< The test metrics that the decision was based on.
+  std::string trained_json;          ///< The model's provenance, with the time of the decision.
 };
 
 [[nodiscard]] std::string encode_verdict(const ModelVerdict& verdict);
-/// Error{kCorrupt} for other bytes.
+/// Parses the result of `encode_verdict`. Throws Error{kCorrupt} if `bytes` is malformed.
 [[nodiscard]] ModelVerdict parse_verdict(std::string_view bytes);
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// See worker_start.hpp.
+// Implements the startup of a worker: rendezvous, loading the data, and agreeing on the settings.
 #include "app/commands/train/worker_start.hpp"
 
 #include <algorithm>
@@ -32,7 +32,8 @@ namespace concerto {
 
 namespace {
 
-/// Leases under the level strong move between epochs if the users are partitioned, and within epochs otherwise.
+/// Sets `replication.leases_between_epochs`. At the consistency level "strong", leases move between epochs if the users
+/// are partitioned, and within epochs otherwise.
 void place_leases(TrainingSetup& setup, const Dataset& train, Rank founders) {
   ReplicationConfig& replication = setup.config.replication;
   if (replication.placement != "leased" || replication.level != "strong" || replication.control != "fixed") return;
@@ -53,7 +54,8 @@ void place_leases(TrainingSetup& setup, const Dataset& train, Rank founders) {
           .is_partitioned;
 }
 
-/// Every worker gets the comparisons of model.auto, because any of them may have to write the report.
+/// Visits the fields of a `ChoiceReport` for serialization. Every worker gets the results of `model.auto`, because any
+/// of them may have to write the report.
 void choice_fields(auto& record, auto& report) {
   record(report.basis);
   record.each(report.choices, [&record](auto& choice) {
@@ -75,7 +77,7 @@ ChoiceReport decode_choices(const std::string& bytes) {
   return report;
 }
 
-/// Returns the facts of all members, or throws the errors of require_alike.
+/// Gathers the facts of all workers and returns them. `require_alike` throws if they are incompatible.
 std::vector<RankFacts> gather_alike(const RankFacts& own, const data::Team& team) {
   std::vector<RankFacts> all;
   for (const std::string& facts : team.gather(facts_to_json(own))) all.push_back(parse_facts(facts));
@@ -112,7 +114,8 @@ RankedTraining& WorkerStart::begin() {
   return *training_;
 }
 
-/// The warm start is left out, because whether it exists is found out later.
+/// Returns the facts that workers compare before loading data. They omit the warm start, because it is not yet known
+/// whether that model exists.
 RankFacts WorkerStart::facts_before_loading() const {
   Config given = given_;
   given.model.warm_start.clear();
@@ -153,7 +156,7 @@ void WorkerStart::found_under(const Roster& roster) {
   snapshots_.reset();
   is_first_ = steps.rank() == 0;
 
-  // A long step ends at once if the members change.
+  // Interrupts long steps as soon as the membership changes or a stop is requested.
   std::stop_source interruption;
   const std::stop_callback on_signal(run_.signals.token(), [&] { interruption.request_stop(); });
   const std::shared_ptr<void> subscription = group_->on_change([&] {
@@ -169,7 +172,8 @@ void WorkerStart::found_under(const Roster& roster) {
       gather_alike(loaded, team);  // The next steps exchange arrays whose sizes depend on the data.
       run_.check_times(data_->data, team);
       agree_on_settings(steps, team, interruption.get_token());
-      // The memory was checked for the layout of the first links, so a later formation keeps their speed.
+      // Memory was checked for the layout that the first link speed implied, so keep that speed if the membership
+      // changes.
       if (!memory_) gpu_link_ = gpu_link_speed(group_->links(roster), assembly_->of(roster).name());
       gpu_link_ = std::ranges::min(team.gather(gpu_link_));
       if (!memory_) load_start();
@@ -197,11 +201,12 @@ void WorkerStart::join_training() {
   const std::optional<SettledRun> settled =
       await_settled_run(meeting_place_.store(), run_.config.cluster, run_.signals.token());
   if (!settled) {
-    if (!group_) meet(facts_before_loading(), false);  // This says why there is nothing to join.
+    if (!group_) meet(facts_before_loading(), false);  // Throws an error that explains why joining fails.
     throw Error(ErrorCode::kIo, "the run did not begin to train, so this worker cannot join it");
   }
   {
-    const OwedWork owed;  // It is a member already if training began just as it joined.
+    // Others may be waiting, because this worker is already a member if training began just as it joined.
+    const OwedWork owed;
     run_.pin_events(settled->settings);
     load({}, run_.signals.token());
     settle_as_founders_did(*settled);
@@ -230,7 +235,8 @@ WorkerLinks WorkerStart::links() const {
                     : meeting_place_.make_network({.handshake = store_patience(job_.world_size)});
   };
   std::optional<PortRange> ports = parse_port_range(given_.cluster.ports);
-  if (ports) ports->last = static_cast<std::uint16_t>(ports->first + ports->size() / 2);  // The factors take the top.
+  // The upper half of the range is for exchanging factors.
+  if (ports) ports->last = static_cast<std::uint16_t>(ports->first + ports->size() / 2);
   const bool may_listen = group_ && group_->has_spare_ports();
   return {self, make_network, may_listen ? group_->links(group_->roster()).addresses.at(job_.rank) : "", ports,
           std::max(kLeastPatience, 2 * std::chrono::milliseconds(given_.cluster.dead_after_ms))};
@@ -243,11 +249,12 @@ void WorkerStart::keep_informed(const std::shared_ptr<PartService>& parts) {
   tell();
 }
 
-/// A worker that has the data already helps the others to get theirs, and keeps its own.
+/// Loads the data together with `team`. A worker that already has its data keeps it, but still helps the others to load
+/// theirs.
 void WorkerStart::load(const data::Team& team, const std::stop_token& stop) {
   Config given = given_;
   if (!given.data.event_store.empty()) {
-    // A worker that has its data already, or resumes a run, has the earliest position.
+    // Use the earliest position, which is that of any worker that has already loaded its data or is resuming a run.
     const EventPosition position = team.least(run_.config.data.event_position);
     given.data.event_position = run_.config.data.event_position = run_.source.events.begin()->second.position =
         position;
@@ -271,8 +278,8 @@ void WorkerStart::load(const data::Team& team, const std::stop_token& stop) {
   load_seconds_ = run_.seconds();
 }
 
-/// Only one worker looks at the checkpoints and settles the choices of model.auto. If the members have changed since,
-/// any worker that has the result passes it on.
+/// Gives all workers the same settings. Only one worker inspects the checkpoints and keeps the choices of `model.auto`.
+/// After a membership change, any worker that already has the result passes it on.
 void WorkerStart::agree_on_settings(RankSteps& steps, const data::Team& team, const std::stop_token& stop) {
   const std::vector<int> are_settled = team.gather(is_settled_ ? 1 : 0);
   const auto leader = static_cast<std::size_t>(std::ranges::max_element(are_settled) - are_settled.begin());
@@ -301,15 +308,17 @@ void WorkerStart::agree_on_settings(RankSteps& steps, const data::Team& team, co
 
 void WorkerStart::look_at_checkpoints() {
   const LoadedData& data = data_->data;
-  place_leases(run_, data.train, job_.world_size);  // The defaults that a checkpoint is compared with depend on it.
+  place_leases(run_, data.train, job_.world_size);  // This affects the defaults that a checkpoint is compared with.
   if (run_.resumes_automatically) {
     prepare_auto_resume(run_, data.train, data.validation);
-  } else if (run_.resumes && !run_.began_warm) {  // The original first worker has done this before the rendezvous.
+    // `began_warm` is already set on the initial rank 0, which did this before the rendezvous.
+  } else if (run_.resumes && !run_.began_warm) {
     run_.continue_from(settings_of_checkpoint(run_.config.output.snapshots));
   }
 }
 
-/// The workers may differ in which keys they name, so all follow the first one. Only that one keeps the result.
+/// Makes the choices of `model.auto` with all workers. The workers may differ in which keys they set explicitly, so all
+/// of them use the coordinator's keys. Only the coordinator keeps the result.
 void WorkerStart::choose_together(RankSteps& steps, const data::Team& team, const std::stop_token& stop) {
   TrainingSetup trial = static_cast<const TrainingSetup&>(run_);
   Config& config = trial.config;
@@ -331,8 +340,9 @@ void WorkerStart::choose_together(RankSteps& steps, const data::Team& team, cons
   if (is_first_) static_cast<TrainingSetup&>(run_) = std::move(trial);
 }
 
-/// model.warm_start may have been replaced, made or removed since the initial workers looked. A worker that joins gets
-/// its rows from the members, and what follows from that model from the record of the start.
+/// Adopts the settings of the initial workers. The model in `model.warm_start` may have been replaced, created or
+/// removed since they read it. A joining worker therefore gets its factors from the other workers, and takes the
+/// settings that depend on that model from `settled`.
 void WorkerStart::settle_as_founders_did(const SettledRun& settled) {
   Config& config = run_.config;
   run_.continue_from(settled.settings);
@@ -362,7 +372,8 @@ void WorkerStart::load_start(bool is_replicated) {
   const Config config = is_replicated ? with_replicated_layout(run_.config) : run_.config;
   memory_ = std::make_unique<MemoryVerdict>(require_rank_memory(
       config, run_.options, refit_data_ ? refit_data_->data : data, run_.engine, job_, sharing_workers(), gpu_link_));
-  if (is_first_ && !storage::is_remote(run_.config.output.model))  // The workers upload the large files directly.
+  // A remote model needs no check, because the workers upload its large files directly.
+  if (is_first_ && !storage::is_remote(run_.config.output.model))
     require_disk(predict_model_size(data.train, run_.options, run_.config), disk_of_model(run_.config.output.model),
                  log);
   if (!job_.joins) warm_ = run_.load_start(data, is_first_ ? &log : nullptr);

@@ -1,8 +1,9 @@
-// How a worker gets from its command line to its first epoch.
+// Starts a worker, from its command line up to its first epoch.
 //
-// The initial workers meet first. They then load the data, settle the hyperparameters and take their shares under one
-// membership view. If a worker is lost or replaced meanwhile, they start again and skip what all of them have. A worker
-// that comes to a run which is already training loads first, so that it does not hold up the others.
+// The initial workers first complete the rendezvous. They then load the data, determine the hyperparameters and divide
+// the data among themselves, all under one membership view. If a worker is lost or replaced meanwhile, they start over
+// and skip the steps that all of them have completed. A worker that joins a running job loads its data first, so that
+// it does not hold up the others.
 #pragma once
 
 #include <future>
@@ -23,9 +24,10 @@ class WorkerStart {
   /// Connects to the job's store. `run` must outlive this object.
   WorkerStart(TrainRun& run, const JobEnvironment& job);
 
-  /// Returns a training that is ready to run, and that lives as long as this object.
+  /// Performs the startup, and returns a training that is ready to run. The training lives as long as this object.
   [[nodiscard]] RankedTraining& begin();
-  /// A worker that replaced another before the first epoch counts as an initial worker here.
+  /// Returns the job's environment. A worker that replaced another before the first epoch counts as an initial worker
+  /// in it.
   [[nodiscard]] const JobEnvironment& job() const noexcept { return job_; }
 
  private:
@@ -39,18 +41,21 @@ class WorkerStart {
   void choose_together(RankSteps& steps, const data::Team& team, const std::stop_token& stop);
   void settle_as_founders_did(const SettledRun& settled);
   void settle(Rank founders, const Log& log);
-  /// With `is_replicated`, the worker needs the memory of that layout, whichever one the job began with.
+  /// Checks memory and disk space, and loads the warm-start factors. If `is_replicated`, memory is checked for the
+  /// replicated layout, regardless of the layout that the job began with.
   void load_start(bool is_replicated = false);
   void compare_workers(const data::Team& team);
   void make_training();
 
-  /// Tells the service who is in the job from now on. It does nothing before this worker has met the others.
+  /// Subscribes `parts` to membership changes. Does nothing if `parts` is null or this worker has not joined the group
+  /// yet.
   void keep_informed(const std::shared_ptr<PartService>& parts);
 
   [[nodiscard]] WorkerLinks links() const;
   [[nodiscard]] RankFacts facts_before_loading() const;
   [[nodiscard]] RankFacts settled_facts() const;
-  /// The number of workers that share the free memory of this machine. Running ones have already taken theirs.
+  /// Returns the number of workers that share this machine's free memory. A joining worker counts only itself, because
+  /// running workers have already allocated theirs.
   [[nodiscard]] unsigned sharing_workers() const noexcept { return job_.joins ? 1 : job_.local_size; }
   [[nodiscard]] Log log_of_first() const { return is_first_ ? run_.console.log : Log(); }
 
@@ -64,9 +69,10 @@ class WorkerStart {
   double load_seconds_ = 0.0;
   std::unique_ptr<JobData> data_;
   std::unique_ptr<JobData> refit_data_;
-  std::vector<JobDirectory> kept_for_others_;  ///< This worker had its data already when it helped to prepare these.
+  /// Data directories that this worker helped to prepare for other workers after it had loaded its own data.
+  std::vector<JobDirectory> kept_for_others_;
   TrainingSetup refit_;
-  Config given_ = run_.kept;  ///< before anything was settled
+  Config given_ = run_.kept;  ///< The configuration before any setting was derived from the data.
   std::unique_ptr<MemoryVerdict> memory_;
   std::optional<WarmTables> warm_;
   std::optional<WarmTables> refit_warm_;
@@ -76,10 +82,10 @@ class WorkerStart {
   std::unique_ptr<RunSnapshots> snapshots_;
   std::promise<const RankedTraining*> begun_;
   std::unique_ptr<RankedTraining> training_;
-  // The training shares these two, and must be their last owner.
+  // `training_` shares these two objects, and must be their last owner.
   std::shared_ptr<Group> group_;
   std::shared_ptr<Assembly> assembly_;
-  std::vector<std::shared_ptr<void>> subscriptions_;  ///< They end before the group.
+  std::vector<std::shared_ptr<void>> subscriptions_;  ///< Declared last, so that they end before `group_` is released.
 };
 
 }  // namespace concerto
