@@ -1,4 +1,4 @@
-// The trials as JSON in the skeleton of the page, which makes all that is read of them.
+// Inserts the trials as JSON into the HTML template, whose script renders the report.
 #include "tune/page.hpp"
 
 #include <nlohmann/json.hpp>

@@ -1,4 +1,5 @@
-// The page of a search: every trial, and which settings mattered, as one HTML file that needs no network.
+// The HTML report of a hyperparameter search. It is one self-contained file that shows every trial and which settings
+// mattered.
 #pragma once
 
 #include <string>
@@ -7,18 +8,18 @@
 
 namespace concerto::tune {
 
-/// What the page says of the search besides its trials.
+/// What the report says about the search, apart from its trials.
 struct PageFacts {
-  std::string title;  ///< the configuration
-  std::string data;   ///< what it was trained on, and how much of it
+  std::string title;  ///< The path of the configuration file, or else of the training data.
+  std::string data;   ///< A description of the training data and its size.
   std::string metric;
   bool higher_is_better = true;
-  std::string result;                                         ///< the file with the best settings
-  std::vector<std::pair<std::string, std::string>> settings;  ///< as they are there
+  std::string result;                                         ///< The path of the file with the best settings.
+  std::vector<std::pair<std::string, std::string>> settings;  ///< The best settings, as written to that file.
   double seconds = 0.0;
 };
 
-/// Text of files and settings stays text.
+/// Returns the HTML of the report. File names and settings are escaped, so they cannot inject markup.
 [[nodiscard]] std::string page_of(const Space& space, const Outcome& outcome, const PageFacts& facts);
 
 }  // namespace concerto::tune

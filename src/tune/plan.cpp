@@ -1,4 +1,5 @@
-// See plan.hpp. Changes that need no training come first, so that all models are compared with them.
+// The greedy selection of settings (see plan.hpp). Changes that need no training are tried first, so that all later
+// models are compared with their benefit included.
 #include "tune/plan.hpp"
 
 #include <cmath>
@@ -29,7 +30,8 @@ class Chooser {
     const bool has_priors = plan_.tries_features && try_change("features in training", [this](Candidate& next) {
                               next.config.model.feature_strength = given_.model.feature_strength;
                             });
-    // The other losses train without features. That costs cold items too, which the validation set does not show.
+    // The other losses train without features, which also hurts cold items. The validation set does not show that, so
+    // these losses must win by twice the margin if features helped.
     for (const std::string& loss : std::span(plan_.losses).subspan(1)) {
       if (try_loss(loss, has_priors ? 2.0 : 1.0)) try_times();
     }
@@ -59,7 +61,7 @@ class Chooser {
     return choice.is_chosen;
   }
 
-  /// Tries those uses of time that the best model does not have yet.
+  /// Tries a trend and recency weighting, unless the best model already has them.
   void try_times() {
     if (best_.candidate.config.model.trend.empty()) {
       for (const std::string& trend : plan_.trends)
@@ -83,12 +85,13 @@ class Chooser {
   void try_regularization() {
     const Config& config = best_.candidate.config;
     if (std::ranges::count(config.unnamed, loss_named(config.model.loss).stabilizing_key) == 0) return;
-    const double step = plan_.higher_is_better ? 1.7 : 1.3;  // Rating errors have a narrower minimum.
+    // Rating errors have a narrower minimum than ranking metrics.
+    const double step = plan_.higher_is_better ? 1.7 : 1.3;
     search_scale("regularization", step, [](Candidate& next, double factor) { next.regularization *= factor; });
   }
 
-  /// Multiplies a setting by `step`, or else divides it, and goes on with growing steps while they win. If a step after
-  /// the second one is too long, a shorter one is tried last.
+  /// Multiplies a setting by `step`, or divides it if that does not help, and continues with growing steps while they
+  /// improve the score. If a step after the second one overshoots, one shorter step is tried last.
   void search_scale(const std::string& name, double step, const std::function<void(Candidate&, double)>& scale) {
     constexpr int kMostSteps = 7;
     const auto try_step = [&](double factor, bool is_first) {
@@ -132,7 +135,8 @@ class Chooser {
       try_change("more bestsellers", [](Candidate& next) { next.config.model.bestseller_weight = 1.0; });
   }
 
-  /// The user has asked for new items by passing their features, so they always keep a chance.
+  /// Adds the cold items, and lowers their share of the lists if they cost too much. They are never dropped entirely,
+  /// because the user asked for them by passing their features.
   void try_cold_items() {
     constexpr double kAcceptedLoss = 0.01;
     static constexpr double kSmallShare = 0.005;

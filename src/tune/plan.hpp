@@ -1,6 +1,6 @@
-// The short plan behind model.auto and model.loss = "auto". It starts from the simplest model and tries one change
-// after another. A change is kept if it beats the best model so far by more than noise. Like the search, the plan
-// trains nothing itself.
+// The greedy selection behind model.auto and model.loss = "auto". It starts from the simplest model and tries one
+// change after another. A change is kept if it beats the best model so far by more than noise. The caller provides a
+// function that trains and scores each candidate.
 #pragma once
 
 #include <functional>
@@ -17,11 +17,12 @@ struct Model;
 namespace tune {
 
 struct Candidate {
-  Config config;                ///< Its data-dependent keys are still open.
-  double regularization = 1.0;  ///< As in Point.
+  Config config;                ///< Its data-dependent settings are not resolved yet.
+  double regularization = 1.0;  ///< A multiplier, like `Point::regularization` in search.hpp.
   bool has_cold_items = false;
 
-  /// Returns the settings for data of this shape. The keys that the plan leaves alone stay open.
+  /// Returns the configuration with the `regularization` multiplier applied for data of this shape. The other
+  /// data-dependent settings stay unresolved.
   [[nodiscard]] Config for_data(const DataShape& shape) const;
 };
 
@@ -29,13 +30,13 @@ struct Scored {
   Candidate candidate;
   double score = 0.0;
   std::vector<double> by_user{};        ///< Empty unless the metric is a mean over users.
-  std::shared_ptr<const Model> rows{};  ///< The model before its adjustments. It is null if training diverged.
+  std::shared_ptr<const Model> rows{};  ///< The model before adjustments such as a trend, or null if training diverged.
 };
 
-/// Scores a candidate on the validation set. It may reuse the rows of `best`, which is null at first.
+/// Scores a candidate on the validation set. It may reuse the factors of `best`, which is null in the first call.
 using ScoreCandidate = std::function<Scored(const Candidate& candidate, const Scored* best)>;
 
-/// The choices that are open. The first loss is the simplest.
+/// The changes to try. The first loss is the simplest.
 struct Plan {
   std::vector<std::string> losses;
   std::vector<std::string> trends{};
@@ -44,22 +45,24 @@ struct Plan {
   bool tries_regularization = false;
   bool tries_cold_items = false;
   bool tries_repeat_weight = false;
-  std::vector<std::string> repeat_half_lives{};  ///< The first is the usual one.
+  std::vector<std::string> repeat_half_lives{};  ///< The first one is tried first, and the others refine it.
   bool tries_bestsellers = false;
   bool higher_is_better = true;
-  double least_errors = 1.64;  ///< A gain must exceed so many standard errors, which chance does once in 20 times.
+  /// A gain must exceed this many standard errors. With the default, that happens by chance once in 20 times.
+  double least_errors = 1.64;
 };
 
 /// One change that was tried.
 struct Choice {
   std::string name;
   double score = 0.0;
-  double gain = 0.0;  ///< Over the best model before it. A gain is positive for any metric.
+  double gain = 0.0;  ///< The improvement over the previous best model. Positive means better for every metric.
   double standard_error = 0.0;
   bool is_chosen = false;
 };
 
-/// Returns the best candidate. `tell` gets the first model, and then each change.
+/// Tries the changes in `plan`, and returns the best candidate. Calls `tell` for the first model and then for each
+/// change.
 [[nodiscard]] Candidate follow_plan(const Config& config, const Plan& plan, const ScoreCandidate& score,
                                     const std::function<void(const Choice&)>& tell);
 

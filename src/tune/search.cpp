@@ -1,4 +1,4 @@
-// Rounds of successive halving around a centre.
+// Implements the hyperparameter search as rounds of successive halving around a center (see search.hpp).
 #include "tune/search.hpp"
 
 #include <algorithm>
@@ -24,9 +24,9 @@ bool has_priors(const Space& space, const Config& config) {
   return space.with_features && takes_priors(solver_named(config.model.loss, config.solver.kind).kind);
 }
 
-/// Steps of a round, as logarithms of factors, and of the exponent.
+/// The step sizes of a round. `exponent` is additive, and the others are logarithms of multipliers.
 struct Steps {
-  double regularization;  // errors of ratings have their minimum in a narrower valley than rankings
+  double regularization;  // Smaller for rating errors, whose minimum is narrower than that of ranking metrics.
   double weight = std::log(2.5);
   double exponent = 0.2;
   double features = std::log(3.0);
@@ -36,11 +36,11 @@ struct Steps {
     exponent /= 2.0;
     features /= 2.0;
   }
-  /// Below it differences drown in those between two random starts.
+  /// Returns whether the steps are long enough for their effect to exceed the noise between two random initializations.
   [[nodiscard]] bool matter() const { return regularization > std::log(1.1); }
 };
 
-/// The entries that a usual row's penalty counts (objective.hpp).
+/// Returns the interaction count that enters the penalty of a typical row (see objective.hpp).
 double usual_row(const Config& config, const DataShape& shape) {
   const auto entries = static_cast<double>(shape.entries);
   const double both = std::sqrt(static_cast<double>(shape.users) * static_cast<double>(shape.items));
@@ -52,7 +52,7 @@ double penalty_of_usual_row(const Config& config, const DataShape& shape) {
   return *config.model.regularization * std::pow(usual_row(config, shape), *config.model.regularization_exponent);
 }
 
-/// The centre first, then one step each way along every setting.
+/// Returns the points of a round: first the center, and then steps up and down along the searched settings.
 std::vector<Point> round_around(const Point& centre, const Space& space, const Steps& steps, bool is_first) {
   const Config& base = space.bases[centre.solver];
   std::vector<Point> points = {centre};
@@ -61,7 +61,7 @@ std::vector<Point> round_around(const Point& centre, const Space& space, const S
     change(point);
     points.push_back(point);
   };
-  // Twice the epochs gain too little to be told from the noise of one trial.
+  // Quadruple the epochs, because doubling them gains too little to be distinguished from the noise of one trial.
   if (space.with_epochs && centre.epoch_doublings == 0) add([](Point& point) { point.epoch_doublings = 2; });
   for (const double step : {-steps.features, steps.features}) {
     if (space.with_features) add([&](Point& point) { point.feature_regularization *= std::exp(step); });
@@ -88,7 +88,7 @@ std::vector<Point> round_around(const Point& centre, const Space& space, const S
   for (std::size_t solver = 0; solver < space.bases.size(); ++solver) {
     if (solver != centre.solver) points.push_back({solver});
   }
-  // Ratings with hardly any noise want next to no penalty, which single steps would not reach.
+  // Ratings with hardly any noise need almost no penalty, which single steps would not reach.
   if (is_explicit(base)) add([](Point& point) { point.regularization /= 10.0; });
   if (space.with_rank) add([](Point& point) { ++point.rank_doublings; });
   return points;
@@ -115,12 +115,13 @@ class Search {
 
  private:
   [[nodiscard]] bool is_better(double a, double b) const { return higher_is_better_ ? a > b : a < b; }
-  /// By more than what another validation part would change.
+  /// Returns whether `a` beats `b` by more than a different validation set would change the score.
   [[nodiscard]] bool is_clearly_better(double a, double b) const {
     return higher_is_better_ ? a > 1.003 * b : a < 0.9995 * b;
   }
 
-  /// Trains a point for longer than before, or remembers what it gave. False where time is up.
+  /// Sets `score` by training a point for `epochs` epochs, or from an earlier identical trial. Returns false if the
+  /// time is up.
   bool train(const Point& point, std::uint32_t epochs, double& score) {
     const auto known = std::ranges::find_if(
         outcome_.trials, [&](const Trial& trial) { return trial.point == point && trial.epochs == epochs; });
@@ -135,17 +136,18 @@ class Search {
     return true;
   }
 
-  /// How many epochs a trial has of all where 1 / `share` of them are wanted. Early epochs of SGD and of the softmax
-  /// loss say little of late ones.
+  /// Returns the number of epochs for a trial that should get 1 / `share` of the full training. SGD and the softmax
+  /// loss always get all epochs, because their early epochs say little about the result.
   [[nodiscard]] std::uint32_t epochs_of(const Point& point, std::uint32_t share) const {
     const SolverConfig& solver = space_.bases[point.solver].solver;
-    const bool is_judged_whole = solver.kind == "sgd" || point.solver > 0;  // a solver beside SGD likewise
+    // The alternative to SGD also gets all epochs.
+    const bool is_judged_whole = solver.kind == "sgd" || point.solver > 0;
     if (loss_named(space_.bases[point.solver].model.loss).is_annealed) return solver.epochs << point.epoch_doublings;
     return is_judged_whole ? solver.epochs : std::max(1U, solver.epochs / share);
   }
 
-  /// The best of `points`, whose first is the centre, once those that are left have had all their epochs; nothing where
-  /// time was up before. The centre always is among them, and only gives way to what is clearly better.
+  /// Runs successive halving on `points`, of which the first is the center, and returns the winner. Returns nothing if
+  /// the time runs out. The center is never eliminated, and loses only to a clearly better point.
   std::optional<Point> race(std::vector<Point> points) {
     const Point centre = points.front();
     for (std::uint32_t share = 3;; --share) {
@@ -167,7 +169,8 @@ class Search {
     }
   }
 
-  /// Of the trials that had all their epochs the best, where it is clearly better than the first settings.
+  /// Selects the best fully trained trial if it is clearly better than the initial settings, and these settings
+  /// otherwise.
   void choose_best() {
     const std::vector<Trial>& trials = outcome_.trials;
     if (trials.empty()) return;
@@ -253,7 +256,7 @@ Config Space::at(const Point& point) const {
   if (with_cold_scale) config.model.cold_scale = rounded(config.model.cold_scale * point.cold_scale);
   config.model.rank <<= point.rank_doublings;
   config.solver.epochs <<= point.epoch_doublings;
-  config.unnamed.clear();           // all of it is said now
+  config.unnamed.clear();           // All settings now have explicit values.
   config.model.defaults = "fixed";  // A saved configuration omits the keys that have their fixed defaults.
   return config;
 }

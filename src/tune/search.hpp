@@ -1,10 +1,10 @@
-// The search for better settings: what to try next, and which was the best. It trains nothing itself: a function
-// scores a trial, so that the search can be tested without data.
+// The hyperparameter search. It decides which settings to try next and which were best. A callback trains and scores
+// each trial, so that the search can be tested without data.
 //
-// Settings are tried as steps from a centre, at first the settings that fit the data. All of a round are trained for a
-// few epochs, the centre and the better third go on, and so on (successive halving; Jamieson and Talwalkar 2016). SGD,
-// whose early epochs say little, has all of them at once.
-// The winner is the next centre; where the centre wins, the steps become shorter.
+// Each round tries steps away from a center, which starts at the data-dependent defaults. All points of a round are
+// trained for a few epochs. The center and the best third are then trained for longer, and so on (successive halving;
+// Jamieson and Talwalkar 2016). SGD and the softmax loss always train for all epochs, because their early epochs say
+// little about the result. The winner becomes the next center. If the center wins, the steps are halved.
 #pragma once
 
 #include <cstdint>
@@ -19,41 +19,44 @@
 
 namespace concerto::tune {
 
-/// Where a trial stands: steps from the settings that fit the data. With the softmax loss, `regularization` moves the
-/// temperature, `weight` the balance, and `exponent` model.popularity.
+/// A point in the search space, relative to the data-dependent defaults. With the softmax loss, `regularization`
+/// changes the temperature, `weight` the balance, and `exponent` model.popularity.
 struct Point {
-  std::size_t solver = 0;       ///< which of Space::bases
-  double regularization = 1.0;  ///< times, for a row of usual length
-  double weight = 1.0;          ///< times, of unobserved pairs, or of alpha
-  double exponent = 0.0;        ///< plus
+  std::size_t solver = 0;       ///< An index into `Space::bases`.
+  double regularization = 1.0;  ///< Multiplies the penalty of a row of typical length.
+  double weight = 1.0;          ///< Multiplies model.unobserved_weight or model.alpha.
+  double exponent = 0.0;        ///< Is added to model.regularization_exponent.
   int rank_doublings = 0;
   int epoch_doublings = 0;
-  double feature_regularization = 1.0;  ///< times, like the next
+  double feature_regularization = 1.0;  ///< Multiplies model.feature_regularization.
   double cold_scale = 1.0;
-  double feature_strength = 0.0;  ///< plus
-  /// Steps there and back lead to the same point, whatever rounding says.
+  double feature_strength = 0.0;  ///< Is added to model.feature_strength.
+  /// Compares with a tolerance, so that a step and its reverse lead to the same point despite rounding.
   friend bool operator==(const Point& a, const Point& b) noexcept;
 };
 
-/// What is searched.
+/// The search space.
 struct Space {
-  std::vector<Config> bases;  ///< settings that fit the data, one for each solver that may be tried
+  std::vector<Config> bases;  ///< The data-dependent defaults for each solver that may be tried.
   DataShape shape;
-  bool with_rank = false;        ///< the rank is open too
-  bool with_epochs = false;      ///< and so is the number of epochs, which only the softmax loss gains from
-  bool with_features = false;    ///< model.feature_regularization is open, and for ALS model.feature_strength
-  bool with_cold_scale = false;  ///< and model.cold_scale, if cold and warm items are measured in one list
+  bool with_rank = false;    ///< Whether the number of factors is searched.
+  bool with_epochs = false;  ///< Whether the number of epochs is searched. Only the softmax loss gains from that.
+  /// Whether model.feature_regularization is searched, and with ALS also model.feature_strength.
+  bool with_features = false;
+  /// Whether model.cold_scale is searched. That requires cold and warm items to be ranked in one list.
+  bool with_cold_scale = false;
 
-  /// The configuration at a point.
+  /// Returns the configuration at a point.
   [[nodiscard]] Config at(const Point& point) const;
-  /// The settings that are searched, as ("model.rank", "64").
+  /// Returns the searched settings at a point, as pairs such as ("model.rank", "64").
   [[nodiscard]] std::vector<std::pair<std::string, std::string>> settings(const Point& point) const;
-  /// How far each of these is from the first settings, in the same order. Unlike the values, which follow each other,
-  /// steps say which settings were changed.
+  /// Returns the point's coordinate for each searched setting, in the order of `settings()`. The coordinates show which
+  /// settings were changed. The values do not, because they depend on each other.
   [[nodiscard]] std::vector<double> steps(const Point& point) const;
 };
 
-/// `config` as the user gave it. Its solver is open where nobody has named it, its rank likewise.
+/// Returns the search space for the user's `config`. The solver and the number of factors are searched only if the user
+/// did not set them.
 [[nodiscard]] Space space_of(const Config& config, const DataShape& shape);
 
 struct Trial {
@@ -63,19 +66,19 @@ struct Trial {
   double seconds = 0.0;
 };
 
-/// Trains `config`, which is that of `point`, for all of `epochs` and scores it; nothing where time is up.
+/// Trains `config`, the configuration at `point`, for `epochs` epochs and scores it. Returns nothing if the time is up.
 using Score = std::function<std::optional<Trial>(const Point& point, const Config& config, std::uint32_t epochs)>;
 
 struct Outcome {
-  std::vector<Trial> trials;  ///< in their order
-  std::size_t best = 0;       ///< the first settings where none is clearly better
-  bool is_settled = false;    ///< the search ended by itself
-  /// The longest trial of the settings that the search began with. There is a trial.
+  std::vector<Trial> trials;  ///< In the order in which they ran.
+  std::size_t best = 0;  ///< An index into `trials`. It refers to the initial settings if no trial is clearly better.
+  bool is_settled = false;  ///< Whether the search converged before the time was up.
+  /// Returns the trial of the initial settings that has the most epochs. `trials` must not be empty.
   [[nodiscard]] const Trial& first_settings() const;
 };
 
-/// Until `score` gives nothing, or steps have become so short that they no longer matter. Empty trials: there was no
-/// time for one.
+/// Searches until `score` returns nothing or the steps have become too short to matter. The result has no trials if
+/// there was no time for the first one.
 [[nodiscard]] Outcome search(const Space& space, bool higher_is_better, const Score& score);
 
 }  // namespace concerto::tune

@@ -1,4 +1,4 @@
-// See item_penalty.hpp.
+// Computes the L2 penalty of items from their interaction counts (see item_penalty.hpp).
 #include "train/metrics/item_penalty.hpp"
 
 #include <algorithm>

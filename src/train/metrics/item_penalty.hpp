@@ -1,4 +1,4 @@
-// The penalty of items on a worker that does not keep their entries.
+// Computes the L2 penalty of items on a worker that does not keep the items' interactions in memory.
 #pragma once
 
 #include <span>
@@ -10,12 +10,12 @@
 
 namespace concerto {
 
-/// By item or user, the number of entries that count for its penalty (Objective::counts). It is right for those in
-/// `rows`, whose entries are read if that depends on their values.
+/// Returns, for each row of `side`, the number of interactions that count toward its penalty (see `Objective::counts`).
+/// The result is only valid for `rows`. Their interactions are read if the count depends on the values.
 [[nodiscard]] std::vector<EntryIndex> counted_entries(const Dataset& data, const Objective& objective,
                                                       std::span<const RowRange> rows, Side side = Side::kItems);
 
-/// What Backend::penalty returns, from those counts and the number of users.
+/// Computes the same sum as `Backend::penalty`, from the `counts` of `counted_entries` and the total number of `users`.
 [[nodiscard]] double item_penalty(const FactorTable& items, RowRange rows, std::span<const EntryIndex> counts,
                                   const Objective& objective, RowIndex users);
 

@@ -1,4 +1,4 @@
-// See resident_test_set.hpp.
+// Computes test metrics on a GPU (see resident_test_set.hpp).
 #include "train/metrics/resident_test_set.hpp"
 
 #include "compute/device.hpp"
@@ -6,7 +6,7 @@
 namespace concerto {
 namespace {
 
-/// This includes the divisors of a few metrics for each user.
+/// Estimates the GPU memory that `matrix` needs, including the per-user denominators of a few metrics.
 std::uint64_t resident_bytes_of(const CompressedRows& matrix) {
   return matrix.columns.size_bytes() + matrix.values.size_bytes() + 8 * matrix.offsets.size_bytes();
 }
@@ -42,7 +42,7 @@ bool ResidentTestSet::rank(const Scorer& scorer, const HeldOut& part, const Comp
     const RankingTask task = sums.task_for(part, seen, one_in);
     ranking = {static_cast<RowIndex>(task.users.size()), device.make_ranking(*entries_, task, scorer.item_order)};
   }
-  // The host waits about once a second, so that a long evaluation shows its progress.
+  // The host waits for the GPU about once a second, so that a long evaluation can report its progress.
   const double work_of_user = static_cast<double>(scorer.items->bytes()) / sizeof(float);
   const auto batch = static_cast<RowIndex>(std::clamp(scorer.backend->work_per_second() / work_of_user, 64.0, 1e9));
   const std::vector<ListTotals*> totals = sums.add_users(ranking.users);

@@ -9,13 +9,14 @@ namespace concerto {
 
 class ResidentTestSet {
  public:
-  /// Returns what Scorer::resident should be: null without a GPU, or if that has no room. `part` must be the same in
-  /// each call. `loaded_seen` is the training set by user, or null if the backend does not have it.
+  /// Copies the test set to the GPU unless it is already there, and returns the value for `Scorer::resident`. Returns
+  /// null if there is no GPU or it has too little memory. `part` must be the same in each call. `loaded_seen` is the
+  /// training set grouped by user, or null if the backend does not have it.
   [[nodiscard]] ResidentTestSet* load(Backend& backend, const HeldOut& part, const Buffer* loaded_seen);
   [[nodiscard]] bool is_loaded() const noexcept { return entries_ != nullptr; }
 
   [[nodiscard]] ErrorSums errors(const Scorer& scorer) const;
-  /// Returns false, and adds nothing, if the host has to measure the lists.
+  /// Adds the ranking metrics to `sums`. Returns false, and adds nothing, if they have to be computed on the host.
   [[nodiscard]] bool rank(const Scorer& scorer, const HeldOut& part, const CompressedRows& seen, RowIndex one_in,
                           RankingSums& sums);
 
@@ -27,8 +28,10 @@ class ResidentTestSet {
 
   std::unique_ptr<Buffer> entries_;
   const Buffer* seen_ = nullptr;
-  std::unique_ptr<Buffer> own_seen_;  ///< SGD has its training set in a grid, so its rankings need this copy.
-  std::map<std::pair<std::string, RowIndex>, Ranking> rankings_;  ///< by the names of the metrics and the sample
+  /// A copy of the training set by user. Rankings need it with SGD, which stores the training set as a grid.
+  std::unique_ptr<Buffer> own_seen_;
+  /// The key holds the names of the metrics and the sampling interval `one_in`.
+  std::map<std::pair<std::string, RowIndex>, Ranking> rankings_;
 };
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// Means with their standard errors.
+// Estimates means and their standard errors.
 #pragma once
 
 #include <algorithm>

@@ -1,11 +1,11 @@
-// Measures how long something takes, for those who report it.
+// A scoped timer for the durations in reports.
 #pragma once
 
 #include <chrono>
 
 namespace concerto {
 
-/// Adds the seconds that it lives to a sum.
+/// Adds the time between its construction and its destruction, in seconds, to `sum`.
 class Stopwatch {
  public:
   explicit Stopwatch(double& sum) noexcept : sum_(sum) {}

@@ -1,4 +1,4 @@
-// Chooses the solver of a loss, and implements the installed functions for fold-in and explanations with it.
+// Selects the solver for a loss, and uses it to implement the public functions for fold-in and explanations.
 #include "train/solvers/row_solver.hpp"
 
 #include <algorithm>

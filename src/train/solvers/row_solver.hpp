@@ -1,7 +1,8 @@
-// The interface through which every row is computed from the other matrix: in local, synchronous and asynchronous
-// training, for lost rows, and for updates, fold-in and explanations. Each loss implements it in one subfolder.
+// The interface for computing rows of one factor matrix while the other matrix is held fixed. It is used by local,
+// synchronous and asynchronous training, by the recovery of lost rows, and by updates, fold-in and explanations. Each
+// loss implements it in one subfolder.
 //
-// SGD has epochs of its own (sgd_step.hpp), and uses the solver of the squared loss for everything else.
+// SGD has its own training step (sgd_step.hpp), and uses the solver of the squared loss for everything else.
 #pragma once
 
 #include <any>
@@ -22,55 +23,58 @@ struct TileInputs;
 class TileSolver;
 
 enum class Effort : std::uint8_t {
-  kEpoch,        ///< Takes the step of a training epoch. A GPU only queues it, and reports errors in Device::finish().
-  kFromScratch,  ///< Computes new rows as well as the other matrix allows.
-  kRefine,       ///< Moves trained rows after their interactions have changed.
+  kEpoch,  ///< Takes the step of a training epoch. A GPU only queues it, and reports errors in `Device::finish()`.
+  kFromScratch,  ///< Computes new rows from scratch, as accurately as the fixed matrix allows.
+  kRefine,       ///< Adjusts trained rows after their interactions have changed.
 };
 
-/// The Gram matrix of all but some rows, as PackedGram has it. If `sum` is empty, nothing is known.
+/// A partial Gram matrix, in the layout of `PackedGram`. `sum` covers all rows except those in `lacking`. It is empty
+/// if no partial result is available.
 struct KnownGram {
   std::vector<float> sum;
   std::vector<RowRange> lacking;
 };
 
-/// The matrix that a sweep reads.
+/// The factor matrix that a sweep reads and holds fixed.
 struct FixedSide {
   const Buffer* table = nullptr;
   Side side = Side::kItems;
-  RowLengths lengths;       ///< Uses the backend's row numbers.
-  RowIndex moved_rows = 0;  ///< The number of rows in the other matrix.
-  RowIndex cold_rows = 0;   ///< So many rows are zero, and do not count in the penalties.
-  /// If it is set, the solver may keep work for later epochs there. It must always come with the same `lengths`.
+  RowLengths lengths;       ///< The number of interactions of each row, indexed by the backend's row numbers.
+  RowIndex moved_rows = 0;  ///< The number of rows in the matrix that the sweep writes.
+  RowIndex cold_rows = 0;   ///< The number of cold rows. They are zero, and do not count in the penalties.
+  /// An optional cache in which the solver may keep work that it has prepared for later epochs. A cache must always be
+  /// used with the same `lengths`.
   std::any* ahead = nullptr;
   KnownGram known{};
-  /// If it is not empty, `table` has only some rows, in their order. This has the place of each row there, or kNoRow.
-  /// The columns of MovedSide::entries are then such places, and MovedSide::absent stands for the other entries.
+  /// If this is not empty, `table` holds only a subset of the rows, in their original order, and this maps each row to
+  /// its index in `table` or to `kNoRow`. The columns of `MovedSide::entries` are then indices into `table`, and
+  /// `MovedSide::absent` accounts for the interactions with the missing rows.
   std::span<const RowIndex> places{};
-  RowLengths moved_lengths{};  ///< Those of the other matrix over all workers, if they are known.
+  RowLengths moved_lengths{};  ///< The row lengths of the written matrix over all workers, if they are known.
 };
 
-/// What the fixed rows that are not in memory add to the steps of the moved rows. They do not change, so one pass over
-/// them serves all epochs. The moved rows must be items.
+/// The contribution of the fixed rows that are not in memory to the steps of the rows being solved, which must be
+/// items. The absent rows do not change, so one pass over them serves all epochs.
 struct AbsentSums {
-  std::vector<float> sums;         ///< RowSolver::summed_floats() for each moved row
-  std::vector<EntryIndex> counts;  ///< by moved row; see Objective::counts
-  std::vector<double> gram;        ///< the upper triangle, if the objective needs it
+  std::vector<float> sums;         ///< `RowSolver::summed_floats()` values for each item.
+  std::vector<EntryIndex> counts;  ///< For each item, the number of interactions that count toward its penalty.
+  std::vector<double> gram;        ///< The upper triangle of the absent rows' Gram matrix, if the objective needs it.
 };
 
-/// Describes a whole matrix of the data, under its global row numbers.
+/// Returns a `FixedSide` for all rows of one side of `data`, indexed by global row numbers.
 [[nodiscard]] FixedSide whole_side(const Dataset& data, Side side, const Buffer& table, std::any* ahead = nullptr);
 
-/// The matrix that a sweep writes. All members use the same row numbers.
+/// The factor matrix that a sweep writes. All members use the same row numbers.
 struct MovedSide {
   Buffer* table = nullptr;
   const Buffer* ratings = nullptr;
-  CompressedRows entries;              ///< The content of `ratings`.
-  const FactorTable* prior = nullptr;  ///< If it is set, rows are regularized towards it instead of zero.
+  CompressedRows entries;              ///< The content of `ratings`, in host memory.
+  const FactorTable* prior = nullptr;  ///< If this is set, rows are regularized toward it instead of zero.
   double momentum = 0.0;
   bool is_whole_sweep = false;  ///< See SolveStep::is_of_half_sweep.
   Effort effort = Effort::kEpoch;
-  std::span<float> losses = {};          ///< See SolveStep::losses. It needs a single range of rows.
-  const Buffer* device_prior = nullptr;  ///< It replaces `prior` in the epochs of a GPU.
+  std::span<float> losses = {};  ///< See `SolveStep::losses`. It may only be set if a single range of rows is solved.
+  const Buffer* device_prior = nullptr;  ///< Replaces `prior` in training epochs on a GPU.
   const AbsentSums* absent = nullptr;    ///< See FixedSide::places.
 };
 
@@ -79,38 +83,44 @@ class RowSweep {
  public:
   virtual ~RowSweep() = default;
   virtual void solve(const MovedSide& moved, std::span<const RowRange> ranges) = 0;
-  /// Follows a change of fixed rows, as Backend::update_gram does. If it returns false, a new sweep must be begun.
+  /// Adjusts the shared state when some fixed rows change. Call it with `sign` -1 before the change and +1 after it,
+  /// like `Backend::update_gram`. If it returns false, the caller must begin a new sweep.
   [[nodiscard]] virtual bool update(RowRange fixed_rows, float sign) = 0;
 };
 
-/// The items of fold-in on a GPU.
+/// The item factors and their Gram matrix, cached on a GPU for fold-in.
 struct LoadedItems {
   std::unique_ptr<Buffer> table;
   std::unique_ptr<Buffer> gram;
 };
 
-/// The items against which users are folded in. They are either in `table`, or behind the two functions.
+/// The items against which users are folded in. They are either in `table`, or are provided by `read` and `gram`.
 struct FixedItems {
   const FactorTable* table = nullptr;
-  RowIndex trained_rows = 0;              ///< The number of items that penalties and samples count.
-  std::span<const RowIndex> cold_rows{};  ///< These ascending items stay out of sums and samples over all items.
+  RowIndex trained_rows = 0;  ///< The number of items that is used in penalties and for sampling negatives.
+  /// The cold items, in ascending order. They are left out of sums and samples over all items.
+  std::span<const RowIndex> cold_rows{};
   std::function<FactorTable(std::span<const RowIndex>)> read{};
-  std::function<std::vector<double>()> gram{};  ///< See gram_of_items. It is not kept for later calls.
-  const FactorTable* scored = nullptr;          ///< The rows whose scores are explained, if they differ from `table`.
-  /// If it is set, a GPU keeps the items there between calls. They must all come from one thread, with one backend.
+  /// Returns the items' Gram matrix in the layout of `gram_of_items`. The function is not stored for later calls.
+  std::function<std::vector<double>()> gram{};
+  const FactorTable* scored = nullptr;  ///< The item factors whose scores are explained, if they differ from `table`.
+  /// An optional cache that keeps the items on the GPU between calls. All calls must then come from one thread and use
+  /// the same backend.
   LoadedItems* loaded = nullptr;
 
   [[nodiscard]] FactorTable rows(std::span<const RowIndex> items) const;
 };
 
-/// Computes a user for each row of `histories`, independently of the other rows. `prior` may be null. It is
-/// thread-safe if FixedItems::read is, with a backend for each thread.
+/// Computes the factors of a user from each row of `histories`, independently of the other rows. `prior` may be null.
+/// It is thread-safe if `FixedItems::read` is thread-safe and each thread has its own backend.
 using FoldIn = std::function<FactorTable(Backend& backend, const CompressedRows& histories, const FactorTable* prior)>;
 
-/// How an update applies Effort::kRefine. The values were chosen with `bench/updates --validate`.
+/// How an incremental update of a model applies `Effort::kRefine`. The solvers' values were chosen with `bench/updates
+/// --validate`.
 struct UpdatePlan {
   std::uint32_t epochs = 1;
-  /// Items with at most so many interactions would hold their users in place, so they move along until the update ends.
+  /// Items with at most this many interactions would keep their users from moving, so they are solved together with the
+  /// users until the update ends.
   EntryIndex rare_item_entries = 0;
 };
 
@@ -120,70 +130,77 @@ struct Collapse {
   std::string advice;
 };
 
-/// A solver is cheap to make, and nothing that it returns refers to it.
+/// Computes rows for one loss. A solver is cheap to create, and the objects that it returns do not refer to it.
 class RowSolver {
  public:
   virtual ~RowSolver() = default;
 
-  /// Gives a random row, or with `is_warm` a learned one, the form that the loss and its constraints require.
+  /// Makes an initial row satisfy the constraints of the loss. The row is random, or comes from a trained model if
+  /// `is_warm` is true.
   virtual void constrain(Side side, bool is_warm, std::span<float> row) const = 0;
-  /// `epoch` counts from 1 to TrainOptions::epochs.
+  /// Begins a sweep against the `fixed` matrix. `epoch` counts from 1 to `TrainOptions::epochs`.
   [[nodiscard]] virtual std::unique_ptr<RowSweep> begin(Backend& backend, const FixedSide& fixed,
                                                         std::uint32_t epoch) const = 0;
   /// Returns the momentum that TrainOptions::accelerate gives the rows of `side` in an epoch.
   [[nodiscard]] virtual double scheduled_momentum(std::uint32_t /*epoch*/, Side /*side*/) const { return 0.0; }
-  /// Whether training from scratch begins with positive users and zero items, instead of normal values for both.
+  /// Returns whether training from scratch starts with positive user factors and zero item factors, instead of normally
+  /// distributed values for both.
   [[nodiscard]] virtual bool starts_positive() const { return false; }
-  /// Returns the number of epochs at the start that a row should not miss, because no later epoch replaces them.
+  /// Returns the number of initial epochs in which no row should be skipped, because later epochs cannot make up for
+  /// them.
   [[nodiscard]] virtual std::uint32_t opening_epochs() const { return 0; }
-  /// Whether tiles() can also solve the users, so that the items can be partitioned.
+  /// Returns whether `tiles()` can also solve the users, so that the items can be partitioned.
   [[nodiscard]] virtual bool is_symmetric() const = 0;
   [[nodiscard]] virtual UpdatePlan update_plan() const = 0;
-  /// Returns the rows that begin() reads, whichever rows are moved. They must not be absent from the table.
+  /// Returns the fixed rows that `begin()` reads regardless of which rows are solved. They must be present in
+  /// `FixedSide::table`.
   [[nodiscard]] virtual std::vector<RowIndex> sampled_rows(const FixedSide& /*fixed*/, std::uint32_t /*epoch*/) const {
     return {};
   }
-  /// Writes summed_floats() for each row of the step, as AbsentSums has them.
+  /// Writes `summed_floats()` values for each row of the step, in the layout of `AbsentSums::sums`.
   virtual void sum_entries(Backend& backend, const SumStep& step, const CompressedRows& /*entries*/,
                            std::span<float> sums) const {
     backend.sum_systems(step, sums);
   }
-  /// Adds a batch of absent rows, which `entries` has as its columns. Its other rows must be zero.
+  /// Adds the contribution of a `batch` of fixed rows to `absent`. The columns of `entries` are rows of `batch`. Rows
+  /// of `batch` that are not absent must be zero.
   void add_absent(Backend& backend, const Buffer& batch, const TableShape& shape, const CompressedRows& entries,
                   AbsentSums& absent) const;
 
-  /// Everything that `items` refers to must outlive the result.
+  /// Returns a function that folds in users against `items`. Everything that `items` refers to must outlive the result.
   [[nodiscard]] virtual FoldIn fold_in(Backend& backend, const FixedItems& items) const = 0;
-  /// Explains the score of `item` for a user with one row of `history`. The items must be in a table. Constrained
-  /// solvers need the factors that fold-in gave the `user`.
+  /// Explains the score of `item` for the user whose interactions are the single row of `history`. `items.table` must
+  /// be set. With the non-negativity constraint, `user` must hold the factors that fold-in computed.
   [[nodiscard]] virtual Explanation explain(const FixedItems& items, const CompressedRows& history,
                                             std::span<const float> user, RowIndex item, ThreadPool& pool) const = 0;
 
-  /// Gives an item that was trained on `count` interactions the popularity of `trend` interactions.
+  /// Adjusts the factors of an `item` that was trained on `count` interactions, so that it is as popular as an item
+  /// with `trend` interactions.
   virtual void apply_trend(float trend, float count, std::span<float> item) const = 0;
 
-  /// Prepares a sweep over the items, if each of several workers has only its own users (tile_solver.hpp).
+  /// Prepares a sweep over the items in a job in which each worker holds only its own users (see tile_solver.hpp).
   virtual void begin_tiles(const FixedSide& /*own_users*/, std::uint32_t /*epoch*/, TileInputs& /*inputs*/) const {}
   [[nodiscard]] virtual std::unique_ptr<TileSolver> tiles(const TileInputs& inputs, bool sums_products) const = 0;
-  /// Returns the number of floats that the workers sum for an item that is solved in one pass.
+  /// Returns the number of floats per item that the workers sum if items are solved in one pass.
   [[nodiscard]] virtual std::size_t summed_floats() const = 0;
 
-  /// Returns the cost of a row in training, by which rows are divided into equal shares.
+  /// Returns a cost model for training a row, which is used to divide the rows into shares of equal work.
   [[nodiscard]] virtual WorkModel work() const = 0;
   [[nodiscard]] virtual MemoryShape::Solver kernel() const = 0;
   [[nodiscard]] virtual Objective objective_of_epoch(std::uint32_t epoch) const = 0;
-  /// Detects a failure of training that the loss does not show.
+  /// Detects a collapse of the item factors, a failure of training that the loss does not reveal.
   [[nodiscard]] virtual Collapse collapse_of(const FactorTable& /*items*/) const { return {}; }
-  /// Names the settings to change if the model is worse than a baseline.
+  /// Returns advice on which settings to change if the model is worse than a baseline.
   [[nodiscard]] virtual std::string advice_on_quality() const = 0;
 };
 
-/// Whether the relaxed levels keep all workers in one half-sweep with a deadline. Otherwise each has its own pace.
+/// Returns whether asynchronous training uses deadlines to keep all workers in the same sweep. Otherwise each worker
+/// advances at its own pace.
 [[nodiscard]] inline bool has_deadlines(const TrainOptions& options) noexcept {
   return options.objective.is_implicit() && options.traits().solves_rows;
 }
 
-/// Returns the number of a row's entries that count in its penalty.
+/// Returns the number of a row's interactions that count toward its penalty.
 [[nodiscard]] EntryIndex counted_entries(const Objective& objective, const CompressedRows& entries, RowIndex row);
 
 [[nodiscard]] std::unique_ptr<RowSolver> make_row_solver(const TrainOptions& options);

@@ -1,18 +1,18 @@
-// The step of an SGD epoch, which changes both matrices at once.
+// Builds the step of an SGD epoch, which updates both factor matrices at once.
 #pragma once
 
 #include "concerto/train/trainer.hpp"
 
 namespace concerto {
 
-/// What sgd moves, and by which entries.
+/// The grid of ratings that an SGD step reads, and the factor matrices that it updates.
 struct SgdBuffers {
   const Buffer* grid = nullptr;
   Buffer* users = nullptr;
   Buffer* items = nullptr;
 };
-/// The pass of an epoch, from 1, over one of the `grids` that the epoch goes through: its rate, and an order that
-/// belongs to the epoch and the grid.
+/// Returns the step for one of the `grids` rating grids that an epoch processes. `epoch` counts from 1, and sets the
+/// learning rate. The order of the updates depends on both the epoch and the grid.
 [[nodiscard]] inline SgdStep sgd_step(const TrainOptions& options, const Objective& objective, std::uint32_t epoch,
                                       std::uint32_t grid, std::uint32_t grids, const SgdBuffers& buffers) {
   SgdStep step;

@@ -1,5 +1,5 @@
-// The table of the settings that each solver supports. Rejections, warnings about settings without effect, the table in
-// the manual and the test of combinations all come from it.
+// The table of the settings that each solver supports. It drives the rejection of unsupported settings, the warnings
+// about settings without effect, the table in the manual, and the test of setting combinations.
 #pragma once
 
 #include <algorithm>
@@ -19,7 +19,7 @@ struct SolverInfo {
   std::string_view name;
 };
 
-/// The columns of the table, in the order of SolverKind.
+/// The solvers, in the order of `SolverKind`. They are the columns of `kSupportTable`.
 inline constexpr std::array kSolverTable{SolverInfo{SolverKind::kAls, "squared", "solver.kind", "als"},
                                          SolverInfo{SolverKind::kSubspace, "squared", "solver.kind", "subspace"},
                                          SolverInfo{SolverKind::kSgd, "squared", "solver.kind", "sgd"},
@@ -29,14 +29,14 @@ enum class Support : std::uint8_t {
   kNo,  ///< The setting is rejected. A missing cell has this value.
   kYes,
   kOnGpu,     ///< On a CPU, the setting is ignored with a warning.
-  kWithBf16,  ///< The same, unless the CPU multiplies in bf16.
+  kWithBf16,  ///< On a CPU that does not multiply in bf16, the setting is ignored with a warning.
   kIgnored,   ///< The setting is ignored with a warning.
 };
 
 struct SettingSupport {
   std::string_view key;
   std::array<Support, kSolverTable.size()> by_solver;
-  std::string_view value{};  ///< If this is not empty, the row is about this value alone.
+  std::string_view value{};  ///< If this is not empty, the row applies only to this value of the key.
 
   [[nodiscard]] constexpr Support of(SolverKind solver) const { return by_solver.at(static_cast<std::size_t>(solver)); }
 };
@@ -83,7 +83,7 @@ inline constexpr auto kSupportTable = [] {
   });
 }
 
-/// Whether the solver regularizes rows towards a linear map of their side features.
+/// Returns whether the solver regularizes rows toward a linear map of their side features.
 [[nodiscard]] constexpr bool takes_priors(SolverKind solver) {
   return supports(solver, "model.feature_strength");
 }

@@ -1,7 +1,8 @@
-// How a tile of items is solved when every worker has only the entries of its own users.
+// Solves a tile (a range of items) in a job in which each worker holds only the interactions of its own users.
 //
-// A tile takes one or more passes. In a pass, every worker computes sums over its entries for all items of the tile.
-// Each worker gets the totals of a slice of the tile and computes results from them, which all workers then apply.
+// A tile takes one or more passes. In a pass, every worker computes partial sums over its interactions for all items of
+// the tile. Each worker receives the totals for one slice of the tile and computes results from them, which all workers
+// then apply.
 #pragma once
 
 #include <cstddef>
@@ -16,30 +17,31 @@
 
 namespace concerto {
 
-/// What the tiles of a sweep share. It outlives their solvers.
+/// The inputs that all tiles of a sweep share. They must outlive the tile solvers.
 struct TileInputs {
   Backend* backend = nullptr;
   std::uint32_t workers = 1;
   std::uint32_t worker = 0;
-  RowIndex users = 0;  ///< The number of users on all workers.
+  RowIndex users = 0;  ///< The total number of users over all workers.
   std::function<const FactorTable&()> host_items;
   TileProblem problem{};
-  std::vector<EntryIndex> counts{};    ///< by item, over all users; valid in own slices
+  /// Each item's interaction count over all users. Only valid for this worker's slices.
+  std::vector<EntryIndex> counts{};
   std::unique_ptr<Buffer> prepared{};  ///< Keeps alive what RowSolver::begin_tiles() has put into `problem`.
 };
 
-/// Works on one tile at a time, and leaves the items' table alone. On a GPU, all floats are in device memory.
+/// Works on one tile at a time, and does not modify the item factor matrix. On a GPU, all spans are in device memory.
 class TileSolver {
  public:
   virtual ~TileSolver() = default;
 
-  /// Floats for each item in the sums and in the results of a pass.
+  /// These return the number of floats per item in the sums and in the results of a pass.
   [[nodiscard]] virtual std::size_t sum_floats(std::uint32_t pass) const = 0;
   [[nodiscard]] virtual std::size_t result_floats(std::uint32_t pass) const = 0;
 
   virtual void sum(std::uint32_t pass, RowRange tile, std::span<float> sums) = 0;
   virtual void solve(std::uint32_t pass, RowRange slice, std::span<const float> totals, std::span<float> results) = 0;
-  /// Takes the results of the whole tile. After the last pass, returns its new rows as pack_rows() lays them out.
+  /// Applies the results for the whole tile. After the last pass, returns the new rows in the layout of `pack_rows()`.
   virtual std::span<const float> apply(std::uint32_t /*pass*/, std::span<const float> results) { return results; }
 };
 
@@ -55,10 +57,12 @@ void for_each_item(const TileInputs& inputs, std::size_t count, const Visit& vis
                                          : visit_range(0, count, 0);
 }
 
-/// `parts` has the sums of one worker after the other. `totals` may be the first of them.
+/// Adds up the workers' partial sums in worker order. `parts` holds them back to back, and `totals` may alias the first
+/// part.
 void add_in_worker_order(const TileInputs& inputs, std::span<const float> parts, std::span<float> totals);
 
-/// Returns `on_host`, or on a GPU a solver with the same layouts that runs the kernels which `make` returns.
+/// Returns `on_host` on a CPU. On a GPU, returns a solver with the same data layouts that runs the kernels which `make`
+/// creates.
 [[nodiscard]] std::unique_ptr<TileSolver> on_backend(const TileInputs& inputs, std::unique_ptr<TileSolver> on_host,
                                                      std::unique_ptr<DeviceTile> (Device::*make)());
 

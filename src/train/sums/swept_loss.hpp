@@ -1,4 +1,5 @@
-// The users' share of the loss, as a by-product of their sweep. It saves a pass over the entries and a Gram matrix.
+// Collects the users' share of the loss as a by-product of their sweep. This saves a pass over the interactions and the
+// computation of a Gram matrix.
 #pragma once
 
 #include <algorithm>
@@ -21,17 +22,19 @@ namespace concerto {
   return sum;
 }
 
-/// The swept loss is a difference of terms in fp32, so it is not accurate if it is tiny compared with them.
+/// Returns whether a loss from a sweep can be trusted. It is a difference of fp32 terms, so it is inaccurate if it is
+/// tiny compared with `of_zeros`, the loss of all-zero factors.
 [[nodiscard]] inline bool is_swept_loss_accurate(double loss, double of_zeros) {
   return loss > 0.01 * of_zeros;
 }
 
-/// Keeps a sum for each chunk, so that the total depends neither on threads nor on workers.
+/// Accumulates the losses of rows. It keeps one sum per chunk of rows, so that the total does not depend on the number
+/// of threads or workers.
 class SweptLoss {
  public:
   static constexpr float kUnknown = std::numeric_limits<float>::quiet_NaN();
 
-  /// Takes the losses of `rows`, which are whole chunks of a table with `table_rows` rows.
+  /// Records the losses of `rows`, which must be whole chunks of a factor matrix with `table_rows` rows.
   void note(RowIndex table_rows, RowRange rows, std::span<const float> losses) {
     chunk_rows_ = chunk_rows(table_rows);
     sums_.resize(chunk_count(table_rows), kUnknown);
@@ -42,7 +45,7 @@ class SweptLoss {
     }
   }
 
-  /// The sum over whole chunks, or NaN if the loss of one of their rows is unknown.
+  /// Returns the loss of `rows`, which must be whole chunks, or NaN if the loss of any of them is unknown.
   [[nodiscard]] double of(RowRange rows) const {
     if (sums_.empty()) return kUnknown;
     return tree_sum(std::span(sums_).subspan(rows.begin / chunk_rows_, (rows.size() + chunk_rows_ - 1) / chunk_rows_));

@@ -1,7 +1,8 @@
-// Folding in users of a softmax model, at a cost for each user that does not grow with the number of items.
+// Folds in users of a softmax model, at a cost per user that does not grow with the number of items.
 //
-// Negatives are drawn once for a model. A user starts at the mean of their items, and takes a few steps against the
-// sample of the anchor nearest to that mean. The result does not depend on who else is folded in.
+// Negatives are sampled once per model, with one sample for each anchor (the centroid of a cluster of items). A user
+// starts at the mean of their items, and takes a few gradient steps against the sample of the anchor nearest to that
+// mean. The result does not depend on which other users are folded in.
 
 #include <algorithm>
 #include <cmath>
@@ -19,7 +20,8 @@ namespace {
 constexpr RowIndex kMostCandidates = 65'536;
 constexpr std::uint32_t kNegatives = 1536;
 
-/// The softmax loss has no penalty, so the features count like one more interaction.
+/// Blends the `prior` from a user's features into the user's direction. The softmax loss has no penalty, so the prior
+/// is weighted like one more interaction.
 void blend_directions(std::span<const float> prior, std::size_t interactions, std::span<float> user) {
   const std::span<float> direction = user.first(user.size() - 1);
   for (std::size_t c = 0; c < direction.size(); ++c) direction[c] += prior[c] / static_cast<float>(interactions);
@@ -47,7 +49,8 @@ SoftmaxFoldIn::SoftmaxFoldIn(Backend& backend, const FixedItems& fixed, const Ob
       terms_{Side::kUsers, static_cast<float>(objective.temperature), static_cast<float>(objective.balance),
              static_cast<float>(objective.popularity)} {
   const RowIndex items = fixed.trained_rows;
-  std::vector<RowIndex> first(std::min(items, kMostCandidates));  // Rows are in random order.
+  // Rows are in random order, so the first ones are a random sample.
+  std::vector<RowIndex> first(std::min(items, kMostCandidates));
   std::iota(first.begin(), first.end(), RowIndex{0});
   const FactorTable candidates = items_.rows(first);
   std::vector<EntryIndex> offsets{0};
@@ -111,7 +114,8 @@ FoldIn SoftmaxSolver::fold_in(Backend& backend, const FixedItems& items) const {
   return SoftmaxFoldIn(backend, items, options_.objective);
 }
 
-/// A user is not a linear function of the history, so the parts are the cosine similarities to the item.
+/// A user's factors are not a linear function of the history, so the explanation lists the cosine similarity of each
+/// history item to `item` instead.
 Explanation SoftmaxSolver::explain(const FixedItems& items, const CompressedRows& history,
                                    std::span<const float> /*user*/, RowIndex item, ThreadPool& /*pool*/) const {
   const auto product = [&table = *items.table](RowIndex a, RowIndex b) {

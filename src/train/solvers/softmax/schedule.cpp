@@ -1,4 +1,5 @@
-// See schedule.hpp. The constants were chosen on validation sets of Gowalla, CiteULike and Amazon Beauty.
+// The schedule of the softmax loss (see schedule.hpp). The constants were chosen on validation sets of Gowalla,
+// CiteULike and Amazon Beauty.
 #include "train/solvers/softmax/schedule.hpp"
 
 #include <algorithm>
@@ -17,20 +18,21 @@ constexpr double kFirstExtraTemperature = 1.5;
 constexpr double kGrowthOfSamples = 3.0;
 constexpr std::size_t kClusteredPerAnchor = 32;
 
-/// Falls from 1 in the first epoch to 0 in the last.
+/// Returns the fraction of training that remains, from 1 in the first epoch to 0 in the last.
 double share_left(const TrainOptions& options, std::uint32_t epoch) {
   if (epoch >= options.epochs) return 0.0;
   return static_cast<double>(options.epochs - std::max(epoch, 1U)) / (options.epochs - 1);
 }
 
-/// Falls quickly from 1 while the rows are still close to random. They then take long steps, and items are hardly
-/// pushed, which resembles a power iteration and finds the coarse structure in a few epochs.
+/// Estimates how close the rows still are to their random start. The value falls quickly from 1. While it is high, rows
+/// take long steps and items are hardly repelled by negatives, which resembles a power iteration and finds the coarse
+/// structure in a few epochs.
 double randomness(const TrainOptions& options, std::uint32_t epoch) {
   return options.is_warm ? 0.0 : std::pow(share_left(options, epoch), 1.5) * std::pow(0.75, std::max(epoch, 2U) - 2);
 }
 
 double rate_of(const TrainOptions& options, std::uint32_t epoch) {
-  // A short run from a model must not shake it more than the remaining epochs can repair.
+  // A short warm-started run must not perturb the model more than the remaining epochs can repair.
   const double first = options.is_warm ? std::clamp(0.25 * options.epochs, 0.8, kFirstRate) : kFirstRate;
   const double last = std::max(kLastRate, first / 2.0 / options.epochs);
   return last + (first - last) * share_left(options, epoch) + kExtraRateWhileRandom * randomness(options, epoch);
@@ -70,7 +72,7 @@ SoftmaxTerms softmax_terms(const TrainOptions& options, Side side, std::uint32_t
 }
 
 double temperature_of(const TrainOptions& options, std::uint32_t epoch) {
-  // A short run has no time to cool down from far above.
+  // A short run has too few epochs to anneal from a much higher temperature.
   const double first = options.is_warm ? 0.0 : std::min(kFirstExtraTemperature, 0.06 * options.epochs);
   return options.objective.temperature * (1.0 + first * std::pow(share_left(options, epoch), 3.0));
 }

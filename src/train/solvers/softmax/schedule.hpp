@@ -1,4 +1,5 @@
-// What the sweeps of the softmax loss do in each epoch, and the random choices of their negatives.
+// The per-epoch schedule of the softmax loss (learning rate, temperature and sample size), and the random choices for
+// sampling negatives.
 //
 // Everything here is a function of the options, the epoch and the lengths of the rows. A model therefore does not
 // depend on the number of threads, or on which worker owns a row.
@@ -12,19 +13,20 @@
 
 namespace concerto {
 
-/// The rate falls linearly, which averages out the noise of the samples. Unless training starts from a model, the
-/// temperature starts high, so that coarse structure forms first. Epochs count from 1.
+/// Returns the parameters of the steps in an epoch, which counts from 1. The learning rate falls linearly, which
+/// averages out the sampling noise. Unless training is warm-started, the temperature starts high, so that coarse
+/// structure forms first.
 [[nodiscard]] SoftmaxTerms softmax_terms(const TrainOptions& options, Side side, std::uint32_t epoch);
 
 [[nodiscard]] double temperature_of(const TrainOptions& options, std::uint32_t epoch);
 
-/// The size of the samples, which grows to options.negatives as the rate falls.
+/// Returns the number of negatives per sample, which grows to `options.negatives` as the learning rate falls.
 [[nodiscard]] std::uint32_t negatives_of_epoch(const TrainOptions& options, std::uint32_t epoch);
 
-/// The rates of the steps that compute a row from zero.
+/// Returns the learning rates of the successive steps that compute a row from scratch.
 [[nodiscard]] std::span<const float> rates_from_zero() noexcept;
 
-/// The arrays of a NegativeDraw.
+/// Owns the arrays that a `NegativeDraw` refers to.
 struct DrawPlan {
   std::vector<RowIndex> pool;
   std::vector<float> pool_weights;
@@ -37,7 +39,8 @@ struct DrawPlan {
   }
 };
 
-/// Rows with many entries are more likely to be in the pool, and to place the anchors. Empty rows are in neither.
+/// Makes the random choices for sampling negatives. Rows with many interactions are more likely to be chosen for the
+/// pool of candidates and for clustering. Rows without interactions are never chosen.
 [[nodiscard]] DrawPlan plan_draw(const RowLengths& fixed, Side fixed_side, RowIndex moved_rows, std::uint32_t negatives,
                                  std::uint64_t seed, std::uint64_t stream);
 

@@ -1,4 +1,4 @@
-// The sweeps of the softmax loss, and the checks of its rows.
+// Implements the sweeps of the softmax loss, the constraints on its rows, and the check for a collapse.
 #include "train/solvers/softmax/solver.hpp"
 
 #include <algorithm>
@@ -15,7 +15,8 @@
 namespace concerto {
 namespace {
 
-/// An update is a short run from a warm start, so Effort::kRefine takes the steps of training.
+/// A sweep of gradient steps. An update of a model is a short warm-started run, so `Effort::kRefine` takes the same
+/// steps as training.
 class SoftmaxSweep final : public RowSweep {
  public:
   SoftmaxSweep(Backend& backend, const TrainOptions& options, const FixedSide& fixed, std::uint32_t epoch)
@@ -25,7 +26,7 @@ class SoftmaxSweep final : public RowSweep {
         terms_(softmax_terms(options, fixed.side == Side::kUsers ? Side::kItems : Side::kUsers, epoch)),
         negatives_(draw_negatives(backend, options, fixed, epoch)) {}
 
-  /// Negatives serve a whole epoch, although their rows change.
+  /// The sampled negatives are kept for the whole epoch, even if their factors change.
   [[nodiscard]] bool update(RowRange /*fixed_rows*/, float /*sign*/) override { return true; }
 
   void solve(const MovedSide& moved, std::span<const RowRange> ranges) override {
@@ -63,7 +64,8 @@ class SoftmaxSweep final : public RowSweep {
   std::unique_ptr<Buffer> negatives_;
 };
 
-/// The plan of a draw does not depend on the factors, so other threads make it while a GPU trains the epochs before.
+/// Sampling plans for the coming epochs. A plan does not depend on the factors, so background threads compute it while
+/// a GPU trains the earlier epochs.
 struct PlansAhead {
   static constexpr std::uint32_t kEpochs = 2;
 
@@ -74,7 +76,9 @@ struct PlansAhead {
     return *std::any_cast<std::shared_ptr<PlansAhead>&>(*fixed.ahead);
   }
 
-  std::vector<EntryIndex> offsets;  ///< The threads read this copy, because a worker's share can change meanwhile.
+  /// A copy of the row offsets for the background threads, because a worker's share of the rows can change while they
+  /// run.
+  std::vector<EntryIndex> offsets;
   std::map<std::uint32_t, std::future<DrawPlan>> plans;
 };
 
@@ -82,10 +86,10 @@ std::uint64_t stream_of_draw(Side side, std::uint32_t epoch, std::uint32_t part)
   return (std::uint64_t{epoch} << 16U | part) << 1U | static_cast<std::uint64_t>(side);
 }
 
-/// The length of the mean direction of the rows that are not zero, or 0 for so few rows that it would mean nothing.
+/// Returns the norm of the mean direction of the nonzero rows, or 0 if there are too few rows for it to be meaningful.
 double concentration_of(const FactorTable& table) {
   constexpr RowIndex kFewestRows = 200;
-  constexpr RowIndex kEnoughRows = 20'000;  // Rows are in random order.
+  constexpr RowIndex kEnoughRows = 20'000;  // Rows are in random order, so the first ones are a random sample.
   std::vector<double> sum(table.rank() - 1);
   RowIndex count = 0;
   for (RowIndex r = 0; r < table.rows() && count < kEnoughRows; ++r) {
@@ -156,7 +160,7 @@ std::vector<RowIndex> SoftmaxSolver::sampled_rows(const FixedSide& fixed, std::u
   return std::move(plan.pool);
 }
 
-/// Without negatives, the sums of a step do not depend on the rows that it moves.
+/// Without negatives, the sums of a step do not depend on the rows being solved, so zeros can stand in for them.
 void SoftmaxSolver::sum_entries(Backend& backend, const SumStep& step, const CompressedRows& entries,
                                 std::span<float> sums) const {
   const auto none = backend.load_negatives({FactorTable({1, options_.rank}), {1, 0, {0, 0}, {}, {}}});
@@ -170,7 +174,8 @@ void SoftmaxSolver::apply_trend(float trend, float /*count*/, std::span<float> i
 }
 
 WorkModel SoftmaxSolver::work() const {
-  return {4.0 * options_.rank, 0.5 * options_.rank * options_.negatives};  // Dense products are several times faster.
+  // The negatives use dense matrix products, which are several times faster.
+  return {4.0 * options_.rank, 0.5 * options_.rank * options_.negatives};
 }
 
 Objective SoftmaxSolver::objective_of_epoch(std::uint32_t epoch) const {
@@ -179,8 +184,8 @@ Objective SoftmaxSolver::objective_of_epoch(std::uint32_t epoch) const {
   return objective;
 }
 
-/// With a balance above 1, the loss also falls if all items move away from all users. If that force wins, the items
-/// crowd around one direction and the ranking is lost.
+/// With a balance above 1, the loss also falls if all items move away from all users. If that effect dominates, the
+/// items crowd around one direction and the ranking is lost.
 Collapse SoftmaxSolver::collapse_of(const FactorTable& items) const {
   const double concentration = concentration_of(items);
   const double drift = (options_.objective.balance - 1.0) * concentration;

@@ -25,9 +25,9 @@ class SoftmaxSolver final : public RowSolver {
   void begin_tiles(const FixedSide& own_users, std::uint32_t epoch, TileInputs& inputs) const override;
   [[nodiscard]] Objective objective_of_epoch(std::uint32_t epoch) const override;
   [[nodiscard]] Collapse collapse_of(const FactorTable& items) const override;
-  /// They find the normalizers and the coarse structure.
+  /// The first two epochs establish the users' normalizers and the coarse structure.
   [[nodiscard]] std::uint32_t opening_epochs() const override { return 2; }
-  /// The negatives of each user are sampled from all items.
+  /// Users cannot be solved in tiles, because each user's negatives are sampled from all items.
   [[nodiscard]] bool is_symmetric() const override { return false; }
   [[nodiscard]] UpdatePlan update_plan() const override { return {.epochs = 12, .rare_item_entries = 3}; }
   [[nodiscard]] MemoryShape::Solver kernel() const override { return MemoryShape::Solver::kSoftmax; }
@@ -37,12 +37,14 @@ class SoftmaxSolver final : public RowSolver {
   TrainOptions options_;
 };
 
-/// Draws the negatives of an epoch, or one worker's share of them if `fixed` is one of several parts of a matrix.
+/// Samples the negatives of an epoch. If `fixed` is one of several `parts` of a matrix, samples only that part's share
+/// of them.
 [[nodiscard]] std::unique_ptr<Buffer> draw_negatives(Backend& backend, const TrainOptions& options,
                                                      const FixedSide& fixed, std::uint32_t epoch,
                                                      std::uint32_t part = 0, std::uint32_t parts = 1);
 
-/// Takes the steps that compute rows which are zero. The rate of `step` is ignored.
+/// Computes rows from scratch with a fixed sequence of steps. The rows must be zero, and the learning rate in `step` is
+/// ignored.
 void step_from_zero(Backend& backend, SoftmaxStep step);
 
 }  // namespace concerto

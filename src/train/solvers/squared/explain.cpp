@@ -1,4 +1,4 @@
-// One system for one user, in double: what the kernels solve for many.
+// Explains a score under a squared loss. It builds and solves one user's linear system in double precision.
 
 #include <algorithm>
 #include <cmath>
@@ -10,7 +10,7 @@
 namespace concerto {
 namespace {
 
-/// The lower half of a symmetric matrix, row by row.
+/// A symmetric matrix in row-major order, of which only the lower triangle is used.
 class SymmetricMatrix {
  public:
   explicit SymmetricMatrix(std::size_t size) : size_(size), values_(size * size) {}
@@ -24,7 +24,7 @@ class SymmetricMatrix {
     }
   }
 
-  /// Solves for `right` by Cholesky's factorization, which takes this matrix's place.
+  /// Replaces `right` by the solution of the linear system. The Cholesky factor overwrites this matrix.
   void solve(std::vector<double>& right) {
     for (std::size_t r = 0; r < size_; ++r) {
       for (std::size_t c = 0; c <= r; ++c) {
@@ -47,7 +47,8 @@ class SymmetricMatrix {
   std::vector<double> values_;
 };
 
-/// An item as a user's system sees it: its factors, and 1 for the user's bias.
+/// Returns an item's vector in a user's linear system: its factors, followed by a 1 for the user's bias if there are
+/// biases.
 std::vector<double> vector_of(const FactorTable& items, RowIndex item) {
   const std::span<const float> factors = items.row(item);
   std::vector<double> vector(factors.begin(), factors.end());
@@ -55,7 +56,8 @@ std::vector<double> vector_of(const FactorTable& items, RowIndex item) {
   return vector;
 }
 
-/// weight * Y'Y. A row of the result belongs to one worker, so sums do not depend on their number.
+/// Adds weight * Y^T Y to `system`, skipping the items in `left_out`. Each row of the result is summed by one thread,
+/// so the result does not depend on the number of threads.
 void add_gram(const FactorTable& items, std::span<const RowIndex> left_out, double weight, SymmetricMatrix& system,
               ThreadPool& pool) {
   constexpr std::size_t kRowsAtATime = 8;

@@ -1,13 +1,14 @@
 // Distributed conjugate gradient for a tile of items (see tile_solver.hpp).
 //
-// An item's system is (sum_k g_k y_k y_k^T + R) x = b. The sum runs over its users, and is known only through the
-// workers' products. R = base * Gram + penalty * I - s s^T / d is applied by the worker that solves the item. Its last
-// term eliminates the bias: s is the sum of the users' vectors, and d is their number plus the penalty of the bias.
+// An item's system is (sum_k g_k y_k y_k^T + R) x = b. The sum runs over the item's users, and is available only
+// through the matrix-vector products that the workers compute. R = base * Gram + penalty * I - s s^T / d is applied by
+// the worker that solves the item. Its last term eliminates the bias: s is the sum of the users' vectors, and d is
+// their number plus the penalty of the bias. Below, p is the search direction.
 //
 //   pass      the workers sum          the results are
 //   0         the residual at x        the first direction, and a step length of 0
 //   1 .. n-1  the product with p       the next direction, and the step length along p
-//   n         the curvature along p    the step length, whether the item has entries, and its bias
+//   n         the curvature along p    the step length, whether the item has interactions, and its bias
 #include <algorithm>
 #include <functional>
 #include <numeric>
@@ -26,12 +27,14 @@ double dot_of(std::span<const float> a, std::span<const float> b) {
   return std::transform_reduce(a.begin(), a.end(), b.begin(), 0.0, std::plus{}, std::multiplies<double>{});
 }
 
-/// The product is exact in double, so all workers get the same bits whether or not their processors fuse it.
+/// Returns to + a * b. The product is exact in double precision, so the result is bit-identical on all workers, with or
+/// without fused multiply-add.
 float add_product(float to, float a, float b) {
   return static_cast<float>(static_cast<double>(to) + static_cast<double>(a) * static_cast<double>(b));
 }
 
-/// `to` may be `from`. The compiler vectorizes this loop, but not std::ranges::transform over two ranges.
+/// Computes to = from + scale * values. `to` may alias `from`. The compiler vectorizes this loop, but not
+/// `std::ranges::transform` over two ranges.
 void add_scaled(std::span<const float> from, float scale, std::span<const float> values, std::span<float> to) {
   for (std::size_t c = 0; c < from.size(); ++c) to[c] = add_product(from[c], scale, values[c]);
 }
@@ -94,14 +97,14 @@ class GradientSolver final : public TileSolver {
   }
 
  private:
-  /// The recurrence of an item of the own slice.
+  /// The conjugate gradient state of one item in this worker's slice.
   struct Item {
     double penalty = 0.0;
-    double divisor = 0.0;  ///< d; 0 if the item has no entries
-    double ratings = 0.0;  ///< the sum of h_k
-    double norm = 0.0;     ///< of the residual, squared; 0 once the item takes no more steps
+    double divisor = 0.0;  ///< d in the formula above, or 0 if the item has no interactions.
+    double ratings = 0.0;  ///< The sum of the right-hand side weights h_k (see `SystemLayout`).
+    double norm = 0.0;     ///< The squared norm of the residual, or 0 once the item takes no more steps.
     double small_enough = 0.0;
-    std::uint32_t steps = 0;  ///< Becomes 0 if the item stops early.
+    std::uint32_t steps = 0;  ///< The maximum number of steps. It becomes 0 if the item stops early.
   };
 
   [[nodiscard]] ProductForm form_of(std::uint32_t pass) const {
@@ -116,11 +119,13 @@ class GradientSolver final : public TileSolver {
     return std::span(rows).subspan(k * rank_, rank_);
   }
 
-  /// Until their first step, the solutions are read in the table, unless its rows are padded.
+  /// Prepares the buffers for a tile. Until the first step, the solutions are read directly from the item factor
+  /// matrix, unless its rows are padded.
   void begin_tile(RowRange tile) {
     tile_ = tile;
     for (std::vector<float>* rows : {&directions_, &moved_}) {
-      if (rows->empty()) reserve_large(*rows, (std::size_t{tile.size()} + 1) * rank_);  // Tiles differ by one row.
+      // Tiles differ in size by at most one row.
+      if (rows->empty()) reserve_large(*rows, (std::size_t{tile.size()} + 1) * rank_);
       rows->resize(std::size_t{tile.size()} * rank_);
     }
     const FactorTable& items = inputs_->host_items();
@@ -146,14 +151,14 @@ class GradientSolver final : public TileSolver {
       std::ranges::copy(total.subspan(rank_, rank_), row(user_sums_, k).begin());
       items_[k].ratings = total.back();
     });
-    if (std::ranges::equal(problem_->gram, gram_)) return;  // It changes once in a sweep.
+    if (std::ranges::equal(problem_->gram, gram_)) return;  // The Gram matrix changes only once per sweep.
     gram_.assign(problem_->gram.begin(), problem_->gram.end());
     base_ = unpack_symmetric<float>(gram_, rank_);
     inverse_ = inverse_preconditioner(base_, rank_, problem_->variant);
     for (float& value : base_) value = static_cast<float>(objective.base_weight() * value);
   }
 
-  /// Leaves R v in `images_` for each vector of the slice.
+  /// Stores R v in `images_` for each vector v of the slice.
   void apply_rest(std::span<const float> vectors) {
     images_.assign(vectors.size(), 0.0F);
     if (!base_.empty()) inputs_->backend->multiply_vectors(base_, rank_, vectors, images_);
@@ -245,21 +250,21 @@ class GradientSolver final : public TileSolver {
   bool has_biases_;
   std::uint32_t last_pass_;
 
-  // Of the whole tile, and the same on all workers.
+  // State of the whole tile, which is the same on all workers.
   RowRange tile_;
-  std::span<const float> solutions_;  ///< in the table or in `moved_`
+  std::span<const float> solutions_;  ///< Points into the item factor matrix or into `moved_`.
   std::vector<float> moved_;
   std::vector<float> directions_;
-  std::vector<float> with_biases_;  ///< the finished rows
-  // Of the own slice.
+  std::vector<float> with_biases_;  ///< The finished rows, if the model has biases.
+  // State of this worker's slice.
   std::vector<Item> items_;
   std::vector<float> residuals_;
-  std::vector<float> user_sums_;  ///< s, with biases
+  std::vector<float> user_sums_;  ///< s in the formula above. Empty without biases.
   std::vector<float> images_;
-  // Of the sweep.
+  // State of the sweep.
   std::vector<float> gram_;
-  std::vector<float> base_;     ///< base * Gram, in full
-  std::vector<float> inverse_;  ///< of the preconditioner, if there is one
+  std::vector<float> base_;     ///< base * Gram, as a full square matrix.
+  std::vector<float> inverse_;  ///< The inverse of the preconditioner, or empty if there is none.
 };
 
 }  // namespace

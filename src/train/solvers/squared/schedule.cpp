@@ -1,18 +1,20 @@
-// How ALS changes from epoch to epoch: its start, its momentum, and the steps of conjugate gradient. The constants gave
-// the lowest training loss after seven epochs on dense and sparse data, and nearby values do about as well.
+// The per-epoch schedule of ALS: its initialization, its momentum, and the number of conjugate gradient steps. The
+// constants gave the lowest training loss after seven epochs on dense and sparse data, and nearby values do about as
+// well.
 #include <algorithm>
 
 #include "train/solvers/squared/solver.hpp"
 
 namespace concerto {
 
-/// The leading singular vector of implicit feedback is positive, and normal values take up to two epochs to find it.
+/// The leading singular vector of implicit feedback is positive, and a normally distributed start takes up to two
+/// epochs to find it.
 bool SquaredSolver::starts_positive() const {
   return options_.preconditions && options_.accelerate && options_.objective.is_implicit();
 }
 
-/// Momentum needs no guard. The loss is a parabola on the line from a row to the result of its steps, so going beyond
-/// that result by less than the way there still lowers the loss.
+/// Momentum needs no safeguard. The loss is a parabola along the line from a row to the result of its steps, so
+/// overshooting that result by less than the distance traveled still lowers the loss.
 double SquaredSolver::scheduled_momentum(std::uint32_t epoch, Side side) const {
   // The first epoch starts from random values, so its change has no direction that is worth following.
   if (!options_.accelerate || options_.solver != SolverKind::kAls || epoch <= 1) return 0.0;
@@ -25,7 +27,8 @@ double SquaredSolver::scheduled_momentum(std::uint32_t epoch, Side side) const {
 }
 
 CgVariant SquaredSolver::variant_of(std::uint32_t epoch, RowIndex fixed_rows) const {
-  // A row's own entries add to the same directions as the Gram matrix, so that counts several times.
+  // A row's own interactions add curvature in the same directions as the Gram matrix, so the preconditioner uses a
+  // multiple of the Gram matrix.
   constexpr double kGramMultiple = 4.0;
   constexpr double kLeastPenalty = 1e-12;
   constexpr std::uint32_t kLongRow = 256;
@@ -35,7 +38,8 @@ CgVariant SquaredSolver::variant_of(std::uint32_t epoch, RowIndex fixed_rows) co
   variant.gram_weight =
       kGramMultiple * objective.base_weight() / std::max(objective.penalty(1.0, fixed_rows), kLeastPenalty);
   if (!options_.accelerate || epoch >= options_.epochs) return variant;
-  // Long rows resemble the Gram matrix most. They would still zigzag if they took a single step in every epoch.
+  // The systems of long rows are closest to the Gram matrix, so a single step suffices. It is used only in every second
+  // epoch, because they would otherwise zigzag.
   if (epoch % 2 == 0) variant.single_step_entries = kLongRow;
   if (epoch == 1 && !options_.is_warm) variant.single_step_entries = 0;
   return variant;

@@ -1,4 +1,4 @@
-// The sweeps of ALS and iALS++, and their costs.
+// Implements the sweeps of ALS and iALS++, and their cost models.
 #include "train/solvers/squared/solver.hpp"
 
 #include <algorithm>
@@ -13,7 +13,8 @@
 namespace concerto {
 namespace {
 
-/// Looks at evenly spaced runs of rows, so that it reads few pages of a large file.
+/// Estimates the fraction and the mean length of the nonempty rows that have at most `rank` interactions. It samples
+/// evenly spaced runs of rows, so that it reads few pages of a large file.
 ShortRows sample_short_rows(const RowLengths& lengths, std::uint32_t rank) {
   constexpr std::uint64_t kRuns = 64;
   constexpr std::uint64_t kRowsOfRun = 64;
@@ -123,7 +124,7 @@ class SquaredSweep final : public RowSweep {
 }  // namespace
 
 Objective SquaredSolver::constrained_objective() const {
-  constexpr double kSlightPenalty = 1e-3;  // The constrained kernel needs a system that is not singular.
+  constexpr double kSlightPenalty = 1e-3;  // The constrained kernel needs a nonsingular system.
   Objective objective = options_.objective;
   if (objective.nonnegative || !options_.nonnegative || options_.rank > kMaxCholeskyRank) return objective;
   objective.nonnegative = true;
@@ -133,7 +134,7 @@ Objective SquaredSolver::constrained_objective() const {
 
 void SquaredSolver::constrain(Side /*side*/, bool is_warm, std::span<float> row) const {
   if (!options_.nonnegative) return;
-  // A random value keeps its size, and a learned one is projected.
+  // A random value keeps its magnitude, and a trained value is clipped at zero.
   for (float& value : row) value = is_warm ? std::max(value, 0.0F) : std::fabs(value);
 }
 

@@ -31,16 +31,18 @@ class SquaredSolver final : public RowSolver {
   }
 
  private:
-  /// Returns the objective with the constraint that SGD keeps in its options.
+  /// Returns the objective, with the non-negativity constraint added if it is only set in the options, as it is for
+  /// SGD.
   [[nodiscard]] Objective constrained_objective() const;
   [[nodiscard]] CgVariant variant_of(std::uint32_t epoch, RowIndex fixed_rows) const;
 
   TrainOptions options_;
 };
 
-/// Solves a tile in one pass, whose sums are the items' linear systems.
+/// Returns a solver that needs one pass per tile, in which the workers sum the items' linear systems.
 [[nodiscard]] std::unique_ptr<TileSolver> make_system_tiles(const TileInputs& inputs, const TrainOptions& options);
-/// Runs conjugate gradient in cg_steps + 1 passes, whose sums are matrix-vector products.
+/// Returns a conjugate gradient solver that needs `cg_steps` + 1 passes per tile, in which the workers sum
+/// matrix-vector products.
 [[nodiscard]] std::unique_ptr<TileSolver> make_gradient_tiles(const TileInputs& inputs, const TrainOptions& options);
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// See summed_solve.hpp.
+// Solves rows from explicitly summed linear systems (see summed_solve.hpp).
 #include "train/solvers/squared/summed_solve.hpp"
 
 #include <algorithm>
