@@ -1,4 +1,4 @@
-// A policy as five numbers, followed by a word if the job has a coordinator.
+// Encodes a policy as five numbers, followed by the word "coordinator" if `has_coordinator` is set.
 #include "concerto/comm/job_policy.hpp"
 
 #include <sstream>

@@ -1,4 +1,5 @@
-// Compare-and-swap where answers get lost; a watch from the revision of a listing.
+// See patient_calls.hpp. Writes use compare-and-swap, which is safe to retry if a reply is lost. A watch starts at the
+// revision of the preceding listing.
 #include "concerto/comm/patient_calls.hpp"
 
 #include <algorithm>

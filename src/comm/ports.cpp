@@ -1,5 +1,5 @@
-// A port is reserved by a name among the abstract local sockets. Like ports these belong to a network namespace, and
-// they end with their process.
+// A port is reserved by binding an abstract Unix socket that is named after it. Like ports, these names belong to a
+// network namespace and are released when their process exits.
 #include "concerto/comm/ports.hpp"
 
 #include <system_error>
@@ -39,7 +39,7 @@ std::string host_and_port(const std::string& host, std::uint32_t port) {
 ReservedPort::ReservedPort(const std::string& address, const std::optional<PortRange>& range) {
   if (!range) return;
   std::string why = "all are in use by other workers";
-  // From the top: the launchers of later jobs are likely to be given the first.
+  // Search from the top, because the launchers of later jobs are likely to be given the first port of the range.
   for (std::uint16_t port = range->last; port >= range->first && port > 0; --port) {
     Socket claim(AF_UNIX, SOCK_STREAM);
     if (!claim_port(claim, port)) continue;

@@ -1,4 +1,4 @@
-// Looking up the tables of roles.hpp.
+// Implements the lookups in the tables of roles.hpp.
 #include "concerto/comm/roles.hpp"
 
 #include <algorithm>

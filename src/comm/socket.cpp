@@ -1,4 +1,4 @@
-// Sockets that never block, and poll.
+// Implements `Socket` with non-blocking sockets and poll.
 #include "comm/socket.hpp"
 
 #include <algorithm>
@@ -27,7 +27,7 @@ Failure socket_failure(int number = errno) {
 
 bool poll_until(std::vector<pollfd>& waits, Deadline deadline, const std::stop_token& stop) {
   constexpr std::chrono::milliseconds kLongestPoll = std::chrono::hours(1);
-  const int bell = ::eventfd(0, EFD_CLOEXEC);  // where there is none to be had, poll skips it
+  const int bell = ::eventfd(0, EFD_CLOEXEC);  // If this fails, poll ignores the negative descriptor.
   waits.push_back({bell, POLLIN, 0});
   bool is_ready = false;
   {
@@ -73,7 +73,7 @@ std::string SocketAddress::host() const {
 }
 
 std::string SocketAddress::text() const {
-  sockaddr_in begin{};  // both families have their port at the same place
+  sockaddr_in begin{};  // IPv4 and IPv6 addresses have the port at the same offset.
   std::memcpy(&begin, &storage, sizeof begin);
   return host_and_port(host(), ntohs(begin.sin_port));
 }

@@ -1,4 +1,5 @@
-// A socket of the system with calls that wait until a deadline: for the few bytes before a transport takes over.
+// A thin socket wrapper whose calls wait until a deadline. It is meant for the few bytes that are exchanged before a
+// transport takes over the connection.
 #pragma once
 
 #include <cstddef>
@@ -21,16 +22,17 @@ struct SocketAddress {
   sockaddr_storage storage{};
   socklen_t size = sizeof storage;
 
-  /// Of "HOST:PORT" or "[V6]:PORT"; nothing where it leads nowhere.
+  /// Resolves "HOST:PORT" or "[V6]:PORT". Returns nullopt if that fails.
   [[nodiscard]] static std::optional<SocketAddress> resolve(const std::string& address);
   [[nodiscard]] const sockaddr* get() const { return reinterpret_cast<const sockaddr*>(&storage); }
-  /// In numbers.
+  /// Returns the host in numeric form.
   [[nodiscard]] std::string host() const;
-  /// What resolve() reads.
+  /// Returns the address in the form that `resolve` accepts.
   [[nodiscard]] std::string text() const;
 };
 
-/// Failures have the system's words; kTimeout at a deadline, which a `stop` brings forward.
+/// Owns a non-blocking socket. Failures carry the operating system's error message. A call fails with kTimeout at its
+/// deadline or on a stop request.
 class Socket {
  public:
   Socket() = default;
@@ -45,13 +47,14 @@ class Socket {
   [[nodiscard]] static Result<Socket> listen(const std::string& address);
   [[nodiscard]] static Result<Socket> connect(const std::string& address, Deadline deadline,
                                               const std::stop_token& stop = {});
-  /// Which of them has something to read or to accept; nothing at the deadline.
+  /// Returns the index of a socket that has data to read or a connection to accept. Returns nullopt at the deadline or
+  /// on a stop request.
   [[nodiscard]] static std::optional<std::size_t> await_any(const std::vector<const Socket*>& sockets,
                                                             Deadline deadline, const std::stop_token& stop = {});
 
-  /// Does not wait.
+  /// Accepts a pending connection. Does not block.
   [[nodiscard]] Result<Socket> accept() const;
-  /// No more than the system takes at once.
+  /// Writes the bytes with one non-blocking call. Fails if the operating system does not accept all of them at once.
   [[nodiscard]] Result<void> write(std::string_view bytes) const;
   [[nodiscard]] Result<std::string> read(std::size_t bytes, Deadline deadline, const std::stop_token& stop = {}) const;
 

@@ -1,5 +1,6 @@
-// A network whose end need not wait. Channels that are closed send what they have queued and wait for the other side's
-// goodbye, which takes seconds with a peer that is stopped or cut off; that it is may be known only after the closing.
+// A network that can be destroyed without waiting for its peers. A closed channel sends its queued messages and waits
+// for the peer to close too. This takes seconds if the peer is suspended or unreachable, which may become known only
+// after the channel was closed.
 #pragma once
 
 #include <chrono>
@@ -17,7 +18,8 @@
 
 namespace concerto {
 
-/// Keeps all its channels until it is destroyed, and cuts them then if `abandoned` has been requested.
+/// Keeps all its channels alive until it is destroyed. The destructor cuts them if a stop has been requested on
+/// `abandoned`.
 class AbandonableNetwork final : public Network {
  public:
   AbandonableNetwork(std::unique_ptr<Network> below, std::stop_token abandoned)
@@ -55,7 +57,7 @@ class AbandonableNetwork final : public Network {
   std::stop_token abandoned_;
   std::mutex mutex_;
   std::vector<std::shared_ptr<Channel>> channels_;
-  std::unique_ptr<Network> below_;  ///< ends first: its thread calls keep()
+  std::unique_ptr<Network> below_;  ///< Declared last so that it is destroyed first, because its thread calls `keep`.
 };
 
 }  // namespace concerto

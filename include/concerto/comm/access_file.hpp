@@ -1,5 +1,5 @@
-// What an operator or a reader of one job holds: where the job is, and a certificate with its private key. Unlike the
-// control file it gives one role, for a time, and can be revoked.
+// The access file that an operator or a reader of one job holds. It contains the job's address and a certificate with
+// its private key. Unlike the control file, it grants only one role, expires, and can be revoked.
 #pragma once
 
 #include <filesystem>
@@ -12,17 +12,19 @@
 namespace concerto {
 
 struct JobAccess {
-  std::string address;  ///< these three as in JobContact
+  std::string address;  ///< `address`, `local_address` and `host` have the same meaning as in `JobContact`.
   std::string local_address;
   std::string host;
   Credentials credentials;
 };
 
-/// Four lines, then the credentials as PEM; and back. Error{kBadInput} naming `where`.
+/// Convert to and from the text of an access file: four header lines followed by the credentials in PEM format. Parsing
+/// throws Error{kBadInput}, naming `where`, if the text is malformed.
 [[nodiscard]] std::string format_job_access(const JobAccess& access);
 [[nodiscard]] JobAccess parse_job_access(std::string_view text, const std::string& where);
 
-/// Error{kBadInput} also where all users can read it, or its certificate has expired.
+/// Reads an access file. Throws Error{kBadInput} if it is malformed, if all users can read it, or if its certificate
+/// has expired.
 [[nodiscard]] JobAccess read_access_file(const std::filesystem::path& file);
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// Something that an audit log (audit_log.hpp) is to keep, and the way there.
+// An event for the audit log (audit_log.hpp), and the callback that reports it.
 #pragma once
 
 #include <functional>
@@ -7,12 +7,13 @@
 namespace concerto {
 
 struct AuditEvent {
-  std::string kind;  ///< a word of docs/access.md: "joined", "refused", "snapshot"
-  std::string by;    ///< who did or decided it: "operator 7", "rank 2"
-  std::string what;  ///< one line; any bytes
+  std::string kind;  ///< One of the event names in docs/access.md, such as "joined", "refused" or "snapshot".
+  std::string by;    ///< The actor that caused the event, such as "operator 7" or "rank 2".
+  std::string what;  ///< A one-line description, which may contain arbitrary bytes.
 };
 
-/// From any thread; it neither throws nor waits for another process. May be empty.
+/// Receives audit events. It can be called from any thread, and neither throws nor waits for another process. The
+/// function may be empty.
 using AuditSink = std::function<void(const AuditEvent&)>;
 
 }  // namespace concerto

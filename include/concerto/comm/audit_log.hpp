@@ -1,8 +1,10 @@
-// A file of JSON lines to which records are only added. Each names the SHA-256 of the one before and is signed
-// (Ed25519), under a key that its writer draws, names in its first record, and takes with it when it ends.
+// A tamper-evident, append-only log of JSON lines. Each record contains the SHA-256 hash of the previous record and is
+// signed with Ed25519. Each writer generates its own key pair, publishes the public key in its first record, and never
+// stores the private key.
 //
-// So nobody can change, drop or move a record unseen without writing all that follows anew, under another key. That,
-// and a cut at the end of a writer, shows against a *head* that was kept elsewhere.
+// A record therefore cannot be changed, removed or moved undetected without rewriting all later records under another
+// key. Such a rewrite, or a truncation just after a writer's last record, is detected by comparing the log with an
+// `AuditHead` that was kept elsewhere.
 #pragma once
 
 #include <cstdint>
@@ -19,37 +21,39 @@
 
 namespace concerto {
 
-/// Of the newest record at some time. All texts are hexadecimal digits.
+/// Identifies the record that was the newest at some point in time. All strings are hexadecimal.
 struct AuditHead {
   std::uint64_t records = 0;
   std::string hash;
-  std::string signer;  ///< the public key
+  std::string signer;  ///< The writer's public key.
   std::string signature;
   friend bool operator==(const AuditHead&, const AuditHead&) = default;
 };
-/// One JSON object, and back; nothing for other text.
+/// Convert a head to and from one JSON object. Parsing returns nullopt for any other text.
 [[nodiscard]] std::string encode_audit_head(const AuditHead& head);
 [[nodiscard]] std::optional<AuditHead> parse_audit_head(std::string_view text);
 
-/// The one writer of a file, as long as it lives. Thread-safe.
+/// Appends to an audit log. While this object exists, it is the only writer of the file. Thread-safe.
 class AuditLog {
  public:
-  /// Refusals beyond so many a second are counted instead: strangers must not fill the disk.
+  /// "refused" events beyond this many per second are only counted, so that unauthorized clients cannot fill the disk.
   static constexpr std::uint32_t kMostRefusalsASecond = 200;
   enum class Open : std::uint8_t { kMakeOrContinue, kContinue };
 
-  /// Adds the record "opened". Error{kBadInput} where another process writes the file, or it does not end with a whole
-  /// record; Error{kIo}. `log` hears of records that cannot be written.
+  /// Opens the log and adds the record "opened". Throws Error{kBadInput} if another process is writing the file or if
+  /// it does not end with a complete record, and Error{kIo} on an I/O error. Later write failures are reported to
+  /// `log`.
   AuditLog(const std::filesystem::path& path, const std::string& by, const std::string& purpose, Log log,
            Open open = Open::kMakeOrContinue);
-  /// Adds "closed", and makes all durable.
+  /// Adds the record "closed" and flushes the file to disk.
   ~AuditLog();
   AuditLog(const AuditLog&) = delete;
   AuditLog& operator=(const AuditLog&) = delete;
 
-  /// Some 50 microseconds. What cannot be written is counted, and the next record says how many that were.
+  /// Appends a record, which takes about 50 microseconds. Records that cannot be written are counted, and the count is
+  /// logged with the next successful write.
   void add(const AuditEvent& event) noexcept;
-  /// Makes what was added durable.
+  /// Flushes the added records to disk, and returns the head of the log.
   AuditHead sync();
 
  private:
@@ -60,12 +64,14 @@ class AuditLog {
 struct AuditVerdict {
   AuditHead head;
   std::uint64_t writers = 0;
-  std::vector<std::uint64_t> unclosed;  ///< last records of writers that were followed by another without "closed"
+  /// The number of the last record of each writer that ended without "closed" and was followed by another writer.
+  std::vector<std::uint64_t> unclosed;
   bool is_being_written = false;
 };
 
-/// Reads all of it. Error{kCorrupt} naming the first line that is not as it was written, a head that is not in it, or
-/// an end without "closed" where nobody writes; Error{kIo}.
+/// Reads and verifies the whole log. Throws Error{kCorrupt}, naming the line, if a record was altered, if one of
+/// `heads` is not in the log, or if the log lacks a final "closed" although no process is writing it. Throws Error{kIo}
+/// if the file cannot be read.
 [[nodiscard]] AuditVerdict verify_audit_log(const std::filesystem::path& path, std::span<const AuditHead> heads);
 
 }  // namespace concerto

@@ -1,5 +1,5 @@
-// Of whom a communicator is made, where ranks come and go. Its own ranks are places, 0 to its size - 1; keys of the
-// store, certificates and messages have the ranks of the run.
+// The members of a communicator in a run whose workers can join and leave. The communicator numbers its members by
+// position (`place`), from 0 to its size - 1. Store keys, certificates and messages use the run's rank numbers instead.
 #pragma once
 
 #include <stop_token>
@@ -11,8 +11,10 @@
 namespace concerto {
 
 struct Formation {
-  std::vector<RankLife> members;  ///< by place, the same on all; empty: each place is that rank, in any life
-  std::stop_token stop;           ///< ends connecting with a failure, whomever it waits for
+  /// The members by position, identical on all workers. If empty, each position stands for the rank with that number,
+  /// in any incarnation.
+  std::vector<RankLife> members;
+  std::stop_token stop;  ///< Makes connecting fail at once, regardless of which worker it is waiting for.
 
   [[nodiscard]] Rank rank_at(Rank place) const noexcept { return place < members.size() ? members[place].rank : place; }
 };

@@ -1,5 +1,5 @@
-// What a process shows and whom it trusts, where both change while its networks live. A handshake takes what is so at
-// its beginning; connections that stand are not touched.
+// Holds a process's certificate and the authorities that it trusts, both of which can change while its networks are
+// running. A handshake uses the values that are current when it begins. Established connections are not affected.
 #pragma once
 
 #include <algorithm>
@@ -21,13 +21,14 @@ class Keyring {
     const std::lock_guard lock(mutex_);
     return credentials_;
   }
-  /// Takes certificate and key, which are of the same identity and authority as before.
+  /// Replaces the certificate and the private key. The identity and the authority must be the same as before.
   void renew(const Credentials& renewed) {
     const std::lock_guard lock(mutex_);
     credentials_.certificate = renewed.certificate;
     credentials_.private_key = renewed.private_key;
   }
-  /// Replaces Credentials::trusted. Networks that were made while that was empty go on trusting their own authority.
+  /// Replaces `Credentials::trusted`. Networks that were created while that list was empty keep trusting their own
+  /// authority.
   void trust(std::vector<std::string> fingerprints) {
     const std::lock_guard lock(mutex_);
     credentials_.trusted = std::move(fingerprints);

@@ -1,4 +1,4 @@
-// Ports out of a range that a firewall leaves open, shared out among the processes of a machine.
+// Allocates ports to the processes of a machine from a range, such as one that a firewall leaves open.
 #pragma once
 
 #include <cstdint>
@@ -8,7 +8,7 @@
 
 namespace concerto {
 
-/// Both ends belong to it.
+/// A range of ports that includes both ends.
 struct PortRange {
   std::uint16_t first = 1;
   std::uint16_t last = 1;
@@ -16,18 +16,19 @@ struct PortRange {
   friend bool operator==(const PortRange&, const PortRange&) = default;
 };
 
-/// Of "29400-29499" or "29400"; nothing unless 1 <= first <= last <= 65535.
+/// Parses "29400-29499" or "29400". Returns nullopt unless 1 <= first <= last <= 65535.
 [[nodiscard]] std::optional<PortRange> parse_port_range(std::string_view text);
 
-/// "10.0.0.1:29400", "[::1]:29400".
+/// Formats an address such as "10.0.0.1:29400" or "[::1]:29400".
 [[nodiscard]] std::string host_and_port(const std::string& host, std::uint32_t port);
 
-/// A port that nobody listened at, and that no other ReservedPort of the machine gets while this one lives. It does not
-/// listen itself: its holder may, as often as it likes.
+/// Reserves a port that was free, so that no other `ReservedPort` on the machine gets it while this object exists. The
+/// object does not listen on the port. Its owner may do so any number of times.
 class ReservedPort {
  public:
-  /// `address`: a number of this machine. Without a range the port is 0, which leaves the choice to the system.
-  /// Error{kIo} where none is free. A few calls of the system for each port that is tried.
+  /// Reserves a port in `range`. `address` must be a numeric address of this machine. Without a range the port is 0,
+  /// which leaves the choice to the operating system. Throws Error{kIo} if no port is free. Costs a few system calls
+  /// for each port that is tried.
   ReservedPort(const std::string& address, const std::optional<PortRange>& range);
   ~ReservedPort();
   ReservedPort(const ReservedPort&) = delete;
@@ -40,13 +41,13 @@ class ReservedPort {
   int claim_ = -1;
 };
 
-/// Numbers of both ends of the way to a host.
+/// The numeric addresses of both ends of the route to a host.
 struct Route {
   std::string from;
   std::string to;
 };
-/// As the system would go to "HOST:PORT"; nothing where it knows no way. Sends nothing there; blocks as long as the
-/// resolver does.
+/// Returns the route that the operating system would use to reach "HOST:PORT", or nullopt if there is none. Sends
+/// nothing to that host, but blocks while the name is resolved.
 [[nodiscard]] std::optional<Route> route_to(const std::string& address);
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// One process of a run: a rank keeps its number when it is started again, and gets another incarnation.
+// Identifies one worker process of a run. A restarted worker keeps its rank number but gets a new incarnation number.
 #pragma once
 
 #include "concerto/base/ids.hpp"
@@ -7,7 +7,7 @@ namespace concerto {
 
 struct RankLife {
   Rank rank = kNoRank;
-  Incarnation incarnation = 0;  ///< 0: any
+  Incarnation incarnation = 0;  ///< 0 matches any incarnation.
   friend bool operator==(const RankLife&, const RankLife&) = default;
 };
 

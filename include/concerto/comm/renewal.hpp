@@ -1,7 +1,9 @@
-// Certificates after the start of a job: for new lives of ranks, and in the place of those that grow old.
+// Issues certificates after a job has started, for new incarnations of workers and to replace certificates before they
+// expire.
 //
-// They are asked for through the embedded store, which knows who writes a key: a rank may ask for its own life, a
-// launcher for anybody (may_write). Who asks makes a new key, and only its public half travels.
+// Requests go through the built-in store, which authenticates the writer of each key. A worker may request a
+// certificate for its own incarnation, and a launcher for any identity (see `may_write`). The requester generates a new
+// key pair and sends only the public key.
 #pragma once
 
 #include <chrono>
@@ -19,34 +21,37 @@
 
 namespace concerto {
 
-/// The first launcher's: answers requests for certificates, on a thread of its own.
+/// Answers certificate requests on its own thread. Runs in the first launcher.
 class CertificateSigner {
  public:
-  /// `authority` and `store`, which is the embedded one of `job`, outlive it. Does not wait for the store.
+  /// `store` must be the built-in store of `job`. Both `authority` and `store` must outlive this object. Does not wait
+  /// for the store.
   CertificateSigner(const JobAuthority& authority, std::string job, Store& store);
 
  private:
   std::jthread thread_;
 };
 
-/// A new key, certified for `identity` by the signer of `authority` (PEM). Blocks for one call of the store, and then
-/// until `limit` is over (kTimeout) or `stop` (kAborted). kRefused where this client may not ask for that identity.
+/// Generates a new key and has it certified for `identity` by the signer of `authority`, which is in PEM format. Blocks
+/// for one store call and then until the certificate arrives. Fails with kTimeout after `limit`, with kAborted on a
+/// stop request, and with kRefused if this client may not request that identity.
 [[nodiscard]] Result<Credentials> request_credentials(Store& store, const Identity& identity,
                                                       const std::string& authority, std::chrono::milliseconds limit,
                                                       const std::stop_token& stop = {});
 
-/// When a certificate of a job that came at `received` is to be replaced: after a third of its life, by its issuer's
-/// clock or by this one, whichever is sooner; but not at once, however the clocks differ.
+/// Returns when to renew a job certificate that arrived at `received`. That is after a third of its lifetime, by the
+/// issuer's clock or the local clock, whichever is sooner. The result is always later than `received`, however much the
+/// clocks differ.
 [[nodiscard]] WallTime renewal_time(const Validity& validity, WallTime received);
 
-/// Keeps the certificate of a keyring young, on a thread of its own. What fails is tried again.
+/// Renews the certificate of a keyring before it expires, on its own thread. Failed renewals are retried.
 class CertificateRenewer {
  public:
   using Source = std::function<Result<Credentials>(const std::stop_token&)>;
   CertificateRenewer(std::shared_ptr<Keyring> keyring, Source source);
-  /// From an authority in this process, which outlives it.
+  /// Gets certificates from an authority in this process, which must outlive this object.
   CertificateRenewer(const std::shared_ptr<Keyring>& keyring, const JobAuthority& authority);
-  /// From the signer behind `store`, which outlives it.
+  /// Requests certificates from the `CertificateSigner` through `store`, which must outlive this object.
   CertificateRenewer(const std::shared_ptr<Keyring>& keyring, Store& store);
 
  private:

@@ -1,5 +1,5 @@
-// Who may do what. The store, the channels of ranks and `concerto serve` decide by the one table here, and etcd's roles
-// are made of it. What it does not allow is refused.
+// Role-based access control. The store, the workers' channels and `concerto serve` all use the permission table in this
+// file, and the etcd roles are derived from it. Anything that the table does not allow is rejected.
 #pragma once
 
 #include <array>
@@ -37,8 +37,8 @@ enum class Privilege : std::uint8_t {
 
 struct Permission {
   Privilege privilege;
-  std::array<bool, kRoles.size()> roles;  ///< as in kRoles
-  std::string_view words;                 ///< after "may"
+  std::array<bool, kRoles.size()> roles;  ///< Whether each role has the privilege, in the order of `kRoles`.
+  std::string_view words;                 ///< Describes the privilege in messages, following "may" or "may not".
 };
 
 // clang-format off
@@ -55,7 +55,7 @@ inline constexpr std::array kPermissions = std::to_array<Permission>({
     {Privilege::kReportEvents,     {true,  true,  true,  false}, "report events to the audit log"},
     {Privilege::kWriteAnyKey,      {true,  false, false, false}, "write any key"},
     {Privilege::kHoldLeases,       {true,  true,  false, false}, "hold leases"},
-    // At a rank.
+    // At a worker.
     {Privilege::kExchangeFactors,  {false, true,  false, false}, "exchange factors and heartbeats"},
     {Privilege::kReadReplicas,     {false, false, true,  true},  "read replicas"},
     // At `concerto serve`.
@@ -65,14 +65,14 @@ inline constexpr std::array kPermissions = std::to_array<Permission>({
 });
 // clang-format on
 
-/// The keys that a privilege writes. All others are kWriteAnyKey's.
+/// A set of store keys and the privilege needed to write them. Writing any other key requires `kWriteAnyKey`.
 struct KeySpace {
   enum class Share : std::uint8_t {
-    kAll,        ///< whatever follows the prefix
-    kOfRank,     ///< "INDEX/..."
-    kOfUri,      ///< the writer's URI
-    kOfName,     ///< its name_in_keys
-    kUnderName,  ///< that, and "/..."
+    kAll,        ///< Anything may follow the prefix.
+    kOfRank,     ///< The prefix is followed by "INDEX/...", with the writer's index.
+    kOfUri,      ///< The prefix is followed by the writer's URI.
+    kOfName,     ///< The prefix is followed by the writer's `name_in_keys`.
+    kUnderName,  ///< The prefix is followed by the writer's `name_in_keys` and "/...".
   };
   std::string_view prefix;
   Privilege privilege;
@@ -92,29 +92,32 @@ inline constexpr std::array kKeySpaces = std::to_array<KeySpace>({
     {run_keys::kReaders, Privilege::kRegisterAsReader, KeySpace::Share::kOfName},
     {run_keys::kAuditEvents, Privilege::kReportEvents, KeySpace::Share::kUnderName},
 });
-/// The keys that kReadMembers reads. All others are kReadAnyKey's.
+/// The key prefixes that `kReadMembers` allows reading. Reading any other key requires `kReadAnyKey`.
 inline constexpr std::array kKeysOfMembers = std::to_array<std::string_view>(
     {"job/", "launchers/", run_keys::kRosters, run_keys::kRevoked, run_keys::kReplicas});
 
-/// A monitor has no column, and may only read metrics. Neither has a writer, who may make queries and write events.
+/// Returns true if the role has the privilege. Two roles have no column in `kPermissions`: a monitor may only read
+/// metrics, and a writer may only make queries and write events.
 [[nodiscard]] bool may(Role role, Privilege privilege) noexcept;
-/// "reader 7 may not read metrics"
+/// Returns a rejection message such as "reader 7 may not read metrics".
 [[nodiscard]] std::string refusal_of(const std::string& who, Privilege privilege);
 
-/// Of a key, or of all with that prefix.
+/// Returns the privilege needed to read a key, or all keys with that prefix.
 [[nodiscard]] Privilege privilege_to_read(std::string_view key) noexcept;
 [[nodiscard]] Privilege privilege_to_write(const Identity& who, std::string_view key);
 
-/// "reader", and back.
+/// Convert a role to and from its name, such as "reader".
 [[nodiscard]] std::string_view to_string(Role role) noexcept;
 [[nodiscard]] std::optional<Role> parse_role(std::string_view word) noexcept;
 
-/// "reader/7", "rank/3/1": its URI after the job; and back.
+/// Convert an identity to and from its name in store keys, such as "reader/7" or "rank/3/1". The name is the part of
+/// its URI that follows the job.
 [[nodiscard]] std::string name_in_keys(const Identity& identity);
 [[nodiscard]] std::optional<Identity> parse_name_in_keys(const std::string& job, std::string_view name);
 
-/// Once that key is there, which holds the reason, its identity may do nothing. A rank may still read under
-/// run_keys::kAll, by which it learns that it is out. Launcher 0 and operator 0, the owner of the job, stay.
+/// Returns the store key that revokes an identity. Its value is the reason. Once the key exists, the identity may do
+/// nothing, except that a worker may still read under `run_keys::kAll` to learn that it was evicted. Launcher 0 and
+/// operator 0 (the owner of the job) cannot be revoked.
 [[nodiscard]] std::string revocation_key(const Identity& identity);
 [[nodiscard]] bool can_be_revoked(const Identity& identity) noexcept;
 

@@ -1,5 +1,5 @@
-// The keys of a job's store by which ranks, launchers and operators speak of a run's members. All lie under one prefix,
-// which is quiet while nothing happens.
+// The store keys through which workers, launchers and operators coordinate the membership of a run. Most are under the
+// prefix `kAll`, where nothing is written while the run is in a steady state.
 #pragma once
 
 #include <cstdint>
@@ -12,86 +12,101 @@ namespace concerto::run_keys {
 
 inline constexpr std::string_view kAll = "run/";
 
-/// "FOLDER/RANK/LIFE"; `folder` ends with its slash.
+/// Returns "FOLDER/RANK/INCARNATION". `folder` must include the trailing slash.
 [[nodiscard]] inline std::string of_life(std::string_view folder, Rank rank, Incarnation life) {
   return std::string(folder).append(std::to_string(rank)).append("/").append(std::to_string(life));
 }
 
-// -- by ranks --
+// -- Written by workers --
 inline constexpr std::string_view kRosters = "run/rosters/";
-/// node/roster.hpp. Written once; keys sort by epoch.
+/// Returns the key of the membership view (node/roster.hpp) with this number. It is written once, and the keys sort by
+/// number.
 [[nodiscard]] inline std::string roster(std::uint32_t epoch) {
   const std::string digits = std::to_string(epoch);
   return std::string(kRosters).append(10 - digits.size(), '0') + digits;
 }
 inline constexpr std::string_view kSuspicions = "run/suspicions/";
-/// There while `observer` misses that life of `rank`; holds the evidence in words.
+/// Returns the key that exists while `observer` suspects that this incarnation of `rank` has failed. Its value
+/// describes the evidence.
 [[nodiscard]] inline std::string suspicion(Rank observer, Rank rank, Incarnation life) {
   return of_life(std::string(kSuspicions).append(std::to_string(observer)) + '/', rank, life);
 }
 inline constexpr std::string_view kAnswers = "run/answers/";
-/// Why the request of that name is refused. One that is granted shows in the rosters.
+/// Returns the key that holds the reason why the request `name` was rejected. A granted request appears in the
+/// membership views instead.
 [[nodiscard]] inline std::string answer(std::string_view name) {
   return std::string(kAnswers).append(name);
 }
-/// Begins an answer that is no refusal: what is asked for is so already.
+/// The prefix of an answer that does not reject the request, but says that the requested state already holds.
 inline constexpr std::string_view kIsSoAlready = "so: ";
 inline constexpr std::string_view kRanks = "run/ranks/";
-/// What a life that asks to join says of itself.
+/// Returns the key under which an incarnation describes itself when it asks to join.
 [[nodiscard]] inline std::string application(Rank rank, Incarnation life) {
   return of_life(kRanks, rank, life) + "/facts";
 }
-/// Why that life ends the run for all. Void unless it was a member when this was written.
+/// Returns the key that holds the reason why this incarnation fails the whole run. The key is ignored unless the
+/// incarnation was a member when the key was written.
 [[nodiscard]] inline std::string failure_of(Rank rank, Incarnation life) {
   return of_life(kRanks, rank, life) + "/failure";
 }
-/// Written anew with each renewal of the rank's lease, and so not under kAll.
+/// Returns the key of a worker's heartbeat. It is rewritten whenever the worker renews its lease, and is therefore not
+/// under `kAll`.
 [[nodiscard]] inline std::string heartbeat(Rank rank) {
   return std::string("details/").append(std::to_string(rank)) + "/heartbeat";
 }
 
-// -- by launchers --
+// -- Written by launchers --
 inline constexpr std::string_view kDeaths = "run/deaths/";
-/// That life is over, with its process or its machine, and the job is to go on; holds the evidence in words.
+/// Returns the key that says that the process or the machine of this incarnation has died, and that the job should
+/// continue. Its value describes the evidence.
 [[nodiscard]] inline std::string death(Rank rank, Incarnation life) {
   return of_life(kDeaths, rank, life);
 }
 inline constexpr std::string_view kWitnesses = "run/witnesses/";
-/// There while a launcher shares a suspicion; holds the evidence in words.
+/// Returns the key that exists while a launcher confirms a suspicion against this incarnation. Its value describes the
+/// evidence.
 [[nodiscard]] inline std::string witness(Rank rank, Incarnation life) {
   return of_life(kWitnesses, rank, life);
 }
-/// --min-ranks in decimal, where it is given: no rank leaves a run that has no more.
+/// Holds the value of --min-ranks in decimal, if it was given. A request to leave is rejected if fewer workers would
+/// remain.
 inline constexpr std::string_view kMinRanks = "run/min-ranks";
-/// The job has failed, for this reason in words: nobody goes on.
+/// Exists if the job has failed and must not continue. Its value describes the reason.
 inline constexpr std::string_view kFailure = "run/failure";
 
-// -- by operators --
+// -- Written by operators --
 inline constexpr std::string_view kRequests = "run/requests/";
-/// "leave RANK INCARNATION", "rollback SNAPSHOT" or "level WORDS". `name` is drawn; the roster that grants it has it.
+/// Returns the key of a request. Its value is "leave RANK INCARNATION", "rollback SNAPSHOT" or "level WORDS". `name` is
+/// chosen at random, and appears in the membership view that grants the request.
 [[nodiscard]] inline std::string request(std::string_view name) {
   return std::string(kRequests).append(name);
 }
 
-/// Then a name_in_keys (roles.hpp); also by the first launcher. Holds the reason.
+/// Followed by the `name_in_keys` (roles.hpp) of a revoked identity. Holds the reason. The first launcher also writes
+/// these keys.
 inline constexpr std::string_view kRevoked = "run/revoked/";
 /// Marks the built-in store's refusal of a revoked client. It is part of the protocol, and must not be reworded.
 inline constexpr std::string_view kIsRevoked = " is revoked: ";
 
-// -- for readers --
-/// Then a name_in_keys: ranks are to listen. With etcd it holds the fingerprint of the reader's own authority.
+// -- For readers --
+/// Followed by the `name_in_keys` of a reader, this key asks the workers to listen for readers. With etcd, it holds the
+/// fingerprint of the reader's own certificate authority.
 inline constexpr std::string_view kReaders = "run/readers/";
-/// "replicas/RANK/LIFE" holds where that life listens for them, and with etcd after a space its authority for that.
+/// "replicas/RANK/INCARNATION" holds the address at which that worker listens for readers. With etcd, a space and the
+/// fingerprint of the certificate authority that it uses there follow.
 inline constexpr std::string_view kReplicas = "replicas/";
-/// Then a name_in_keys, by the first launcher: until when its certificate is good, in seconds since 1970.
+/// Followed by a `name_in_keys`. Holds the expiry time of that identity's certificate in seconds since 1970. The first
+/// launcher writes these keys.
 inline constexpr std::string_view kGranted = "granted/";
 
-// -- for the audit log --
-/// Its absolute path on the machine of rank 0.
+// -- For the audit log --
+/// Holds the absolute path of the audit log on the machine of rank 0.
 inline constexpr std::string_view kAuditLog = "run/ranks/0/audit-log";
-/// Then the reporter's name_in_keys, a slash and any name; holds "KIND WHAT". Erased when it is logged.
+/// Followed by the reporter's `name_in_keys`, a slash and any name. Holds an event as "KIND WHAT", and is erased once
+/// the event has been logged.
 inline constexpr std::string_view kAuditEvents = "audit/events/";
-/// By the first launcher: encode_audit_head of the newest record, or why it does not write the log.
+/// The first launcher writes the head of the audit log (see `encode_audit_head`) to `kAuditHead`. If it cannot write
+/// the log, it puts the reason in `kAuditFailure`.
 inline constexpr std::string_view kAuditHead = "audit/head";
 inline constexpr std::string_view kAuditFailure = "audit/failure";
 

@@ -1,5 +1,5 @@
-// Until when a client of a store waits. Another thread may bring that moment forward, so that whoever waits asks again
-// each time it wakes.
+// Deadlines for the calls of a store client. Another thread may move a deadline earlier, so a waiting thread must query
+// it again each time it wakes up.
 #pragma once
 
 #include <algorithm>
@@ -8,12 +8,12 @@
 
 namespace concerto {
 
-/// The time that a client gives each call (Store::limit_calls). From any thread.
+/// The time limit of each call of a store client (see `Store::limit_calls`). Thread-safe.
 class StoreCallLimit {
  public:
   explicit StoreCallLimit(std::chrono::milliseconds limit) noexcept : limit_(limit) {}
   [[nodiscard]] std::chrono::milliseconds get() const noexcept { return limit_; }
-  /// A limit above the present one changes nothing.
+  /// Lowers the limit. Does nothing if `limit` is above the current limit.
   void lower(std::chrono::milliseconds limit) noexcept {
     auto present = get();
     while (limit < present && !limit_.compare_exchange_weak(present, limit)) {
@@ -24,7 +24,8 @@ class StoreCallLimit {
   std::atomic<std::chrono::milliseconds> limit_;
 };
 
-/// Counts from its construction, and has passed while `*is_interrupted`. What it is given outlives it.
+/// A deadline that is measured from the construction of this object. It counts as passed while `*is_interrupted` is
+/// true. The `StoreCallLimit` and the flag must outlive this object.
 class StoreDeadline {
  public:
   using Clock = std::chrono::steady_clock;
@@ -35,15 +36,15 @@ class StoreDeadline {
       : of_calls_(&limit), is_interrupted_(is_interrupted) {}
 
   [[nodiscard]] Clock::time_point at() const noexcept {
-    constexpr std::chrono::milliseconds kForEver = std::chrono::hours{24 * 365};  // and no overflow
+    constexpr std::chrono::milliseconds kForEver = std::chrono::hours{24 * 365};  // The cap prevents overflow.
     if (is_interrupted_ != nullptr && *is_interrupted_) return began_;
     return began_ + std::min(of_calls_ != nullptr ? of_calls_->get() : fixed_, kForEver);
   }
-  /// `duration` from now, or the deadline if that is sooner.
+  /// Returns the time `duration` from now, or the deadline if that is sooner.
   [[nodiscard]] Clock::time_point within(std::chrono::milliseconds duration) const noexcept {
     return std::min(at(), Clock::now() + duration);
   }
-  /// Rounded up; 0 once it has passed.
+  /// Returns the remaining time, rounded up, or 0 once the deadline has passed.
   [[nodiscard]] std::chrono::milliseconds left() const noexcept {
     return std::max(std::chrono::ceil<std::chrono::milliseconds>(at() - Clock::now()), std::chrono::milliseconds{0});
   }

@@ -1,4 +1,5 @@
-// The writer holds a lock on the file itself, by which a second one, and whoever verifies, knows of it.
+// Writes and verifies audit logs. The writer holds a lock on the log file, which lets other writers and verifiers
+// detect it.
 #include "concerto/comm/audit_log.hpp"
 
 #include <algorithm>
@@ -33,7 +34,7 @@ class LogFile {
   LogFile(const LogFile&) = delete;
   LogFile& operator=(const LogFile&) = delete;
   [[nodiscard]] int get() const noexcept { return descriptor_; }
-  /// On a file system without locks everybody gets it.
+  /// Tries to lock the file without blocking. Always succeeds on a file system that does not support locks.
   [[nodiscard]] bool lock(int kind) const { return ::flock(descriptor_, kind | LOCK_NB) == 0 || errno != EWOULDBLOCK; }
   [[nodiscard]] bool is_regular() const {
     struct stat facts {};
@@ -44,7 +45,7 @@ class LogFile {
   int descriptor_;
 };
 
-/// Nothing where the file does not end with one.
+/// Returns the last record, or nullopt if the file does not end with a complete record.
 std::optional<audit::Record> last_record(const InputFile& file) {
   std::string tail(std::min<std::uint64_t>(file.size(), audit::kMostLineBytes + 1), '\0');
   file.read_at(file.size() - tail.size(), std::as_writable_bytes(std::span(tail)));
@@ -53,7 +54,7 @@ std::optional<audit::Record> last_record(const InputFile& file) {
   return audit::parse_record(std::string_view(tail).substr(tail.rfind('\n') + 1));
 }
 
-/// What is wrong with `record` after `head`; empty: nothing.
+/// Returns why `record` cannot follow `head`, or an empty string if it can.
 std::string break_in_chain(const AuditHead& head, const audit::Record& record, bool is_closed) {
   if (record.head.records != head.records + 1) {
     return fmt::format("found record {} where record {} was expected; records were removed, inserted or reordered",
@@ -119,7 +120,7 @@ class AuditLog::Impl {
  private:
   using Clock = std::chrono::steady_clock;
 
-  /// Whoever verifies has it for a moment.
+  /// Takes the exclusive lock. Retries, because a verifier holds the lock briefly.
   void take_lock() const {
     constexpr int kAttempts = 20;
     for (int attempt = 0; attempt < kAttempts; ++attempt) {
@@ -133,7 +134,7 @@ class AuditLog::Impl {
   void write(const AuditEvent& event) {
     AuditHead next = head_;
     const std::string line = signer_.next_line(event, next);
-    errno = ENOSPC;  // which a short write means
+    errno = ENOSPC;  // A short write sets no errno, but means that the disk is full.
     if (::write(file_.get(), line.data(), line.size()) != std::ssize(line)) {
       const int reason = errno;
       if (::ftruncate(file_.get(), static_cast<off_t>(size_)) == 0) errno = reason;
@@ -174,13 +175,13 @@ class AuditLog::Impl {
   Log log_;
   audit::Signer signer_;
   LogFile file_;
-  std::mutex mutex_;  // of what follows
+  std::mutex mutex_;  // Guards the members below.
   AuditHead head_ = audit::first_head();
   std::uint64_t size_ = 0;
   std::uint64_t synced_ = 0;
   std::uint64_t lost_ = 0;
   Clock::time_point second_ends_;
-  std::uint64_t refusals_ = 0;  ///< in that second
+  std::uint64_t refusals_ = 0;  ///< The number of "refused" events in the current second.
   std::uint64_t surplus_ = 0;
 };
 

@@ -1,4 +1,4 @@
-// JSON by nlohmann, hashes and signatures by OpenSSL.
+// Implements audit records with nlohmann::json, and with OpenSSL for hashes and signatures.
 #include "comm/audit/records.hpp"
 
 #include <array>
@@ -61,7 +61,8 @@ std::string time_of_record() {
   return fmt::format("{:%Y-%m-%dT%H:%M:%S}.{:03}Z", fmt::gmtime(std::time_t{milliseconds / 1000}), milliseconds % 1000);
 }
 
-/// Of a flat object; no object for anything else.
+/// Parses a JSON object and drops anything nested more deeply than its members. The result is not an object if the text
+/// is too long or is not a JSON object.
 Json flat_object(std::string_view text) {
   if (text.size() > kMostLineBytes) return {};
   return Json::parse(
@@ -97,7 +98,7 @@ Signer::Signer() : key_(EVP_PKEY_Q_keygen(nullptr, nullptr, "ED25519"), EVP_PKEY
 }
 
 std::string Signer::next_line(const AuditEvent& event, AuditHead& head) const {
-  constexpr std::size_t kMostName = 256;  // a byte takes up to six in JSON
+  constexpr std::size_t kMostName = 256;  // JSON escaping can expand a byte to six.
   constexpr std::size_t kMostWhat = 4096;
   Json json = {{"n", head.records + 1},
                {"time", time_of_record()},

@@ -1,9 +1,9 @@
-// One line of an audit log, to text and back:
+// Formats and parses the records of an audit log. Each record is one line:
 //
 //   {"n":7,"time":"...Z","event":"...","by":"...","what":"...","previous":"HEX","signature":"HEX"}
 //
-// "opened" has "signer" before "previous". A record's hash is the SHA-256 of its text before ,"signature", and that is
-// what is signed. The first record's "previous" is zeros.
+// An "opened" record also has "signer" before "previous". A record's hash is the SHA-256 of its text before
+// `,"signature"`, and the signature covers this hash. In the first record, "previous" is all zeros.
 #pragma once
 
 #include <cstdint>
@@ -14,23 +14,24 @@
 
 #include "concerto/comm/audit_log.hpp"
 
-struct evp_pkey_st;  // OpenSSL's key
+struct evp_pkey_st;  // OpenSSL's key type.
 
 namespace concerto::audit {
 
 inline constexpr std::string_view kOpened = "opened";
 inline constexpr std::string_view kClosed = "closed";
-/// No line is longer: texts are cut for it.
+/// The maximum length of a line. The fields of an event are truncated to fit.
 inline constexpr std::size_t kMostLineBytes = std::size_t{32} << 10U;
 
-/// Before the first record.
+/// Returns the head of an empty log.
 [[nodiscard]] AuditHead first_head();
 
 class Signer {
  public:
-  /// Draws a key. Error{kIo}.
+  /// Generates a key pair. Throws Error{kIo} if OpenSSL fails.
   Signer();
-  /// The line, with its end, that follows `head`; which becomes this record's.
+  /// Returns the signed line, including its newline, that records `event` after `head`. Advances `head` to the new
+  /// record.
   [[nodiscard]] std::string next_line(const AuditEvent& event, AuditHead& head) const;
 
  private:
@@ -41,9 +42,9 @@ class Signer {
 struct Record {
   std::string kind;
   std::string previous;
-  AuditHead head;  ///< has a signer where the line names one
+  AuditHead head;  ///< `head.signer` is set only if the line names a signer.
 };
-/// Of a line without its end. Nothing where it is no record.
+/// Parses a line without its newline. Returns nullopt if the line is not a valid record.
 [[nodiscard]] std::optional<Record> parse_record(std::string_view line);
 [[nodiscard]] bool is_signed(const AuditHead& head);
 

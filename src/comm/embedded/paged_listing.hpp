@@ -1,4 +1,4 @@
-// Putting the pages of a listing together (wire.hpp, Page). Pure: its user asks for them.
+// Assembles the pages of a store listing (`Page` in wire.hpp). Does no I/O: the caller requests the pages.
 #pragma once
 
 #include <algorithm>
@@ -17,7 +17,7 @@ class PagedListing {
  public:
   explicit PagedListing(std::string prefix) : next_{std::move(prefix), {}, 0} {}
 
-  /// What to ask for while it is not whole.
+  /// Returns the request for the next page. Call this only while the listing is incomplete.
   [[nodiscard]] RequestBody request() const {
     if (next_.last_key.empty()) return List{next_.prefix};
     return next_;
@@ -51,7 +51,7 @@ class PagedListing {
   bool is_whole_ = false;
 };
 
-/// What a watch is told in place of the changes that it has missed.
+/// Returns the reset message that a watch receives in place of the changes that it has missed.
 [[nodiscard]] inline Changed reset_to(Store::Listing listing) {
   Changed reset{true, listing.revision, {}};
   for (StoreEntry& entry : listing.entries) reset.events.push_back({false, std::move(entry)});

@@ -1,4 +1,5 @@
-// A request that is not named here does not compile.
+// Maps each type of request to the access that it needs. The visitor has no default case, so a missing type is a
+// compile error.
 #include "comm/embedded/store_access.hpp"
 
 #include <variant>
@@ -30,7 +31,7 @@ struct AccessOfRequest {
   Access operator()(const Grant&) const { return StoreAccess{Privilege::kHoldLeases}; }
   Access operator()(const KeepAlive&) const { return StoreAccess{Privilege::kHoldLeases}; }
   Access operator()(const Revoke&) const { return StoreAccess{Privilege::kHoldLeases}; }
-  /// Who may revoke may not undo it.
+  /// The privilege to revoke does not allow undoing a revocation.
   Access operator()(const Erase& erase) const {
     const Privilege privilege = privilege_to_write(who, erase.key);
     return StoreAccess{privilege == Privilege::kRevoke ? Privilege::kWriteAnyKey : privilege, "erase", erase.key};

@@ -1,4 +1,4 @@
-// Which privilege of roles.hpp a request to the store is.
+// Determines which privilege (roles.hpp) a request to the store needs.
 #pragma once
 
 #include <optional>
@@ -14,15 +14,15 @@ namespace concerto::embedded {
 struct StoreAccess {
   Privilege privilege = Privilege::kWriteAnyKey;
   std::string_view verb{};
-  std::string key{};    ///< or prefix; empty: none, or all
-  std::string value{};  ///< the beginning of what is written
+  std::string key{};    ///< The key or prefix. Empty if the request concerns no key or all keys.
+  std::string value{};  ///< The beginning of the value that is written.
   [[nodiscard]] bool is_read() const noexcept { return verb == "read"; }
 };
 
 [[nodiscard]] StoreAccess access_of_reading(const std::string& key);
-/// Nothing for what only keeps a connection going.
+/// Returns the access that a request needs, or nullopt if the request only maintains the connection.
 [[nodiscard]] std::optional<StoreAccess> access_of(const Identity& who, const RequestBody& request);
-/// "write 'run/requests/a': leave 2 1"
+/// Returns a description such as "write 'run/requests/a': leave 2 1".
 [[nodiscard]] std::string describe(const StoreAccess& access);
 
 }  // namespace concerto::embedded

@@ -1,4 +1,4 @@
-// dlopen, and each function by its name.
+// Loads libcurl with dlopen, and looks up each function by name.
 #include "comm/etcd/curl_library.hpp"
 
 #include <string>

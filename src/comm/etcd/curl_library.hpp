@@ -1,12 +1,12 @@
-// libcurl, loaded when etcd is first used. It brings some thirty libraries along, which every start of the program
-// would otherwise wait for.
+// Loads libcurl when etcd is first used. It depends on about thirty libraries, and linking it would slow down every
+// start of the program.
 #pragma once
 
 #include <curl/curl.h>
 
 namespace concerto::etcd {
 
-/// Its functions, without "curl_".
+/// Pointers to the functions of libcurl, named without the prefix "curl_".
 struct CurlLibrary {
   decltype(&curl_easy_cleanup) easy_cleanup;
   decltype(&curl_easy_getinfo) easy_getinfo;
@@ -25,10 +25,11 @@ struct CurlLibrary {
   decltype(&curl_slist_free_all) slist_free_all;
 };
 
-/// Loads the library of this name for good. Error{kUnsupported} saying what to install.
+/// Loads the library with this name and never unloads it. Throws Error{kUnsupported}, saying what to install, if that
+/// fails.
 [[nodiscard]] CurlLibrary load_curl(const char* name);
 
-/// The system's, loaded by the first call. From any thread.
+/// Returns the system's libcurl, which the first call loads. Thread-safe.
 [[nodiscard]] const CurlLibrary& curl();
 
 }  // namespace concerto::etcd

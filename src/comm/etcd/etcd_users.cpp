@@ -1,4 +1,5 @@
-// By the gateway's calls for authentication. Names and passwords have no letter that JSON would escape.
+// Creates users and roles through the authentication API of etcd's JSON gateway. Names and passwords contain no
+// characters that need escaping in JSON.
 #include "concerto/comm/etcd_users.hpp"
 
 #include <fmt/format.h>
@@ -36,7 +37,7 @@ std::vector<EtcdUser> etcd_users_of(const std::string& job) {
 
 void add_etcd_user(const EtcdConfig& admin, const EtcdUser& user, const std::string& password) {
   etcd::Cluster cluster(admin);
-  // False: what it was to add exists.
+  // Returns false if the user or role to be added already exists.
   const auto call = [&](std::string_view what, const std::string& body) {
     const auto answer = cluster.call(fmt::format("/v3/auth/{}", what), body, StoreDeadline(cluster.call_limit()),
                                      etcd::Repeat::kSafe, what);

@@ -1,4 +1,4 @@
-// A caller says its group, its rank and the number of the connection, in one write.
+// A connecting worker sends its group, its rank number and the index of the connection in one write.
 #include "comm/gloo/introductions.hpp"
 
 #include <chrono>

@@ -1,5 +1,6 @@
 // Opens the TCP connections that Gloo then uses. Each worker listens on one port. Workers with higher rank numbers
-// connect to it, say who they are and which of their connections this is, and wait for their turn.
+// connect to it and send their rank number and the index of the connection (`way`). Each connection is held until the
+// listening worker asks for it.
 #pragma once
 
 #include <cstdint>
@@ -19,14 +20,17 @@ namespace concerto {
 
 class Introductions {
  public:
-  /// Listens at "HOST:PORT"; `group` is the same on all ranks; `stop` ends waits. Error{kIo} where it cannot.
+  /// Listens at "HOST:PORT". `group` must be the same on all workers, and `stop` interrupts all waits. Throws
+  /// Error{kIo} if it cannot listen.
   Introductions(const std::string& address, std::uint64_t group, Rank self, std::stop_token stop);
-  /// With the port that was really taken.
+  /// Returns the listening address, with the port that was actually bound.
   [[nodiscard]] std::string address() const { return listener_.address().text(); }
 
-  /// A connection with the lower rank at `address`, which the system makes however busy that rank is.
+  /// Connects to the lower-numbered worker at `address`. The operating system completes the connection even if that
+  /// worker is busy.
   [[nodiscard]] Result<Socket> call(const std::string& address, std::uint8_t way, Deadline deadline) const;
-  /// The connection of the higher rank `peer`, once it has called. Strangers hold nobody up.
+  /// Waits for connection number `way` from the higher-numbered worker `peer`. Connections from unknown clients do not
+  /// block the wait.
   [[nodiscard]] Result<Socket> await(Rank peer, std::uint8_t way, Deadline deadline);
 
  private:
@@ -36,7 +40,7 @@ class Introductions {
   Rank self_;
   std::stop_token stop_;
   Socket listener_;
-  std::vector<Socket> silent_;  ///< have not said who they are
+  std::vector<Socket> silent_;  ///< Accepted connections that have not yet identified themselves.
   std::map<std::pair<Rank, std::uint8_t>, Socket> waiting_;
 };
 

@@ -36,7 +36,8 @@ Result<std::unique_ptr<Transport>> connect_plain_channels(Store& store, Rank pla
   const Formation& formation = options.formation;
   const std::string address = gloo_address(options);
   ChannelOptions wanted;
-  // With the group as the name of the job, a late caller from an earlier group at the same port is rejected.
+  // Deriving the job name from the group's prefix rejects a late connection from an earlier group that used the same
+  // port.
   wanted.self = {.job = fmt::format("{:x}", checksum(std::as_bytes(std::span(options.prefix)))),
                  .role = Role::kRank,
                  .index = formation.rank_at(place),

@@ -1,4 +1,4 @@
-// Lets callbacks of other threads in until it is shut, so that what they use can be destroyed.
+// Admits callbacks from other threads until it is shut, after which the objects that they use can be destroyed safely.
 #pragma once
 
 #include <condition_variable>
@@ -28,7 +28,7 @@ class CallbackGate {
     CallbackGate* gate_;
     bool is_in_ = false;
   };
-  /// Waits for those inside.
+  /// Stops admitting callbacks, and waits for the running ones to finish.
   void shut() {
     std::unique_lock lock(mutex_);
     is_shut_ = true;

@@ -1,5 +1,5 @@
-// What a mesh knows of one other rank: which of its lives is wanted, where it is, and the connection with it. Guarded
-// by the mesh's mutex.
+// The state that a mesh keeps for one other worker: the expected incarnation, its address, and the connection to it.
+// Guarded by the mesh's mutex.
 #pragma once
 
 #include <algorithm>
@@ -18,19 +18,20 @@
 
 namespace concerto {
 
-/// A connection of a pair, from its first attempt to its end.
+/// One connection between two workers, from the attempt to connect until it ends.
 struct MeshLink {
   enum class Phase : std::uint8_t { kGreeting, kOpen, kOver };
 
   Rank peer = 0;
   bool is_dialed = false;
-  MeshPlace place;  ///< the life at its other end; where dialed, its address too
+  MeshPlace place;  ///< The peer's incarnation, and also its address if this side opened the connection.
   Phase phase = Phase::kGreeting;
-  bool is_early = false;  ///< has greeted before its life was wanted, and waits
+  /// True if the peer sent its greeting before its incarnation was expected, and is kept waiting.
+  bool is_early = false;
   ConnectionNumber number = 0;
-  std::chrono::steady_clock::time_point since;  ///< of the phase
+  std::chrono::steady_clock::time_point since;  ///< When the current phase began.
   std::shared_ptr<Channel> channel;
-  std::optional<Failure> verdict;  ///< why this side has ended it
+  std::optional<Failure> verdict;  ///< The reason why this side ended the connection, if it did.
 };
 
 struct MeshPeer {
@@ -38,21 +39,22 @@ struct MeshPeer {
 
   std::optional<Incarnation> wanted = kAnyLife;
   Incarnation dropped_below = 0;
-  MeshPlace place;  ///< as published; of lower ranks only
+  MeshPlace place;  ///< The incarnation and address that the peer published. Set only for lower-numbered peers.
   std::shared_ptr<MeshLink> current;
-  bool is_dialing = false;  ///< a link that was dialed is not over
+  bool is_dialing = false;  ///< True while an outgoing connection is being opened or is open.
   std::chrono::steady_clock::time_point next_attempt;
-  std::uint32_t failures = 0;   ///< since a connection lasted
-  Incarnation incarnation = 0;  ///< the highest that was met
+  std::uint32_t failures = 0;   ///< The number of failed connections since the last one that stayed open for long.
+  Incarnation incarnation = 0;  ///< The highest incarnation that has connected so far.
   ConnectionNumber number = 0;
-  MeshCounters counters;  ///< of what is over
-  Random random{0};       ///< of pauses
+  MeshCounters counters;  ///< The peer's statistics, without the traffic of the current connection.
+  Random random{0};       ///< Generates the jitter for the delays between connection attempts.
 
   [[nodiscard]] bool has_dropped(Incarnation life) const { return life < dropped_below; }
   [[nodiscard]] bool wants(Incarnation life) const {
     return !has_dropped(life) && (wanted == kAnyLife || wanted == life);
   }
-  /// Drops the lives before `life`; without one, that which was wanted.
+  /// Expects the incarnation `life` from now on, and rejects all earlier ones. With nullopt, expects none and also
+  /// rejects the incarnation that was expected or connected so far.
   void want(std::optional<Incarnation> life) {
     dropped_below = std::max(dropped_below, life.value_or(std::max(wanted.value_or(0), incarnation) + 1));
     wanted = life;

@@ -55,7 +55,7 @@ Result<std::unique_ptr<Communicator>> make_in_place_nccl_communicator(Store& sto
   auto made = make_nccl_communicator(store, rank, size, options, limits);
   if (!made) return made;
   auto& nccl = dynamic_cast<NcclCommunicator&>(*made.value());
-  std::optional<Staging> staging;  // NCCL is aborted before this frees its memory.
+  std::optional<Staging> staging;  // Declared here so that NCCL is aborted before this memory is freed.
   try {
     if (size > 1)
       try_transfers(nccl, staging.emplace(open_cuda_device(options.cuda_runtime, options.device)), options.formation,

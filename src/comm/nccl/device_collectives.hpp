@@ -1,4 +1,4 @@
-// NCCL operations in place, on buffers in GPU memory that kernels fill and read.
+// NCCL operations that work in place on GPU buffers, which kernels write and read.
 #pragma once
 
 #include <cstddef>
@@ -11,21 +11,23 @@
 
 namespace concerto {
 
-/// A handle is done when NCCL's stream holds the operation and `order.done` has been recorded, not when the bytes have
-/// arrived. If the communicator fails before that event is reached, the buffers hold arbitrary bytes. In all other
-/// respects, these operations follow the rules of Communicator, and share one order with its operations.
+/// An operation's handle completes when the operation has been enqueued on NCCL's stream and `order.done` has been
+/// recorded, not when the bytes have arrived. If the communicator fails before that event is reached, the buffers hold
+/// arbitrary bytes. In all other respects, these operations follow the rules of `Communicator`, and are ordered
+/// together with its operations.
 class DeviceCollectives {
  public:
   virtual ~DeviceCollectives() = default;
 
-  /// `buffer` consists of equal shares in the order of the workers.
+  /// Runs an all-gather. `buffer` consists of equal shares in the order of the workers.
   [[nodiscard]] virtual OperationHandle all_gather_in_place(const OperationTag& tag, std::span<std::byte> buffer,
                                                             StreamOrder order) = 0;
-  /// Worker k gets `given[k]` from every worker, in their order. All give the same number of bytes to one worker.
+  /// Sends `given[k]` to worker k, and fills `received` with the data from all workers in their order. All workers must
+  /// send the same number of bytes to any one worker.
   [[nodiscard]] virtual OperationHandle all_to_all_in_place(const OperationTag& tag,
                                                             std::span<const std::span<const std::byte>> given,
                                                             std::span<std::byte> received, StreamOrder order) = 0;
-  /// The two halves of a turn of the ring (NcclOptions::ring_purpose).
+  /// The send and the receive that together make up one step around the ring (see `NcclOptions::ring_purpose`).
   [[nodiscard]] virtual OperationHandle send_in_place(const OperationTag& tag, Rank to,
                                                       std::span<const std::byte> buffer, StreamOrder order) = 0;
   [[nodiscard]] virtual OperationHandle receive_in_place(const OperationTag& tag, Rank from,
@@ -33,16 +35,17 @@ class DeviceCollectives {
 
   /// Returns the name of the communicator that carries host memory.
   [[nodiscard]] virtual std::string_view host_transport() const noexcept = 0;
-  /// Whether the GPU has lately been waiting for other workers. From any thread.
+  /// Returns true if the GPU has recently been waiting for other workers. Thread-safe.
   [[nodiscard]] virtual bool is_waiting_for_peers() const noexcept = 0;
 };
 
-/// A communicator for workers that all compute on GPUs. Its own operations take host memory and go over Gloo. It fails
-/// unless a first transfer between the GPUs succeeds.
+/// Creates a communicator for workers that all compute on GPUs. Its `Communicator` operations take host memory and go
+/// over Gloo. Creation fails unless a test transfer between the GPUs succeeds.
 [[nodiscard]] Result<std::unique_ptr<Communicator>> make_in_place_nccl_communicator(Store& store, Rank rank, Rank size,
                                                                                     const NcclOptions& options,
                                                                                     const CommLimits& limits);
-/// Null unless the communicator was made by that function.
+/// Returns the in-place operations of a communicator, or null unless it was created by
+/// `make_in_place_nccl_communicator`.
 [[nodiscard]] DeviceCollectives* device_collectives(Communicator& communicator) noexcept;
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// The first transfer of each queue, a stage at a time.
+// Advances the first transfer of each queue, one stage at a time.
 #include "comm/nccl/host_transfers.hpp"
 
 #include <algorithm>
@@ -31,7 +31,7 @@ void HostTransfers::poll() {
   }
 }
 
-/// True: it is done.
+/// Advances one transfer, and returns true if it is complete.
 bool HostTransfers::advance(Passage& passage) {
   const GivenUp never = [] { return false; };
   const NcclWork& work = passage.work;

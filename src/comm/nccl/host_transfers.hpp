@@ -1,5 +1,6 @@
-// Transfers between two ranks that are no part of a ring. They have no place in an order that all ranks share, which
-// NCCL needs (nccl_lane.hpp), so they go from the device to the host, between the hosts, and to the other device.
+// Point-to-point transfers that are not part of a ring. NCCL needs all workers to issue operations in the same order
+// (nccl_lane.hpp), and these transfers have no place in that order. They are therefore copied from the GPU to the host,
+// sent between the hosts, and copied to the other GPU.
 #pragma once
 
 #include <deque>
@@ -15,25 +16,25 @@
 
 namespace concerto {
 
-/// For one thread, which waits for the copies: between two calls the device touches no buffer. What the device refuses
-/// becomes the failure of the book; failures of the hosts are for the caller to see.
+/// Must be used by one thread, which waits for the GPU copies, so the GPU accesses no buffer between two calls. A GPU
+/// error is recorded as the failure of `book`. The caller must check `hosts` for failures itself.
 class HostTransfers {
  public:
   HostTransfers(NcclDevice& device, Communicator& hosts, OperationBook& book)
       : device_(&device), hosts_(&hosts), book_(&book) {}
 
   void push(NcclWork work);
-  /// Does what can be done now.
+  /// Advances the queued transfers as far as possible without waiting for other workers.
   void poll();
   [[nodiscard]] bool is_idle() const noexcept;
-  /// Drops what is queued. After the hosts have been aborted.
+  /// Drops all queued transfers. Call this only after the host communicator has been aborted.
   void drop_all();
 
  private:
   struct Passage {
     NcclWork work;
     std::vector<std::byte> bytes;
-    OperationHandle between_hosts;  ///< null: not begun
+    OperationHandle between_hosts;  ///< Null until the transfer between the hosts has begun.
   };
   [[nodiscard]] bool advance(Passage& passage);
   [[nodiscard]] StagingPath& path();
@@ -41,8 +42,8 @@ class HostTransfers {
   NcclDevice* device_;
   Communicator* hosts_;
   OperationBook* book_;
-  std::unique_ptr<StagingPath> path_;                            ///< made when it is needed: it pins memory
-  std::map<std::pair<Rank, bool>, std::deque<Passage>> queues_;  ///< by partner and direction; each goes in its order
+  std::unique_ptr<StagingPath> path_;                            ///< Created on first use, because it pins memory.
+  std::map<std::pair<Rank, bool>, std::deque<Passage>> queues_;  ///< One FIFO queue for each partner and direction.
 };
 
 }  // namespace concerto

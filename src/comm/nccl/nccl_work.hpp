@@ -1,4 +1,4 @@
-// An operation of the communicator of devices between its start and its end, whichever way it takes.
+// The state of a pending operation of the NCCL communicator, whether it goes through NCCL or through the hosts.
 #pragma once
 
 #include <cstddef>
@@ -15,14 +15,14 @@
 
 namespace concerto {
 
-/// One message of an operation's payload, as NCCL is asked for it.
+/// One NCCL call, which carries one message of an operation's payload.
 struct NcclCall {
   enum class Kind : std::uint8_t { kSend, kReceive, kBroadcast, kAllGather, kCopy };
   Kind kind = Kind::kSend;
-  Rank peer = 0;  ///< or the root; of an all-gather nothing
+  Rank peer = 0;  ///< The other worker, or the root of a broadcast. Unused for an all-gather.
   const std::byte* give = nullptr;
   std::byte* take = nullptr;
-  std::size_t bytes = 0;  ///< of an all-gather each rank's
+  std::size_t bytes = 0;  ///< For an all-gather, the size of each worker's share.
 };
 
 struct MarkRelease {
@@ -38,18 +38,19 @@ using OwnedMark = std::unique_ptr<void, MarkRelease>;
 struct NcclWork {
   Record record;
   OperationHeader header;
-  Rank partner = kNoRank;  ///< of a transfer: the other rank; kNoRank: all ranks take part
-  OwnedMark ready;         ///< of the stream that makes the inputs; null without calls
-  /// Instead of `ready`, for a transfer in place, which is complete as soon as NCCL's stream holds it.
+  Rank partner = kNoRank;  ///< The other worker of a point-to-point transfer, or `kNoRank` if all workers take part.
+  OwnedMark ready;         ///< An event on the stream that produces the inputs. Null if `calls` is empty.
+  /// Replaces `ready` for an in-place transfer, which counts as complete once it is enqueued on NCCL's stream.
   std::optional<StreamOrder> order;
   /// Starts an operation on host memory, which NCCL never sees.
   std::function<OperationHandle(Communicator& hosts)> on_hosts;
   std::vector<NcclCall> calls;
-  std::uint64_t sent = 0;  ///< payload, as a ring would
+  std::uint64_t sent = 0;  ///< The payload bytes, counted as if the operation used a ring.
   std::uint64_t received = 0;
 
   [[nodiscard]] bool is_send() const noexcept { return record->kind() == OperationKind::kSend; }
-  /// Whoever is told of it may give the communicator up: by then this must be in no queue.
+  /// Completes the operation. The notified caller may abandon the communicator at once, so this object must already
+  /// have been removed from every queue.
   void complete(OperationBook& book) const {
     book.count_sent(sent);
     book.count_received(received);

@@ -1,4 +1,4 @@
-// Whether the GPUs of a machine are connected by NVLink.
+// Detects whether the GPUs of a machine are connected by NVLink.
 #pragma once
 
 #include <span>

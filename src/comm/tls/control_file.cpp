@@ -1,4 +1,5 @@
-// Seven lines under a lock, in a folder that is checked before each use.
+// A control file has seven lines and is locked while its job runs. The ownership and permissions of the private folder
+// are checked before each use.
 #include "concerto/comm/control_file.hpp"
 
 #include <algorithm>
@@ -38,7 +39,8 @@ std::vector<std::filesystem::path> control_folders() {
   return {fmt::format("/tmp/concerto-{}", ::geteuid()), fmt::format("/dev/shm/concerto-{}", ::geteuid())};
 }
 
-/// Anybody may have made it first. Others who can only look into it find no file that they can read.
+/// Returns true if the folder belongs to this user and no other user can write to it. Another user could have created
+/// it first. Read access for others is harmless, because they cannot read the files in it.
 bool is_own_folder(const std::filesystem::path& folder) {
   struct stat facts {};
   return ::lstat(folder.c_str(), &facts) == 0 && S_ISDIR(facts.st_mode) && facts.st_uid == ::geteuid() &&
@@ -53,15 +55,16 @@ std::optional<FoundJob> job_in_file(const std::filesystem::path& file) {
   }
 }
 
-/// Held between looking at a named file and replacing or removing it. Names in the folder are never used twice.
+/// Returns the lock to hold between inspecting an explicitly named control file and replacing or removing it. Files in
+/// the private folder need no such lock, because their names are never reused.
 LockFile turn_at(const std::filesystem::path& named) {
   return LockFile(named.string() + ".turn");
 }
 
 void require_free_place(const std::filesystem::path& named) {
-  const std::optional<FoundJob> present = job_in_file(named);  // first, as its job may remove it meanwhile
+  const std::optional<FoundJob> present = job_in_file(named);  // Read first, because its job may remove it meanwhile.
   struct stat facts {};
-  if (::lstat(named.c_str(), &facts) != 0) return;  // writing tells what is wrong with the place
+  if (::lstat(named.c_str(), &facts) != 0) return;  // The later write reports any problem with the path.
   if (present ? present->is_stale : S_ISREG(facts.st_mode) && facts.st_size == 0) return;
   const std::string what = present ? fmt::format("belongs to job {}, which is running (process {} on {})",
                                                  present->contact.job, present->contact.process, present->contact.host)
@@ -70,7 +73,8 @@ void require_free_place(const std::filesystem::path& named) {
               "--control-file");
 }
 
-/// Locks of other machines may not be seen here.
+/// Removes the file if it is stale and was written on this machine. Locks held on other machines may not be visible
+/// here.
 void remove_if_stale(const FoundJob& found) {
   if (found.is_stale && found.contact.host == machine_name()) ::unlink(found.file.c_str());
 }
@@ -100,7 +104,7 @@ std::optional<JobContact> parse_job_contact(std::string_view text) {
                         is_store_address("embedded://" + contact.address) &&
                         is_store_address("embedded://" + contact.local_address) &&
                         tls::is_256_bits(contact.fingerprint) && tls::is_256_bits(contact.secret);
-  // The comparison checks the names, and that nothing follows.
+  // Comparing with the reformatted text checks the field names, and that no extra text follows.
   if (!is_sound || format_job_contact(contact) != text) return std::nullopt;
   return contact;
 }
@@ -119,7 +123,7 @@ ControlFile::ControlFile(const JobContact& contact, const std::filesystem::path&
       write(contact, folder / fmt::format("{}.{:.12}{}", contact.job, contact.fingerprint, kControlExtension));
       return;
     } catch (const Error&) {
-      continue;  // full, or read-only
+      continue;  // The folder is full or read-only.
     }
   }
 }
@@ -138,7 +142,8 @@ void ControlFile::write(const JobContact& contact, const std::filesystem::path& 
   const std::string text = format_job_contact(contact);
   const ssize_t written = ::write(out.get(), text.data(), text.size());
   if (written != std::ssize(text)) give_up(std::strerror(written < 0 ? errno : ENOSPC));
-  // After the write, which NFS then sends. No fsync: the file is of no use once this machine has crashed.
+  // Lock after writing, because taking the lock makes NFS flush the data. There is no fsync, because the file is
+  // useless once this machine has crashed.
   ::flock(out.get(), LOCK_EX | LOCK_NB);
   if (::rename(temporary.c_str(), path.c_str()) != 0) give_up(std::strerror(errno));
   path_ = path;
@@ -150,7 +155,7 @@ ControlFile::~ControlFile() {
   const FileIdentity present = identity_of(path_);
   struct stat own {};
   if (lock_ < 0 || ::fstat(lock_, &own) != 0) return;
-  // It may have been removed, and another job may have its name.
+  // Remove only this object's own file. It may have been deleted, and another job may now use its name.
   if (present.device == own.st_dev && present.number == own.st_ino) ::unlink(path_.c_str());
 }
 
@@ -221,7 +226,7 @@ void remove_stale_control_files(const std::filesystem::path& named) noexcept {
       remove_if_stale(read_control_file(named));
     }
   } catch (const std::exception&) {
-    return;  // what stays hinders nobody
+    return;  // A leftover stale file does no harm.
   }
 }
 

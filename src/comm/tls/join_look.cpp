@@ -1,6 +1,6 @@
-// Looking at the certificates that a first launcher shows, before there is a reason to believe them.
+// Fetches the certificates that a first launcher presents, before they can be trusted.
 //
-// It is no Network on purpose: a session that verifies nothing must not be able to carry a message.
+// This deliberately does not use `Network`, because an unverified session must not be able to carry messages.
 #include <chrono>
 #include <optional>
 #include <string>

@@ -1,4 +1,4 @@
-// A file descriptor that is closed at the end.
+// Owns a file descriptor and closes it on destruction.
 #pragma once
 
 #include <utility>

@@ -1,4 +1,4 @@
-// One key of the store for the request of each identity, and one for the answer; both are overwritten.
+// Each identity has one store key for its certificate request and one for the answer. Each renewal overwrites both.
 #include "concerto/comm/renewal.hpp"
 
 #include <algorithm>
@@ -20,7 +20,7 @@ namespace concerto {
 namespace {
 
 constexpr std::chrono::milliseconds kSignerStep{1'000};
-/// All ranks of a job ask at about the same time.
+/// The time limit of a renewal. It is long because all workers of a job renew at about the same time.
 constexpr std::chrono::milliseconds kRenewalLimit{30'000};
 constexpr std::chrono::milliseconds kLongestRenewalPause{60'000};
 
@@ -28,7 +28,8 @@ std::string grant_key(const Identity& identity) {
   return "certificates/grants/" + to_uri(identity);
 }
 
-/// False when stopped. By the wall clock, which goes on while a machine is suspended, as a certificate's life does.
+/// Sleeps until `time`, and returns false if a stop is requested. Uses the wall clock, because a certificate keeps
+/// aging while a machine is suspended.
 bool rest_until(WallTime time, const std::stop_token& stop) {
   std::mutex mutex;
   std::condition_variable_any never;
@@ -36,17 +37,19 @@ bool rest_until(WallTime time, const std::stop_token& stop) {
   return !never.wait_until(lock, stop, time, [&stop] { return stop.stop_requested(); });
 }
 
-/// Who gets no answer asks again.
+/// Signs a request and publishes the certificate. Errors are ignored, because a requester that gets no answer asks
+/// again.
 void sign_request(const JobAuthority& authority, const std::string& job, Store& store, const StoreEntry& request) {
   const auto identity = parse_identity(std::string_view(request.key).substr(kCertificateRequests.size()));
   if (!identity || identity->job != job) return;
-  // Only the job's owner lets readers and operators in, and nobody else may pass for the store's server.
+  // Only the job's owner admits readers and operators, and no client may impersonate launcher 0, which serves the
+  // store.
   if (identity->role != Role::kRank && identity->role != Role::kLauncher) return;
   if (identity->role == Role::kLauncher && identity->index == 0) return;
   try {
     const Result<std::string> certificate = authority.sign(request.value, *identity);
     if (certificate) (void)store.put(grant_key(*identity), certificate.value()).ok();
-  } catch (const std::exception&) {  // memory may be short just now, and the job's store ends with this process
+  } catch (const std::exception&) {  // Memory may be temporarily short. A crash here would also end the job's store.
     return;
   }
 }
@@ -70,13 +73,13 @@ void sign_requests(const JobAuthority& authority, const std::string& job, Store&
   }
 }
 
-/// The least time between two tries.
+/// Returns the minimum time between two renewal attempts.
 WallTime::duration renewal_pause(const Validity& validity) {
   const WallTime::duration life = validity.until - validity.from - kBackdating;
   return std::clamp<WallTime::duration>(life / 30, std::chrono::milliseconds(100), kLongestRenewalPause);
 }
 
-/// Nothing where it has failed.
+/// Renews the keyring's certificate. Returns the new validity period, or nullopt on failure.
 std::optional<Validity> try_renewal(Keyring& keyring, const CertificateRenewer::Source& source,
                                     const std::stop_token& stop) {
   try {
@@ -85,7 +88,7 @@ std::optional<Validity> try_renewal(Keyring& keyring, const CertificateRenewer::
     const Validity validity = validity_of(renewed.value().certificate, "credentials");
     keyring.renew(renewed.value());
     return validity;
-  } catch (const std::exception&) {  // memory may be short just now
+  } catch (const std::exception&) {  // Memory may be temporarily short.
     return std::nullopt;
   }
 }
@@ -116,7 +119,7 @@ Result<Credentials> request_credentials(Store& store, const Identity& identity, 
     }
     const auto batch = watch.value()->next(std::min(left, kSignerStep));
     if (!batch) return batch.failure();
-    // The answer to an earlier request is of another key.
+    // Skip answers to earlier requests, which certify a different key.
     for (const StoreEvent& event : batch.value().events) {
       if (tls::certifies(event.entry.value, authority, *key, identity)) {
         return Credentials{event.entry.value, tls::pem_of(*key), authority};

@@ -17,7 +17,8 @@ namespace concerto::data {
 
 namespace {
 
-/// Returns the time that has `before` others before it. Each round keeps the times that agree with it in one more byte.
+/// Returns the time at the zero-based position `before` in the sorted times of the whole team. A team uses radix
+/// selection, in which each round determines one more byte of the result and keeps only the times that match it.
 double nth_of_team(std::vector<double> times, std::uint64_t before, const Team& team) {
   if (team.size() == 1) {
     std::ranges::nth_element(times, times.begin() + static_cast<std::ptrdiff_t>(before));

@@ -13,7 +13,7 @@ namespace {
 
 using Hour = HourlyCounts::Hour;
 
-/// Activity below this share of the usual one does not continue a log.
+/// Activity below this fraction of the usual rate does not count as a continuation of the log.
 constexpr double kThinShare = 0.05;
 
 void add_lines(Hour& hour, const Hour& more) {
@@ -27,7 +27,7 @@ void add_lines(Hour& hour, const Hour& more) {
 class HourlyCounts::Collector {
  public:
   void add(const Hour& more) {
-    constexpr double kOrigin = 1e12;  // It is before all dates, so that truncation rounds down.
+    constexpr double kOrigin = 1e12;  // Makes all dates positive, so that truncation rounds down.
     if (more.seconds < -kOrigin) return;
     const auto number = static_cast<std::int64_t>((more.seconds + kOrigin) / 3600.0);
     if (number != number_) current_ = &hours_[number_ = number];
@@ -103,7 +103,7 @@ const Hour& HourlyCounts::last_ordinary(const LateShare& late) const {
     return hours_[hour + 1].seconds - time > std::max(window, 10.0 * span_of_neighbors);
   };
 
-  // `end` moves on as long as lines arrive faster than at the thin rate.
+  // `end` advances as long as lines arrive faster than the minimum rate `thin`.
   const double thin = kThinShare * usual;
   for (std::size_t end = first, next = first + 1; next < hours_.size(); ++next) {
     const double time = hours_[end].seconds;
@@ -130,7 +130,7 @@ LateTimes::LateTimes(const TimeBatches& times, IdText id_text, const LateShare& 
     if (counts.empty()) return;
     end_ = counts.last_ordinary(late);
     last_ = counts.last().seconds;
-  } catch (const Error& error) {  // Whatever needs the unit reports this error.
+  } catch (const Error& error) {  // The unit is unclear. Code that needs the unit reports this error.
     if (error.code() != ErrorCode::kBadInput) throw;
   }
 }

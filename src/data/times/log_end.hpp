@@ -1,8 +1,9 @@
-// The end of a log. Pre-orders and wrong clocks put a few lines after it, and these count as happening at the end.
+// Finds the time at which an interaction log really ends. Pre-orders and wrong clocks give a few lines later
+// timestamps. These late lines are treated as happening at the end.
 //
 // Up to 1 % of the lines can be late. They must reach more than a week beyond the end (three days in a short log), and
-// follow either a long gap or a sudden drop to a twentieth of the activity. A log that thins out has neither. A log
-// that resumes after a pause has a usual day of activity after it.
+// follow either a long gap or a sudden drop to a twentieth of the activity. A log that thins out gradually has neither.
+// If at least a typical day's activity follows, the log has only resumed after a pause, and these lines are not late.
 #pragma once
 
 #include <cstdint>
@@ -25,18 +26,19 @@ struct LogEnd {
   std::uint64_t last_week = 0;  ///< The number of lines in the week up to the end.
 };
 
-/// How many lines may be late.
+/// Limits how many lines can be classified as late.
 struct LateShare {
   double share = 0.01;
-  std::uint64_t least_lines = 50;  ///< A shorter log ends with its last line.
+  std::uint64_t least_lines = 50;  ///< A log with fewer lines ends at its latest timestamp.
 };
 
-/// Counts the lines of each hour. The result depends neither on their order nor on how a team divides them.
+/// Counts the lines of a log in each hour. The result depends neither on the order of the lines nor on how a team
+/// divides them.
 class HourlyCounts {
  public:
   struct Hour {
     double seconds = kUndated;  ///< The latest time in the hour.
-    std::int64_t time = 0;      ///< The same time as the column has it.
+    std::int64_t time = 0;      ///< That latest time in the column's original unit.
     std::uint64_t lines = 0;
   };
 
@@ -44,30 +46,32 @@ class HourlyCounts {
   explicit HourlyCounts(std::span<const double> seconds, const Team& team = {});
 
   [[nodiscard]] bool empty() const noexcept { return hours_.empty(); }
-  /// These need at least one line with a timestamp.
+  /// Return the last hour of all lines, and the last hour of the lines that are not late. Both require at least one
+  /// line with a timestamp.
   [[nodiscard]] const Hour& last() const noexcept { return hours_.back(); }
   [[nodiscard]] const Hour& last_ordinary(const LateShare& late = {}) const;
-  /// The result is undated if all lines are.
+  /// Returns the end of the log. Its time is `kUndated` if no line has a timestamp.
   [[nodiscard]] LogEnd end(const LateShare& late = {}) const;
 
  private:
   class Collector;
   void finish(const Collector& own, const Team& team);
-  /// Counts the lines up to a time.
+  /// Returns the number of lines in the hours whose latest time is at most `seconds`.
   [[nodiscard]] double until(double seconds) const;
 
-  std::vector<Hour> hours_;             // ascending
-  std::vector<std::uint64_t> at_most_;  // the lines up to and including each hour
+  std::vector<Hour> hours_;             // The hours that have lines, in ascending order.
+  std::vector<std::uint64_t> at_most_;  // The cumulative number of lines up to and including each hour.
 };
 
-/// Moves late times to the end of the log, a batch at a time. It leaves times of an unclear unit alone.
+/// Replaces late timestamps by the end of the log, a batch at a time. Does nothing if the unit of the timestamps is
+/// unclear.
 class LateTimes {
  public:
   LateTimes(const TimeBatches& times, IdText id_text, const LateShare& late = {});
 
   [[nodiscard]] bool are_there() const noexcept { return end_.seconds < last_; }
   void cap(std::span<const std::uint32_t> users, std::span<const std::uint32_t> items, std::span<std::int64_t> times);
-  /// Describes the times that the members have met in `cap`.
+  /// Describes the late timestamps that `cap` has replaced on all members of the team.
   [[nodiscard]] Outliers outliers(const Team& team = {}) const;
 
  private:
@@ -78,7 +82,8 @@ class LateTimes {
   Outliers outliers_;
 };
 
-/// Does the same for `times`, which are those of `lines` or a copy of them.
+/// Replaces the late timestamps in `times` by the end of the log, and returns a description of them. `times` must be
+/// the timestamps of `lines` or a copy of them.
 Outliers cap_late_times(const RawRatings& lines, std::span<std::int64_t> times, const LateShare& late = {});
 
 }  // namespace concerto::data

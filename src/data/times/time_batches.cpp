@@ -11,7 +11,8 @@ std::vector<std::int64_t> TimeBatches::sample(bool with_extremes) const {
   constexpr std::uint64_t kSampleSize = 100'000;
   const std::uint64_t stride = total / kSampleSize + 1;
   std::vector<std::int64_t> own;
-  std::uint64_t first = std::numeric_limits<std::uint64_t>::max();  // Without a sign, negative times are never first.
+  // Unsigned, so that negative times compare as large.
+  std::uint64_t first = std::numeric_limits<std::uint64_t>::max();
   std::int64_t last = -1;
   for_each([&](std::span<const std::int64_t> times) {
     for (std::size_t k = 0; k < times.size(); k += stride) own.push_back(times[k]);

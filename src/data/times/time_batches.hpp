@@ -1,4 +1,4 @@
-// Passes over a column of times that may be in memory, on a disk, or divided among the members of a team.
+// Iterates over a column of timestamps that may be in memory, on disk, or divided among the members of a team.
 #pragma once
 
 #include <cstdint>
@@ -14,19 +14,20 @@ namespace concerto::data {
 struct TimeBatches {
   using Visit = std::function<void(std::span<const std::int64_t>)>;
 
-  std::uint64_t total = 0;                     ///< The number of times that the whole team has.
+  std::uint64_t total = 0;                     ///< The number of timestamps in the whole team.
   std::function<void(const Visit&)> for_each;  ///< Visits this member's times.
   Team team{};
 
-  /// The result refers to `times`.
+  /// Wraps timestamps that are in memory. The result refers to `times`, which must outlive it.
   [[nodiscard]] static TimeBatches of(std::span<const std::int64_t> times, const Team& team = {}) {
     return {team.sum(times.size()), [times](const Visit& visit) { visit(times); }, team};
   }
-  /// Returns enough of the times to tell their unit. The extremes are the earliest and the latest time.
+  /// Returns a sample of the team's timestamps that is large enough to infer their unit. With `with_extremes`, the
+  /// sample includes the earliest and the latest nonnegative timestamp.
   [[nodiscard]] std::vector<std::int64_t> sample(bool with_extremes = true) const;
 };
 
-/// Returns scale.seconds(time), without a call for the usual seconds since 1970.
+/// Returns `scale.seconds(time)`, but avoids the call in the common case of seconds since 1970.
 [[nodiscard]] inline double in_seconds(const TimeScale& scale, std::int64_t time) {
   constexpr std::int64_t kYear2255 = 9'000'000'000;
   return scale.is_unix_time() && time >= 0 && time < kYear2255 ? static_cast<double>(time) : scale.seconds(time);

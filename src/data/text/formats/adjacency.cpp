@@ -1,5 +1,5 @@
-// A file that is read as lists by mistake gives a model of nonsense, so doubt speaks for a table, which has more to say
-// against what does not fit.
+// Heuristics that detect adjacency lists. A file that is misread as adjacency lists silently gives a meaningless model.
+// Doubtful files are therefore treated as tabular data, whose parser is better at reporting lines that do not fit.
 #include "data/text/formats/adjacency.hpp"
 
 #include <algorithm>
@@ -18,7 +18,8 @@
 namespace concerto::data {
 namespace {
 
-/// Digits, names and keys; neither numbers with decimals nor the words of sentences, of which some end in a mark.
+/// Returns true for integers, names and keys. Returns false for decimal numbers and for fields that begin or end with
+/// punctuation, as some words of a sentence do.
 bool is_plain_id(std::string_view field) {
   const auto is_letter = [](char character) {
     const auto code = static_cast<unsigned char>(character);
@@ -29,7 +30,8 @@ bool is_plain_id(std::string_view field) {
   return is_digits(field) || !is_number(field);
 }
 
-/// Words with a number behind them in every line are ratings of titles that hold the delimiter.
+/// Returns true if every line ends in an integer and some lines have words before it. Such lines are ratings of titles
+/// that contain the delimiter.
 bool are_titles_with_values(const std::vector<Fields>& lines) {
   bool has_words = false;
   for (const Fields& fields : lines) {
@@ -39,8 +41,8 @@ bool are_titles_with_values(const std::vector<Fields>& lines) {
   return has_words;
 }
 
-/// Lists have a key each, such as "u17" or 17, or begin with another word each: baskets, whose lines name no user,
-/// hardly do for long.
+/// Returns true if the first fields look like user ids: either all contain a digit, as "u17" or 17 do, or all are
+/// distinct. Shopping baskets, whose lines have no user id, rarely pass this test over many lines.
 bool name_users(const std::vector<Fields>& lines) {
   const auto has_digit = [](std::string_view field) {
     return field.find_first_of("0123456789") != std::string_view::npos;
@@ -80,14 +82,14 @@ bool are_adjacency_lines(const std::vector<Fields>& lines, const FieldCounts& co
   if (!std::all_of(lines.begin(), lines.end(), are_ids) || end_in_times(lines)) return false;
   if (is_expected) return true;
   if (counts.distinct == 1 || !name_users(lines)) return false;
-  // Where at least half of the lines agree on what a rating has and few others occur, those are ratings with a bad
-  // line.
+  // If at least half of the lines have the same small number of fields and few other lengths occur, the file holds
+  // ratings with some malformed lines.
   if (counts.distinct < 4 && counts.modal <= kMostColumns && 2 * counts.modal_lines >= lines.size()) return false;
   return !are_titles_with_values(lines);
 }
 
 void refuse_counts_as_users(const std::vector<Fields>& lines, const std::string& where) {
-  constexpr std::size_t kEnough = 4;  // fewer may be users all the same
+  constexpr std::size_t kEnough = 4;  // With fewer lines, user ids may match the counts by chance.
   const bool are_counts = std::all_of(lines.begin(), lines.end(), [](const Fields& fields) {
     return digits_value(fields.front()) == std::optional<std::uint64_t>(fields.size() - 1);
   });

@@ -1,4 +1,4 @@
-// Adjacency lines, `user item item ...`, told from the lines of a table.
+// Distinguishes adjacency lists, whose lines have the form `user item item ...`, from tabular data.
 #pragma once
 
 #include <cstddef>
@@ -9,20 +9,20 @@
 
 namespace concerto::data {
 
-/// How many fields lines have.
+/// Statistics of the number of fields per line.
 struct FieldCounts {
-  std::size_t modal = 0;  ///< the most frequent number; among equals the one that came first
+  std::size_t modal = 0;  ///< The most frequent number of fields. Ties go to the one that occurs first.
   std::size_t modal_lines = 0;
   std::size_t distinct = 0;
 };
 [[nodiscard]] FieldCounts count_fields(const std::vector<Fields>& lines);
 
-/// Are these lines lists of ids, and can they be no table? `is_expected`: files beside this one are such lists, so that
-/// its lines need not differ in length.
+/// Returns true if the lines are lists of ids that cannot be tabular data. Set `is_expected` if sibling files are
+/// adjacency lists. The lines then need not differ in length.
 [[nodiscard]] bool are_adjacency_lines(const std::vector<Fields>& lines, const FieldCounts& counts, Delimiter delimiter,
                                        bool is_expected);
 
-/// Error{kBadInput} for lines `count item item ...`, whose user is the number of the line.
+/// Throws Error{kBadInput} if the lines look like `count item item ...`, a format that identifies users by line number.
 void refuse_counts_as_users(const std::vector<Fields>& lines, const std::string& where);
 
 }  // namespace concerto::data
