@@ -1,8 +1,9 @@
-// The inverse of a symmetric positive definite matrix in its own place: the sweep operator, block by block.
+// Inverts a symmetric positive definite matrix in place with the blocked sweep operator (Goodnight 1979).
 //
-// With W the columns of block K and P the inverse of its diagonal block, a sweep makes A - W P W^T of all other blocks,
-// W P of the block's columns and -P of its diagonal block. After all blocks are swept, the matrix is -A^-1. Its lower
-// half is enough. What is left to sweep stays positive definite, so no pivots are looked for. Source: Goodnight 1979.
+// Let W be the columns of block K, and P the inverse of its diagonal block. Sweeping block K replaces the diagonal
+// block by -P, the rest of the block's columns by W P, and all other blocks by A - W P W^T. After all blocks have been
+// swept, the matrix holds -A^-1. Only the lower triangle is needed. The part that has not been swept stays positive
+// definite, so no pivot search is necessary.
 #undef HWY_TARGET_INCLUDE
 #define HWY_TARGET_INCLUDE "inverse.cpp"  // NOLINT: Highway compiles this file once for each instruction set
 #include <algorithm>
@@ -15,7 +16,7 @@
 HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {
 
-/// c = the sum over k < size of left_k^T right_k, of size x size floats each, whose rows are `step` apart.
+/// Computes c = left^T right. All three matrices are `size` x `size`, with a row stride of `step` floats.
 void multiply_blocks(const float* left, const float* right, std::size_t size, std::size_t step, float* c) {
   std::fill(c, c + size * step, 0.0F);
   for (std::size_t i = 0; i < size; i += kTileRows) {
@@ -23,7 +24,7 @@ void multiply_blocks(const float* left, const float* right, std::size_t size, st
   }
 }
 
-/// Replaces a matrix by minus its inverse, one row at a time. Returns false if it is not positive definite.
+/// Replaces a matrix by its negated inverse, sweeping one row at a time. Returns false if it is not positive definite.
 bool sweep_rows(double* matrix, std::size_t size) {
   for (std::size_t p = 0; p < size; ++p) {
     double* const pivot_row = matrix + p * size;
@@ -61,9 +62,10 @@ namespace {
 HWY_EXPORT(multiply_blocks);
 HWY_EXPORT(sweep_rows);
 
-/// Rows of a block: three of them are in a second-level cache.
+/// The number of rows and columns of a block. Three blocks fit in the L2 cache.
 constexpr std::size_t kBlock = 128;
-/// From row to row: an odd number of cache lines, so that a column of vectors is spread over all sets of a cache.
+/// The row stride of a block in floats. It is an odd number of cache lines, so that a column is spread over all cache
+/// sets.
 constexpr std::size_t kStep = kBlock + kCacheLine / sizeof(float);
 constexpr std::size_t kFloats = kBlock * kStep;
 
@@ -92,12 +94,12 @@ class Sweep {
 
  private:
   [[nodiscard]] std::size_t rows(std::size_t block) const { return std::min(kBlock, size_ - block * kBlock); }
-  /// Row r, column c of two blocks, the first not above the second.
+  /// Returns the address of element (r, c) of a block. Requires `row_block >= column_block`.
   [[nodiscard]] float* at(std::size_t row_block, std::size_t r, std::size_t column_block, std::size_t c = 0) {
     return a_.data() + (row_block * kBlock + r) * size_ + column_block * kBlock + c;
   }
 
-  /// By single rows, in double.
+  /// Inverts a diagonal block into `inverse_`, in double precision. Returns false if it is not positive definite.
   bool invert_diagonal(std::size_t block) {
     const std::size_t count = rows(block);
     AlignedVector<double> part(count * count);
@@ -112,7 +114,7 @@ class Sweep {
     return true;
   }
 
-  /// W and W P, transposed, in blocks that are padded with zeros.
+  /// Stores the transpose of W in `columns_` and the transpose of W P in `solved_`, as zero-padded blocks.
   void read_columns(std::size_t block) {
     pool_.parallel_for(blocks_, 1, [&](std::size_t begin, std::size_t end, unsigned /*worker*/) {
       for (std::size_t other = begin; other < end; ++other) {
@@ -163,7 +165,7 @@ class Sweep {
     });
   }
 
-  /// Minus the lower half, and its image in the upper one.
+  /// Negates the lower triangle and mirrors it into the upper triangle.
   void finish() {
     const auto for_rows = [&](const auto& change) {
       pool_.parallel_for(size_, kBlock, [&](std::size_t begin, std::size_t end, unsigned /*worker*/) {
@@ -185,7 +187,7 @@ class Sweep {
   AlignedVector<float> inverse_;
   AlignedVector<float> columns_;
   AlignedVector<float> solved_;
-  std::vector<AlignedVector<float>> products_;  // of each thread
+  std::vector<AlignedVector<float>> products_;  // One scratch block per thread.
 };
 
 }  // namespace

@@ -1,4 +1,5 @@
-// The bf16 copy of a sweep's fixed matrix, and whether the processor multiplies bf16 pairs.
+// Creates the bf16 copy of a sweep's fixed factor matrix, and detects whether the CPU can multiply pairs of bf16
+// values.
 #undef HWY_TARGET_INCLUDE
 #define HWY_TARGET_INCLUDE "rounding.cpp"  // NOLINT: Highway compiles this file once for each instruction set
 #include <hwy/foreach_target.h>
@@ -30,7 +31,7 @@ HWY_NOINLINE bool are_pair_products_right() {
   return true;
 }
 
-/// See PairProducts. If the check fails, products use fp32.
+/// Returns true if `PairProducts` is available and passes its self-test. Otherwise, products are computed in fp32.
 bool can_multiply_pairs([[maybe_unused]] bool may_imitate) {
 #if HWY_ARCH_X86 && HWY_TARGET <= HWY_AVX3
   if (!__builtin_cpu_supports("avx512bf16")) return false;

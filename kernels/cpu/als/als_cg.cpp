@@ -16,12 +16,14 @@
 namespace concerto::cpu {
 namespace {
 
-/// The fixed rows of a group take at most so many floats, and so stay in the L2 cache between its passes.
+/// The target limit on the floats in the fixed rows that a group reads, so that they stay in the L2 cache between
+/// passes.
 constexpr std::size_t kGroupFloats = 65'536;
-/// The share of the L3 cache that a thread counts on.
+/// The number of floats that one thread can expect to keep in the L3 cache.
 constexpr std::size_t kSharedCacheFloats = 2'097'152;
 
-/// The rows that take the same number of steps. The last step has its own arithmetic, so only they advance together.
+/// The rows that take the same number of conjugate gradient steps. The last step uses different arithmetic, so only
+/// rows of the same class can advance together.
 struct RowClass {
   RowStep step;
   std::uint32_t most_steps = 0;
@@ -39,7 +41,7 @@ std::vector<RowClass> classes_of(const RowStep& step) {
   return classes;
 }
 
-/// Solves those of some consecutive rows that are of one class, on one thread.
+/// Solves the rows of one `RowClass` within a range of rows, on a single thread.
 class RunSolver {
  public:
   RunSolver(const RowClass& rows, const TurnedTable* turned)
@@ -71,7 +73,7 @@ class RunSolver {
   }
 
  private:
-  /// A counting sort by length.
+  /// Returns the short rows sorted by their number of interactions, using a counting sort.
   std::span<const RowIndex> sort_short_rows(EntryIndex most) {
     places_.assign(most + 2, 0);
     for (const RowIndex row : short_rows_) ++places_[step_.ratings.count(row) + 1];
@@ -81,8 +83,9 @@ class RunSolver {
     return sorted_rows_;
   }
 
-  /// The fixed rows of a group should stay in the L2 cache between its passes. But the wider Y^T Y is, the more it
-  /// matters that the group fills the tiles of its product.
+  /// Adds a row to the current group, after solving that group if it is full. The fixed rows of a group should stay in
+  /// the L2 cache between passes. The limit grows for a wide Y^T Y, because filling the tiles of the dense product then
+  /// matters more.
   void add_to_group(RowIndex row) {
     const std::size_t tile = group_->tile_rows();
     const EntryIndex most = std::max<EntryIndex>(kGroupFloats / step_.gathered_stride(), 2 * tile * step_.width);
@@ -111,14 +114,15 @@ class RunSolver {
   LongRowSolver long_rows_;
 };
 
-/// The number of entries above which all threads solve a row together. That is better if the row would keep one thread
-/// busy for too long, if it does not fit in the cache, or if such rows read the same fixed rows many times.
+/// Returns the number of interactions above which all threads solve a row together. That is faster if the row would
+/// keep one thread busy for too long, if it does not fit in the cache, or if such rows read the same fixed rows many
+/// times.
 EntryIndex most_entries_of_thread(const RowStep& step, RowRange rows, const WorkModel& work, unsigned threads) {
   const EntryIndex cached = kSharedCacheFloats / step.gathered_stride();
   const auto balanced = static_cast<EntryIndex>(work_of_rows(step.ratings, rows, work) / (4.0 * threads));
   const EntryIndex most = std::max(most_grouped_entries(step.width), std::min(cached, balanced));
   if (step.fixed_rows <= cached) return most;
-  // A sparser row has too few entries in a window of the fixed matrix to gain from sharing it.
+  // A row shorter than `dense` has too few interactions in each window of the fixed matrix to gain from sharing it.
   const EntryIndex dense = std::max<EntryIndex>(most_grouped_entries(step.width), step.fixed_rows / 256);
   if (dense >= most) return most;
   EntryIndex entries = 0;
@@ -133,7 +137,8 @@ void solve_rows_by_cg(ThreadPool& pool, RowStep step, RowRange rows, const Turne
     step.fixed = turned->is_rounded() ? nullptr : turned->rows();
     step.rounded = turned->is_rounded() ? turned->rows() : nullptr;
   }
-  const WorkModel work{1.0, step.gram == nullptr ? 8.0 : 8.0 + static_cast<double>(step.width) / 4.0};  // in entries
+  // Costs are in units of one interaction.
+  const WorkModel work{1.0, step.gram == nullptr ? 8.0 : 8.0 + static_cast<double>(step.width) / 4.0};
   const EntryIndex most = most_entries_of_thread(step, rows, work, pool.size());
   const std::vector<RowClass> classes = classes_of(step);
   for (const RowClass& one : classes) {

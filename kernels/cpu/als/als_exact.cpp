@@ -1,5 +1,5 @@
-// Which system stands for a row, and with which others it is factored (see als_exact.hpp). A thread lets rows wait
-// until it has a batch of one size. A row's result depends on nothing but the row.
+// Chooses the linear system for each row, and groups the systems into batches (see als_exact.hpp). Each thread queues
+// rows until it has a full batch of systems of the same size. A row's result does not depend on the other rows.
 #include "als/als_exact.hpp"
 
 #include <algorithm>
@@ -28,7 +28,7 @@ namespace concerto::cpu::HWY_NAMESPACE {
 
 static_assert(kMostBatchedSize < 128, "batches take rows that are as far apart as they are long");
 
-/// One thread's solver.
+/// Queues and solves rows. Each thread has its own instance.
 class ExactSolver {
  public:
   ExactSolver(const RowStep& step, const TurnedTable* turned)
@@ -45,7 +45,7 @@ class ExactSolver {
     if (rows.size() == at_a_time(size)) solve_short(size);
   }
 
-  /// Solves the rows that still wait.
+  /// Solves the rows that are still queued.
   void finish() {
     for (std::size_t size = ShortRows::kSizeStep; size < step_.width; size += ShortRows::kSizeStep) solve_short(size);
     solve_formed();
@@ -58,7 +58,8 @@ class ExactSolver {
   };
 
   static constexpr std::size_t at_a_time(std::size_t size) { return size <= kMostBatchedSize ? kGroup : 1; }
-  /// A matrix, two vectors, and a cache line, so that those of a batch fall into different sets.
+  /// Returns the floats reserved for one system: a matrix, two vectors, and a cache line of padding that maps the
+  /// systems of a batch to different cache sets.
   static constexpr std::size_t floats(std::size_t size) { return (size + 2) * system_step(size) + kLineFloats; }
   static float* grown(AlignedVector<float>& memory, std::size_t count) {
     if (memory.size() < count) memory.resize(count);
@@ -66,7 +67,7 @@ class ExactSolver {
   }
   [[nodiscard]] bool is_finite(const float* x) const { return dot(x, scratch_.zero_row.data(), step_.width) == 0.0F; }
 
-  /// As SystemBatch::solve, for at_a_time(size) systems.
+  /// Solves `at_a_time(size)` systems in place. The layout and the results are as in `SystemBatch::solve`.
   HWY_NOINLINE void solve(float* systems, std::size_t size, std::size_t sides) {
     if (size <= kMostBatchedSize) {
       return SystemBatch(grown(batch_, SystemBatch::floats(size, sides)), size, sides).solve(systems, floats(size));
@@ -92,7 +93,8 @@ class ExactSolver {
     rows.clear();
   }
 
-  /// base * gram, or zero, in the upper triangle and the vectors that the diagonal crosses.
+  /// Initializes the upper triangle of `system` to base * Y^T Y, or to zero without a Gram matrix. SIMD vectors that
+  /// cross the diagonal are written in full.
   void start_system(float* system) const {
     const Tag d;
     const std::size_t width = step_.width;
@@ -105,7 +107,8 @@ class ExactSolver {
     }
   }
 
-  /// The normal equations of a row: its matrix, its right side, and for a bias the sum of its y.
+  /// Builds and queues the normal equations of a row: the matrix, the right side and, with biases, the sum of the fixed
+  /// rows. Solves the queued systems if the batch is full.
   HWY_NOINLINE void form(RowIndex row) {
     const std::size_t width = step_.width;
     const std::size_t apart = system_step(width);
@@ -151,14 +154,14 @@ class ExactSolver {
   const RowStep& step_;
   ShortRows short_rows_;
   NonnegativeSolver nonnegative_;
-  std::vector<std::vector<RowIndex>> waiting_;  ///< short rows, by the size of their systems
-  std::vector<Formed> formed_;                  ///< the others, whose systems are in the scratch
+  std::vector<std::vector<RowIndex>> waiting_;  ///< Queued short rows, grouped by the size of their systems.
+  std::vector<Formed> formed_;                  ///< Queued rows whose full-size systems are in `scratch_`.
   RowScratch scratch_;
   AlignedVector<float> short_systems_;
   AlignedVector<float> batch_;
 };
 
-/// A thread keeps its solver from run to run, so that its batches stay full.
+/// Solves the rows of all `runs`. Each thread keeps its solver from one run to the next, so that its batches stay full.
 void solve_exact_runs(ThreadPool& pool, const RowStep& step, const TurnedTable* turned,
                       std::span<const RowRange> runs) {
   std::vector<std::unique_ptr<ExactSolver>> solvers(pool.size());
@@ -182,7 +185,7 @@ namespace concerto::cpu {
 HWY_EXPORT(solve_exact_runs);
 
 void solve_rows_exactly(ThreadPool& pool, const RowStep& step, RowRange rows, const TurnedTable* turned) {
-  const double per_row = 8.0 + static_cast<double>(step.width) / 4.0;  // in entries
+  const double per_row = 8.0 + static_cast<double>(step.width) / 4.0;  // The cost is in units of one interaction.
   const std::vector<RowRange> runs = schedule_rows(step.ratings, rows, {1.0, per_row}, pool.size());
   HWY_DYNAMIC_DISPATCH(solve_exact_runs)(pool, step, turned, runs);
 }

@@ -1,4 +1,4 @@
-// Rows of an ALS step, solved exactly. Private to kernels/cpu.
+// Solves the rows of an ALS step exactly, by Cholesky factorization. Private to kernels/cpu.
 #pragma once
 
 #include <cstddef>
@@ -10,11 +10,14 @@
 
 namespace concerto::cpu {
 
-/// Systems up to this size are factored eight at a time. Eight larger ones leave the cache, and one fills the vectors.
+/// Systems up to this size are factored eight at a time. Eight larger systems would not fit in the cache, and a single
+/// one is large enough to fill the SIMD vectors.
 inline constexpr std::size_t kMostBatchedSize = 96;
 
-/// Solves `rows` of the target; Error where a system is not positive definite in float. With m the lesser of a row's
-/// n entries and the width, m n width + m^3 / 3 flops. For implicit objectives without `turned`, m is the width.
+/// Solves `rows` of the target. Throws Error if a system is not positive definite in single precision.
+///
+/// A row with n interactions takes m * n * width + m^3 / 3 flops, where m = min(n, width). For implicit objectives
+/// without `turned`, m is always the width.
 void solve_rows_exactly(ThreadPool& pool, const RowStep& step, RowRange rows, const TurnedTable* turned);
 
 }  // namespace concerto::cpu

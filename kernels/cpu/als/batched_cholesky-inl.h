@@ -1,8 +1,9 @@
-// Small symmetric positive definite systems, eight at a time, one in each lane of a vector. Alone, such a system waits
-// for its chain of divisions and leaves half of the vectors on its diagonal empty; across systems all lanes work.
+// Solves small symmetric positive definite systems eight at a time, one in each SIMD lane. A single small system stalls
+// on its chain of divisions, and half of the lanes are unused along its diagonal. A batch keeps all lanes busy.
 //
-// The factorization is L L^T, left-looking by tiles of 3 rows and 4 columns. Right sides are further rows of the
-// matrix, so that it solves L z = b on its way. A system's result depends neither on its lane nor on the other systems.
+// The factorization L L^T is left-looking, in tiles of 3 rows and 4 columns. The right sides are stored as extra rows
+// of the matrix, so the factorization also solves L z = b. A system's result depends neither on its lane nor on the
+// other systems.
 
 #if defined(CONCERTO_KERNELS_CPU_BATCHED_CHOLESKY_INL_H_) == defined(HWY_TARGET_TOGGLE)
 #ifdef CONCERTO_KERNELS_CPU_BATCHED_CHOLESKY_INL_H_
@@ -18,19 +19,21 @@
 HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {
 
-/// kGroup systems of one size, a multiple of kGroup, with their elements side by side.
+/// A batch of `kGroup` systems of the same size, stored with their elements interleaved. The size must be a multiple of
+/// `kGroup`.
 class SystemBatch {
  public:
   static constexpr std::size_t floats(std::size_t size, std::size_t sides) { return offset(size + sides); }
 
-  /// `memory`: floats() of them, aligned. `sides`: right sides of each system.
+  /// `memory` must be aligned and hold `floats(size, sides)` floats. `sides` is the number of right sides per system.
   SystemBatch(float* memory, std::size_t size, std::size_t sides) : memory_(memory), size_(size), sides_(sides) {}
 
-  /// Solves the systems at `first`, `apart` floats from each other. Each is the upper triangle of its matrix, in rows
-  /// of `size` floats, and then its right sides, which become the solutions. What is not positive definite in float
-  /// gets NaN among them. size^3 / 3 flops a system, and 2 size^2 a side.
+  /// Solves the systems that start at `first` with a stride of `apart` floats. Each system consists of the upper
+  /// triangle of its matrix, in rows of `size` floats, followed by its right sides, which are overwritten with the
+  /// solutions. If a matrix is not positive definite in single precision, its solutions contain NaN. Takes size^3 / 3
+  /// flops per system and 2 * size^2 per right side.
   void solve(float* first, std::size_t apart) {
-    // Unknowns are counted from the last, which makes the upper triangle a lower one.
+    // The unknowns are numbered in reverse, which turns the upper triangle into a lower one.
     const auto outside = [&](std::size_t i, std::size_t j) {
       float* block = first + (i < size_ ? size_ - i : i + 1) * size_ - kGroup - j;
       return [block, apart](std::size_t system) { return block + system * apart; };
@@ -54,11 +57,12 @@ class SystemBatch {
  private:
   static constexpr std::size_t kColumns = 4;
 
-  /// Rows are packed. Filled in their order, each overwrites what the one before it wrote beyond its diagonal.
+  /// Returns the offset of row `i` in the packed lower triangle. Rows must be filled in ascending order, because
+  /// filling a row writes beyond its diagonal into the rows after it.
   static constexpr std::size_t offset(std::size_t i) { return i * (i + 1) / 2 * kGroup; }
   [[nodiscard]] float* at(std::size_t i, std::size_t j) const { return memory_ + offset(i) + j * kGroup; }
 
-  /// The diagonal is left as 1 / L_jj.
+  /// Computes the Cholesky factor in place. The diagonal stores the reciprocals 1 / L_jj.
   HWY_NOINLINE void factor() {
     const std::size_t end = size_ + sides_;
     for (std::size_t j = 0; j < size_; j += kColumns) {
@@ -83,7 +87,7 @@ class SystemBatch {
     }
 #pragma GCC unroll 4
     for (std::size_t k = 0; k < kColumns; ++k) {
-      // The next pivot waits for the division alone, not for the square root.
+      // The next pivot depends only on the division, so it need not wait for the square root.
       const Vec8 inverse = hn::Div(hn::Set(d, 1.0F), tile[k][k]);
       const Vec8 root = hn::Mul(hn::Sqrt(tile[k][k]), inverse);
       for_each_of_tile(tile, [&](Vec8& sum, std::size_t r, std::size_t c) HWY_ATTR {
@@ -123,7 +127,7 @@ class SystemBatch {
         tile, [&](Vec8& sum, std::size_t c, std::size_t r) HWY_ATTR { hn::Store(sum, d, rows[r] + (j + c) * kGroup); });
   }
 
-  /// L^T x = z in row `side`, eight unknowns at a time from the last.
+  /// Solves L^T x = z in place in row `side`, eight unknowns at a time, starting from the last.
   HWY_NOINLINE void substitute_back(std::size_t side) {
     const Tag8 d;
     for (std::size_t end = size_; end != 0; end -= kGroup) {

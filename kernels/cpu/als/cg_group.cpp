@@ -15,8 +15,9 @@
 HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {
 
-/// Columns [j, j + kVectors kLanes) of p_u M for a tile of rows p_u, which are `apart` like those of `out`. From the
-/// upper half of a symmetric M alone it is another vector, but with the same product with p_u.
+/// Computes the columns [j, j + kVectors * kLanes) of p_u M for a tile of rows p_u. The rows of `p` and `out` have a
+/// stride of `apart` floats. With `is_upper_half`, only the upper half of the symmetric M is used. The result is then a
+/// different vector, but it has the same dot product with p_u.
 template <std::size_t kVectors>
 HWY_INLINE void multiply_by_strip(const float* p, std::size_t apart, const float* matrix, std::size_t width,
                                   std::size_t j, bool is_upper_half, float* out) {
@@ -32,7 +33,7 @@ HWY_INLINE void multiply_by_strip(const float* p, std::size_t apart, const float
                              HWY_ATTR { hn::Store(sum, d, out + u * apart + j + v * kLanes); });
 }
 
-/// kWidth is the width of rows where the compiler knows it, and otherwise 0.
+/// Implements `CgGroup`. `kWidth` is the row width if it is known at compile time, and 0 otherwise.
 template <std::size_t kWidth>
 class CgGroupOf final : public CgGroup {
  public:
@@ -68,26 +69,29 @@ class CgGroupOf final : public CgGroup {
     float penalty = 0.0F;
     BiasSums bias;
     double squared_residual = 0.0;
-    double small_enough = 0.0;  ///< a squared residual
+    double small_enough = 0.0;  ///< The row has converged if its squared residual is at most this.
     double first_loss = 0.0;
-    double decrease = 0.0;  ///< of the loss
+    double decrease = 0.0;  ///< The total decrease of the loss so far.
     bool is_active = true;
   };
 
   [[nodiscard]] std::size_t width() const { return kWidth != 0 ? kWidth : step_.width; }
-  /// The extra cache line puts the same column of several vectors into different sets.
+  /// Returns the stride between vectors in floats. The extra cache line maps the same column of different vectors to
+  /// different cache sets.
   [[nodiscard]] std::size_t apart() const { return width() + 16; }
   float* x(std::size_t u) { return memory_.data() + u * apart(); }
   float* r(std::size_t u) { return x(kMostRows + u); }
   float* p(std::size_t u) { return x(2 * kMostRows + u); }
   float* product(std::size_t u) { return x(3 * kMostRows + u); }
-  float* sum(std::size_t u) { return x(4 * kMostRows + u); }  ///< of the row's y, for an eliminated bias
-  /// M p, which gives Y^T Y p without a dense product. Preconditioned rows have no biases, so it shares their room.
+  /// Returns the sum of the fixed rows that row `u` interacts with, which is needed to eliminate its bias.
+  float* sum(std::size_t u) { return x(4 * kMostRows + u); }
+  /// Returns M p, from which Y^T Y p follows without a dense product. It shares the storage of `sum`, because
+  /// preconditioned rows have no biases.
   float* weighted_p(std::size_t u) { return sum(u); }
   [[nodiscard]] bool tracks_weighted_p() const { return step_.preconditioner != nullptr && turned_ == nullptr; }
   [[nodiscard]] bool has_biases() const { return step_.target_biases != nullptr; }
 
-  /// The best one for the present x.
+  /// Returns the optimal bias of row `u` for its current x.
   float bias(std::size_t u) {
     return static_cast<float>((rows_[u].bias.residuals - dot(sum(u), x(u), width())) / rows_[u].bias.weight);
   }
@@ -105,7 +109,7 @@ class CgGroupOf final : public CgGroup {
     if (step_.prior != nullptr) rows_[u].bias.residuals = bias_penalty * step_.prior->bias(row);
   }
 
-  /// out_u = in_u M for whole tiles of rows; see multiply_by_strip.
+  /// Computes out_u = in_u * `matrix` for all rows, in whole tiles. See `multiply_by_strip` for `is_upper_half`.
   HWY_NOINLINE void multiply(const float* in, const float* matrix, bool is_upper_half, float* out) {
     const auto strip = [&]<std::size_t kVectors>(std::size_t j) HWY_ATTR {
       for (std::size_t u = 0; u < size_; u += kTileRows) {
@@ -123,7 +127,7 @@ class CgGroupOf final : public CgGroup {
     }
   }
 
-  /// out = (scale diagonal + shift) in
+  /// Computes out = (scale * diagonal + shift) * in, element by element.
   HWY_INLINE void multiply_diagonal(const float* HWY_RESTRICT in, const float* diagonal, float scale, float shift,
                                     float* HWY_RESTRICT out) const {
     const Tag d;
@@ -133,7 +137,7 @@ class CgGroupOf final : public CgGroup {
     }
   }
 
-  /// Returns M^-1 r of all rows, which may overwrite the products.
+  /// Returns M^-1 r for all rows. May overwrite the `product` vectors.
   HWY_INLINE const float* precondition() {
     if (step_.preconditioner == nullptr) return r(0);
     const float* const inverse = step_.preconditioner->inverse.data();
@@ -143,8 +147,9 @@ class CgGroupOf final : public CgGroup {
     return product(0);
   }
 
-  /// out_u = sign (base Y^T Y + penalty) in_u, or for a curvature a vector with the same product with in_u. The pass
-  /// adds the entries to it.
+  /// Computes out_u = sign * (base Y^T Y + penalty I) in_u, and sets up the pieces for the pass that adds the
+  /// interactions' terms. For a curvature pass, out_u may be a different vector that has the same dot product with
+  /// in_u.
   HWY_NOINLINE void prepare_pass(const float* in, float sign, float* out) {
     const Tag d;
     const bool is_known = tracks_weighted_p() && form_ != ProductForm::kResidual;
@@ -171,7 +176,7 @@ class CgGroupOf final : public CgGroup {
     }
   }
 
-  /// r = right side - A x, and p = M^-1 r.
+  /// Completes the initial residual r = b - A x after the first pass, and sets the direction p = M^-1 r.
   HWY_INLINE void take_residuals() {
     const double tolerance = std::max(kCgNegligible, step_.cg_tolerance * step_.cg_tolerance);
     for (std::size_t u = 0; u < size_; ++u) {
@@ -194,7 +199,7 @@ class CgGroupOf final : public CgGroup {
     }
   }
 
-  /// Each loop has one chain of dependent operations for each row, so that the processor overlaps the rows.
+  /// Takes one conjugate gradient step. Each loop has one dependency chain per row, so the CPU can overlap the rows.
   HWY_INLINE void take_step() {
     float factors[kMostRows] = {};
     for (std::size_t u = 0; u < size_; ++u) {

@@ -1,6 +1,6 @@
 // The state of conjugate gradient for a few rows that advance together. Private to kernels/cpu.
 //
-// A group does everything except the passes over entries, which its caller computes in between:
+// A group does everything except the passes over the interactions, which the caller runs between the group's calls:
 //
 //   for (group.begin(rows); !group.pieces().empty(); group.advance())
 //     pass_over_entries(step, group.form(), group.pieces());
@@ -20,23 +20,25 @@ namespace concerto::cpu {
 class CgGroup {
  public:
   static constexpr std::size_t kMostRows = 8;
-  /// The memory that a group of this width takes.
+  /// Returns the memory in bytes that a group needs for rows of this width.
   [[nodiscard]] static constexpr std::size_t bytes(std::size_t width) noexcept {
     return 5 * kMostRows * (width + 16) * sizeof(float);
   }
 
-  /// With a turned table, `step` must gather that table's rows. Both outlive the group.
+  /// Creates a group. If `turned` is not null, `step` must read its fixed rows from it. Both must outlive the group.
   [[nodiscard]] static std::unique_ptr<CgGroup> make(const RowStep& step, const TurnedTable* turned);
   virtual ~CgGroup() = default;
 
-  /// The products with Y^T Y are efficient for a multiple of this number of rows.
+  /// Returns the number of rows in a tile. Products with Y^T Y are most efficient for a multiple of this number.
   [[nodiscard]] virtual std::size_t tile_rows() const = 0;
-  /// Takes up to kMostRows rows and prepares their first pass. Rows without an entry that counts become zero.
+  /// Starts solving up to `kMostRows` rows, and prepares their first pass. Rows for which `RowStep::counted` is 0 are
+  /// set to zero.
   virtual void begin(std::span<const RowIndex> rows) = 0;
-  /// One for each row, without entries if the row has converged. There are none once the rows have been stored.
+  /// Returns the work of the next pass, one piece per row. The piece of a converged row has no interactions. The span
+  /// is empty once the results have been stored.
   [[nodiscard]] virtual std::span<EntryPiece> pieces() = 0;
   [[nodiscard]] virtual ProductForm form() const = 0;
-  /// Uses the result of a pass. Then it prepares the next one, or stores the rows.
+  /// Consumes the result of a pass, and then either prepares the next pass or stores the solved rows.
   virtual void advance() = 0;
 };
 

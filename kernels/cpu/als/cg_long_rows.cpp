@@ -1,4 +1,4 @@
-// See cg_long_rows.hpp.
+// Implements conjugate gradient for rows with many interactions (see cg_long_rows.hpp).
 #include "als/cg_long_rows.hpp"
 
 #include <bit>
@@ -9,7 +9,7 @@ namespace {
 
 constexpr std::size_t kFewestSegments = 16;
 constexpr EntryIndex kMostSegmentEntries = 16'384;
-/// A window of the fixed matrix has so many floats.
+/// The size in floats of a window, which is the part of the fixed matrix that a pass reads at a time.
 constexpr std::size_t kWindowFloats = 262'144;
 
 std::size_t segments_of(EntryIndex entries) {
@@ -20,8 +20,8 @@ void add_to(float* sum, const float* term, std::size_t width) {
   for (std::size_t j = 0; j < width; ++j) sum[j] += term[j];
 }
 
-/// Passes over all entries of the pieces, one window of columns after another. The pieces are cut between blocks, so
-/// the result is that of pass_over_entries.
+/// Processes all interactions of `pieces`, one window of columns at a time. Pieces are split only at block boundaries,
+/// so the result is the same as with `pass_over_entries`.
 void pass_by_windows(const RowStep& step, ProductForm form, std::span<EntryPiece> pieces) {
   const std::span<const RowIndex> columns = step.ratings.columns;
   const std::size_t window = std::max<std::size_t>(1, kWindowFloats / step.gathered_stride());
@@ -113,7 +113,7 @@ void LongRowSolver::cut_segments(std::size_t groups) {
   for (std::size_t part = 0; part < kFewestSegments; ++part) {
     for (std::size_t row = 0; row < wholes.size(); ++row) {
       const std::size_t count = first_places_[row + 1] - first_places_[row];
-      const auto cut = [&](std::size_t k) {  // Only the last segment ends with a partial group.
+      const auto cut = [&](std::size_t k) {  // All segments but the last are a multiple of 8 long.
         const EntryIndex entries = wholes[row].end - wholes[row].begin;
         return wholes[row].begin + (k == count ? entries : entries * k / count / 8 * 8);
       };
@@ -127,7 +127,8 @@ void LongRowSolver::cut_segments(std::size_t groups) {
   sums_.resize(segments_.size() * sum_floats());
 }
 
-/// Tasks have equal numbers of entries. Fewer tasks share more of the fixed matrix, and more tasks balance better.
+/// Divides the segments into tasks with about equal numbers of interactions. With fewer tasks, more reads of the fixed
+/// matrix are shared. With more tasks, the load is balanced better.
 void LongRowSolver::cut_tasks() {
   EntryIndex total = 0;
   for (const Segment& segment : segments_) total += segment.end - segment.begin;

@@ -1,7 +1,8 @@
-// Conjugate gradient for rows with many entries. Private to kernels/cpu.
+// Conjugate gradient for rows with many interactions. Private to kernels/cpu.
 //
-// A long row is cut into segments by its length alone, and their sums are added in order. Its result is therefore the
-// same whether one thread solves it alone, or all threads solve it together with other rows.
+// A long row is split into segments that depend only on its length, and the segments' sums are added in order. The
+// result is therefore the same whether one thread solves the row alone, or all threads solve it together with other
+// rows.
 #pragma once
 
 #include <algorithm>
@@ -16,32 +17,35 @@
 
 namespace concerto::cpu {
 
-/// A CgGroup passes over rows of up to this length whole. Longer rows go to a LongRowSolver.
+/// Returns the largest number of interactions that a `CgGroup` processes without splitting the row. Longer rows need a
+/// `LongRowSolver`.
 [[nodiscard]] constexpr EntryIndex most_grouped_entries(std::size_t width) noexcept {
   return std::max<EntryIndex>(512, 131'072 / width);
 }
 
 class LongRowSolver {
  public:
-  /// The rows that are solved at a time take about this much memory.
+  /// The approximate memory limit for the rows that are solved at the same time.
   static constexpr std::size_t kBatchBytes = std::size_t{24} << 20U;
-  /// The memory for a row with this many entries.
+  /// Returns the memory in bytes that is needed to solve a row with `entries` interactions.
   [[nodiscard]] static std::size_t row_bytes(EntryIndex entries, std::size_t width, bool has_biases);
 
-  /// The arguments are those of CgGroup::make. Without a pool, the calling thread does all the work.
+  /// `step` and `turned` are as in `CgGroup::make`. If `pool` is null, the calling thread does all the work.
   LongRowSolver(const RowStep& step, const TurnedTable* turned, ThreadPool* pool)
       : step_(step), turned_(turned), pool_(pool) {}
 
-  /// Ids are permuted, so the k-th segments of all rows cover about the same columns. A thread takes many of them
-  /// through one window of columns after another, and so reads a fixed row from memory only once for all of them.
+  /// Solves `rows`. IDs are permuted, so the k-th segments of all rows cover about the same columns. A thread processes
+  /// many such segments together, one window of columns at a time, so it loads each fixed row from memory only once for
+  /// all of them.
   void solve(std::span<const RowIndex> rows);
 
  private:
   struct Segment {
-    std::size_t row = 0;  ///< its number in the batch
+    std::size_t row = 0;  ///< The index of the row in the batch.
     EntryIndex begin = 0;
     EntryIndex end = 0;
-    std::size_t place = 0;  ///< of its sums; those of a row are consecutive
+    /// The segment's index into `numbers_` and `sums_`. A row's segments have consecutive indices.
+    std::size_t place = 0;
   };
 
   void solve_batch(std::span<const RowIndex> rows);
@@ -58,11 +62,12 @@ class LongRowSolver {
   const TurnedTable* turned_;
   ThreadPool* pool_;
   std::vector<std::unique_ptr<CgGroup>> groups_;
-  std::size_t group_rows_ = 1;             ///< A row's number is its group's times this, plus its position there.
-  std::vector<std::size_t> first_places_;  ///< by row
-  std::vector<Segment> segments_;          ///< roughly in the order of their columns
+  /// The rows per group. A row's index is its group's index times this, plus its position in the group.
+  std::size_t group_rows_ = 1;
+  std::vector<std::size_t> first_places_;  ///< The `Segment::place` of each row's first segment.
+  std::vector<Segment> segments_;          ///< Sorted roughly by column.
   std::vector<std::span<const Segment>> tasks_;
-  std::vector<double> numbers_;  ///< by place, like the sums
+  std::vector<double> numbers_;  ///< The `EntryPiece::number` of each segment, indexed by `Segment::place`.
   std::vector<float, UninitializedAllocator<float>> sums_;
 };
 

@@ -1,4 +1,5 @@
-// See cg_short_rows.hpp. Here a "vector" of the solver is an array of `width` SIMD vectors, one for each column.
+// Implements conjugate gradient for short rows (see cg_short_rows.hpp). Each vector of the algorithm, such as x or r,
+// is stored as an array of `width` SIMD vectors, one per column.
 #include "als/cg_short_rows.hpp"
 
 #include <algorithm>
@@ -32,7 +33,7 @@ class LaneSolver {
     of_row_.resize(2 * most);
   }
 
-  /// Solves at most kLanes rows, and meanwhile prefetches for `next`.
+  /// Solves at most `kLanes` rows, and meanwhile prefetches the data for the rows in `next`.
   void solve(std::span<const RowIndex> rows, std::span<const RowIndex> next) {
     ahead_.fetch(ahead_.rows.size());
     load_entries(rows);
@@ -75,8 +76,10 @@ class LaneSolver {
   float* r() { return vectors_ + apart_; }
   float* p() { return vectors_ + 2 * apart_; }
   float* product() { return vectors_ + 3 * apart_; }
-  float* sum() { return vectors_ + 4 * apart_; }                              ///< of a row's y, for an eliminated bias
-  float* panel(std::size_t k) { return vectors_ + (kVectors + k) * apart_; }  ///< the y of each row's entry k, or zero
+  /// Returns the sum of each row's fixed rows, which is needed to eliminate the bias.
+  float* sum() { return vectors_ + 4 * apart_; }
+  /// Returns the fixed row of each row's k-th interaction. It is zero in the lanes of shorter rows.
+  float* panel(std::size_t k) { return vectors_ + (kVectors + k) * apart_; }
   [[nodiscard]] bool has_biases() const { return step_.target_biases != nullptr; }
 
   HWY_INLINE void load_table(const float* table, std::span<const RowIndex> rows, float* to) {
@@ -109,7 +112,7 @@ class LaneSolver {
     }
   }
 
-  /// The prior waits in p.
+  /// Loads the current factors into x. The prior, if any, is kept in p until the residual has been computed.
   HWY_NOINLINE void load_rows(std::span<const RowIndex> rows) {
     if (step_.prior != nullptr) load_table(step_.prior->data(), rows, p());
     if (turned_ == nullptr) return load_table(step_.target, rows, x());
@@ -137,7 +140,8 @@ class LaneSolver {
     }
   }
 
-  /// The weights beyond a row's entries are those of an earlier row. They only multiply zeros.
+  /// Computes the weights and right sides of the row in lane `u`. Positions beyond the row's length keep stale values
+  /// from an earlier row, which is harmless because they only multiply zeros.
   void weigh(std::size_t u, RowIndex row, double counted) {
     const std::size_t count = step_.ratings.count(row);
     weigh_entries(step_, step_.ratings.offsets[row], count, of_row_.data(), &of_row_[count]);
@@ -162,13 +166,13 @@ class LaneSolver {
       for (const RowIndex column : step_.ratings.row_columns(row))
         ahead_rows_.push_back(step_.gathered() + column * step_.gathered_stride());
     }
-    // The rows are spread evenly over the tiles of the dense products and of the passes.
+    // The prefetches are spread evenly over the tiles of the dense products and of the passes.
     const std::size_t tiles = (turned_ != nullptr ? 3 * width_ / 16 : 0) +
                               (step_.cg_steps + 1) * ((entries_ + kTileEntries - 1) / kTileEntries);
     ahead_ = {ahead_rows_, step_.gathered_stride(), std::max<std::size_t>(1, ahead_rows_.size() / (tiles + 1) + 1)};
   }
 
-  /// out = sign (base Y^T Y + penalty) in
+  /// Computes out = sign * (base Y^T Y + penalty I) in.
   HWY_NOINLINE void multiply_base(const float* HWY_RESTRICT in, float sign, float* HWY_RESTRICT out) {
     const Tag d;
     const std::size_t width = width_;
@@ -187,7 +191,7 @@ class LaneSolver {
     }
   }
 
-  /// Returns M^-1 r, which is in `room` if there is a preconditioner.
+  /// Returns M^-1 r. The result is stored in `room` if there is a preconditioner, and is r itself otherwise.
   HWY_INLINE const float* precondition(float* HWY_RESTRICT room) {
     const Tag d;
     const float* const residual = r();
@@ -199,8 +203,8 @@ class LaneSolver {
     return room;
   }
 
-  /// Computes `form` for kCount entries from `first`. Returns `total` plus their share of the curvature, or for a
-  /// residual the products of their scores and right sides.
+  /// Computes `form` for the `kCount` interactions starting at `first`. Returns `total` plus their contribution to the
+  /// curvature. For a residual, adds the products of their scores and right sides instead.
   template <std::size_t kCount>
   HWY_NOINLINE Vec pass_over_tile(ProductForm form, std::size_t first, const float* in, float* out, Vec total) {
     const Tag d;
@@ -233,13 +237,13 @@ class LaneSolver {
     return total;
   }
 
-  /// The best ones for the present x.
+  /// Returns the optimal biases for the current x.
   HWY_INLINE Vec biases() {
     const Tag d;
     return hn::Div(hn::Sub(hn::Load(d, bias_residuals_), lane_dot(sum(), x(), width_)), hn::Load(d, bias_weights_));
   }
 
-  /// r = right side - A x.
+  /// Computes the initial residual r = b - A x.
   HWY_NOINLINE void find_residuals() {
     const Tag d;
     multiply_base(x(), -1.0F, r());
@@ -279,19 +283,19 @@ class LaneSolver {
   }
 
   HWY_ALIGN float penalties_[kLanes] = {};
-  HWY_ALIGN float bias_weights_[kLanes] = {};  ///< as in BiasSums
+  HWY_ALIGN float bias_weights_[kLanes] = {};  ///< Each lane's `BiasSums::weight`.
   HWY_ALIGN float bias_residuals_[kLanes] = {};
   HWY_ALIGN float right_sums_[kLanes] = {};
   HWY_ALIGN float first_losses_[kLanes] = {};
-  HWY_ALIGN float decreases_[kLanes] = {};  ///< of the losses
+  HWY_ALIGN float decreases_[kLanes] = {};  ///< The decrease of each lane's loss.
   bool is_empty_[kLanes] = {};
   const RowStep& step_;
   const TurnedTable* turned_;
   std::size_t width_;
   std::size_t apart_;
-  std::size_t entries_ = 0;  ///< of the longest row
+  std::size_t entries_ = 0;  ///< The number of interactions of the longest current row.
   float* vectors_;
-  float* weights_;  ///< by entry and lane, like the right sides
+  float* weights_;  ///< The Gram weights, indexed by interaction and then by lane. `rights_` has the same layout.
   float* rights_;
   AlignedVector<float> zero_row_;
   AlignedVector<float> of_row_;

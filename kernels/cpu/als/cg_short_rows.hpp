@@ -1,7 +1,8 @@
-// Conjugate gradient for rows with few entries, one row in each SIMD lane. Private to kernels/cpu.
+// Conjugate gradient for rows with few interactions, one row in each SIMD lane. Private to kernels/cpu.
 //
-// A short row alone is a chain of dependent operations: horizontal sums, divisions and loops of unpredictable length.
-// With its fixed rows transposed into a lane of a panel, none of these remain. Lanes do not affect each other.
+// Solving a single short row is a chain of dependent operations: horizontal sums, divisions and loops of unpredictable
+// length. These stalls disappear if each row's fixed rows are transposed into one lane of a buffer, the panel. Lanes do
+// not affect each other.
 #pragma once
 
 #include <cstddef>
@@ -14,18 +15,19 @@
 
 namespace concerto::cpu {
 
-/// Rows with at most so many entries are short. The panel of longer rows would spill too far out of the L1 cache.
+/// Returns the largest number of interactions of a short row. The panel for longer rows would exceed the L1 cache by
+/// too much.
 [[nodiscard]] constexpr EntryIndex most_lane_entries(std::size_t width) noexcept {
   return 2048 / width;
 }
 
-/// The most that `memory` takes.
+/// Returns an upper bound on the size in bytes of the `memory` argument of `solve_short_rows_by_cg`.
 [[nodiscard]] constexpr std::size_t short_cg_bytes(std::size_t width) noexcept {
   return (most_lane_entries(width) + 6) * (width + 3) * 16 * sizeof(float);
 }
 
-/// Rows are solved in the given order, which is fastest if it is by length. An implicit objective needs a turned table,
-/// whose rows `step` must gather.
+/// Solves `rows` in the given order, which is fastest if they are sorted by length. An implicit objective requires
+/// `turned`, and `step` must then read its fixed rows from it. `memory` is scratch space.
 void solve_short_rows_by_cg(const RowStep& step, const TurnedTable* turned, std::span<const RowIndex> rows,
                             AlignedVector<float>& memory);
 

@@ -1,6 +1,6 @@
-// The two halves of a pass over a block of a row's entries: products of their rows with a vector, and a weighted sum of
-// the same rows. Rows are read where they lie in the table, and the first half leaves them in the L1 cache for the
-// second. Compiled once for each instruction set.
+// The two halves of a pass over a block of a row's interactions: the dot products of their fixed rows with a vector,
+// and a weighted sum of the same rows. The rows are read directly from the factor matrix, and the first half leaves
+// them in the L1 cache for the second. Compiled once for each instruction set.
 
 #if defined(CONCERTO_KERNELS_CPU_ENTRY_BLOCK_INL_H_) == defined(HWY_TARGET_TOGGLE)
 #ifdef CONCERTO_KERNELS_CPU_ENTRY_BLOCK_INL_H_
@@ -19,27 +19,31 @@ namespace concerto::cpu::HWY_NAMESPACE {
 
 inline constexpr std::size_t kLineFloats = 16;
 
-/// Some rows of a table. kWidth is their width where the compiler knows it, and otherwise 0.
+/// The fixed rows of a block of interactions. `kWidth` is the row width if it is known at compile time, and 0
+/// otherwise.
 template <std::size_t kWidth, bool kIsRounded = false>
 struct EntryBlock {
   const float* table;
   std::size_t any_width;
-  const RowIndex* columns;  ///< group_products() reads whole groups of them
+  /// The indices of the rows. `group_products` reads them in whole groups of `kGroup`, even beyond `count`.
+  const RowIndex* columns;
   std::size_t count;
-  const RowIndex* next = nullptr;  ///< as many of the next block, for the functions that prefetch it
+  /// The indices of the next block's rows, for prefetching. Must be as long as `columns`.
+  const RowIndex* next = nullptr;
 
-  /// The floats that so many columns take.
+  /// Returns the number of floats that `columns` factors occupy.
   [[nodiscard]] static constexpr std::size_t floats(std::size_t columns) { return kIsRounded ? columns / 2 : columns; }
   [[nodiscard]] std::size_t width() const { return kWidth != 0 ? kWidth : any_width; }
   [[nodiscard]] std::size_t stride() const { return kIsRounded ? rounded_stride(width()) : width(); }
   [[nodiscard]] const float* row(RowIndex column, std::size_t first = 0) const {
     const float* begin = table + floats(first) + column * stride();
-    asm("" : "+r"(begin));  // one register for the row, where the compiler would keep one for each offset into it
+    asm("" : "+r"(begin));  // Makes the compiler use one register for the row instead of one for each offset into it.
     return begin;
   }
 };
 
-/// dots[r] = row (k + r) . x for a group. Prefetches one in kEvery cache lines of the next block, or none if 0.
+/// Computes dots[r] = row(k + r) . x for a group of `kGroup` rows. Prefetches one in every `kEvery` cache lines of the
+/// next block, or nothing if `kEvery` is 0.
 template <std::size_t kEvery, std::size_t kWidth, bool kIsRounded>
 HWY_INLINE void group_products(const EntryBlock<kWidth, kIsRounded>& block, std::size_t k, const float* HWY_RESTRICT x,
                                float* HWY_RESTRICT dots) {
@@ -89,7 +93,8 @@ HWY_INLINE void group_products(const EntryBlock<kWidth, kIsRounded>& block, std:
   sum_each(sums, dots);
 }
 
-/// add_block for kVectors vectors from column `first`, whose sums stay in registers.
+/// Computes `kVectors` SIMD vectors of the result of `add_block`, starting at column `first`. The sums stay in
+/// registers.
 template <std::size_t kVectors, std::size_t kEvery, std::size_t kWidth, bool kIsRounded>
 HWY_INLINE void add_block_columns(const EntryBlock<kWidth, kIsRounded>& block, const float* HWY_RESTRICT coefficients,
                                   std::size_t first, float* HWY_RESTRICT out) {
@@ -116,7 +121,8 @@ HWY_INLINE void add_block_columns(const EntryBlock<kWidth, kIsRounded>& block, c
   }
 }
 
-/// out += sum of coefficients[k] * row k. Prefetches the last of each kEvery cache lines of the next block, or none.
+/// Adds the sum of coefficients[k] * row k to `out`. Prefetches the last of every `kEvery` cache lines of the next
+/// block, or nothing if `kEvery` is 0.
 template <std::size_t kEvery, std::size_t kWidth, bool kIsRounded>
 HWY_INLINE void add_block(const EntryBlock<kWidth, kIsRounded>& block, const float* coefficients, float* out) {
   const std::size_t vectors = block.width() / kLanes;

@@ -1,4 +1,4 @@
-// Passes over entries, one block at a time (see entry_pass.hpp).
+// Implements the passes over interactions, one block at a time (see entry_pass.hpp).
 #include "als/entry_pass.hpp"
 
 #include <algorithm>
@@ -16,7 +16,8 @@
 HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {
 
-/// The columns of a whole block. Near the end of the matrix they are a copy, padded with the first row.
+/// Returns `kMostBlockEntries` column indices starting at `first`. Near the end of `columns`, they are copied to `copy`
+/// and padded with index 0.
 HWY_INLINE const RowIndex* block_columns(std::span<const RowIndex> columns, EntryIndex first,
                                          RowIndex (&copy)[kMostBlockEntries]) {
   if (HWY_LIKELY(first + kMostBlockEntries <= columns.size())) return &columns[first];
@@ -76,11 +77,11 @@ HWY_NOINLINE void pass_of_width(const RowStep& step, ProductForm form, std::span
   std::ranges::fill(weights, uniform.gram);
   std::ranges::fill(rights, uniform.right);
   RowIndex copies[2][kMostBlockEntries];
-  EntryIndex fetched = columns.size();  // The rows of `most` entries from this one are being prefetched.
+  EntryIndex fetched = columns.size();  // The first interaction of the block that was prefetched last.
   for (std::size_t k = 0; k < pieces.size(); ++k) {
     EntryPiece& piece = pieces[k];
     const EntryIndex following = k + 1 < pieces.size() ? pieces[k + 1].begin : piece.end;
-    if (k + 2 < pieces.size()) {  // Pieces may lie anywhere in the matrix.
+    if (k + 2 < pieces.size()) {  // Pieces need not be adjacent in memory, so prefetch the inputs of a later one.
       const EntryPiece& later = pieces[k + 2];
       for (EntryIndex e = later.begin; e < std::min(later.end, later.begin + 256); e += kLineFloats)
         hwy::Prefetch(&columns[e]);
@@ -92,14 +93,15 @@ HWY_NOINLINE void pass_of_width(const RowStep& step, ProductForm form, std::span
                                            std::min<EntryIndex>(most, piece.end - first)};
       const EntryIndex next = first + most < piece.end ? first + most : following;
       block.next = block_columns(columns, next, copies[1]);
-      // The loops of a partial block prefetch only as many rows as it has. Behind a short piece, few rows are new.
+      // A partial block prefetches only as many rows as it has, so the rest of the next block is prefetched here. The
+      // first `known` rows are skipped, because they overlap the previous prefetch after a short piece.
       const std::size_t known = most - std::min<EntryIndex>(most, next - std::exchange(fetched, next));
       for (std::size_t e = std::max(block.count, known); e < most && k + 1 < pieces.size(); ++e)
         prefetch_row(block.row(block.next[e]), block.stride());
       if (weighs) weigh_entries(step, first, block.count, weights, rights);
       pass_over_block(block, form, weights, rights, sums_errors, piece);
       if (!has_biases) continue;
-      add_block<0>(block, weights, piece.plain_sum);  // Explicit weights are all 1.
+      add_block<0>(block, weights, piece.plain_sum);  // The weights of an explicit objective are all 1.
       piece.number += std::accumulate(rights, rights + block.count, 0.0);
     }
   }

@@ -15,7 +15,8 @@
 HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {
 
-/// The room for transposed rows. The extra cache line puts the same column of several of them into different sets.
+/// Returns the floats needed for `kLanes` transposed rows. The extra cache line maps the same column of consecutive
+/// such buffers to different cache sets.
 constexpr std::size_t lane_floats(std::size_t width) {
   return width * kLanes + 16;
 }
@@ -32,7 +33,8 @@ HWY_INLINE void rows_to_lanes(const float* const (&rows)[kLanes], std::size_t wi
   }
 }
 
-/// Transposes the words of the rows, which is half of the work, and then widens them from the last to the first.
+/// Transposes bf16 rows into fp32 lanes. Transposing the packed 32-bit words halves the work. They are then widened in
+/// place, from the last to the first.
 HWY_INLINE void rounded_rows_to_lanes(const float* const (&rows)[kLanes], std::size_t width, float* lanes) {
   const Tag d;
   const std::size_t words = (width + 2 * kLanes - 1) / (2 * kLanes) * kLanes;
@@ -45,7 +47,7 @@ HWY_INLINE void rounded_rows_to_lanes(const float* const (&rows)[kLanes], std::s
   }
 }
 
-/// Writes kLanes consecutive rows.
+/// Transposes `lanes` back into `kLanes` consecutive rows.
 HWY_INLINE void lanes_to_rows(const float* HWY_RESTRICT lanes, std::size_t width, float* HWY_RESTRICT rows) {
   if constexpr (kLanes < kGroup) {
     for (std::size_t k = 0; k < width * kLanes; ++k) rows[k % kLanes * width + k / kLanes] = lanes[k];
@@ -70,7 +72,7 @@ HWY_INLINE Vec lane_dot(const float* HWY_RESTRICT a, const float* HWY_RESTRICT b
   return hn::Add(hn::Add(sums[0][0], sums[1][0]), hn::Add(sums[2][0], sums[3][0]));
 }
 
-/// dots[k] = rows_k . x, where the transposed rows_k lie `apart` floats from each other.
+/// Computes dots[k] = rows_k . x in each lane. The transposed rows_k are `apart` floats apart.
 template <std::size_t kCount>
 HWY_INLINE void lane_dots(const float* HWY_RESTRICT rows, std::size_t apart, const float* HWY_RESTRICT x,
                           std::size_t width, Vec (&dots)[kCount]) {
@@ -87,7 +89,7 @@ HWY_INLINE void lane_dots(const float* HWY_RESTRICT rows, std::size_t apart, con
   for (std::size_t k = 0; k < kCount; ++k) dots[k] = hn::Add(sums[k][0], sums[k][1]);
 }
 
-/// out += factors[k] * rows_k, for one k after another.
+/// Adds factors[k] * rows_k to `out`, in ascending order of k.
 template <std::size_t kCount>
 HWY_INLINE void add_lane_rows(const float* HWY_RESTRICT rows, std::size_t apart, const Vec (&factors)[kCount],
                               std::size_t width, float* HWY_RESTRICT out) {
@@ -107,7 +109,7 @@ HWY_INLINE void add_lane_rows(const float* HWY_RESTRICT rows, std::size_t apart,
   }
 }
 
-/// y += factor * x
+/// Computes y += factor * x in each lane.
 HWY_INLINE void add_lanes(Vec factor, const float* HWY_RESTRICT x, float* HWY_RESTRICT y, std::size_t width) {
   const Vec factors[1] = {factor};
   add_lane_rows(x, 0, factors, width, y);

@@ -22,13 +22,13 @@
 HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {
 
-/// One thread's solver. It allocates its memory for the first row.
+/// Solves one system at a time. Each thread has its own instance, which allocates memory on first use.
 class NonnegativeSolver {
  public:
   explicit NonnegativeSolver(const RowStep& step) : rank_(step.rank), width_(step.width), apart_(system_step(width_)) {}
 
-  /// Replaces `right` by the solution. `system` has its upper triangle, and gets its lower one. `previous` is where the
-  /// search starts. Both vectors have zero padding.
+  /// Replaces `right` by the solution. The upper triangle of `system` is the input, and is mirrored into the lower
+  /// triangle. `previous` is the starting point. Both vectors must be padded with zeros.
   HWY_NOINLINE void solve(float* system, float* right, const float* previous) {
     if (x_.empty()) allocate();
     for (std::size_t i = 0; i < rank_; ++i) {
@@ -54,13 +54,14 @@ class NonnegativeSolver {
   }
 
  private:
-  /// A residual below this fraction of the right side's largest element is rounding.
+  /// A residual below this fraction of the right side's largest element is treated as rounding error.
   static constexpr float kTolerance = 1e-6F;
   static constexpr int kFirstSweeps = 3;
   static constexpr int kSweepsOfARound = 20;
   static constexpr int kMostRounds = 100;
   static constexpr int kMostExchanges = 100;
-  /// So many exchanges of all violating factors may fail to reduce their number. Then one is exchanged at a time.
+  /// The number of full exchanges that may fail to reduce the number of violating factors. After that, factors are
+  /// exchanged one at a time.
   static constexpr int kPatience = 3;
 
   void allocate() {
@@ -77,7 +78,8 @@ class NonnegativeSolver {
     }
   }
 
-  /// Returns true if x was optimal during a whole sweep.
+  /// Runs up to `sweeps` sweeps of coordinate descent. Returns true if x stayed optimal, within the tolerance, for a
+  /// whole sweep.
   bool descend(int sweeps) {
     compute_residual();
     for (int sweep = 0; sweep < sweeps; ++sweep) {
@@ -120,7 +122,7 @@ class NonnegativeSolver {
     return std::ranges::all_of(x_, [](float value) { return std::isfinite(value); });
   }
 
-  /// Returns true if it has found the solution.
+  /// Runs block principal pivoting. Returns true if it finds the solution.
   bool pivot() {
     for (std::size_t c = 0; c < rank_; ++c) is_free_[c] = x_[c] > 0.0F ? 1 : 0;
     std::size_t fewest = rank_ + 1;
@@ -150,9 +152,9 @@ class NonnegativeSolver {
   const float* right_ = nullptr;
   float tolerance_ = 0.0F;
   AlignedVector<float> x_;
-  AlignedVector<float> start_;     ///< x before the exchanges
-  AlignedVector<float> residual_;  ///< b - A x
-  AlignedVector<float> reduced_;   ///< the system of the free factors
+  AlignedVector<float> start_;  ///< The value of x before pivoting.
+  AlignedVector<float> residual_;  ///< The residual b - A x.
+  AlignedVector<float> reduced_;  ///< The matrix restricted to the free factors.
   AlignedVector<float> reduced_right_;
   AlignedVector<float> inverses_;
   std::vector<std::uint8_t> is_free_;

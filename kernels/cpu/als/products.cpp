@@ -1,7 +1,8 @@
-// The two products of a conjugate gradient step whose entries are spread over workers (see ProductForm).
+// The two products of a conjugate gradient step for rows whose interactions are spread over workers (see
+// `ProductForm`).
 //
-// Long rows are cut into segments of a fixed length, whose sums are added in order. A popular item is then shared by
-// all threads, and the result does not depend on their number.
+// Long rows are split into segments of a fixed length, whose sums are added in order. All threads can then share the
+// work for a popular item, and the result does not depend on the number of threads.
 #undef HWY_TARGET_INCLUDE
 #define HWY_TARGET_INCLUDE "als/products.cpp"  // NOLINT: Highway compiles this file once for each instruction set
 #include <algorithm>
@@ -16,7 +17,7 @@
 HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {
 
-/// `matrix` and `products` have padded rows.
+/// Multiplies `count` unpadded vectors by `matrix`. The rows of `products` are padded like those of `matrix`.
 void multiply_some(std::size_t count, const float* vectors, const FactorTable& matrix, float* products) {
   const std::size_t width = matrix.stride();
   multiply_rows(count, vectors, matrix.rank(), matrix.rank(), matrix.data(), width, width, products, width);
@@ -41,17 +42,18 @@ HWY_EXPORT(multiply_some);
 constexpr EntryIndex kSegmentEntries = 4096;
 
 struct Segment {
-  std::size_t row = 0;  ///< from the step's first
+  std::size_t row = 0;  ///< The row's index, relative to the first row of the step.
   EntryIndex begin = 0;
   EntryIndex end = 0;
-  std::size_t spare = 0;  ///< 0 for the first of a row; otherwise its place among the others, from 1
+  /// 0 for a row's first segment. Otherwise, the 1-based index of the segment's temporary sums.
+  std::size_t spare = 0;
 };
 
-/// A task passes over at most so many segments at once, so that it can prefetch across them.
+/// The maximum number of segments in a task. A task processes them in one pass, so that it can prefetch across them.
 constexpr std::size_t kSegmentsOfTask = 32;
 
-/// The piece works in `vector` and `sums`, or if rows are padded in `scratch`, which has three of them. A row that has
-/// finished its steps has a zero vector, and gets an empty piece.
+/// Returns the piece for a segment. It uses `vector` and `sums` directly, or three padded rows in `scratch` if the rank
+/// is less than the width. A row that has finished its steps has a zero vector, and gets an empty piece.
 EntryPiece piece_of(const RowStep& step, ProductForm form, const Segment& segment, const float* vector,
                     std::span<float> sums, float* scratch) {
   const bool is_idle =

@@ -1,10 +1,11 @@
-// A row with fewer entries than columns, solved in the space of its entries (Woodbury's identity). With its n rows Y,
-// their weights W and right sides h, and B = base Y^T Y + penalty I of all rows,
+// Solves a row that has fewer interactions than factors through a system with one unknown per interaction (Woodbury's
+// identity). Let Y be the row's n fixed rows, W their weights and h their right sides. Let B = base G + penalty I,
+// where G is the Gram matrix of all fixed rows. Then
 //
-//   x = B^-1 Y^T z,   (W^-1 + Y B^-1 Y^T) z = W^-1 (h - bias):
+//   x = B^-1 Y^T z,   (W^-1 + Y B^-1 Y^T) z = W^-1 (h - bias).
 //
-// n^2 width + n^3 / 3 flops instead of n width^2 + width^3 / 3. B is a number for explicit objectives, and else is
-// known from a TurnedTable. Compiled once for each instruction set.
+// This takes n^2 width + n^3 / 3 flops instead of n width^2 + width^3 / 3. B is a scalar for explicit objectives, and
+// is diagonal in the basis of a `TurnedTable` otherwise. Compiled once for each instruction set.
 
 #if defined(CONCERTO_KERNELS_CPU_SHORT_ROWS_INL_H_) == defined(HWY_TARGET_TOGGLE)
 #ifdef CONCERTO_KERNELS_CPU_SHORT_ROWS_INL_H_
@@ -27,10 +28,10 @@ namespace concerto::cpu::HWY_NAMESPACE {
 
 class ShortRows {
  public:
-  /// Systems have a multiple of this size.
+  /// The size of a system is rounded up to a multiple of this.
   static constexpr std::size_t kSizeStep = std::max(kGroup, kLanes);
 
-  /// `turned`: null for explicit objectives, and where no row is to be short.
+  /// `turned` is null for explicit objectives. If it is null for an implicit objective, no row is treated as short.
   ShortRows(const RowStep& step, const TurnedTable* turned)
       : step_(step),
         turned_(turned),
@@ -39,10 +40,10 @@ class ShortRows {
         zero_row_(step.width),
         vectors_(2 * kGroup * step.width) {}
 
-  /// Right sides of a system: h, and with biases ones.
+  /// Returns the number of right sides per system: h and, with biases, a vector of ones.
   [[nodiscard]] std::size_t sides() const { return step_.target_biases != nullptr ? 2 : 1; }
 
-  /// The size of a row's system; 0 for a row that is not short.
+  /// Returns the size of a row's system, or 0 if the row cannot be solved as a short row.
   [[nodiscard]] std::size_t size_of(RowIndex row) const {
     const std::size_t count = step_.ratings.count(row);
     const std::size_t size = (count + kSizeStep - 1) / kSizeStep * kSizeStep;
@@ -56,10 +57,10 @@ class ShortRows {
     return has_negative ? 0 : size;
   }
 
-  /// The upper triangle of a row's matrix and then its right sides, in rows system_step(size) apart. `place`: among the
-  /// rows that are finished together.
+  /// Writes the upper triangle of a row's matrix to `system`, followed by its right sides, with a row stride of
+  /// `system_step(size)`. `place` is the row's position in the batch that is later passed to `finish`.
   HWY_NOINLINE void form(std::size_t place, RowIndex row, std::size_t size, float* system) {
-    constexpr float kLeastWeight = 1e-12F;  // for none at all: float cannot tell their solutions apart
+    constexpr float kLeastWeight = 1e-12F;  // Replaces a weight of zero. The solution is the same in single precision.
     constexpr std::size_t kDepth = 128;
     const std::size_t apart = system_step(size);
     const std::size_t count = step_.ratings.count(row);
@@ -87,8 +88,9 @@ class ShortRows {
     if (sides() == 2) fill(right + apart, count, 1.0F);
   }
 
-  /// Factors, one row after the other, and biases of up to kGroup rows from their solved systems, `apart` from each
-  /// other. NaN for a row that float cannot solve this way.
+  /// Computes the factors and `biases` of up to `kGroup` rows from their solved systems, which are `apart` floats
+  /// apart. Returns the factors as consecutive rows. A row gets NaN if this method is too inaccurate for it in single
+  /// precision.
   HWY_NOINLINE const float* finish(std::span<const RowIndex> rows, std::size_t size, float* systems, std::size_t apart,
                                    float* biases) {
     const std::size_t width = step_.width;
@@ -115,8 +117,9 @@ class ShortRows {
   }
 
  private:
-  /// Scores are Y B^-1 Y^T z. Where a row's y nearly depend on each other and the penalty is weak, their terms are far
-  /// larger than they, and so is their rounding.
+  /// The limit on the ratio between the terms of the scores Y B^-1 Y^T z and the scores themselves. If a row's fixed
+  /// rows are nearly linearly dependent and the penalty is weak, the terms are far larger than their sum, which
+  /// amplifies the rounding error.
   static constexpr float kMostCancellation = 512.0F;
 
   [[nodiscard]] std::size_t counted(RowIndex row) const { return static_cast<std::size_t>(step_.counted(row)); }
@@ -124,7 +127,7 @@ class ShortRows {
     return static_cast<float>(1.0 / step_.objective.penalty(step_.counted(row), step_.fixed_rows));
   }
 
-  /// The panel becomes Y^T, or of a turned table B^-1/2 Y^T; zero in the columns without an entry.
+  /// Fills `panel_` with Y^T, or with B^-1/2 Y^T if `turned_` is set. Columns beyond the row's interactions are zero.
   HWY_INLINE void gather_transposed(RowIndex row, std::size_t size) {
     const std::size_t width = step_.width;
     const std::size_t apart = system_step(size);
@@ -151,7 +154,8 @@ class ShortRows {
     }
   }
 
-  /// z is what remains of each entry's value, so its sum is the bias times its penalty.
+  /// Returns the optimal bias and removes its contribution from `z`. `of_ones` is the solution for a right side of
+  /// ones. The final z holds the residuals of the interactions, whose sum equals the bias times its penalty.
   float take_out_bias(std::span<float> z, const float* of_ones) const {
     const double penalty = step_.objective.bias_penalty(static_cast<double>(z.size()));
     const auto bias = static_cast<float>(std::accumulate(z.begin(), z.end(), 0.0) /

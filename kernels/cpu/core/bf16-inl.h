@@ -1,7 +1,8 @@
-// Rows in bf16, and products of bf16 pairs. Compiled once for each instruction set.
+// Conversion of rows to and from bf16, and products of bf16 pairs. Compiled once for each instruction set.
 //
-// A rounded row keeps two vectors in one: vector 2q in the lower halves of the 32-bit words, and vector 2q + 1 in the
-// upper halves. One shift or one mask then gives either in fp32. The words are stored and passed around as floats.
+// A bf16 ("rounded") row packs two SIMD vectors into one: vector 2q in the lower halves of the 32-bit words, and vector
+// 2q + 1 in the upper halves. A single shift or mask then yields either vector in fp32. The packed words are stored and
+// passed as floats.
 
 #if defined(CONCERTO_KERNELS_CPU_BF16_INL_H_) == defined(HWY_TARGET_TOGGLE)
 #ifdef CONCERTO_KERNELS_CPU_BF16_INL_H_
@@ -28,7 +29,7 @@ HWY_INLINE Vec upper_of(Vec pairs) {
   return hn::BitCast(Tag(), hn::And(hn::BitCast(WordTag(), pairs), hn::Set(WordTag(), 0xFFFF0000U)));
 }
 
-/// Rounds both vectors to the nearest bf16 numbers, with ties to even.
+/// Rounds both vectors to the nearest bf16 values, with ties to even, and packs them into one vector.
 HWY_INLINE Vec pair_of(Vec lower, Vec upper) {
   const WordTag d;
   const auto raised = [&](Vec value) HWY_ATTR {
@@ -38,7 +39,7 @@ HWY_INLINE Vec pair_of(Vec lower, Vec upper) {
   return hn::BitCast(Tag(), hn::Or(hn::ShiftRight<16>(raised(lower)), hn::And(raised(upper), hn::Set(d, 0xFFFF0000U))));
 }
 
-/// Vector `v` of a row, in fp32. The compiler should know whether `v` is even.
+/// Returns SIMD vector `v` of a row in fp32. For speed, the parity of `v` should be known at compile time.
 template <bool kIsRounded>
 HWY_INLINE Vec load_vector(const float* row, std::size_t v) {
   if constexpr (!kIsRounded) return hn::Load(Tag(), row + v * kLanes);
@@ -54,7 +55,7 @@ HWY_INLINE void round_row(const float* HWY_RESTRICT row, std::size_t width, floa
   }
 }
 
-/// `width` columns of a rounded row, in fp32.
+/// Converts `width` columns of a bf16 row to fp32.
 HWY_INLINE void widen_row(const float* HWY_RESTRICT rounded, std::size_t width, float* HWY_RESTRICT row) {
   const Tag d;
   for (std::size_t j = 0; j < width; j += 2 * kLanes) {
@@ -64,7 +65,8 @@ HWY_INLINE void widen_row(const float* HWY_RESTRICT rounded, std::size_t width, 
   }
 }
 
-/// Rounds rows 2k and 2k + 1 of a panel into its row k, and returns the number of such rows. `to` may be `from`.
+/// Packs rows 2k and 2k + 1 of `from` as bf16 pairs into row k of `to`, and returns the number of rows written. `to`
+/// may equal `from`.
 HWY_INLINE std::size_t pair_rows(const float* from, std::size_t count, std::size_t width, float* to) {
   const Tag d;
   for (std::size_t k = 0; k < count; k += 2, from += 2 * width, to += width) {
@@ -76,9 +78,9 @@ HWY_INLINE std::size_t pair_rows(const float* from, std::size_t count, std::size
   return (count + 1) / 2;
 }
 
-/// Takes the place of Products in a tile whose operands are pairs: adds both products of each lane, in fp32. With
-/// AVX-512 this is one instruction of the BF16 extension, which the caller must have found. Other instruction sets
-/// imitate it, so that the code around it can be tested on any processor.
+/// Replaces `Products` in a tile whose operands are bf16 pairs. It adds both products of each lane to an fp32 sum. With
+/// AVX-512 this is one instruction of the BF16 extension, whose presence the caller must check. Other instruction sets
+/// emulate it, so that the surrounding code can be tested on any CPU.
 struct PairProducts {
   static HWY_INLINE Vec add(Vec a, Vec b, Vec sum) {
 #if HWY_ARCH_X86 && HWY_TARGET <= HWY_AVX3

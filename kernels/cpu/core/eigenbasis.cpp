@@ -1,4 +1,4 @@
-// The eigenvectors of a symmetric matrix, by Householder reflections and QR steps in double precision.
+// Computes the eigenvectors of a symmetric matrix by Householder reflections and QR steps in double precision.
 #include "compute/eigenbasis.hpp"
 
 #include <algorithm>
@@ -15,7 +15,7 @@
 HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {
 
-/// out = v^T M for the first n rows and columns of M.
+/// Computes out = v^T M for the first `n` rows and columns of M.
 HWY_INLINE void combine_rows(const double* v, const double* m, std::size_t step, std::size_t n,
                              double* HWY_RESTRICT out) {
   std::fill_n(out, n, 0.0);
@@ -24,15 +24,16 @@ HWY_INLINE void combine_rows(const double* v, const double* m, std::size_t step,
   }
 }
 
-/// A = Q T Q^T, of rank x rank in rows `step` apart. The diagonal of `a` becomes that of T, below[j] T(j, j - 1), and
-/// `q`, which is zero, Q. Row n of `a` keeps the v of the reflection I - v v^T that clears it.
+/// Computes A = Q T Q^T with a tridiagonal T. The matrices are `rank` x `rank`, with a row stride of `step`. On return,
+/// the diagonal of `a` is the diagonal of T, below[j] is T(j, j - 1), and `q`, which must be zero on entry, is Q. Row n
+/// of `a` stores the vector v of the reflection I - v v^T that eliminated this row.
 void tridiagonalize(double* a, std::size_t rank, std::size_t step, double* below, double* q) {
   std::vector<double> room(rank);
   double* w = room.data();
   for (std::size_t n = rank - 1; n != 0; --n) {
     double* v = a + n * step;
     const double square = std::inner_product(v, v + n, v, 0.0);
-    if (square < 1e-200) continue;  // nothing that float could show, and its reflection is I
+    if (square < 1e-200) continue;  // Negligible in single precision, so the reflection is the identity.
     below[n] = -std::copysign(std::sqrt(square), v[n - 1]);
     const double scale = 1.0 / std::sqrt(square - below[n] * v[n - 1]);
     v[n - 1] -= below[n];
@@ -89,7 +90,8 @@ HWY_INLINE void take_qr_step(double* diagonal, double* below, std::size_t first,
   }
 }
 
-/// Overwrites the symmetric matrix `a`. The rows of `vectors`, which must be zero, become its eigenvectors.
+/// Computes the eigenvalues of the symmetric matrix `a`, which is overwritten. The eigenvectors are written to the rows
+/// of `vectors`, which must be zero on entry.
 void diagonalize(double* a, std::size_t rank, std::size_t width, double* values, double* vectors) {
   std::vector<double> below(rank);
   tridiagonalize(a, rank, width, below.data(), vectors);
@@ -98,7 +100,7 @@ void diagonalize(double* a, std::size_t rank, std::size_t width, double* values,
     for (std::size_t j = 0; j < i; ++j) std::swap(vectors[i * width + j], vectors[j * width + i]);
   }
   const double negligible = 1e-10 * std::accumulate(values, values + rank, 0.0);
-  // An eigenvalue takes about two steps, so the limit only guards against a loop without end.
+  // An eigenvalue takes about two steps, so the limit only guards against an infinite loop.
   for (std::size_t last = rank - 1, steps = 0; last > 0 && steps < 64 * rank; ++steps) {
     std::size_t first = last;
     while (first > 0 && std::fabs(below[first]) > negligible) --first;

@@ -1,4 +1,4 @@
-// See preconditioner.hpp.
+// Implements the preconditioner for conjugate gradient (see preconditioner.hpp).
 #include "core/preconditioner.hpp"
 
 #include <algorithm>
@@ -18,7 +18,8 @@ Preconditioner::Preconditioner(const CgVariant& variant, const float* gram, std:
     for (std::size_t c = 0; c <= r; ++c) inverse[r * width + c] = weight * gram[r * size + c];
   }
   for (std::size_t k = 0; k < width; ++k) inverse[k * width + k] += 1.0F;
-  // Only a Gram matrix that is not finite fails. No row takes a step then, and the loss shows the divergence.
+  // The inversion fails only if the Gram matrix is not finite. With a zero inverse, no row takes a step, and the loss
+  // reveals the divergence.
   if (!invert_positive_definite(inverse, width, pool)) std::ranges::fill(inverse, 0.0F);
 }
 

@@ -1,4 +1,4 @@
-// Spreads prefetches over arithmetic. Private to kernels/cpu.
+// Interleaves prefetches with arithmetic. Private to kernels/cpu.
 #pragma once
 
 #include <algorithm>
@@ -7,7 +7,8 @@
 
 namespace concerto::cpu {
 
-/// Rows that later work needs. Dense products leave the memory system idle, so they fetch a few before each tile.
+/// A queue of rows to prefetch for later work. Dense products leave the memory system idle, so they prefetch a few rows
+/// before each tile.
 struct RowsAhead {
   std::span<const float* const> rows;
   std::size_t width = 0;

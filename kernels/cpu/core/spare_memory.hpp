@@ -1,6 +1,7 @@
-// Memory for the copies of a fixed matrix that each sweep makes. Private to kernels/cpu.
+// A pool of buffers for the copies of the fixed matrix that each sweep makes. Private to kernels/cpu.
 //
-// The system takes longer to clear fresh pages than a sweep takes to fill them, so a backend reuses its blocks.
+// The operating system takes longer to zero fresh pages than a sweep takes to fill them, so a backend reuses its
+// buffers.
 #pragma once
 
 #include <cstddef>
@@ -16,7 +17,8 @@ class SpareMemory {
  public:
   using Floats = std::vector<float, UninitializedAllocator<float>>;
 
-  /// At least `count` floats with indeterminate values. They are reused once the caller has dropped the pointer.
+  /// Returns an uninitialized buffer of at least `count` floats. It can be reused once the caller has released the
+  /// pointer.
   [[nodiscard]] std::shared_ptr<Floats> take(std::size_t count) {
     const auto is_free = [](const std::shared_ptr<Floats>& block) { return block.use_count() == 1; };
     for (const std::shared_ptr<Floats>& block : blocks_) {

@@ -1,4 +1,4 @@
-// See turned_table.hpp.
+// Rotates the fixed factor matrix into the eigenbasis of its Gram matrix (see turned_table.hpp).
 #include "core/turned_table.hpp"
 
 #include <cmath>

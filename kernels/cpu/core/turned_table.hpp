@@ -1,5 +1,5 @@
-// The fixed side of an implicit half-sweep in the eigenbasis of Y^T Y = Q D Q^T. What all rows' systems share, base Y^T
-// Y + penalty I, is diagonal there. Private to kernels/cpu.
+// The fixed factor matrix Y of an implicit sweep, rotated into the eigenbasis of Y^T Y = Q D Q^T. In that basis, the
+// term base Y^T Y + penalty I of every row's system is diagonal. Private to kernels/cpu.
 #pragma once
 
 #include <cstddef>
@@ -13,34 +13,36 @@
 
 namespace concerto::cpu {
 
-/// Does it pay to turn the fixed side for a target of so many rows? By shapes alone, so that all ranks decide alike.
+/// Returns true if rotating the fixed matrix pays off for a target with `rows` rows. The result depends only on the
+/// shapes, so all workers decide alike.
 [[nodiscard]] constexpr bool is_worth_turning(std::size_t rows, std::size_t fixed_rows, std::size_t width) noexcept {
   return width >= 32 && rows >= 4 * width && fixed_rows <= 2 * rows;
 }
 
 class TurnedTable {
  public:
-  /// About 9 rank^3 flops by one thread, and 2 rank^2 for each row of Y by all.
+  /// Computes the eigenbasis, in about 9 rank^3 flops on one thread. Then rotates Y on all threads, in 2 rank^2 flops
+  /// per row.
   TurnedTable(ThreadPool& pool, const RowStep& step, bool is_rounded, SpareMemory& memory);
-  /// The most that one takes while it is made.
+  /// Returns the peak memory in bytes during construction.
   [[nodiscard]] static constexpr std::size_t bytes(std::size_t fixed_rows, std::size_t width) noexcept {
     return (fixed_rows + 9 * width) * width * sizeof(float);
   }
 
-  /// Is it of this step's table, and of its weights?
+  /// Returns true if this object was built for the same fixed matrix, objective weights and precision.
   [[nodiscard]] bool serves(const RowStep& step, bool is_rounded) const noexcept;
 
-  /// Y Q, laid out as RowStep::rounded if is_rounded(), and otherwise as Y.
+  /// Returns Y Q. It has the layout of `RowStep::rounded` if `is_rounded()`, and the layout of Y otherwise.
   [[nodiscard]] const float* rows() const noexcept { return rows_->data(); }
   [[nodiscard]] bool is_rounded() const noexcept { return is_rounded_; }
-  /// Q, width x width.
+  /// Returns Q (width x width), which rotates a row into the eigenbasis.
   [[nodiscard]] const float* forth() const noexcept { return forth_.data(); }
-  /// The diagonal of D, which is zero beyond the rank.
+  /// Returns the diagonal of D, padded with zeros beyond the rank.
   [[nodiscard]] const float* eigenvalues() const noexcept { return eigenvalues_.data(); }
-  /// Q^T, width x width: a turned row times it is in the model's basis again.
+  /// Returns Q^T (width x width), which rotates a row back into the model's basis.
   [[nodiscard]] const float* back() const noexcept { return back_.data(); }
-  /// The diagonal of (base D + penalty)^-1/2 for rows with `counted` < width entries. It is zero beyond the rank, and
-  /// not finite where the matrix is not positive definite.
+  /// Returns the diagonal of (base D + penalty I)^-1/2 for a row with `counted` interactions, which must be fewer than
+  /// the width. It is zero beyond the rank, and has non-finite elements if the matrix is not positive definite.
   [[nodiscard]] const float* scales(std::size_t counted) const noexcept { return &scales_[counted * width_]; }
 
  private:

@@ -1,4 +1,4 @@
-// See sgd_queue.hpp.
+// Implements the scheduling of SGD tiles on threads (see sgd_queue.hpp).
 #include "sgd/sgd_queue.hpp"
 
 #include <algorithm>
@@ -10,7 +10,7 @@
 namespace concerto::cpu {
 namespace {
 
-/// A tile, and how many tiles of its row and of its column come before it.
+/// A tile, with the number of tiles in its grid row and grid column that must finish before it starts.
 struct Turn {
   std::uint32_t row = 0;
   std::uint32_t column = 0;
@@ -18,7 +18,8 @@ struct Turn {
   std::uint32_t earlier_in_column = 0;
 };
 
-/// One anti-diagonal of the blocks after another. A stratum begins when the one before is half done.
+/// Returns all tiles in starting order, one anti-diagonal of the blocks at a time. Each stratum begins when the
+/// previous one is half done.
 std::vector<Turn> order_turns(std::uint32_t tiles, std::span<const std::uint32_t> shifts) {
   const auto blocks = static_cast<std::uint32_t>(shifts.size());
   std::vector<Turn> turns;
@@ -55,7 +56,7 @@ void run_tiles(ThreadPool& pool, std::uint32_t tiles, std::span<const std::uint3
   const std::vector<Turn> turns = order_turns(tiles, shifts);
   std::vector<std::atomic<std::uint32_t>> finished_in_row(side);
   std::vector<std::atomic<std::uint32_t>> finished_in_column(side);
-  // The pool hands out the turns in order, so whatever a thread waits for is already running.
+  // The pool hands out the tiles in order, so any tile that a thread waits for has already been started.
   pool.parallel_for(turns.size(), 1, [&](std::size_t k, std::size_t, unsigned) {
     const Turn& turn = turns[k];
     wait_for(finished_in_row[turn.row], turn.earlier_in_row);

@@ -1,4 +1,5 @@
-// List scheduling: an entry joins the first wave with room that comes after the last ones of its user and its item.
+// Forms waves by list scheduling. Each interaction joins the first wave that has room and comes after the latest waves
+// of its user and its item.
 #include "sgd/sgd_waves.hpp"
 
 #include <algorithm>
@@ -8,11 +9,11 @@
 namespace concerto::cpu {
 
 std::vector<std::uint8_t> order_in_waves(std::span<SgdEntry> entries, RowRange items) {
-  constexpr std::uint32_t kLookBack = 1024;  // waves; room before them stays empty, which bounds the search
+  constexpr std::uint32_t kLookBack = 1024;  // Only this many recent waves are searched for a free slot.
   std::vector<std::uint32_t> wave_of(entries.size());
   std::vector<std::uint32_t> item_ready(items.size());
   std::vector<std::uint8_t> sizes(entries.size());
-  std::vector<std::uint64_t> has_room(entries.size() / 64 + 1, ~std::uint64_t{0});  // a bit a wave
+  std::vector<std::uint64_t> has_room(entries.size() / 64 + 1, ~std::uint64_t{0});  // One bit per wave.
   std::uint32_t waves = 0;
   std::uint32_t user_ready = 0;
   RowIndex user = kNoRow;

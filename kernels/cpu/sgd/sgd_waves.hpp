@@ -1,4 +1,4 @@
-// Which updates of a block are done at a time. Private to kernels/cpu.
+// Groups the SGD updates of a block into waves that can be applied at the same time. Private to kernels/cpu.
 #pragma once
 
 #include <cstdint>
@@ -9,9 +9,9 @@
 
 namespace concerto::cpu {
 
-/// Reorders a block's entries, which stand by user and are of `items`, into waves of up to kSgdWave that share no row,
-/// and returns their sizes. Entries of one row keep their order, so the result of SGD is that of the order before.
-/// Takes linear time, and 16 bytes for each of the block's entries.
+/// Reorders a block's interactions into waves of up to `kSgdWave` that share no user or item, and returns the sizes of
+/// the waves. The input must be grouped by user, and its items must lie in `items`. The interactions of each user and
+/// item keep their order, so the result of SGD does not change. Takes linear time, and 16 bytes per interaction.
 [[nodiscard]] std::vector<std::uint8_t> order_in_waves(std::span<SgdEntry> entries, RowRange items);
 
 }  // namespace concerto::cpu

@@ -1,4 +1,4 @@
-// What the two softmax kernels share.
+// Declarations shared by the two softmax kernels, which sample negatives and take the gradient step.
 #pragma once
 
 #include <cstddef>
@@ -10,11 +10,11 @@
 
 namespace concerto::cpu {
 
-/// The lanes of a panel, and the rows of a strip, for any instruction set.
+/// Upper bounds on `kPanel` and `kStrip` (see panel-inl.h) over all instruction sets.
 inline constexpr std::size_t kMostPanelLanes = 32;
 inline constexpr std::size_t kMostStripRows = 48;
 
-/// The nearest anchor of each of `rows`.
+/// Returns the index of the nearest anchor (cluster centroid) for each of `rows`.
 [[nodiscard]] std::vector<RowIndex> nearest_anchors(const FactorTable& table, std::span<const RowIndex> rows,
                                                     const FactorTable& anchors, ThreadPool& pool);
 

@@ -1,5 +1,6 @@
-// Drawing negatives (see NegativeDraw). The anchors are the lanes of a panel, so one pass over the pool samples for
-// many of them. The pool's affinities are stored between the pass that sums them and the pass that samples.
+// Samples the negatives for the softmax loss (see `NegativeDraw`). Each anchor occupies one lane of a panel, so one
+// pass over the candidate pool serves many anchors. A first pass computes, stores and sums the affinities, and a second
+// pass samples.
 #undef HWY_TARGET_INCLUDE
 #define HWY_TARGET_INCLUDE "softmax/negatives.cpp"  // NOLINT: Highway compiles this file once for each instruction set
 #include <algorithm>
@@ -27,7 +28,8 @@ std::size_t panel_lanes() {
   return kPanel;
 }
 
-/// Fills `affinities` with a row of lanes for each candidate, and `totals` with their sums.
+/// Computes the affinity of each candidate to each anchor in `panel`. Writes `kPanel` values per candidate to
+/// `affinities`, and adds each anchor's sum to `totals`.
 HWY_INLINE void weigh_pool(const Proposal& proposal, const float* panel, float* affinities, Vec (&totals)[2]) {
   const Tag d;
   const FactorTable& rows = proposal.rows;
@@ -48,7 +50,8 @@ HWY_INLINE void weigh_pool(const Proposal& proposal, const float* panel, float* 
   }
 }
 
-/// Draws the samples of at most kPanel anchors from `first` on. `scratch` has rank + pool rows of kPanel floats.
+/// Draws the samples for at most `kPanel` anchors, starting at anchor `first`. `scratch` must hold (rank + pool size) *
+/// `kPanel` floats.
 void sample_pool(const Proposal& proposal, const FactorTable& anchors, RowIndex first, float* scratch,
                  std::span<Sample> samples) {
   const Tag d;

@@ -1,7 +1,7 @@
-// The products of the softmax kernels. Compiled once for each instruction set.
+// The matrix products of the softmax kernels. Compiled once for each instruction set.
 //
-// A panel holds kPanel rows transposed, one row in each lane. The rows of the other matrix are only broadcast, so one
-// layout of them serves both products of a step. A lane's result does not depend on the other lanes.
+// A panel holds `kPanel` rows transposed, one row in each SIMD lane. Elements of the other matrix are only broadcast,
+// so a single layout of that matrix serves both products of a step. A lane's result does not depend on the other lanes.
 
 #if defined(CONCERTO_KERNELS_CPU_PANEL_INL_H_) == defined(HWY_TARGET_TOGGLE)
 #ifdef CONCERTO_KERNELS_CPU_PANEL_INL_H_
@@ -24,11 +24,12 @@ HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {
 
 inline constexpr std::size_t kPanel = 2 * kLanes;
-/// The rows of the other matrix whose scores stay in the L1 cache at a time.
+/// The number of rows of the other matrix that are scored at a time, so that their scores stay in the L1 cache.
 inline constexpr std::size_t kStrip = 48;
 inline constexpr float kLog2OfE = std::numbers::log2e_v<float>;
 
-/// Lane l of c[i] becomes, or grows by, the sum over k of a[i * row_step + k * depth_step] times lane l of b[k].
+/// Computes the sum over k of a[i * row_step + k * depth_step] * b[k] in each lane, for each i < `kRows`. The sum is
+/// added to c[i] if `kAdds` is true, and replaces it otherwise.
 template <std::size_t kRows, bool kAdds, class Multiply>
 HWY_INLINE void panel_tile(std::size_t depth, const float* HWY_RESTRICT a, std::size_t row_step, std::size_t depth_step,
                            const float* HWY_RESTRICT b, float* HWY_RESTRICT c) {
@@ -62,7 +63,7 @@ HWY_INLINE void panel_product(std::size_t rows, std::size_t depth, const float* 
     panel_tile<1, kAdds, Multiply>(depth, a + i * row_step, row_step, depth_step, b, c + i * kPanel);
 }
 
-/// The inner products of a panel with `count` rows that lie `width` floats apart.
+/// Computes the dot products of a panel's rows with `count` rows that are `width` floats apart.
 template <class Multiply = Products>
 HWY_NOINLINE void score_rows(const float* panel, const float* rows, std::size_t count, std::size_t rank,
                              std::size_t width, float* scores, RowsAhead& ahead) {
@@ -75,14 +76,14 @@ HWY_INLINE void score_rows(const float* panel, const float* rows, std::size_t co
   score_rows(panel, rows, count, rank, width, scores, none);
 }
 
-/// Adds these rows, each times its lane of `weights`, to a panel.
+/// Adds a weighted sum of `count` rows to each lane of `panel`. `weights` has one weight for each row and lane.
 template <class Multiply = Products>
 HWY_NOINLINE void add_rows_to_panel(const float* weights, const float* rows, std::size_t count, std::size_t rank,
                                     std::size_t width, float* panel, RowsAhead& ahead) {
   panel_product<true, Multiply>(rank, count, rows, 1, width, weights, panel, ahead);
 }
 
-/// Fills a panel with at most kPanel rows of a table, times `scale`. The other lanes become zero.
+/// Fills a panel with at most `kPanel` rows of `table`, multiplied by `scale`. Unused lanes are set to zero.
 HWY_INLINE void load_panel(const FactorTable& table, std::span<const RowIndex> rows, float scale, float* panel) {
   if (rows.size() < kPanel) std::fill_n(panel, table.rank() * kPanel, 0.0F);
   for (std::size_t lane = 0; lane < rows.size(); ++lane) {
@@ -91,7 +92,8 @@ HWY_INLINE void load_panel(const FactorTable& table, std::span<const RowIndex> r
   }
 }
 
-/// 2^x with a relative error below 4e-6, for x up to kLargestExponent / log(2). The floor avoids denormal products.
+/// Returns 2^x with a relative error below 4e-6. x is clamped to [-80, kLargestExponent / log(2)]. The lower bound
+/// avoids denormal products.
 HWY_INLINE Vec bounded_exp2(Vec x) {
   const Tag d;
   const hn::RebindToSigned<Tag> integers;
@@ -105,7 +107,7 @@ HWY_INLINE Vec bounded_exp2(Vec x) {
   return hn::BitCast(d, hn::Add(hn::BitCast(integers, power), hn::ShiftLeft<23>(whole)));
 }
 
-/// Writes the nearest anchor of each of `rows`. `scratch` has rank + kStrip rows of kPanel floats.
+/// Writes the index of the nearest anchor for each of `rows`. `scratch` must hold (rank + `kStrip`) * `kPanel` floats.
 HWY_NOINLINE inline void find_anchors(const FactorTable& table, std::span<const RowIndex> rows,
                                       const FactorTable& anchors, float* scratch, RowIndex* nearest) {
   const Tag d;

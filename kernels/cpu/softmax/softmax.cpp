@@ -21,14 +21,14 @@
 HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {
 
-/// So many entries of each row are fetched while the panel before it is multiplied.
+/// The number of each row's interactions that are prefetched while the previous panel is multiplied.
 inline constexpr std::size_t kEntriesAhead = 64;
 
 HWY_INLINE void prefetch_row(const FactorTable& table, RowIndex row) {
   for (std::size_t c = 0; c < table.stride(); c += 16) hwy::Prefetch(table.row(row).data() + c);
 }
 
-/// The slot that holds `row`, or the empty one where it belongs.
+/// Returns the hash table slot that holds `row`, or the empty slot where it would be inserted.
 HWY_INLINE std::pair<RowIndex, std::uint32_t>& slot_of(SoftmaxScratch& scratch, RowIndex row) {
   const std::size_t mask = scratch.places.size() - 1;
   std::size_t slot = (row * std::uint64_t{0x9E3779B97F4A7C15U} >> 32U) & mask;
@@ -66,7 +66,8 @@ HWY_INLINE void gather_negatives(const SoftmaxView& view, RowIndex anchor, Softm
   pair_rows(scratch.negatives.data(), rows.size(), width, scratch.rounded.data() + rows.size() * words);
 }
 
-/// Sums kVectors vectors of a row's entries, from the column `first` on, in registers.
+/// Computes `kVectors` SIMD vectors of the weighted sum of a row's positives, starting at column `first`. The sums stay
+/// in registers.
 template <std::size_t kVectors>
 HWY_INLINE void pull_columns(const SoftmaxView& view, RowIndex row, std::size_t first, float* HWY_RESTRICT pull) {
   constexpr std::size_t kAhead = 16;
@@ -88,7 +89,8 @@ HWY_INLINE void pull_columns(const SoftmaxView& view, RowIndex row, std::size_t 
   for_each_of_tile(sums, [&](Vec& sum, std::size_t v, std::size_t) { hn::Store(sum, d, pull + first + v * kLanes); });
 }
 
-/// Sums a row's entries into `pull`, marks those that are among the negatives, and returns their weight.
+/// Writes the weighted sum of a row's positives (the fixed rows that it interacts with) to `pull`, and returns their
+/// total weight. Positives that were also sampled as negatives are marked in `scratch.masks`.
 HWY_INLINE float pull_row(const SoftmaxView& view, RowIndex row, std::size_t lane, SoftmaxScratch& scratch,
                           float* HWY_RESTRICT pull) {
   constexpr std::size_t kWide = std::min<std::size_t>(8, 64 / kLanes);
@@ -105,8 +107,8 @@ HWY_INLINE float pull_row(const SoftmaxView& view, RowIndex row, std::size_t lan
                         : static_cast<float>(std::accumulate(values.begin(), values.end(), 0.0));
 }
 
-/// Pairs the columns of a panel as a rounded row does, and returns the number of pairs. The last factor is left out,
-/// because it holds a user's normalizer in its low bits.
+/// Packs the columns of a panel into bf16 pairs, in the layout of a bf16 row, and returns the number of pairs. The last
+/// factor is left out, because its low bits hold a user's normalizer.
 HWY_INLINE std::size_t pair_columns(const float* panel, std::size_t rank, float* pairs) {
   const Tag d;
   const std::size_t words = (rank - 1 + 2 * kLanes - 1) / (2 * kLanes) * kLanes;
@@ -121,7 +123,8 @@ HWY_INLINE std::size_t pair_columns(const float* panel, std::size_t rank, float*
   return words;
 }
 
-/// Fills the panel `push` and the lanes of `masses`, and clears the masks. `pairs` has room for a panel.
+/// Computes the negatives' terms for a panel of rows. Writes the sum of e_j y_j to the panel `push` and the sum of e_j
+/// to `masses` (see `SoftmaxStep`), and clears the masks. `pairs` is scratch space for one panel.
 template <bool kPairs>
 HWY_NOINLINE void push_panel(const float* panel, float* HWY_RESTRICT pairs, std::size_t rank, std::size_t width,
                              SoftmaxScratch& scratch, float* HWY_RESTRICT scores, float* HWY_RESTRICT push,
@@ -171,7 +174,8 @@ HWY_NOINLINE void push_panel(const float* panel, float* HWY_RESTRICT pairs, std:
   for (std::size_t v = 0; v < 2; ++v) hn::Store(sums[v], d, masses + v * kLanes);
 }
 
-/// Lists what the first panel of `rows` reads, and fetches the entries of the second.
+/// Lists the factor rows that the first panel of `rows` will read in `scratch.ahead`, and prefetches the interactions
+/// of the second panel.
 HWY_INLINE void look_ahead(const SoftmaxView& view, std::span<const RowIndex> rows, SoftmaxScratch& scratch) {
   scratch.ahead.clear();
   for (std::size_t at = 0; at < std::min(kPanel, rows.size()); ++at) {
@@ -244,7 +248,7 @@ namespace {
 
 HWY_EXPORT(step_rows);
 
-/// Rows are grouped so many at a time, which bounds the scratch memory.
+/// The number of rows that are grouped by anchor at a time, which bounds the scratch memory.
 constexpr RowIndex kRowsOfBatch = 1U << 18U;
 constexpr std::size_t kRowsOfTask = 512;
 
@@ -253,7 +257,7 @@ struct SoftmaxTask {
   std::span<const RowIndex> rows;
 };
 
-/// Sorts `rows` by their anchors, and cuts them into tasks.
+/// Sorts `rows` by nearest anchor, and splits them into tasks.
 std::vector<SoftmaxTask> group_rows(std::vector<RowIndex>& rows, std::span<const RowIndex> nearest, RowIndex anchors) {
   std::vector<std::size_t> next(anchors + std::size_t{1});
   for (const RowIndex anchor : nearest) ++next[anchor + std::size_t{1}];

@@ -11,39 +11,43 @@
 
 namespace concerto::cpu {
 
-/// What all anchors of a draw share, by place in the pool.
+/// The parts of the proposal distribution that all anchors share, indexed by position in the candidate pool.
 struct Proposal {
   const NegativeDraw* draw = nullptr;
   FactorTable rows;
   std::vector<float> log_masses;
-  std::vector<float> floors;  ///< the part of the probability that ignores the anchor
+  std::vector<float> floors;  ///< The part of the sampling probability that is independent of the anchor.
 };
 
-/// Rows of the fixed matrix with their weights.
+/// The negatives of one anchor: indices of fixed rows with their importance weights.
 using Sample = std::vector<std::pair<RowIndex, float>>;
 
-/// A step's view of its buffers.
+/// Typed views of the buffers of a `SoftmaxStep`.
 struct SoftmaxView {
   const SoftmaxStep* step = nullptr;
   CompressedRows ratings;
   CompressedRows lists;
   const FactorTable* fixed = nullptr;
   FactorTable* target = nullptr;
-  bool multiplies_pairs = false;  ///< whether both products round their operands, and use PairProducts
+  bool multiplies_pairs = false;  ///< True if both matrix products round their operands to bf16 and use `PairProducts`.
 };
 
-/// One thread's memory during a step.
+/// One thread's scratch memory during a step.
 struct SoftmaxScratch {
-  RowIndex anchor = kNoRow;        ///< whose sample the next five members hold
-  AlignedVector<float> negatives;  ///< gathered rows
-  AlignedVector<float> rounded;    ///< For products of pairs: the rounded rows, and then the pairs of rows.
-  std::vector<float> exponents;    ///< what each adds to its scores, to base 2
-  /// A hash table with open addressing, from a row of the fixed matrix to its place in the sample.
+  RowIndex anchor = kNoRow;        ///< The anchor whose negatives the next five members describe.
+  AlignedVector<float> negatives;  ///< A contiguous copy of the negatives' factors.
+  /// For `PairProducts`: the negatives in bf16, followed by the same rows packed two by two (see `pair_rows`).
+  AlignedVector<float> rounded;
+  std::vector<float> exponents;  ///< The offset that is added to each negative's scores before taking 2^score.
+  /// A hash table with open addressing that maps a row of the fixed matrix to its position in the sample.
   std::vector<std::pair<RowIndex, std::uint32_t>> places;
-  std::bitset<32768> filter;         ///< by row, modulo its size: whether `places` may have it
-  std::vector<const float*> ahead;   ///< what the next panel reads
-  std::vector<std::uint32_t> masks;  ///< by negative: the lanes that have it as an entry
-  AlignedVector<float> panels;       ///< the rows, their pushes, a strip of scores, the pulls, and one row's sums
+  /// A quick filter for `places`. Bit (row % size) is set if the table may contain the row.
+  std::bitset<32768> filter;
+  std::vector<const float*> ahead;   ///< The rows to prefetch for the next panel.
+  std::vector<std::uint32_t> masks;  ///< For each negative, a bit mask of the lanes whose row has it as a positive.
+  /// Holds the panel of rows, its bf16 pairs, the negatives' sums, a strip of scores, the positives' sums, and one
+  /// row's result.
+  AlignedVector<float> panels;
 };
 
 }  // namespace concerto::cpu

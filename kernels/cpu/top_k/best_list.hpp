@@ -1,4 +1,4 @@
-// One query's list while it is ranked. Private to kernels/cpu.
+// Maintains the top-k list of one query during a ranking. Private to kernels/cpu.
 #pragma once
 
 #include <algorithm>
@@ -21,7 +21,7 @@ struct Scored {
   RowIndex row;
 };
 
-/// Better first; ties by their order, or to the lower row.
+/// Orders candidates by descending score. Ties are broken by `tie_order`, or by the lower row if it is empty.
 struct Better {
   std::span<const RowIndex> tie_order;
   bool operator()(const Scored& a, const Scored& b) const noexcept {
@@ -30,10 +30,10 @@ struct Better {
   }
 };
 
-/// The k highest scores so far, in order. Adding one takes no branch that depends on it.
+/// The k highest scores so far, in sorted order. Insertion has no data-dependent branches.
 ///
-/// The score at place p lies in block p % blocks, in lane p / blocks. So the predecessors of a block's scores are the
-/// block before it, and only the first block needs a shift of lanes.
+/// The score at position p is stored in block p % blocks, in lane p / blocks. The predecessors of a block's scores are
+/// therefore in the previous block, and only the first block needs a shift of lanes.
 class HighestScores {
  public:
   /// `k` may be 0 if nothing is added.
@@ -46,7 +46,7 @@ class HighestScores {
 
   void clear() { std::ranges::fill(blocks_, Block{} + kLowest); }
 
-  /// Returns the score at place k, or kLowest while there are fewer.
+  /// Inserts a score. Returns the k-th highest score, or `kLowest` if there are fewer than k.
   float add(float score) {
     const Block added = Block{} + score;
     const Block last = blocks_.back();
@@ -76,8 +76,9 @@ class HighestScores {
   std::size_t last_lane_;
 };
 
-/// The best k of the scores that are offered. It holds some more than k in any order, and drops the surplus when it is
-/// full. A short list knows its exact threshold after every offer, and a long one only after dropping the surplus.
+/// Collects the best k of the offered candidates. It buffers up to 2k of them in any order, and drops the surplus when
+/// the buffer is full. For k <= `kShort`, the threshold is updated after every offer. For larger k, it is updated only
+/// when the surplus is dropped.
 class BestList {
  public:
   BestList(std::uint32_t k, std::span<const RowIndex> tie_order)
@@ -90,14 +91,15 @@ class BestList {
     highest_.clear();
     threshold_ = kLowest;
   }
-  /// Only scores above it can still enter. It lies just below the score at place k, because a tie may be better.
+  /// Returns the score that a candidate must exceed to enter the list. It is just below the k-th best score, because a
+  /// candidate with an equal score may win the tie.
   [[nodiscard]] float threshold() const noexcept { return threshold_; }
   void offer(float score, RowIndex row) {
     kept_.push_back({score, row});
     if (is_short()) threshold_ = next_below(highest_.add(score));
     if (kept_.size() == 2 * k_) drop_surplus();
   }
-  /// The best k in order; fewer if fewer were offered.
+  /// Returns the best k candidates in order, or all of them if fewer were offered.
   [[nodiscard]] std::span<const Scored> finish() {
     drop_surplus();
     is_short() ? sort_short() : std::sort(kept_.begin(), kept_.end(), is_better_);
@@ -109,7 +111,7 @@ class BestList {
 
   [[nodiscard]] bool is_short() const noexcept { return k_ <= kShort; }
 
-  /// The same as std::nextafter(score, kLowest), without the call.
+  /// Returns std::nextafter(score, kLowest), without the cost of a library call.
   static float next_below(float score) {
     if (score == kLowest) return kLowest;
     if (score == 0.0F) return -std::numeric_limits<float>::denorm_min();
@@ -129,7 +131,8 @@ class BestList {
     threshold_ = next_below(kept_.back().score);
   }
 
-  /// The number of higher scores gives each its place, so only ties are compared.
+  /// Sorts a short list. A candidate's position follows from the number of higher scores, so only ties need
+  /// comparisons.
   void sort_short() {
     std::array<Scored, kShort> sorted;
     std::array<std::uint8_t, kShort> ties{};

@@ -1,8 +1,8 @@
-// See byte_screen.hpp.
+// Implements the 8-bit prefilter for top-k ranking (see byte_screen.hpp).
 //
-// A strip is cut into blocks of kBlock values, whose products are summed in 16 bits: lengths are limited such that no
-// sum overflows. A block is rows of four bytes of each candidate. Its first row, of two 16-bit numbers for each, takes
-// off again what the queries' bytes are raised by.
+// A strip is divided into blocks of `kBlock` factors, whose products are summed in 16 bits. The norms are limited so
+// that no sum overflows. Each row of a block holds four bytes (a quad) of every candidate. An extra first row holds two
+// 16-bit corrections per candidate, which cancel the offset that was added to the queries' bytes.
 #include "top_k/byte_screen.hpp"
 
 #include <algorithm>
@@ -27,12 +27,13 @@ namespace {
 
 constexpr std::size_t kBlock = 64;
 constexpr std::size_t kQuad = 4;
-/// So few queries are faster one by one than as a group.
+/// Up to this many queries are faster to process one by one than as a group.
 constexpr std::size_t kMostAlone = 4;
-/// Below it squares are zero, and lengths unknown.
+/// The lower limit for scales and norms. The squares of much smaller values underflow, so their norms cannot be
+/// computed.
 constexpr float kSmallest = 1e-17F;
 
-/// What rounding may add to sums over a row, as a share.
+/// Returns a bound on the relative rounding error of a sum over a row.
 float rounding(std::size_t stride) {
   return static_cast<float>(stride + 64) * std::numeric_limits<float>::epsilon();
 }
@@ -45,7 +46,7 @@ HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {
 
 ByteRange measure(const float* row, std::size_t stride, const ByteForm& form) {
-  // A sum of products is that of the first two values of each quad, or that of the last two.
+  // One 16-bit accumulator sums the first two values of each quad, and another sums the last two.
   HWY_ALIGN static constexpr float kFirst[] = {1, 1, 0, 0, 1, 1, 0, 0, 1, 1, 0, 0, 1, 1, 0, 0};
   const Tag d;
   Vec peaks = hn::Zero(d);
@@ -101,7 +102,7 @@ using Sums = hn::RepartitionToWide<Words>;
 inline constexpr std::size_t kVectors = 2;
 inline constexpr std::size_t kWidth = kVectors * kLanes;
 
-/// Sums of two products each.
+/// Multiplies unsigned bytes by signed bytes, and adds adjacent products into 16-bit sums.
 HWY_INLINE hn::Vec<Words> multiply_pairs(hn::Vec<Bytes> raised, hn::Vec<Bytes> bytes) {
 #if HWY_MAX_BYTES >= 64
   return hn::Vec<Words>{_mm512_maddubs_epi16(raised.raw, bytes.raw)};
@@ -110,7 +111,7 @@ HWY_INLINE hn::Vec<Words> multiply_pairs(hn::Vec<Bytes> raised, hn::Vec<Bytes> b
 #endif
 }
 
-/// totals = products of kRows queries with a block, which has `quads` rows after its first.
+/// Sets `totals` to the dot products of `kRows` queries with a block, which has `quads` rows after its correction row.
 template <std::size_t kRows, bool kPrefetches>
 HWY_INLINE void multiply_block(const std::int8_t* queries, std::size_t stride, const std::int8_t* block,
                                std::size_t quads, hn::Vec<Sums> (&totals)[kRows][kVectors]) {
@@ -151,7 +152,7 @@ HWY_INLINE void multiply_block(const std::int8_t* queries, std::size_t stride, c
   }
 }
 
-/// totals = products of kRows queries with the strip.
+/// Sets `totals` to the dot products of `kRows` queries with the candidates of a strip.
 template <std::size_t kRows, bool kPrefetches>
 HWY_INLINE void multiply(const std::int8_t* queries, std::size_t stride, const std::int8_t* strip,
                          hn::Vec<Sums> (&totals)[kRows][kVectors]) {
@@ -182,7 +183,7 @@ HWY_INLINE std::uint32_t bits_of(hn::Mask<Tag> mask) {
   return bytes[0] | static_cast<std::uint32_t>(bytes[1]) << 8U;
 }
 
-/// find_hits for kRows queries, the first of which is `query`.
+/// Appends the hits of `kRows` queries, starting with number `query`, at `hit`. Returns the new end of the hits.
 template <std::size_t kRows, bool kPrefetches>
 HWY_INLINE ScreenHit* find_of_tile(const std::int8_t* bytes, std::size_t stride, const float* scales,
                                    const float* bounds, std::size_t query, const ScreenStrip& strip, ScreenHit* hit) {
@@ -193,7 +194,7 @@ HWY_INLINE ScreenHit* find_of_tile(const std::int8_t* bytes, std::size_t stride,
   for (std::size_t u = 0; u < kRows; ++u) {
     const Vec scale = hn::Set(d, scales[u]);
     const Vec bound = hn::Set(d, bounds[u]);
-    hn::Mask<Tag> below[kVectors];  // not so what is no number
+    hn::Mask<Tag> below[kVectors];  // False for NaN, which therefore counts as a hit.
 #pragma GCC unroll 2
     for (std::size_t v = 0; v < kVectors; ++v) {
       const Vec score = hn::MulAdd(hn::ConvertTo(d, totals[u][v]), scale, hn::Load(d, strip.shifts + v * kLanes));

@@ -1,6 +1,6 @@
-// A screen for rankings. Vectors are also kept in bytes, whose products take half the time of those of floats, or less.
-// What bytes lose has a bound: most candidates are known not to enter a list, and only the others are scored. Compiled
-// once for each instruction set.
+// An 8-bit prefilter ("screen") for top-k ranking. Queries and candidates are quantized to bytes, whose dot products
+// are at least twice as fast as those of floats. The quantization error is bounded, so most candidates can be ruled
+// out, and only the rest are scored exactly. Compiled once for each instruction set.
 #pragma once
 
 #include <cstddef>
@@ -9,20 +9,22 @@
 
 namespace concerto::cpu {
 
-/// Queries come in groups of so many; those that are missing have a threshold of infinity.
+/// Queries are processed in groups of this size. The last group is padded with queries whose threshold is infinity.
 inline constexpr std::size_t kQueryGroup = 8;
-/// find_hits prefetches so far ahead, so the memory of the strips must go on for as long.
+/// `find_hits` prefetches this many bytes ahead, so the strips' buffer must have this much padding at its end.
 inline constexpr std::size_t kPrefetchedBytes = 4096;
 
-/// Of vectors whose values are about scale * byte. Both lengths are upper bounds.
+/// Describes the quantization of one or more vectors, whose values are approximately `scale` * byte. `length` and
+/// `loss` are upper bounds on Euclidean norms.
 struct ByteRange {
   float scale = 1.0F;
   float length = 0.0F;
-  float loss = 0.0F;  ///< length of the difference
+  float loss = 0.0F;  ///< The norm of the quantization error.
 };
 
-/// How large bytes may become, as sums of their products have 16 bits; and what is added to each, as processors
-/// multiply unsigned by signed ones.
+/// The parameters of a quantization. `largest` limits the magnitude of a byte, and `length` limits the norm of the
+/// bytes that share a 16-bit accumulator, so that it cannot overflow. `raised_by` is added to each byte, because the
+/// CPU multiplies unsigned bytes by signed ones.
 struct ByteForm {
   float largest;
   float length;
@@ -31,13 +33,16 @@ struct ByteForm {
 inline constexpr ByteForm kQueryForm{63.0F, 127.0F, 64};
 inline constexpr ByteForm kCandidateForm{127.0F, 240.0F, 0};
 
-/// The finest scale that keeps the form's limits, and the length. `row` is `stride` floats, as in a FactorTable.
+/// Returns the norm of a row and the finest scale that respects the limits of `form`. `row` has `stride` floats, padded
+/// as in a `FactorTable`.
 [[nodiscard]] ByteRange measure_row(const float* row, std::size_t stride, const ByteForm& form);
-/// Writes `stride` bytes, and returns the loss. `range` may be that of several rows.
+/// Quantizes a row to `stride` bytes, and returns an upper bound on the norm of the error. `range` may be shared by
+/// several rows.
 [[nodiscard]] float write_bytes(const float* row, std::size_t stride, const ByteForm& form, const ByteRange& range,
                                 std::int8_t* bytes);
 
-/// `thresholds.size()` queries, a multiple of kQueryGroup: their bytes, `stride` of each, and what is known of them.
+/// A batch of `thresholds.size()` quantized queries, which must be a multiple of `kQueryGroup`. Each has `stride`
+/// bytes. `scales`, `lengths` and `losses` hold the fields of each query's `ByteRange`.
 struct ScreenQueries {
   const std::int8_t* bytes = nullptr;
   std::size_t stride = 0;
@@ -45,31 +50,31 @@ struct ScreenQueries {
   const float* scales = nullptr;
   const float* lengths = nullptr;
   const float* losses = nullptr;
-  std::size_t count = thresholds.size();  ///< without those that are missing from the last group
+  std::size_t count = thresholds.size();  ///< The number of queries, excluding the padding of the last group.
 };
 
-/// screen_width() candidates, as pack_strip has left them.
+/// A strip of `screen_width()` quantized candidates, in the layout that `pack_strip` writes.
 struct ScreenStrip {
   const std::int8_t* bytes = nullptr;
-  const float* shifts = nullptr;  ///< added to products
-  float shift_loss = 0.0F;        ///< by which rounding may change a score with its shift
+  const float* shifts = nullptr;  ///< The offset that is added to each candidate's dot product.
+  float shift_loss = 0.0F;        ///< A bound on the rounding error from adding a shift to a score.
   ByteRange range;
 };
 
 struct ScreenHit {
   std::uint32_t query;
-  std::uint32_t candidate;  ///< within the strip
+  std::uint32_t candidate;  ///< The candidate's index within the strip.
 };
 
 [[nodiscard]] std::size_t screen_width();
-/// Bytes of a strip.
+/// Returns the size of a packed strip in bytes.
 [[nodiscard]] std::size_t strip_bytes(std::size_t stride);
-/// Puts the bytes of screen_width() candidates, one row of `stride` after the other, side by side.
+/// Interleaves `screen_width()` consecutive rows of `stride` bytes into a strip.
 void pack_strip(const std::int8_t* rows, std::size_t stride, std::int8_t* strip);
 
-/// Finds all pairs whose score may be above the query's threshold and some others, with queries and candidates that are
-/// missing among them, and returns how many there are; `hits` has room for all pairs. 2 * queries * screen_width() *
-/// stride operations on bytes.
+/// Writes to `hits` every (query, candidate) pair whose score may exceed the query's threshold, and returns their
+/// number. The hits may include false positives, and padding queries or candidates. `hits` must have room for all
+/// pairs. Takes 2 * queries * screen_width() * stride byte operations.
 [[nodiscard]] std::size_t find_hits(const ScreenQueries& queries, const ScreenStrip& strip, std::span<ScreenHit> hits);
 
 }  // namespace concerto::cpu

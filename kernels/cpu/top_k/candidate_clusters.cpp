@@ -1,4 +1,4 @@
-// See candidate_clusters.hpp.
+// Implements the k-means clustering of ranking candidates (see candidate_clusters.hpp).
 #include "top_k/candidate_clusters.hpp"
 
 #include <algorithm>
@@ -16,7 +16,8 @@ float squared_length(const FactorTable& table, RowIndex row) {
   return squared_norm(table.row(row).data(), table.stride());
 }
 
-/// Long rows fill the lists, so rows are sampled by their squared length, and the long ones get small clusters.
+/// Samples `count` rows in proportion to their squared norm. Rows with a large norm dominate the top-k lists, and this
+/// sampling gives them smaller clusters.
 FactorTable sample_by_length(const FactorTable& table, RowIndex count) {
   constexpr double kGoldenRatio = 0.6180339887498949;
   std::vector<double> sums(table.rows());
@@ -42,7 +43,7 @@ FactorTable cluster_means(const FactorTable& table, std::span<const RowIndex> cl
   return means;
 }
 
-/// Assigns each row to its nearest center, and numbers the clusters that have members.
+/// Returns the cluster of each row, which is that of its nearest center. The non-empty clusters are renumbered from 0.
 std::vector<RowIndex> assign_clusters(const FactorTable& table, FactorTable centers, ThreadPool& pool) {
   for (RowIndex k = 0; k < centers.rows(); ++k) centers.biases()[k] = -0.5F * squared_length(centers, k);
   std::vector<RowIndex> clusters =

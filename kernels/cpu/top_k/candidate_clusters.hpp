@@ -1,4 +1,4 @@
-// Divides the candidates of a ranking into clusters by k-means, for an inverted file.
+// Divides the candidates of a ranking into clusters by k-means, for an inverted file (IVF) index.
 #pragma once
 
 #include <vector>

@@ -1,4 +1,4 @@
-// See candidate_rows.hpp.
+// Implements the exact scoring of ranking candidates (see candidate_rows.hpp).
 #include "top_k/candidate_rows.hpp"
 
 #include <algorithm>
@@ -15,7 +15,8 @@
 HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {
 
-/// Calls add(j, load) for each vector of a row, where load(row) returns that vector without what lies beyond the rank.
+/// Calls add(j, load) for the offset j of each SIMD vector of a row. load(row) returns that vector, with the lanes
+/// beyond the rank set to zero.
 template <class Add>
 HWY_INLINE void for_each_vector(std::size_t rank, const Add& add) {
   const Tag d;
@@ -30,7 +31,7 @@ HWY_INLINE void for_each_vector(std::size_t rank, const Add& add) {
              HWY_ATTR { return hn::IfThenElseZero(hn::FirstN(d, rank - whole), hn::LoadU(d, row + whole)); });
 }
 
-/// The products of a group of rows with `query`.
+/// Computes the dot products of `kGroup` rows with `query`.
 HWY_INLINE void multiply_group(const float* const* rows, std::size_t rank, const float* query, float* products) {
   const Tag d;
   Vec sums[kGroup];
@@ -45,7 +46,8 @@ HWY_INLINE void multiply_group(const float* const* rows, std::size_t rank, const
   sum_each(sums, products);
 }
 
-/// The products of four rows with `first` and then with `second`, or with themselves if kSquares. A row is loaded once.
+/// Computes the dot products of four rows with `first` and with `second`, loading each row only once. If `kSquares` is
+/// true, the second results are the rows' squared norms instead.
 template <bool kSquares>
 HWY_INLINE void multiply_twice(const float* const* rows, std::size_t rank, const float* first, const float* second,
                                float* first_products, float* second_products) {
@@ -81,7 +83,7 @@ void products_of(const CandidateRows& candidates, const float* query, std::span<
     multiply_group(from + k, candidates.rank(), query, products + k);
 }
 
-/// Turns squared norms into inverse norms, with 0 for 0.
+/// Converts squared norms to inverse norms in place. Zero stays zero.
 HWY_INLINE void invert_roots(float* squares) {
   const Tag d;
   for (std::size_t k = 0; k < kScoredTogether; k += kLanes) {

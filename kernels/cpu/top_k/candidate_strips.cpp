@@ -1,4 +1,4 @@
-// See candidate_strips.hpp.
+// Sorts, quantizes and packs the candidates of a ranking (see candidate_strips.hpp).
 #include "top_k/candidate_strips.hpp"
 
 #include <algorithm>
@@ -56,7 +56,7 @@ CandidateStrips::CandidateStrips(const CandidateRows& candidates, const Candidat
   bytes_.reserve(count * strip_bytes(candidates.width()) + kPrefetchedBytes);
   prefer_large_pages(bytes_.data(), bytes_.capacity());
   bytes_.resize(bytes_.capacity());
-  shifts_.resize(terms.shifts.empty() ? width : count * width);  // Strips without shifts share their zeros.
+  shifts_.resize(terms.shifts.empty() ? width : count * width);  // Without shifts, all strips share one array of zeros.
   strips_.resize(count);
   highest_shifts_.resize(count);
   pool.parallel_for(count, kRowsAtATime / width, [&](std::size_t begin, std::size_t end, unsigned) {

@@ -1,5 +1,6 @@
-// All candidates of a ranking, made ready for the screen (byte_screen.hpp): the longest first, as they score highest
-// for most queries, and what follows can at some point enter no list any more.
+// The candidates of a ranking, quantized and packed into strips for the 8-bit prefilter (byte_screen.hpp). They are
+// sorted by descending norm. Large norms score highest for most queries, so a scan can stop once no remaining candidate
+// can enter a list.
 #pragma once
 
 #include <cstddef>
@@ -18,7 +19,8 @@ namespace concerto::cpu {
 
 class CandidateStrips {
  public:
-  /// With `clusters`, which has one for each candidate, each cluster gets strips of its own and is sorted apart.
+  /// If `clusters` is not empty, it gives the cluster of each candidate. Each cluster is then sorted separately and
+  /// gets its own strips.
   CandidateStrips(const CandidateRows& candidates, const CandidateTerms& terms, ThreadPool& pool,
                   std::span<const RowIndex> clusters = {});
 
@@ -27,12 +29,13 @@ class CandidateStrips {
   }
   /// Prefetches what a scan of the cluster reads first.
   void prefetch(RowIndex cluster) const noexcept;
-  /// Up to screen_width() of them.
+  /// Returns the candidates in a strip. There are at most `screen_width()`.
   [[nodiscard]] std::span<const RowIndex> rows(std::size_t strip) const noexcept {
     return {rows_.data() + first_rows_[strip], rows_.data() + first_rows_[strip + 1]};
   }
   [[nodiscard]] const ScreenStrip& operator[](std::size_t strip) const noexcept { return strips_[strip]; }
-  /// No candidate of this strip or a later one of its cluster scores higher for a query of this length.
+  /// Returns an upper bound on the scores in this strip and the later strips of its cluster, for a query whose norm is
+  /// `length`.
   [[nodiscard]] float reach(std::size_t strip, float length) const noexcept {
     return length * strips_[strip].range.length + highest_shifts_[strip];
   }
@@ -41,12 +44,13 @@ class CandidateStrips {
   void take_shifts(std::span<const float> shifts, RowRange strips);
 
   std::vector<RowIndex> rows_;
-  std::vector<RowIndex> first_rows_;    ///< by strip, in `rows_`
-  std::vector<RowIndex> first_strips_;  ///< by cluster
+  std::vector<RowIndex> first_rows_;    ///< The index in `rows_` at which each strip begins.
+  std::vector<RowIndex> first_strips_;  ///< The first strip of each cluster.
   AlignedVector<std::int8_t> bytes_;
   AlignedVector<float> shifts_;
   std::vector<ScreenStrip> strips_;
-  std::vector<float> highest_shifts_;  ///< of a strip and all later ones, rounding included
+  /// For each strip, the highest shift in it and in the later strips of its cluster, plus a rounding margin.
+  std::vector<float> highest_shifts_;
 };
 
 }  // namespace concerto::cpu

@@ -1,4 +1,4 @@
-// See cluster_centers.hpp.
+// Quantizes and scores the cluster centers of an inverted file index (see cluster_centers.hpp).
 #include "top_k/cluster_centers.hpp"
 
 #include <algorithm>
@@ -17,7 +17,7 @@
 HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {
 
-/// Returns the highest score.
+/// Writes the estimated best score of each cluster to `scores`, and returns the highest.
 float score_centers(const ClusterCenters& centers, const float* query, float slack, float* scores) {
   constexpr std::size_t kSums = 4;
   constexpr std::size_t kCenters = ClusterCenters::kTogether;
@@ -87,7 +87,8 @@ RowIndex ClusterCenters::estimate(const float* query, float slack, std::vector<f
   scores.resize(lengths.size());
   const float highest = HWY_DYNAMIC_DISPATCH(score_centers)(*this, query, slack, scores.data());
   scores.resize(count);
-  return static_cast<RowIndex>(std::ranges::find(scores, highest) - scores.begin()) % count;  // They may all be NaN.
+  // The modulo yields cluster 0 if all scores are NaN.
+  return static_cast<RowIndex>(std::ranges::find(scores, highest) - scores.begin()) % count;
 }
 
 }  // namespace concerto::cpu

@@ -1,4 +1,5 @@
-// The centers of an inverted file. Every query reads them all, so their directions are rounded to bytes.
+// The cluster centers of an inverted file (IVF) index. Every query reads all of them, so their directions are quantized
+// to bytes.
 #pragma once
 
 #include <cstddef>
@@ -11,22 +12,23 @@
 namespace concerto::cpu {
 
 struct ClusterCenters {
-  /// The arrays are padded to whole blocks of so many clusters. In a block, the bytes of one factor are adjacent.
+  /// The number of clusters in a block. The arrays are padded to whole blocks. Within a block of `directions`, the
+  /// bytes of the same factor are adjacent.
   static constexpr std::size_t kTogether = 64;
 
-  /// `clusters` has the row of `means` for each candidate.
+  /// `clusters` gives each candidate's cluster, as a row index into `means`.
   ClusterCenters(const FactorTable& means, const FactorTable& candidates, std::span<const RowIndex> clusters);
 
-  /// Estimates the best score in each cluster, if its members' cosine to the query exceeds that of its center by at
-  /// most a margin. `slack` is that margin times the length of the query. Returns the cluster with the highest
-  /// estimate.
+  /// Estimates the best score in each cluster, assuming that the cosine between the query and a member exceeds the
+  /// cosine to the center by at most some margin. `slack` is that margin times the norm of the query. Returns the
+  /// cluster with the highest estimate.
   [[nodiscard]] RowIndex estimate(const float* query, float slack, std::vector<float>& scores) const;
 
   RowIndex count;
   std::size_t rank;
-  std::vector<float> lengths;  ///< of the longest member
-  std::vector<float> biases;   ///< the highest of a member
-  std::vector<float> scales;   ///< They give the directions the length 1.
+  std::vector<float> lengths;  ///< The largest norm of a member of each cluster.
+  std::vector<float> biases;   ///< The highest bias of a member of each cluster.
+  std::vector<float> scales;   ///< The factors that scale the quantized directions to unit length.
   std::vector<std::int8_t> directions;
 };
 
