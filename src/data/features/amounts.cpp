@@ -48,7 +48,8 @@ std::optional<double> plain_amount(std::string_view text) {
   return is_valid ? std::optional(value) : std::nullopt;
 }
 
-/// Groups have three digits. In India, all but the last have two.
+/// Parses a number that may have thousands separators. Each group after the first has three digits. The Indian style,
+/// in which all groups but the last have two digits, is also accepted.
 std::optional<double> grouped_amount(std::string_view text, char decimal_mark) {
   std::string_view whole = text.substr(0, text.find(decimal_mark));
   const std::string_view decimals = text.substr(std::min(whole.size() + 1, text.size()));
@@ -66,7 +67,8 @@ std::optional<double> grouped_amount(std::string_view text, char decimal_mark) {
   return plain_amount(decimals.empty() ? plain : plain + '.' + std::string(decimals));
 }
 
-/// Replaces typographic marks, the dash in "12,-", and the parentheses with which accountants write a minus.
+/// Normalizes the punctuation of an amount. Replaces typographic apostrophes and dashes, the dash in "12,-", and the
+/// parentheses that accountants put around a negative number. Also gives "m2" and "m3" a superscript digit.
 std::string plain_marks(std::string_view text) {
   using Replacement = std::pair<std::string_view, std::string_view>;
   constexpr auto kReplacements = std::to_array<Replacement>({{"\u2019", "'"},
@@ -98,7 +100,7 @@ std::string unit_key(std::string_view text) {
 }  // namespace
 
 bool is_currency(std::string_view unit) {
-  // The last two are the first bytes of the currency symbols from U+20A0 on, and of the full-width ones.
+  // The last two signs are UTF-8 prefixes, of the currency symbols from U+20A0 on and of the full-width symbols.
   constexpr auto kSigns = std::to_array<std::string_view>({"$", "\u00a3", "\u00a5", "\u0e3f", "\xe2\x82", "\xef\xbf"});
   return std::ranges::any_of(kSigns,
                              [unit](std::string_view sign) { return unit.find(sign) != std::string_view::npos; }) ||

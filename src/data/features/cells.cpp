@@ -26,7 +26,7 @@ std::string_view without_unit(std::string_view cell) {
   return cell;
 }
 
-/// Removes the marks between groups of three digits, as in "1,299.00", "1.299,00" and "1 299".
+/// Removes the thousands separators from numbers such as "1,299.00", "1.299,00" and "1 299".
 std::string without_grouping(std::string_view number) {
   const std::size_t first = number.find_first_of(",.' ");
   if (first == 0 || first > (number.starts_with('-') ? 4U : 3U) || number.starts_with('0')) return std::string(number);
@@ -54,7 +54,8 @@ std::optional<float> number_in_cell(std::string_view cell) {
     return static_cast<float>(static_cast<double>(*date) / (86'400.0 * data::kTicksPerSecond));
   if (const std::optional<float> number = finite_number(without_unit(cell))) return number;
   if (const std::optional<float> number = finite_number(without_grouping(without_unit(cell)))) return number;
-  const std::optional<bool> flag = cell.size() > 1 ? data::parse_boolean(cell) : std::nullopt;  // "F" may be a sex.
+  // A single letter is not read as a boolean, because "F" may mean female.
+  const std::optional<bool> flag = cell.size() > 1 ? data::parse_boolean(cell) : std::nullopt;
   return flag ? std::optional(*flag ? 1.0F : 0.0F) : std::nullopt;
 }
 

@@ -1,4 +1,4 @@
-// The numbers and lists in the cells of a feature file.
+// Parses the numbers, categories and lists in the cells of a feature file.
 #pragma once
 
 #include <optional>
@@ -11,13 +11,15 @@
 
 namespace concerto {
 
-/// A finite number, which may have a currency or percent sign and separators between thousands. True and false give 1
-/// and 0, and a date that begins with the year gives its days since 1970. This reads the elements of embeddings, and
-/// the numbers of first-version encodings, so it must not change. See column_numbers.hpp for other columns.
+/// Parses a finite number, which may have a currency sign, a percent sign and thousands separators. True and false give
+/// 1 and 0, and a date that begins with the year gives the days since 1970.
+///
+/// This function parses the elements of embeddings and the numbers of version 1 encodings, so its behavior must not
+/// change. See column_numbers.hpp for other columns.
 [[nodiscard]] std::optional<float> number_in_cell(std::string_view cell);
 
-/// A cell for a list of floating-point numbers, which has the bytes of their floats. It begins with a byte that UTF-8
-/// does not use. It is empty if the list is.
+/// Packs a list of floating-point numbers into a cell, which consists of the byte 0xFF (never used in UTF-8) and the
+/// raw bytes of the floats. Returns an empty string if the list is null or empty.
 [[nodiscard]] std::string packed_vector(const data::Cells& lists, std::size_t row);
 [[nodiscard]] inline bool is_packed_vector(std::string_view cell) noexcept {
   return cell.starts_with('\xff') && cell.size() > sizeof(float);
@@ -26,19 +28,21 @@ namespace concerto {
 
 using data::is_word_of;
 
-/// The form in which categories are compared: that of ids, but in lower case. It may lie in `scratch`.
+/// Returns the normalized form in which categories are compared, which is `feature_token` with ASCII letters in lower
+/// case. The result is empty for a missing value, and may point into `scratch`.
 [[nodiscard]] std::string_view category_token(std::string_view cell, std::string& scratch);
 
-/// The name of a column in quotes, for a message.
+/// Returns the name of a column in quotes, for use in a message.
 [[nodiscard]] std::string quoted_name(std::string_view name);
 
-/// As a separator, this stands for both ">" and ",", as in "Men > Shoes, Sale".
+/// A special separator that splits a cell at both ">" and ",", as in "Men > Shoes, Sale".
 inline constexpr char kPathSeparators = '\x01';
 
-/// Splits cells into the elements of lists, and reuses its memory.
+/// Splits a cell that holds a list into its elements. Reuses its buffers between calls.
 class CellSplitter {
  public:
-  /// Splits a list in brackets, or else at `separator` unless that is 0. The result is valid until the next call.
+  /// Returns the elements of `cell`. A cell that is not a list in brackets is split at `separator`, or stays whole if
+  /// `separator` is 0. The result is valid until the next call.
   [[nodiscard]] const data::Fields& split(std::string_view cell, char separator);
   /// Whether the last cell was a list in brackets.
   [[nodiscard]] bool had_brackets() const noexcept { return had_brackets_; }

@@ -18,7 +18,8 @@
 namespace concerto {
 namespace {
 
-/// A month such as "2021-03", "03/2021" or "March 2021" stands for its first day.
+/// Parses a date in both day-first and month-first order. A month such as "2021-03", "03/2021" or "March 2021" stands
+/// for its first day.
 data::DateReadings date_in_cell(std::string_view cell) {
   constexpr std::size_t kLongest = 80;
   if (cell.size() > kLongest) return {};
@@ -35,7 +36,8 @@ bool is_year_cell(std::string_view cell) {
   return cell.size() == 4 && data::is_digits(cell);
 }
 
-/// Unix times and compact dates may be quantities, so they count only if the column has no other numbers.
+/// Returns whether a column should be parsed as dates. Unix times and compact dates such as 20210301 could also be
+/// quantities, so a column whose dates all look like numbers qualifies only if it has no other values.
 bool holds_dates(const Vocabulary& texts) {
   std::size_t written = 0;
   std::size_t numeric = 0;
@@ -88,12 +90,12 @@ void read_column_dates(FeatureColumn& column, NumberReading& reading) {
   }
 }
 
-/// What the distinct amounts of a column show about its style.
+/// Statistics on the distinct amounts of a column, from which its `NumberStyle` is inferred.
 struct AmountEvidence {
-  std::size_t points = 0;  // Amounts that can only have a decimal point.
+  std::size_t points = 0;  // The number of amounts that are valid only with a decimal point.
   std::size_t commas = 0;
   std::size_t integers = 0;
-  std::size_t unclear_points = 0;  // Amounts such as "1.299".
+  std::size_t unclear_points = 0;  // The number of ambiguous amounts with a point, such as "1.299".
   std::size_t without_unit = 0;
   std::string_view ambiguous;
   std::map<std::string, std::size_t> units;
@@ -126,7 +128,8 @@ struct AmountEvidence {
       style.has_decimal_comma = commas > points;
       style.has_grouping_point = commas > points;
     } else if (!is_trained && unclear_points > 0) {
-      // Among integers, real decimals would not all have three digits.
+      // If integers are mixed with many values that have exactly three digits after the point, the point is probably a
+      // thousands separator.
       constexpr std::size_t kBeyondChance = 5;
       style.has_grouping_point = is_currency(style.unit) || (integers > 0 && unclear_points >= kBeyondChance);
       is_guess = integers > 0 && !style.has_grouping_point;
@@ -165,7 +168,8 @@ void read_column_amounts(FeatureColumn& column, bool is_trained, NumberReading& 
   evidence.settle(is_trained, reading);
   for (std::uint32_t k = 0; k < column.texts.size(); ++k) {
     const std::optional<bool> flag = data::parse_boolean(column.texts[k]);
-    if (flag && column.texts[k].size() > 1) column.numbers[k] = *flag ? 1.0 : 0.0;  // "F" may be a sex.
+    // A single letter is not read as a boolean, because "F" may mean female.
+    if (flag && column.texts[k].size() > 1) column.numbers[k] = *flag ? 1.0 : 0.0;
     if (const std::optional<Amount>& amount = amounts[k]) column.numbers[k] = value_in_style(*amount, reading.style);
   }
 }

@@ -1,4 +1,4 @@
-// Reads a column as amounts or dates. The cells that have only one reading decide how the others are read.
+// Parses a feature column as amounts or dates. The unambiguous cells determine how the ambiguous ones are interpreted.
 #pragma once
 
 #include <string>
@@ -7,23 +7,24 @@
 
 namespace concerto {
 
-/// How a column is written. A model stores this, because a file of a few new items may not show it.
+/// The number or date format of a column. A model stores it, because a later file with only a few new items may not
+/// reveal the format.
 struct NumberStyle {
-  bool has_dates = false;  ///< The numbers are days since 1970.
+  bool has_dates = false;  ///< Whether the cells are dates, which are converted to days since 1970.
   bool is_day_first = false;
-  bool is_order_known = false;      ///< Whether the dates have shown if the day or the month is first.
-  bool has_decimal_comma = false;   ///< "1,299" is less than 2.
-  bool has_grouping_point = false;  ///< "1.299" is 1299.
+  bool is_order_known = false;      ///< Whether the dates showed unambiguously that the day or the month is first.
+  bool has_decimal_comma = false;   ///< Whether "1,299" means 1.299.
+  bool has_grouping_point = false;  ///< Whether "1.299" means 1299.
   std::string unit{};
 };
 
 struct NumberReading {
   NumberStyle style;
-  std::string doubt{};  ///< What had to be guessed, as the end of a sentence about the column.
+  std::string doubt{};  ///< A warning about what had to be guessed, or empty. It continues the phrase "the column X".
 };
 
-/// Fills `column.numbers`. `trained` is the style of the column in a model, or null. See FeatureEncoding for
-/// `is_first_version`.
+/// Parses the texts of `column` into `column.numbers`, and returns the format that was used. `trained` is the format
+/// that a model has stored for the column, or null to detect the format. For `is_first_version`, see `FeatureEncoding`.
 NumberReading read_column_numbers(FeatureColumn& column, const NumberStyle* trained, bool is_first_version = false);
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// What a column of a feature file holds, and the settings that say so.
+// The roles that a column of a feature file can have, and the parsing of the settings that assign them.
 #pragma once
 
 #include <cstdint>
@@ -9,7 +9,7 @@
 
 namespace concerto {
 
-/// The numbers are stored in models.
+/// How a column is interpreted. The numeric values are stored in models, so they must not change.
 enum class FeatureRole : std::uint8_t {
   kIgnore = 0,
   kCategory = 1,
@@ -23,7 +23,7 @@ enum class FeatureRole : std::uint8_t {
 [[nodiscard]] std::string_view role_name(FeatureRole role) noexcept;
 
 struct GivenRole {
-  std::string column;  ///< a name, or a number counted from 1 in a file without a header
+  std::string column;  ///< The column's name, or its 1-based number in a file without a header.
   FeatureRole role = FeatureRole::kIgnore;
 
   [[nodiscard]] bool applies_to(std::string_view name) const {
@@ -31,10 +31,11 @@ struct GivenRole {
   }
 };
 
-/// Parses texts such as "year=number". Throws Error{kBadInput} for any other text.
+/// Parses COLUMN=ROLE settings such as "year=number". Throws Error{kBadInput} if a setting is malformed.
 [[nodiscard]] std::vector<GivenRole> parse_column_roles(const std::vector<std::string>& texts);
 
-/// The last role that is given for a column, or for an object that it is a field of.
+/// Returns the last role in `roles` that applies to `column`, or nullopt. A role that is assigned to a nested object
+/// applies to all its fields.
 [[nodiscard]] std::optional<FeatureRole> role_given_for(std::string_view column, const std::vector<GivenRole>& roles);
 
 }  // namespace concerto

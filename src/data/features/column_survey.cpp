@@ -20,7 +20,8 @@ namespace {
 
 constexpr std::uint64_t kEnoughToTell = 20;
 
-/// "no" for "department_no", "departmentNo" and "Department No. 2".
+/// Returns the last word of a column name in lower case, ignoring digits. For example, returns "no" for
+/// "department_no", "departmentNo" and "Department No. 2".
 std::string last_word_of_name(std::string_view name) {
   std::string spaced;
   for (const char letter : name) {
@@ -37,7 +38,7 @@ bool is_named_like_a_code(std::string_view name) {
          is_word_of(word, "id ids no nr token zip brand category department ean gtin upc isbn mpn sku");
 }
 
-/// Returns the distinct ones of nine quantiles from 1 % to 99 %. It reorders the numbers.
+/// Returns nine evenly spaced quantiles from 1% to 99%, without duplicates. Reorders `numbers`.
 std::vector<float> quantile_knots(std::vector<double>& numbers) {
   constexpr std::size_t kIntervals = 8;
   std::vector<float> knots;
@@ -51,7 +52,8 @@ std::vector<float> quantile_knots(std::vector<double>& numbers) {
   return knots;
 }
 
-/// The distinct texts of a column in the rows that have interactions.
+/// Collects the distinct texts of a column in the rows that have interactions, and infers the column's role and
+/// features from them.
 class ColumnSurvey {
  public:
   ColumnSurvey(const FeatureColumn& column, const std::vector<bool>& is_trained)
@@ -84,7 +86,7 @@ class ColumnSurvey {
     const bool is_varied = 2 * texts_.size() > cells_;
     const auto is_link = [](std::string_view text) { return text.substr(0, 10).find("://") != std::string_view::npos; };
     if (!has_few_values() && 10 * texts_.size() > cells_ && share(is_link) > 0.5) return FeatureRole::kIgnore;
-    // The free texts of users are mostly names and addresses.
+    // Only items get the text role automatically, because free text about users is mostly names and addresses.
     const bool may_be_text = side == Side::kItems && !has_numbers && (is_varied || !has_few_values());
     const bool is_title = is_word_of(last_word_, "title name description desc html") && 10 * texts_.size() > cells_;
     const bool is_bracketed = share([this](auto text) { return is_bracket_list(text); }) > 0.1;
@@ -100,7 +102,8 @@ class ColumnSurvey {
     return is_nearly_unique && is_clear ? FeatureRole::kIgnore : FeatureRole::kCategory;
   }
 
-  /// For a column that did not become a number: a warning if it was probably meant to be one.
+  /// Returns a warning if the column was probably meant to hold numbers or dates, and otherwise an empty string. Call
+  /// this only for a column that did not get the number role.
   [[nodiscard]] std::string doubt_about_numbers() const {
     const auto unread = std::ranges::find_if(texts_, [](const Text& one) { return !one.number; });
     if (has_few_values() || is_named_like_a_code(name_) || unread == texts_.end()) return "";
@@ -113,7 +116,7 @@ class ColumnSurvey {
                        quoted_name(unread->text));
   }
 
-  /// The beginning of the most frequent text, on one line.
+  /// Returns the beginning of the most frequent text, on one line.
   [[nodiscard]] std::string example() const {
     std::string text(std::ranges::max_element(texts_, {}, &Text::cells)->text);
     if (is_packed_vector(text)) text = fmt::format("[{}]", fmt::join(unpacked_vector(text), ", "));
@@ -124,7 +127,8 @@ class ColumnSurvey {
     return end < text.size() ? text.substr(0, end) + "..." : text;
   }
 
-  /// The most frequent words. A word that is in one cell or in all of them relates no rows to each other.
+  /// Returns the most frequent words. If the column has enough cells, words that occur in only one cell or in all cells
+  /// are dropped, because they say nothing about which rows are similar.
   [[nodiscard]] Vocabulary words() const {
     constexpr std::size_t kLargestVocabulary = 50'000;
     Vocabulary all;
@@ -148,7 +152,9 @@ class ColumnSurvey {
     return kept;
   }
 
-  /// A space unless the cells look like lists. Sentences have commas too, but their parts do not repeat.
+  /// Returns the separator of the list elements, or a space if the cells do not look like lists. Sentences contain
+  /// commas too, but unlike list elements their parts do not repeat. `is_list` says that the user assigned the list
+  /// role, which also allows "/".
   [[nodiscard]] char separator(bool is_list) {
     const auto is_sentence = [](std::string_view text) {
       return std::ranges::count(text, ' ') > 3 * (1 + std::ranges::count(text, ',') + std::ranges::count(text, ';'));
@@ -182,8 +188,8 @@ class ColumnSurvey {
     return all;
   }
 
-  /// The knots are all distinct numbers if there are few, and otherwise some quantiles. Integers that repeat often may
-  /// be codes, so each of them then gets a token too.
+  /// Sets the knots of `encoding` to all distinct numbers if there are few, and otherwise to quantiles. Integers that
+  /// repeat often may be category codes, so each of them gets a token too if it cannot have its own knot.
   void collect_numbers(ColumnEncoding& encoding) const {
     constexpr std::size_t kRepeatsOfCode = 3;
     std::vector<double> numbers;
@@ -204,8 +210,8 @@ class ColumnSurvey {
     }
   }
 
-  /// The usual length if the first cells are lists of numbers, and otherwise 0. With `is_guess`, lists of integers or
-  /// of varying lengths, which may be tags or sizes, do not count.
+  /// Returns the most common list length if the first cells are lists of numbers, and otherwise 0. With `is_guess`,
+  /// also returns 0 for lists of integers and for lists of varying length, which may be tags or sizes.
   [[nodiscard]] std::size_t embedding_length(bool is_guess) {
     std::map<std::size_t, std::size_t> lengths;
     bool has_fractions = false;
@@ -242,7 +248,8 @@ class ColumnSurvey {
     return splitter_.had_brackets();
   }
 
-  /// The share of the cells that have a phrase of this many words. Codes such as "AB-12" are not phrases.
+  /// Returns the fraction of cells that contain a phrase of at least `least` words. Codes such as "AB-12" do not count
+  /// as phrases.
   [[nodiscard]] double share_with_words(std::size_t least) {
     return share([&](std::string_view text) {
       const data::Fields& elements = splitter_.split(text, '\0');
@@ -257,11 +264,11 @@ class ColumnSurvey {
   std::string last_word_;
   std::vector<Text> texts_;
   std::uint64_t cells_ = 0;
-  std::uint64_t numbers_ = 0;  // The cells that have a number.
+  std::uint64_t numbers_ = 0;  // The number of cells that could be parsed as a number.
   CellSplitter splitter_;
 };
 
-/// Collects the features for the role of a column, and returns their number.
+/// Fills in the tokens, knots and separator that `encoding.role` needs, and returns the number of features.
 std::size_t collect_features(ColumnSurvey& survey, bool is_given, bool is_weighted, ColumnEncoding& encoding) {
   if (encoding.role == FeatureRole::kEmbedding) return survey.embedding_length(false);
   if (encoding.role == FeatureRole::kNumber) {
@@ -278,7 +285,8 @@ std::size_t collect_features(ColumnSurvey& survey, bool is_given, bool is_weight
   return encoding.knots.size() + encoding.tokens.size();
 }
 
-/// A shortcut for a column of measures that can only be plain numbers. Returns its number of trained cells, or else 0.
+/// Handles the common case of a typed column that clearly holds continuous values, without converting them to text.
+/// Fills in `encoding` and returns the number of cells in rows that have interactions. Returns 0 for any other column.
 std::size_t survey_measures(const FeatureColumn& column, const std::vector<bool>& is_trained,
                             ColumnEncoding& encoding) {
   if (column.measures.empty() || is_named_like_a_code(column.name)) return 0;
@@ -297,12 +305,13 @@ std::size_t survey_measures(const FeatureColumn& column, const std::vector<bool>
 
 struct SurveyedNumber {
   ColumnEncoding* encoding;
-  double filled;  // The share of the rows that have a cell.
+  double filled;  // The fraction of the rows with interactions that have a value in this column.
   bool has_few_values;
 };
 
-/// Many columns of numbers have linear effects. If they are mostly filled, they are the dimensions of an embedding, and
-/// are centered. Otherwise they are the weights of tags, for which an empty cell means 0.
+/// Encodes numeric columns linearly instead of with knots if a file has many of them. If they are mostly filled, they
+/// are treated as the dimensions of an embedding and are centered. Otherwise they are treated as tag weights, for which
+/// an empty cell means 0.
 void make_many_numbers_linear(const std::vector<SurveyedNumber>& numbers) {
   constexpr std::size_t kMany = 16;
   if (numbers.size() < kMany) return;
@@ -348,8 +357,9 @@ std::vector<ColumnEncoding> survey_columns(FeatureTable& table, const std::vecto
                   table.source);
     }
     if (encoding.weights.empty()) encoding.role = FeatureRole::kIgnore;
-    if (encoding.knots == std::vector{0.0F, 1.0F}) encoding.weights.front() = 0.0F;  // A flag counts only if it is set.
-    // An unused column of users may have names or addresses, which a model must not store.
+    // A boolean column contributes a feature only if its value is true.
+    if (encoding.knots == std::vector{0.0F, 1.0F}) encoding.weights.front() = 0.0F;
+    // An ignored column of users may hold names or addresses, which a model must not store as an example.
     if (encoding.role != FeatureRole::kIgnore || table.side == Side::kItems) encoding.example = survey.example();
     if (encoding.role != FeatureRole::kNumber) {
       doubt = given || is_weighted || encoding.role == FeatureRole::kEmbedding ? "" : survey.doubt_about_numbers();
@@ -367,7 +377,8 @@ char list_separator(const FeatureColumn& column, RowIndex rows) {
   const char mark = ColumnSurvey(column, std::vector<bool>(rows, true)).separator(false);
   if (mark == ' ' && !column.name.ends_with(":token_seq")) return '|';
   if (mark != ',') return mark;
-  // In lists, some element is first in one cell and later in another. That is not so in "Acme, Inc." or "Smith, Ann".
+  // In real lists, some element comes first in one cell and later in another. This does not happen with names such as
+  // "Acme, Inc." or "Smith, Ann".
   std::array<Vocabulary, 2> first_and_later;
   CellSplitter splitter;
   std::string scratch;

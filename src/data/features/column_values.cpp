@@ -1,4 +1,4 @@
-// See column_values.hpp. Each distinct text of a column is looked at once.
+// See column_values.hpp. Each distinct text of a column is encoded only once.
 #include "data/features/column_values.hpp"
 
 #include <algorithm>
@@ -16,12 +16,13 @@
 namespace concerto {
 namespace {
 
-/// Builds a matrix with a row for each text.
+/// Builds a sparse matrix that has one row of raw feature values for each text that is added.
 class TextEncoder {
  public:
   TextEncoder(const FeatureColumn& column, const ColumnEncoding& encoding) : column_(column), encoding_(encoding) {}
 
-  /// Adds the column's text with this number. Returns false for an embedding of the wrong length.
+  /// Appends a row for `cell`, which is an index into the column's texts or `measures`. Returns false for an embedding
+  /// of the wrong length.
   bool add(std::uint32_t cell) {
     const std::string_view text = column_.measures.empty() ? column_.texts[cell] : "";
     bool fits = true;
@@ -101,7 +102,8 @@ class TextEncoder {
   std::string scratch_;
 };
 
-/// Handles a column of measures without knots that has at most one for each row, in their order.
+/// Implements the fast path for a typed numeric column that has no knots or tokens. The column must have at most one
+/// cell for each row, in ascending row order.
 ColumnValues plain_measures(const FeatureColumn& column, const std::vector<bool>& is_wanted) {
   ColumnValues values{column.rows, {}};
   CompressedMatrix& matrix = values.matrix;

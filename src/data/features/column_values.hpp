@@ -1,4 +1,4 @@
-// The values of one column as a sparse matrix, before they are weighted and scaled.
+// Converts one feature column into a sparse matrix of raw values, which are not yet weighted or scaled.
 #pragma once
 
 #include <vector>
@@ -8,11 +8,12 @@
 namespace concerto {
 
 struct ColumnValues {
-  std::vector<RowIndex> rows;  ///< The rows of the table that have a cell.
-  CompressedMatrix matrix;     ///< A row for each of them. Its features are in no order, and may repeat.
+  std::vector<RowIndex> rows;  ///< The selected rows of the table that have a cell in this column.
+  CompressedMatrix matrix;     ///< One row for each element of `rows`. Its features are unsorted and may repeat.
 };
 
-/// `is_wanted` selects rows of the table. The cost depends only on the column's cells.
+/// Returns the raw feature values of `column` for the table rows that `is_wanted` selects. The cost depends only on the
+/// cells of the column, not on the size of the table.
 [[nodiscard]] ColumnValues values_of_column(const FeatureTable& table, const FeatureColumn& column,
                                             const ColumnEncoding& encoding, const std::vector<bool>& is_wanted);
 

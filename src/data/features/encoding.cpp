@@ -1,4 +1,4 @@
-// Learning the weights of features, and applying them. See encoding.hpp.
+// Learns the weights of features and applies them. See encoding.hpp.
 #include "data/features/encoding.hpp"
 
 #include <algorithm>
@@ -28,7 +28,8 @@ bool is_centered(const ColumnEncoding& encoding) {
   return encoding.role == FeatureRole::kEmbedding || (encoding.role == FeatureRole::kNumber && encoding.knots.empty());
 }
 
-/// A row's features in ascending order. Repeats add up, unless the values are measurements.
+/// Fills `values` with the (feature, value) pairs of a row, sorted by feature. The values of a repeated feature are
+/// summed, except in a centered column, which keeps only one of them.
 void gather_values(const CompressedRows& matrix, RowIndex row, const ColumnEncoding& encoding, FeatureValues& values) {
   values.clear();
   for (EntryIndex e = matrix.offsets[row]; e < matrix.offsets[row + 1]; ++e)
@@ -45,7 +46,8 @@ void gather_values(const CompressedRows& matrix, RowIndex row, const ColumnEncod
   values.resize(kept);
 }
 
-/// Calls `visit(feature, value)` for each of those. Most rows of a column have a single one.
+/// Calls `visit(feature, value)` for each pair that `gather_values` produces. Has a fast path for rows with a single
+/// value, which are the most common.
 void for_each_value(const CompressedRows& matrix, RowIndex row, const ColumnEncoding& encoding, FeatureValues& scratch,
                     const auto& visit) {
   if (matrix.count(row) == 1) return visit(matrix.columns[matrix.offsets[row]], matrix.value(matrix.offsets[row]));
@@ -53,7 +55,7 @@ void for_each_value(const CompressedRows& matrix, RowIndex row, const ColumnEnco
   for (const auto& [feature, value] : scratch) visit(feature, value);
 }
 
-/// The same after weighting and scaling, and without zeros.
+/// Calls `visit(feature, value)` for each nonzero value of a row after weighting and scaling.
 void for_each_encoded(const CompressedRows& matrix, RowIndex row, const ColumnEncoding& encoding,
                       FeatureValues& scratch, const auto& visit) {
   const auto weighted = [&encoding](RowIndex feature, double value) {
@@ -80,7 +82,7 @@ void for_each_encoded(const CompressedRows& matrix, RowIndex row, const ColumnEn
   }
 }
 
-/// A matrix whose rows are filled in any order, each up to its capacity.
+/// Builds a CSR matrix whose rows can be filled in any order, each up to a capacity that is fixed in advance.
 class OpenRows {
  public:
   OpenRows(std::size_t rows, const auto& capacity_of) : matrix_{static_cast<RowIndex>(rows), 0, {0}, {}, {}} {
@@ -121,7 +123,8 @@ struct FeatureSums {
   double largest = 1.0;
 };
 
-/// Returns the sum of the squared lengths of the encoded blocks of trained rows. The table has `rows` of them.
+/// Learns the weights and centers of `encoding` from the rows of `matrix` that `is_trained` selects, and returns the
+/// sum of the squared norms of these rows after encoding. `rows` is the number of table rows that have interactions.
 double learn_weights(const CompressedRows& matrix, const std::vector<bool>& is_trained, double rows,
                      ColumnEncoding& encoding) {
   std::vector<FeatureSums> sums(encoding.weights.size());
@@ -158,7 +161,7 @@ double learn_weights(const CompressedRows& matrix, const std::vector<bool>& is_t
   return squares;
 }
 
-/// The first few names of columns, for a message.
+/// Returns the quoted names of the first few columns, for use in a message.
 template <class Columns>
 std::string names_of_columns(const Columns& columns) {
   constexpr std::size_t kMostNames = 12;
@@ -184,7 +187,7 @@ void require_given_columns(const FeatureTable& table, const std::vector<GivenRol
   }
 }
 
-/// Pointers to the first column of each name.
+/// Returns a map from each name to the first column that has it.
 template <class Columns>
 auto columns_by_name(Columns& columns) {
   std::unordered_map<std::string, decltype(columns.data())> named;
@@ -192,7 +195,7 @@ auto columns_by_name(Columns& columns) {
   return named;
 }
 
-/// "category, 12 values"
+/// Describes the role of a column, as in "category, 12 values".
 std::string role_text(const ColumnEncoding& column) {
   if (column.style.has_dates) return "number, from dates";
   if (column.role == FeatureRole::kNumber) return column.tokens.size() > 0 ? "number and category" : "number";
@@ -203,7 +206,7 @@ std::string role_text(const ColumnEncoding& column) {
   return fmt::format("{}, {} {}", role_name(column.role), column.weights.size(), noun);
 }
 
-/// Whether the cells of a column are the names of an encoding's columns, as in long rows.
+/// Returns whether any cell of `column` is the name of a column of `encoding`, as in a file in long format.
 bool names_columns(const FeatureColumn& column, const FeatureEncoding& encoding) {
   return encoding.has_header && std::ranges::any_of(encoding.columns, [&column](const ColumnEncoding& one) {
            return column.texts.find(one.name).has_value();
@@ -325,7 +328,7 @@ void match_columns(FeatureTable& table, const FeatureEncoding& encoding, const L
 
 CompressedMatrix encode_rows(const FeatureTable& table, const FeatureEncoding& encoding,
                              std::span<const RowIndex> rows) {
-  // Several rows of the result may come from one row of the table, so these form linked lists.
+  // Several output rows may come from the same table row, so each table row has a linked list of its output rows.
   std::vector<RowIndex> first_target(table.ids.size(), kNoRow);
   std::vector<RowIndex> next_target(rows.size());
   std::vector<bool> is_wanted(table.ids.size());
@@ -336,7 +339,8 @@ CompressedMatrix encode_rows(const FeatureTable& table, const FeatureEncoding& e
   }
   auto present = columns_by_name(table.columns);
   std::vector<ColumnValues> blocks(encoding.columns.size());
-  std::vector<EntryIndex> most(table.ids.size());  // Encoding may merge or remove some of a row's values.
+  // An upper bound on the values of each row, since encoding may merge or drop some.
+  std::vector<EntryIndex> most(table.ids.size());
   for (std::size_t k = 0; k < blocks.size(); ++k) {
     const ColumnEncoding& one = encoding.columns[k];
     if (!present.contains(one.name) || one.role == FeatureRole::kIgnore) continue;

@@ -1,9 +1,9 @@
-// How the columns of a feature file become a sparse matrix of numbers.
+// Encodes the columns of a feature file as a sparse numeric matrix.
 //
-// Each column gives a block of features. Categories and lists get tf-idf weights. A number is spread over the two
-// nearest of a few knots, which needs no scale, limits the effect of outliers and lets the map be non-linear. An
-// embedding is centered. Each block is then scaled to unit length, so that all columns have the same say. Everything is
-// learned from the rows that have interactions, so other rows change nothing.
+// Each column produces a block of features. Categories and lists get tf-idf weights. A number is interpolated between
+// the two nearest of a few reference values (knots), which needs no scaling, limits the effect of outliers and lets the
+// map from features to factors be non-linear. An embedding is centered. Each block is then scaled to unit length, so
+// that all columns have equal influence. The encoding is learned only from the rows that have interactions.
 #pragma once
 
 #include <cstdint>
@@ -22,12 +22,15 @@ namespace concerto {
 struct ColumnEncoding {
   std::string name;
   FeatureRole role = FeatureRole::kIgnore;
-  char separator = '\0';         ///< of a list without brackets
-  bool has_counts = false;       ///< whether a value v becomes 1 + log(v)
-  Vocabulary tokens{};           ///< They follow the knots. A sparse matrix has none: its columns are the features.
-  std::vector<float> knots{};    ///< of a number, ascending. Without knots, it is standardized.
-  std::vector<float> centers{};  ///< by feature, or empty: subtracted from its value
-  std::vector<float> weights{};  ///< by feature: multiplies its value
+  char separator = '\0';    ///< The separator of lists that have no brackets.
+  bool has_counts = false;  ///< Whether the values are counts. A count v > 1 becomes 1 + log(v).
+  /// The categories or words, whose features are numbered after those of the knots. Empty if the input is a sparse
+  /// matrix, whose columns are the features.
+  Vocabulary tokens{};
+  /// The knots of a numeric column, in ascending order. A numeric column without knots is standardized.
+  std::vector<float> knots{};
+  std::vector<float> centers{};  ///< The offset that is subtracted from each feature, or empty.
+  std::vector<float> weights{};  ///< The factor by which each feature is multiplied.
   NumberStyle style{};
   std::string example{};
 };
@@ -35,12 +38,12 @@ struct ColumnEncoding {
 struct FeatureEncoding {
   std::string id_column;
   bool has_header = false;
-  bool is_weighted = false;  ///< It was learned from long rows with weights.
+  bool is_weighted = false;  ///< Whether the encoding was learned from (id, feature, weight) rows.
   std::vector<ColumnEncoding> columns{};
-  float scale = 1.0F;          ///< makes the average row have unit length
-  bool has_intercept = false;  ///< whether every row has the value 1 in a last feature
-  /// The encoding is from version 1 of the stored format. Files are then read as they were for it: each number on its
-  /// own, without flattening nested values, and without filling in variants.
+  float scale = 1.0F;          ///< The factor that gives the average row unit length.
+  bool has_intercept = false;  ///< Whether an extra last feature has the value 1 in every row.
+  /// Whether the encoding was stored in version 1 of the format. Files are then read as in that version, which parses
+  /// each number independently of its column, does not flatten nested values and does not fill in product variants.
   bool is_first_version = false;
 
   [[nodiscard]] RowIndex features() const noexcept;
@@ -52,27 +55,29 @@ struct EncodedRows {
   CompressedMatrix features;
 };
 
-/// Chooses roles and learns the encoding. `is_trained` says by row of the table whether it has interactions. Long rows
-/// are reshaped in place. Throws Error{kBadInput} if no column can be used, or if a given role does not fit.
+/// Chooses the column roles and learns the encoding. `is_trained` marks the table rows that have interactions. A table
+/// in long format is reshaped in place. Throws Error{kBadInput} if no column can be used, or if a role in `roles` does
+/// not fit its column.
 [[nodiscard]] FeatureEncoding learn_encoding(FeatureTable& table, const std::vector<bool>& is_trained,
                                              const std::vector<GivenRole>& roles, bool has_intercept);
 
-/// Reshapes and renames the columns of another file to match an encoding, and warns of those that are missing. Throws
-/// Error{kBadInput} if it has none of them.
+/// Reshapes and renames the columns of `table` to match an encoding that was learned from another file, and logs a
+/// warning about missing columns. Throws Error{kBadInput} if the table has none of the encoding's columns.
 void match_columns(FeatureTable& table, const FeatureEncoding& encoding, const Log& log);
 
-/// A row for each of `rows`, which are distinct rows of the table or kNoRow for a row without features. Unknown
-/// categories are left out. Throws Error{kBadInput} for an embedding of the wrong length.
+/// Returns a matrix with one encoded row for each element of `rows`. An element is a row of the table, or `kNoRow` for
+/// a row without features. Unknown categories are skipped. Throws Error{kBadInput} for an embedding of the wrong
+/// length.
 [[nodiscard]] CompressedMatrix encode_rows(const FeatureTable& table, const FeatureEncoding& encoding,
                                            std::span<const RowIndex> rows);
 
-/// Logs the table's warnings, and one for each column of numbers in which some cells are not numbers.
+/// Logs the table's warnings, and a warning for each numeric column in which some cells could not be parsed.
 void log_warnings(const FeatureTable& table, const Log& log);
 
-/// "genres (list of 18), year (number); ignored: title"
+/// Returns a one-line summary of the columns, their roles and the ignored columns.
 [[nodiscard]] std::string describe(const FeatureEncoding& encoding);
 
-/// A line for each column, with its name, its role and an example.
+/// Returns one line for each column, with its name, its role and an example value.
 [[nodiscard]] std::vector<std::string> describe_columns(const FeatureEncoding& encoding);
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// Reading a feature file. Decoding, separators and quotes are handled as for interactions.
+// Reads feature files. Character encodings, separators and quotes are handled as in interaction files.
 #include "data/features/feature_table.hpp"
 
 #include <algorithm>
@@ -67,7 +67,8 @@ class FeatureText {
     has_escapes_ = quotes.has_escapes;
   }
 
-  /// Models of the first version were trained on the table that the reader of interactions makes of JSON.
+  /// Sets up JSON input for a version 1 encoding. Such models were trained on the tab-separated table that the
+  /// interaction reader produces from JSON.
   void look_at_json(const TextSample& sample) {
     const std::vector<JsonField> fields = json_fields(sample.text);
     if (fields.empty()) refuse("the file has no JSON object with fields; write one object per line");
@@ -76,7 +77,8 @@ class FeatureText {
     for (const JsonField& field : fields) names_.push_back(field.name);
   }
 
-  /// Lists such as Action|Comedy must not be taken for fields, so a pipe separates fields only if nothing else does.
+  /// Detects the field delimiter. Lists such as Action|Comedy must not be mistaken for fields, so a pipe is chosen only
+  /// if the other separators do not fit.
   static Delimiter delimiter_of(const SampleLines& lines) {
     if (!lines.separator.empty()) return parse_separator(std::string(lines.separator), lines.text);
     for (const char* separator : {"::", "\t", ";", ",", "|"}) {
@@ -99,7 +101,7 @@ class FeatureText {
     delimiter_ = delimiter_of(lines);
     join_quoted(lines, delimiter_);
     for (const std::string_view line : lines.text) split(line, first_lines_.emplace_back());
-    const auto is_title = [&] {  // of a spreadsheet, above the header
+    const auto is_title = [&] {  // Detects a spreadsheet title above the header.
       const auto filled = [](const Fields& line) {
         return line.size() - static_cast<std::size_t>(std::ranges::count(line, ""));
       };
@@ -139,7 +141,8 @@ class FeatureText {
       return true;
     if (is_number(top.front()) || options_.had_header == false) return false;
     if (is_header(first_lines_)) return true;
-    // Unlike a name, the id of a new row usually has a digit, or its categories occur in other rows too.
+    // The first line may be a header, or the row of an unknown id. It is probably a data row if its first field
+    // contains a digit, or if one of its values recurs in the same column.
     const auto recurs = [&](const Fields& line) {
       return &line != &top && std::ranges::mismatch(line, top, std::not_equal_to()).in2 != top.end();
     };
@@ -181,7 +184,7 @@ class FeatureText {
   FeatureTableBuilder builder_;
   bool has_header_ = true;
   std::string text_;
-  std::vector<Fields> first_lines_;  // of `text_`
+  std::vector<Fields> first_lines_;  // The fields of the sampled lines, which point into `text_`.
   std::vector<std::string> names_;
   std::string header_;
   Delimiter delimiter_ = Delimiter::kComma;
@@ -193,7 +196,8 @@ class FeatureText {
   std::string unescaped_;
 };
 
-/// Each part of a Parquet table has its own columns and its own pandas index.
+/// Reads features from a Parquet table or a data frame. The part files of a Parquet table are read separately, because
+/// each has its own columns and its own pandas index.
 FeatureTable read_typed_features(std::unique_ptr<Table> table, const std::string& path,
                                  const FeatureFileOptions& options) {
   std::vector<std::unique_ptr<Table>> parts;

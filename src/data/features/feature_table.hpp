@@ -1,4 +1,4 @@
-// The content of a feature file, before anything is known about the meaning of its columns.
+// Reads a feature file into a table of raw cells, whose columns have no roles yet.
 #pragma once
 
 #include <cstdint>
@@ -19,24 +19,28 @@
 namespace concerto {
 
 inline constexpr std::size_t kMostFeatureColumns = 100'000;
-/// An encoded value is held with its position, both by row and by feature.
+/// The memory needed for each encoded value, which is stored with its index both by row and by feature.
 inline constexpr std::uint64_t kBytesOfFeatureValue = 16;
 
-/// The cells of a column that are not missing. A row may have several.
+/// The non-missing cells of one column. A row may have several cells.
 struct FeatureColumn {
   std::string name;
   Vocabulary texts{};
-  std::vector<std::uint32_t> cells{};  ///< numbers in `texts`
-  std::vector<RowIndex> rows{};        ///< of each cell
-  std::vector<float> weights{};        ///< of each cell, if the file has long rows; otherwise empty
-  bool is_typed = false;               ///< The file stores the cells as numbers, so a point always precedes decimals.
-  std::vector<std::optional<double>> numbers{};  ///< By text, once the column has been read as numbers.
-  /// The numbers of a typed table stay here, and `cells` then refers to them instead of to `texts`.
+  std::vector<std::uint32_t> cells{};  ///< For each cell, the index of its text in `texts`.
+  std::vector<RowIndex> rows{};        ///< For each cell, the table row that it belongs to.
+  std::vector<float> weights{};        ///< For each cell, its weight. Empty unless the file is in weighted long format.
+  bool is_typed = false;  ///< Whether the file stores the cells as numbers, so that a point is always a decimal mark.
+  /// The numeric value of each element of `texts`. Empty until the column has been parsed as numbers.
+  std::vector<std::optional<double>> numbers{};
+  /// The numbers of a typed table, which are kept without converting them to text. If this is not empty, `cells`
+  /// indexes it instead of `texts`.
   std::vector<double> measures{};
-  bool has_floats = false;               ///< Whether the measures were stored with 32 bits.
-  std::vector<double> named_measures{};  ///< The number behind each of the first texts, after `spell_out`.
+  bool has_floats = false;  ///< Whether the file stored `measures` as 32-bit floats.
+  /// The original numbers of the first elements of `texts`, which `spell_out` created.
+  std::vector<double> named_measures{};
 
-  /// Gives each distinct measure a text, for every use other than as plain numbers.
+  /// Converts `measures` to texts and makes `cells` index `texts`. Call this before using the column as anything other
+  /// than plain numbers.
   void spell_out();
   [[nodiscard]] std::string measure_text(std::uint32_t cell) const;
 
@@ -46,25 +50,27 @@ struct FeatureColumn {
   }
 };
 
-/// A column with no more distinct numbers than this gets a knot for each.
+/// A column with at most this many distinct numbers gets one knot for each of them.
 inline constexpr std::size_t kMostExactKnots = 32;
 
-/// Whether numbers can be neither ids, codes nor dates, because they vary widely and have fractions.
+/// Returns whether `numbers` are continuous measurements rather than ids, codes or dates, which means that there are
+/// many distinct values and some are not integers.
 [[nodiscard]] bool are_measures(std::span<const double> numbers);
 
 struct FeatureTable {
-  std::string source;  ///< for messages
-  Vocabulary ids{};    ///< by row
+  std::string source;  ///< The name of the input, for messages.
+  Vocabulary ids{};    ///< The id of each row.
   std::string id_column{};
-  bool has_header = false;  ///< Otherwise columns are named by their numbers.
+  bool has_header = false;  ///< Whether the file has a header. If not, columns are named by their 1-based numbers.
   std::vector<FeatureColumn> columns{};
-  /// A .npy or .npz file has this instead of columns.
+  /// The content of a .npy or .npz file, which has no `columns`.
   std::optional<CompressedMatrix> matrix{};
   bool is_dense = false;
   std::uint64_t lines_without_id = 0;
   Side side = Side::kItems;
-  std::vector<std::string> warnings{};          ///< See log_warnings.
-  std::map<RowIndex, std::string> spellings{};  ///< The ids that a data frame spells in another way, by row.
+  std::vector<std::string> warnings{};  ///< The warnings for `log_warnings` to log.
+  /// By row, the original spelling of each id in a data frame that differs from its normalized form.
+  std::map<RowIndex, std::string> spellings{};
 
   [[nodiscard]] std::string_view spelled_id(RowIndex row) const {
     return spellings.contains(row) ? spellings.at(row) : ids[row];
@@ -73,26 +79,31 @@ struct FeatureTable {
 
 struct FeatureFileOptions {
   Side side = Side::kItems;
-  const IdMap* known = nullptr;  ///< helps to find the column of ids and the header
+  const IdMap* known = nullptr;  ///< The ids that are already known, which help to detect the id column and the header.
   std::vector<GivenRole> roles{};
-  std::vector<std::string> id_names{};      ///< likely names of the column of ids, the likeliest first
-  std::vector<std::string> column_names{};  ///< that a header is likely to have
-  std::string encoding{};                   ///< of text that is not UTF-8
-  std::optional<bool> had_header{};         ///< of the file that a model was trained with, whose ids are `id_names[0]`
-  bool is_first_version = false;            ///< See FeatureEncoding.
-  bool takes_roles = true;                  ///< Whether the user can give `roles`.
-  /// Throws if this many more bytes do not fit. It is called before and while the file is read.
+  std::vector<std::string> id_names{};      ///< Likely names of the id column, the most likely first.
+  std::vector<std::string> column_names{};  ///< Column names that a header is likely to contain.
+  std::string encoding{};                   ///< The character encoding of a text file that is not UTF-8.
+  /// Whether the feature file that the model was trained with had a header. If this is set, `id_names[0]` is the name
+  /// of that file's id column.
+  std::optional<bool> had_header{};
+  bool is_first_version = false;  ///< See `FeatureEncoding::is_first_version`.
+  bool takes_roles = true;        ///< Whether the user can set `roles`, so that a warning may suggest doing so.
+  /// A callback that throws if the given number of additional bytes does not fit in memory. It is called before and
+  /// while the file is read.
   std::function<void(std::uint64_t)> require_memory = [](std::uint64_t) {};
 };
 
-/// Reads delimited text, JSON lines, Parquet, .npy or .npz. The rows of a matrix in NAME.npy or NAME.npz have the ids
-/// in NAME.ids.txt, or else the ids from 0. Throws Error{kBadInput} with the file and line of a fault.
+/// Reads a feature file in delimited text, JSON lines, Parquet, .npy or .npz format. The rows of a matrix in NAME.npy
+/// or NAME.npz get the ids in NAME.ids.txt, or 0, 1, 2 and so on if that file does not exist. Throws Error{kBadInput}
+/// with the file and line if the input is invalid.
 [[nodiscard]] FeatureTable read_feature_table(const std::filesystem::path& path, const FeatureFileOptions& options);
 
 /// Whether a cell stands for a missing value.
 [[nodiscard]] bool is_missing_feature(std::string_view cell) noexcept;
 
-/// The form in which ids and categories are compared, in which "15.0" is "15". It may lie in `scratch`.
+/// Returns the normalized form in which ids and categories are compared. For example, "15.0" becomes "15". The result
+/// may point into `scratch`.
 [[nodiscard]] std::string_view feature_token(std::string_view text, std::string& scratch);
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// See id_column.hpp. Labels rarely match by chance, but any column of small integers matches some integer ids.
+// See id_column.hpp. String ids rarely match by chance, but any column of small integers matches some integer ids.
 #include "data/features/id_column.hpp"
 
 #include <algorithm>
@@ -16,7 +16,7 @@ struct IdCandidate {
   const FeatureColumn* column;
   std::size_t likelihood;
   bool is_unique;
-  double trust = 1.0;  // How much its name and place speak for it.
+  double trust = 1.0;  // The weight of `matches`, based on the column's name and position.
   double matches = 0.0;
 
   [[nodiscard]] bool is_named() const { return likelihood != std::string::npos; }
@@ -27,14 +27,14 @@ data::ColumnRole role_of_ids(const FeatureFileOptions& options) {
   return options.side == Side::kUsers ? data::ColumnRole::kUser : data::ColumnRole::kItem;
 }
 
-/// The trust in a column whose name has the words of an id, as in "ProductKey", without being a standard name.
+/// The `trust` of a column whose name is not a standard one but contains words that suggest an id, as in "ProductKey".
 constexpr double kTrustInWords = 1.45;
 
 double trust_in(const IdCandidate& one, bool is_first, const FeatureFileOptions& options) {
   if (one.is_index()) return 0.9;
   if (one.likelihood < options.id_names.size()) return 10.0;
-  if (data::name_key(one.column->name) == "id") return 1.5;  // It may number the rows.
-  if (one.is_named()) return one.is_unique ? 3.0 : 1.6;      // A table of tracks may have a column "artist".
+  if (data::name_key(one.column->name) == "id") return 1.5;  // It may hold just row numbers.
+  if (one.is_named()) return one.is_unique ? 3.0 : 1.6;      // A table of tracks may have an "artist" column.
   if (one.is_unique && data::name_score(one.column->name, role_of_ids(options)) >= data::kClearName)
     return kTrustInWords;
   return is_first && one.is_unique ? 1.4 : 1.0;
@@ -50,7 +50,7 @@ double count_known_ids(const Vocabulary& texts, const IdMap& known) {
   return count;
 }
 
-/// The likeliest comes first.
+/// Returns the columns that could hold the ids, the most likely first.
 std::vector<IdCandidate> id_candidates(const FeatureTable& table, const FeatureFileOptions& options) {
   const bool has_labels = options.known->kind() == IdKind::kLabel;
   Vocabulary features;
@@ -67,7 +67,8 @@ std::vector<IdCandidate> id_candidates(const FeatureTable& table, const FeatureF
     one.matches = count_known_ids(column.texts, *options.known);
     all.push_back(one);
   }
-  // Row numbers must not replace a column of ids that are new, or are written in another way.
+  // A frame index, which may be just row numbers, must not beat a real id column whose ids are new or are spelled
+  // differently.
   const bool was_column =
       options.had_header && options.id_names.front() != kFrameIndex && options.id_names.front() != "id";
   const auto outranks_index = [&](const IdCandidate& one) {
@@ -81,12 +82,12 @@ std::vector<IdCandidate> id_candidates(const FeatureTable& table, const FeatureF
   return all;
 }
 
-/// Returns why the first candidate may be wrong, or an empty string.
+/// Returns the reason why the first candidate may be the wrong column, or an empty string.
 std::string doubt_about_ids(const std::vector<IdCandidate>& all, const FeatureFileOptions& options) {
   const IdCandidate& best = all.front();
   const bool has_integers = options.known->kind() != IdKind::kLabel;
   const double enough = best.matches * (best.likelihood < options.id_names.size() ? 2.0 : 0.9);
-  // In a name such as "RelatedProductID", the first word may say that these are other items.
+  // In a name such as "RelatedProductID", the first word may indicate that the column refers to other items.
   const bool is_clear =
       best.is_named() || data::name_score(best.column->name, role_of_ids(options)) >= data::kPlainIdName;
   for (const IdCandidate& other : std::span(all).subspan(1)) {

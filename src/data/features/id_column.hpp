@@ -1,4 +1,4 @@
-// Finds the column of a feature file that has the ids of the interactions.
+// Finds the column of a feature file that holds the user or item ids.
 #pragma once
 
 #include <cstddef>
@@ -8,13 +8,16 @@
 
 namespace concerto {
 
-/// The name of a data frame's unnamed index, which may have the ids but is never a feature.
+/// The column name that is given to the unnamed index of a data frame. The index may hold the ids, but is never used as
+/// a feature.
 inline constexpr std::string_view kFrameIndex = "(index)";
 
-/// The lower the result, the likelier a column of this name has the ids. Other names give npos.
+/// Ranks `name` as a name for the id column. A lower result means a more likely name. Returns npos if `name` is not a
+/// known name of an id column.
 [[nodiscard]] std::size_t id_likelihood(std::string_view name, const FeatureFileOptions& options);
 
-/// Compares the names of the columns, and how many known ids each has. Adds a warning to the table if in doubt.
+/// Returns the position of the id column, based on the name of each column and the number of known ids in it. Adds a
+/// warning to `table` if the choice is uncertain.
 [[nodiscard]] std::size_t find_id_column(FeatureTable& table, const FeatureFileOptions& options);
 
 }  // namespace concerto

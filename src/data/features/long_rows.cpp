@@ -34,7 +34,8 @@ bool is_value_column(const FeatureColumn& column) {
                     "value val featurevalue attributevalue metavalue propertyvalue fieldvalue");
 }
 
-/// Under any other name, a number is a property of its own, as in a table of variants with their prices.
+/// Returns whether the column's name suggests feature weights. A numeric column with any other name is an ordinary
+/// property, such as the price in a table of product variants.
 bool names_weights(const FeatureColumn& column) {
   return is_word_of(data::name_key(column.name), "count n weight score relevance freq frequency tf tfidf");
 }

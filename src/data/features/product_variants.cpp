@@ -9,7 +9,8 @@
 namespace concerto {
 namespace {
 
-/// Adds to `variants` each line of `references`, under the first line that has its text in `keys`.
+/// Adds each line that has a cell in `references` to `variants[parent]`. The parent is the first line whose cell in
+/// `keys` equals the reference without `prefix`.
 void link_variants(const FeatureColumn& references, const FeatureColumn& keys, std::string_view prefix,
                    std::vector<std::vector<RowIndex>>& variants) {
   std::vector<RowIndex> first(keys.texts.size(), kNoRow);

@@ -19,8 +19,8 @@
 namespace concerto {
 namespace {
 
-/// Embeddings are long and have one length. Other lists of floating-point numbers may be tags, and keep all their
-/// digits.
+/// Returns whether `cells` look like embeddings, which are long lists of floating-point numbers of equal length. Other
+/// such lists may be tags, so they are stored as text with all their digits.
 bool holds_vectors(const data::Cells& cells, std::size_t rows) {
   constexpr std::size_t kShortestVector = 8;
   constexpr double kFirstInexactFloat = 0x1p24;
@@ -38,7 +38,8 @@ bool holds_vectors(const data::Cells& cells, std::size_t rows) {
   return length >= kShortestVector;
 }
 
-/// Returns NaN for a null, and infinity for an integer that a double cannot hold.
+/// Returns a numeric cell as a double. Returns NaN for a null, and infinity for an integer that is too large for a
+/// double to hold exactly.
 double measure_in(const data::Cells& cells, std::size_t row) {
   if (cells.is_null(row)) return std::nan("");
   if (cells.is_real()) return cells.real(row);
@@ -82,7 +83,8 @@ void FeatureTableBuilder::store(std::size_t column, std::string_view text, bool 
   count_cells(1, text.size());
 }
 
-// The cells belong to the next lines. Returns false if they must be added as texts.
+// Stores a batch of numeric cells for the next `rows` lines without converting them to text. Returns false, and stores
+// nothing, if they must be added as text instead.
 bool FeatureTableBuilder::store_measures(std::size_t column, const data::Cells& cells, std::size_t rows) {
   FeatureColumn& target = table_.columns[column];
   const bool has_floats = cells.type() == data::Cells::Type::kFloat;
@@ -124,7 +126,7 @@ void FeatureTableBuilder::add_rows(const data::Table& table) {
     std::vector<bool> are_vectors(places.size());
     for (const std::size_t k : others) are_vectors[k] = holds_vectors(batch.columns[k], batch.rows);
     for (std::size_t row = 0; row < batch.rows; ++row) {
-      begin_line(table_.lines_without_id);  // No line has its id yet, so this is the number of lines.
+      begin_line(table_.lines_without_id);  // No ids are assigned yet, so this field counts all lines so far.
       if (range) add_cell(range_column, std::to_string(range->start + steps++ * range->step));
       for (const std::size_t k : others) {
         const data::Cells& cells = batch.columns[k];
@@ -170,7 +172,7 @@ bool FeatureTableBuilder::add_nested(const std::string& name, std::string_view t
   return true;
 }
 
-// Returns the row of each line, or kNoRow.
+// Adds the ids to the table, and returns the table row of each line, or `kNoRow` for a line without an id.
 std::vector<RowIndex> FeatureTableBuilder::take_ids(const FeatureColumn& ids,
                                                     const std::function<std::string(RowIndex)>& place_of) {
   table_.id_column = ids.name;

@@ -1,4 +1,4 @@
-// Collects the filled cells of a feature file of any format, and then assigns them to ids.
+// Builds a `FeatureTable` from a file of any format. It collects the non-empty cells by line, then assigns them to ids.
 #pragma once
 
 #include <cstddef>
@@ -21,20 +21,23 @@ class FeatureTableBuilder {
 
   /// Adds a column even if another has the same name, and returns its position.
   std::size_t add_column(const std::string& name);
-  /// Finds a column, or adds it.
+  /// Returns the position of the column `name`, and adds the column if it does not exist.
   std::size_t column(const std::string& name);
 
-  /// The following cells belong to this line. The numbers must ascend.
+  /// Starts a line, to which the following cells belong. Line numbers must be ascending.
   void begin_line(std::uint64_t number);
-  /// A cell that holds an object gives a column for each field. See FeatureColumn for `is_typed`.
+  /// Adds a cell to the current line. A cell that holds a nested object is flattened into one column for each field.
+  /// For `is_typed`, see `FeatureColumn`.
   void add_cell(std::size_t column, std::string_view text, bool is_typed = false);
-  /// Adds the fields of an object or array below the column `name`, if any. Returns false if it is malformed.
+  /// Flattens the object or array in `text` into columns whose names start with `name`. `name` is empty if the object
+  /// is a whole line. Returns false if `text` is malformed.
   [[nodiscard]] bool add_nested(const std::string& name, std::string_view text);
 
   /// Adds the rows of a typed table as the next lines.
   void add_rows(const data::Table& table);
 
-  /// `place_of` names a line in errors.
+  /// Finds the id column, assigns the cells to ids and returns the table. `place_of` formats the location of a line for
+  /// error messages.
   [[nodiscard]] FeatureTable finish(bool has_header, const std::function<std::string(RowIndex)>& place_of) &&;
 
  private:
@@ -45,7 +48,7 @@ class FeatureTableBuilder {
   [[noreturn]] void refuse(const std::string& problem) const;
 
   const FeatureFileOptions& options_;
-  FeatureTable table_;  // Until `finish`, the rows of its cells are line numbers.
+  FeatureTable table_;  // Until `finish` is called, the `rows` of its columns hold line numbers.
   std::unordered_map<std::string, std::size_t> positions_;
   std::set<std::string> flattened_;
   bool keeps_spellings_ = false;

@@ -1,4 +1,4 @@
-// Distinct texts, numbered in the order in which they were added. A text takes about 50 bytes besides its own.
+// A set of distinct strings, numbered in insertion order. Each string has about 50 bytes of overhead.
 #pragma once
 
 #include <cstdint>
@@ -24,10 +24,10 @@ class Vocabulary {
     return found == 0 ? std::nullopt : std::optional(found - 1);
   }
 
-  /// Makes a later lookup of this text faster.
+  /// Prefetches the hash slot of `text`, to speed up a later lookup.
   void prefetch(std::string_view text) const noexcept { __builtin_prefetch(&slots_[first_slot(key_of(text))]); }
 
-  /// Returns the number of the text, which may have been added before.
+  /// Adds `text` if it is new, and returns its number.
   std::uint32_t add(std::string_view text) {
     if (const std::optional<std::uint32_t> known = find(text)) return *known;
     if (2 * begins_.size() > slots_.size()) {
@@ -44,11 +44,12 @@ class Vocabulary {
  private:
   struct Slot {
     std::uint64_t key = 0;
-    std::uint32_t number = 0;  ///< plus 1, or 0 if the slot is free
+    std::uint32_t number = 0;  ///< The string's number plus 1, or 0 if the slot is free.
   };
   static constexpr std::size_t kLongestInKey = 7;
 
-  /// A short text is its own key, so that looking it up reads only its slot. A longer one has its hash.
+  /// Returns the key of a string. A short string is packed into its key, so that a lookup needs to read only the slots.
+  /// The key of a longer string is its hash.
   [[nodiscard]] static std::uint64_t key_of(std::string_view text) noexcept {
     if (text.size() > kLongestInKey) return std::hash<std::string_view>()(text) | (std::uint64_t{1} << 63U);
     std::uint64_t key = text.size();
@@ -61,7 +62,7 @@ class Vocabulary {
     return (((key ^ (key >> 29U)) * kGoldenRatio) >> 32U) & (slots_.size() - 1);
   }
 
-  /// The slot that has the text, or the free one where it belongs.
+  /// Returns the slot that holds `text`, or the free slot where it would be inserted.
   [[nodiscard]] std::size_t slot_of(std::string_view text) const noexcept {
     const std::uint64_t key = key_of(text);
     for (std::size_t at = first_slot(key);; at = (at + 1) & (slots_.size() - 1)) {

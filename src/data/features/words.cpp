@@ -15,7 +15,7 @@
 namespace concerto {
 namespace {
 
-/// The length of the HTML tag or entity at the start of the text, or 0.
+/// Returns the length of the HTML tag or entity at the start of `text`, or 0 if there is none.
 std::size_t markup_length(std::string_view text) {
   if (text.size() < 3 || (text[0] != '<' && text[0] != '&')) return 0;
   const bool is_tag = text[0] == '<';
@@ -24,7 +24,7 @@ std::size_t markup_length(std::string_view text) {
   return end != std::string_view::npos && text[end] == (is_tag ? '>' : ';') ? end + 1 : 0;
 }
 
-/// Thai, Lao, Japanese and Chinese.
+/// Returns whether a code point is in a script that has no spaces between words (Thai, Lao, Japanese or Chinese).
 bool is_unspaced_script(utf8proc_int32_t code) {
   return (code >= 0x0e00 && code < 0x0f00) || (code >= 0x3040 && code < 0xa000);
 }
@@ -34,7 +34,7 @@ bool is_unspaced_script(utf8proc_int32_t code) {
 std::vector<std::string> words_in_text(std::string_view text) {
   std::vector<std::string> words;
   std::string composed;
-  std::string unspaced;  // The previous character, if it is of such a script.
+  std::string unspaced;  // The previous character, if it is in a script without spaces.
   bool is_in_word = false;
   for (text = data::tidy_id(text, composed); !text.empty();) {
     utf8proc_int32_t code = 0;

@@ -7,11 +7,11 @@
 
 namespace concerto {
 
-/// The runs of letters and digits in lower case, without HTML tags and entities. Scripts that are written without
-/// spaces give each pair of adjacent characters.
+/// Returns the runs of letters and digits in lower case, skipping HTML tags and entities. For scripts that are written
+/// without spaces, returns each pair of adjacent characters instead.
 [[nodiscard]] std::vector<std::string> words_in_text(std::string_view text);
 
-/// Like category_token, but it ignores the case of all letters, not only those of ASCII.
+/// Returns `category_token(text)` with the case of all Unicode letters folded, not only that of ASCII letters.
 [[nodiscard]] std::string caseless_token(std::string_view text);
 
 }  // namespace concerto

@@ -1,5 +1,5 @@
-// The layout is the magic text, the number of interactions, two flags, the shape, and the lines as prepared data has
-// them.
+// See handoff_file.hpp. The file consists of a magic string, the number of interactions, two flags, the matrix shape,
+// and the interactions in the `.lines` format of a prepared directory.
 #include "data/handoff/handoff_file.hpp"
 
 #include <algorithm>

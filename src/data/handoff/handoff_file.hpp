@@ -1,5 +1,6 @@
-// The file in which a program hands interactions in memory to worker processes. It is an exact copy of RawRatings, so
-// the workers build the same data set as the program would. It is temporary, and only the same version reads it.
+// Reads and writes the temporary file through which a program passes its in-memory interactions to worker processes.
+// The file is an exact copy of a `RawRatings`, so the workers build the same data set as the program would. Only the
+// version of Concerto that wrote the file reads it.
 #pragma once
 
 #include <cstdint>
@@ -10,19 +11,20 @@
 
 namespace concerto::data {
 
-/// Whether a file that begins with these bytes is such a file.
+/// Returns whether `head`, the first bytes of a file, identifies a handoff file.
 [[nodiscard]] bool is_handoff_file(std::string_view head) noexcept;
 
-/// The number of interactions, from the first bytes of the file.
+/// Returns the number of interactions, given the first bytes of a handoff file.
 [[nodiscard]] std::uint64_t handoff_entries(std::string_view head) noexcept;
 
-/// Throws Error{kIo}.
+/// Writes `ratings` to a handoff file. Throws Error{kIo} if writing fails.
 void write_handoff_file(const RawRatings& ratings, const std::filesystem::path& path);
 
-/// The columns that the file has.
+/// Returns which columns a handoff file has, given its first bytes.
 [[nodiscard]] ReadAs recognize_handoff_file(std::string_view head);
 
-/// Throws Error{kCorrupt} if the file is damaged, and Error{kBadInput} if it lacks a column that `options` need.
+/// Reads a handoff file. Throws Error{kCorrupt} if the file is damaged, and Error{kBadInput} if it lacks a column that
+/// `options` requires.
 [[nodiscard]] RawRatings read_handoff_file(const std::filesystem::path& path, const ReadOptions& options);
 
 }  // namespace concerto::data

@@ -1,4 +1,5 @@
-// The ids of a column that are text, of one chunk of lines and in its order. Equal ones are told in a LabelTable.
+// The string ids (labels) in one column of a chunk of lines, in input order. The list may contain duplicates, which are
+// merged later by a `LabelTable`.
 #pragma once
 
 #include <algorithm>
@@ -14,9 +15,9 @@ namespace concerto::data {
 
 class LabelList {
  public:
-  /// Puts a copy of `text` at the end and returns its position.
+  /// Appends a copy of `text` and returns its position.
   std::uint32_t insert(std::string_view text) { return refer(copies_.copy(text)); }
-  /// The same without a copy: `text` lives until `clear`.
+  /// Appends `text` without copying it, and returns its position. `text` must stay valid until `clear` is called.
   [[gnu::always_inline]] std::uint32_t refer(std::string_view text) {
     if (size_ == texts_.size()) texts_.resize(2 * size_ + 1);
     texts_[size_] = text;
@@ -24,7 +25,7 @@ class LabelList {
   }
   [[nodiscard]] std::size_t size() const noexcept { return size_; }
   [[nodiscard]] std::span<const std::string_view> texts() const noexcept { return {texts_.data(), size_}; }
-  /// Drops what was put behind the first `size` texts.
+  /// Removes all but the first `size` texts.
   void shrink(std::size_t size) noexcept { size_ = std::min(size, size_); }
   void clear() noexcept {
     size_ = 0;
@@ -32,7 +33,7 @@ class LabelList {
   }
 
  private:
-  std::vector<std::string_view> texts_;  // Only the first `size_` count.
+  std::vector<std::string_view> texts_;  // Only the first `size_` elements are in use.
   std::size_t size_ = 0;
   TextArena copies_;
 };

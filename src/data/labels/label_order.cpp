@@ -1,6 +1,6 @@
-// A sample sort: texts from a sample cut all of them into buckets that fit a cache, and each bucket is sorted by
-// itself. Both steps compare eight characters at once, behind those that all texts have in common: ids often begin
-// alike.
+// Implements a sample sort. Splitters from a sample divide the strings into cache-sized buckets, which are then sorted
+// independently. Because ids often start alike, both steps skip the common prefix and compare the next eight characters
+// as one integer.
 #include "data/labels/label_order.hpp"
 
 #include <algorithm>
@@ -17,7 +17,8 @@ namespace {
 constexpr std::size_t kBucketLabels = std::size_t{1} << 12U;
 constexpr std::size_t kSamplesPerBucket = 16;
 
-/// The eight characters behind `skip` as a number that orders as they do; zeros stand where the text has ended.
+/// Returns the eight characters after the first `skip` as an integer that sorts in the same order. A shorter string is
+/// padded with zeros.
 [[nodiscard]] std::uint64_t key_of(std::string_view text, std::size_t skip) noexcept {
   static_assert(std::endian::native == std::endian::little);
   std::uint64_t word = 0;
@@ -36,7 +37,8 @@ constexpr std::size_t kSamplesPerBucket = 16;
   return length;
 }
 
-/// Texts between which the buckets lie: bucket k holds those from the k-th on (from 1), up to the next.
+/// The sorted strings that separate the buckets. A string belongs to bucket k if exactly k splitters are less than or
+/// equal to it.
 class Splitters {
  public:
   Splitters(std::vector<std::string_view> sample, std::size_t buckets) {
@@ -61,7 +63,7 @@ class Splitters {
   }
 
  private:
-  /// How many keys are smaller, without branches that depend on them.
+  /// Returns the number of keys that are less than `key`, using a branchless binary search.
   [[nodiscard]] std::size_t below(std::uint64_t key) const noexcept {
     const std::uint64_t* at = keys_.data();
     for (std::size_t count = keys_.size(); count > 0;) {
@@ -73,7 +75,7 @@ class Splitters {
   }
 
   std::vector<std::string_view> texts_;
-  std::string_view prefix_;  // of all `texts_`
+  std::string_view prefix_;  // The common prefix of all `texts_`.
   std::vector<std::uint64_t> keys_;
 };
 
@@ -98,7 +100,7 @@ void visit_sorted(std::span<const NumberedLabel> labels, const Take& take) {
   if (labels.empty()) return;
   const std::string_view first = label_text(labels.front().label);
   std::size_t prefix = first.size();
-  constexpr std::size_t kAhead = 16;  // the texts lie anywhere: memory needs time to bring them
+  constexpr std::size_t kAhead = 16;  // The strings are scattered in memory, so prefetch this far ahead.
   for (std::size_t k = 0; k < labels.size(); ++k) {
     __builtin_prefetch(labels[std::min(k + kAhead, labels.size() - 1)].label);
     prefix = common_length(first.substr(0, prefix), label_text(labels[k].label));
@@ -121,7 +123,8 @@ std::vector<std::string> sort_labels(std::vector<std::vector<NumberedLabel>> par
   const std::size_t buckets = count / kBucketLabels + 1;
   const Splitters splitters = choose_splitters(parts, buckets);
 
-  std::vector<std::vector<std::size_t>> places(parts.size());  // of each part in each bucket: first counts
+  // Indexed by part and bucket. Holds counts at first, and then write positions.
+  std::vector<std::vector<std::size_t>> places(parts.size());
   pool.parallel_for(parts.size(), 1, [&](std::size_t part, std::size_t, unsigned) {
     places[part].resize(buckets);
     for (NumberedLabel& one : parts[part]) {

@@ -1,4 +1,4 @@
-// Distinct texts put into byte order by all threads.
+// Sorts distinct strings in byte order, using a thread pool.
 #pragma once
 
 #include <cstdint>
@@ -13,11 +13,12 @@
 
 namespace concerto::data {
 
-/// A text with its number. The text is stored with its length in front, so that a place in memory is all one needs.
+/// A string and its number. `label` points to a 32-bit length followed by the characters, so one pointer identifies the
+/// string.
 struct NumberedLabel {
   const char* label;
   std::uint32_t number;
-  std::uint32_t bucket;  // while sorting
+  std::uint32_t bucket;  // Scratch space for `sort_labels`.
 };
 
 [[nodiscard]] inline std::string_view label_text(const char* label) noexcept {
@@ -27,14 +28,15 @@ struct NumberedLabel {
 }
 
 [[nodiscard]] inline const char* store_label(std::string_view text, TextArena& arena) {
-  const auto size = static_cast<std::uint32_t>(text.size());  // a line has at most 1 GiB
+  const auto size = static_cast<std::uint32_t>(text.size());  // A line has at most 1 GiB, so the size fits.
   char* const label = arena.allocate(sizeof(size) + text.size());
   std::memcpy(label, &size, sizeof(size));
   std::memcpy(label + sizeof(size), text.data(), text.size());
   return label;
 }
 
-/// The texts of all parts in ascending byte order; ranks[number] becomes the place of each. No two are equal.
+/// Returns the strings of all `parts` in ascending byte order, and sets `ranks[number]` to the sorted position of each.
+/// The strings must be distinct.
 [[nodiscard]] std::vector<std::string> sort_labels(std::vector<std::vector<NumberedLabel>> parts,
                                                    std::vector<std::uint32_t>& ranks, ThreadPool& pool);
 

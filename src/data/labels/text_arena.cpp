@@ -1,4 +1,5 @@
-// Blocks that grow with what is kept, so that few texts cost little and many cost few allocations.
+// See text_arena.hpp. Block sizes double up to a limit, so that a small arena uses little memory and a large one needs
+// few allocations.
 #include "data/labels/text_arena.hpp"
 
 #include <algorithm>

@@ -1,4 +1,5 @@
-// Texts kept one behind the other in large blocks: no allocation for each, and no text moves while the arena lives.
+// An arena that stores strings contiguously in large blocks. It avoids an allocation per string, and never moves a
+// string.
 #pragma once
 
 #include <cstddef>
@@ -10,11 +11,11 @@ namespace concerto::data {
 
 class TextArena {
  public:
-  /// Room for `size` characters, to be written by the caller.
+  /// Returns uninitialized space for `size` characters.
   [[nodiscard]] char* allocate(std::size_t size);
-  /// A copy of `text`, valid until `clear`.
+  /// Returns a copy of `text` that is valid until `clear` is called.
   [[nodiscard]] std::string_view copy(std::string_view text);
-  /// Forgets all texts, keeps the memory.
+  /// Discards all strings, but keeps the memory for reuse.
   void clear() noexcept;
 
  private:
@@ -23,8 +24,8 @@ class TextArena {
     std::size_t size = 0;
   };
   std::vector<Block> blocks_;
-  std::size_t block_ = 0;  // the block being filled
-  std::size_t used_ = 0;   // bytes of it
+  std::size_t block_ = 0;  // The index of the block that is being filled.
+  std::size_t used_ = 0;   // The number of bytes used in that block.
 };
 
 }  // namespace concerto::data

@@ -1,4 +1,4 @@
-// Reads the lines of a list of ids, and looks each id up in the model.
+// Reads a file that lists user or item ids, and looks up each id in the model.
 #include "concerto/data/id_list.hpp"
 
 #include <algorithm>
@@ -24,7 +24,7 @@ namespace concerto {
 namespace data {
 namespace {
 
-/// Rejects a line that is too long for a list before all of it is in memory.
+/// A `ByteSource` that rejects an overlong line before the whole line has been read into memory.
 class ListLineLimit final : public ByteSource {
  public:
   explicit ListLineLimit(TextInput& input) : source_(input.open()), file_(input.file().string()) {}
@@ -65,7 +65,7 @@ class ListCollector {
   void take_id(std::string_view id);
   bool take_known(std::string_view id);
 
-  std::function<std::string()> place_;  // of the current line
+  std::function<std::string()> place_;  // Returns the location of the current line, for errors.
   const ListLayout& layout_;
   const IdMap& known_;
   bool keeps_words_;
@@ -122,7 +122,7 @@ void ListCollector::take_cell(std::string_view cell) {
   }
 }
 
-/// Takes a list in brackets, or one line of such a list.
+/// Parses a line that holds a list in brackets, or a part of such a list.
 void ListCollector::take_bracket_line(std::string_view line) {
   line.remove_prefix(line.find_first_not_of(" \t,"));
   line = line.substr(0, line.find_last_not_of(" \t,") + 1);
@@ -151,7 +151,7 @@ void ListCollector::take_line(std::string_view line, bool is_json) {
 
 ListRead ListCollector::read(TextInput& input) {
   place_ = [&] { return input.place_of(line_, 0); };
-  // The quotes of a list in brackets do not follow the rules of CSV.
+  // A list in brackets does not follow the quoting rules of CSV.
   const Delimiter delimiter = layout_.shape == ListShape::kBrackets ? Delimiter::kTab : layout_.delimiter;
   for_each_line(std::make_unique<ListLineLimit>(input), input.file().string(), delimiter, layout_.skip_bytes,
                 layout_.skip_lines, [&](std::string_view line, std::uint64_t number) {

@@ -106,16 +106,17 @@ class ListFinder {
   [[nodiscard]] const char* noun() const { return is_of_users_ ? "user" : "item"; }
   [[noreturn]] void refuse(const std::string& problem) const { throw Error(ErrorCode::kBadInput, problem, file_); }
 
-  TextInput* input_ = nullptr;  // null for a typed table
+  TextInput* input_ = nullptr;  // Null if the input is a typed table.
   std::string file_;
-  bool has_named_fields_ = false;  // The names are certain and not among `fields_`, as in JSON and Parquet.
+  // Whether the format itself names the columns, as JSON and Parquet do. `fields_` then has no header line.
+  bool has_named_fields_ = false;
   const IdMap& known_;
   bool is_of_users_;
   const ListOptions& options_;
   std::string text_;
-  SampleLines lines_;           // of `text_`
-  std::vector<Fields> fields_;  // of `lines_`
-  Fields names_;                // the fields that are the header, if there is one
+  SampleLines lines_;           // The sampled lines, which point into `text_`.
+  std::vector<Fields> fields_;  // The fields of each line in `lines_`.
+  Fields names_;                // The candidate column names, which come from the header if there is one.
   ListLayout layout_;
 };
 
@@ -141,7 +142,8 @@ ListColumn ListFinder::column_called(std::string_view wanted) const {
   if (found == names_.end() && !key.empty()) found = std::ranges::find(names_, key, name_key);
   if (found == names_.end()) return std::nullopt;
   const auto column = static_cast<std::size_t>(found - names_.begin());
-  // "Customer" is not a name in the lines "Customer 1" and "Customer 2", nor beside an id of the model.
+  // A match such as "Customer" is data rather than a column name if the next line repeats it ("Customer 1", "Customer
+  // 2"), or if it is next to a known id.
   const bool is_repeated = fields_.size() > 1 && column < fields_[1].size() && fields_[1][column] == *found;
   const bool is_beside_id = !has_known(column) && used_row_of(names_.front(), known_).has_value();
   const bool is_data = is_repeated || is_beside_id || used_row_of(*found, known_).has_value();
@@ -158,7 +160,8 @@ ListColumn ListFinder::given_column() const {
   const ListColumn numbered = column_numbered(wanted);
   if (!numbered) return column_called(wanted);
   if (!options_.is_shared) return numbered;
-  // The numbers describe another file if they contradict the header of this list or select none of its known ids.
+  // The column numbers are meant for another file if they contradict this list's header, or if they select a column
+  // without known ids while another column has some.
   const ColumnNames& columns = options_.given.columns;
   const ListColumn other = column_numbered(is_of_users_ ? columns.item : columns.user);
   if (other && *other < names_.size() && names_role(names_[*other], role()) && !names_ids(names_)) return std::nullopt;
@@ -176,12 +179,13 @@ ListColumn ListFinder::named_column() {
   for (const std::string_view name : known_names(role())) {
     const ListColumn column = column_called(name);
     if (!column) continue;
-    // In the table `id,product`, the products may be titles. But numbers under `id` may just count the rows.
+    // In a table with the header `id,product`, the product column may hold titles. But numbers in the `id` column may
+    // be just row numbers.
     const bool has_titles = id && !has_known(*column) && !has_numbers(*column) && has_known(*id) &&
                             (known_.kind() != IdKind::kLabel || !has_numbers(*id));
     return has_titles ? id : column;
   }
-  for (const std::string_view name : known_names(role())) {  // a field of a nested object, such as "order.sku"
+  for (const std::string_view name : known_names(role())) {  // Try nested fields, such as "order.sku".
     const auto is_inner = [&](std::string_view path) { return name_key(path.substr(path.rfind('.') + 1)) == name; };
     const auto found = std::ranges::find_if(names_, is_inner);
     if (has_named_fields_ && found != names_.end()) return static_cast<std::size_t>(found - names_.begin());
@@ -192,7 +196,8 @@ ListColumn ListFinder::named_column() {
     if (const ListColumn column = column_called(*best); column && has_known(*column)) return column;
   }
   if (!id || has_known(*id)) return id;
-  // Either all ids are new, or the model uses another key. A few numbers of another column may match by chance.
+  // The `id` column has no known ids, so either all ids are new or the model uses another column. A few numbers in
+  // another column may match by chance.
   const std::vector<std::size_t> counts = known_by_column();
   const auto best = static_cast<std::size_t>(std::ranges::max_element(counts) - counts.begin());
   const std::size_t rows = fields_.size() - (has_named_fields_ ? 0 : 1);
@@ -200,7 +205,8 @@ ListColumn ListFinder::named_column() {
   return counts[best] == 0 || (has_numbers(*id) && has_numbers(best) && !counts_rows) ? id : std::nullopt;
 }
 
-/// The columns of this side and of the other side in training data without a header.
+/// Returns the positions that the list's side (users or items) and the other side had in training data without a
+/// header.
 std::pair<std::size_t, std::size_t> ListFinder::trained_places() const {
   const ListColumn item = column_numbered(options_.trained.columns.item);
   const std::size_t user = column_numbered(options_.trained.columns.user).value_or(item == 0U ? 1 : 0);
@@ -226,7 +232,8 @@ std::size_t ListFinder::unnamed_column() {
                        quote(fmt::format("{}", fmt::join(names_, ", ")))));
   }
 
-  // Interactions have their columns in the same places as the training data. Unlike the keys of a list, users repeat.
+  // If the file holds interactions, assume the column order of the training data. Repeated users indicate interactions,
+  // since a plain list has each id once.
   const Fields users = cells_in(fields_, is_of_users_ ? place : other_place);
   const bool has_repeats = std::set(users.begin(), users.end()).size() < users.size();
   const bool is_adjacency = !has_names && are_adjacency_lines(fields_, count_fields(fields_), layout_.delimiter, false);
@@ -246,12 +253,13 @@ std::size_t ListFinder::unnamed_column() {
                   best + 1, second - counts.begin() + 1, noun()));
 }
 
-/// Whether the first of `cells` names the others. In doubt it is an id, because a user must not be dropped silently.
+/// Returns whether the first of `cells` is a header. An unclear cell counts as an id, because a user must not be
+/// dropped silently.
 bool ListFinder::is_heading(const Fields& cells) const {
   const std::string_view first = cells.front();
   const bool is_declared = options_.given.header == HeaderLine::kYes ||
                            (options_.trained.header == HeaderLine::kYes && layout_.shape == ListShape::kColumn);
-  // pandas numbers columns without names, and writes an empty name for its index.
+  // pandas uses numbers as the names of unnamed columns, and an empty name for its index.
   if (is_declared && first == std::to_string(layout_.column)) return true;
   if (layout_.shape == ListShape::kColumn && names_ == Fields{"", "0"}) return true;
   if (used_row_of(first, known_) || (options_.given.header == HeaderLine::kNo && !options_.is_shared)) return false;
@@ -266,8 +274,8 @@ bool ListFinder::is_heading(const Fields& cells) const {
   return is_caption || are_whole_numbers(rest);
 }
 
-/// Drops the lines above the table and sets `names_`. Returns whether the names come from a comment, as NumPy writes
-/// them.
+/// Drops the lines above the table and sets `names_`. Returns whether the names came from a comment line, which is how
+/// NumPy writes a header.
 bool ListFinder::find_names() {
   const auto size = find_size_line(fields_, lines_.is_whole);
   const bool has_size = size && (!size->entries || lines_.is_whole) && !used_row_of(lines_.text.front(), known_);
@@ -279,7 +287,7 @@ bool ListFinder::find_names() {
   names_ = fields_.front();
   if (names_.size() + 1 == layout_.columns && fields_.size() > 1 && fields_[1].front() == "1" &&
       fields_.back().front() == std::to_string(fields_.size() - 1)) {
-    names_.insert(names_.begin(), std::string_view());  // R does not name its column of row numbers
+    names_.insert(names_.begin(), std::string_view());  // R writes no name for its row numbers.
   }
   return false;
 }
@@ -294,7 +302,8 @@ void ListFinder::take_header() {
   layout_.read_as += fmt::format(", below the header {}", quote(line));
 }
 
-/// Looks at what may be the name of a list's only column.
+/// Checks the possible header of a single-column list. Records whether it is the requested column, and throws if it is
+/// ambiguous and `must_be_certain` is set.
 void ListFinder::check_only_name(std::string_view name, bool may_be_id) {
   layout_.has_given_column = is_named_by({name}, {setting_in(options_.given), {}, {}, {}});
   const bool names_other_side = names_role(name, is_of_users_ ? ColumnRole::kItem : ColumnRole::kUser) &&
@@ -309,7 +318,7 @@ void ListFinder::take_lines(const Fields& cells) {
   layout_.delimiter = Delimiter::kComma;
   layout_.has_numbers = are_whole_numbers(cells);
   layout_.read_as = "one per line";
-  // pandas writes the header 0 above a column without a name.
+  // pandas writes the header "0" above an unnamed column.
   const bool may_be_header = cells.front() == "0" && cells.size() > 1 && used_row_of("0", known_) &&
                              options_.given.header == HeaderLine::kAuto;
   check_only_name(cells.front(), may_be_header);
@@ -369,7 +378,7 @@ Fields ListFinder::whole_lines() {
   return whole;
 }
 
-/// Whether the lines are ids although they contain the separator.
+/// Returns whether each whole line is one id, even if it contains the separator.
 bool ListFinder::are_ids(const Fields& whole) const {
   const bool is_spaced = delimiter_text(layout_.delimiter) == " ";
   const bool has_one_name = fields_.front().size() == 1;
@@ -415,7 +424,7 @@ void ListFinder::find_in_text() {
   const bool has_remark_header = find_names();
   const ListColumn named = named_column();
   const bool is_by_name = named && !(layout_.has_given_column && is_digits(setting_in(options_.given)));
-  // New ids such as "Ann Lee" and "Lee, Ann" are not divided.
+  // Do not split unknown ids such as "Ann Lee" and "Lee, Ann".
   const bool has_spaces = delimiter_text(layout_.delimiter) == " " || first.find(", ") != std::string_view::npos;
   if (!named && !has_known_ids && has_spaces && known_.kind() == IdKind::kLabel) {
     lines_ = all_lines;

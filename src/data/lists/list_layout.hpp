@@ -1,4 +1,4 @@
-// Finds where the ids are in a list of users or items, from the first lines of the file.
+// Detects the layout of a file that lists user or item ids, based on its first lines.
 #pragma once
 
 #include <cstdint>
@@ -28,25 +28,25 @@ enum class ListShape : std::uint8_t {
 struct ListLayout {
   ListShape shape = ListShape::kLines;
   Delimiter delimiter = Delimiter::kComma;
-  std::size_t column = 0;   ///< counted from 0
-  std::size_t columns = 0;  ///< the number of fields in most lines of a table
-  std::string header;       ///< the header line, which is repeated in joined files; empty if there is none
+  std::size_t column = 0;   ///< The 0-based column of the ids.
+  std::size_t columns = 0;  ///< The number of fields in most lines of a table.
+  std::string header;       ///< The header line, or empty if there is none. It recurs in files that were concatenated.
   std::uint64_t skip_bytes = 0;
   std::uint64_t skip_lines = 0;
-  bool has_numbers = false;  ///< The ids are numbers, so a word such as "None" is a missing value.
+  bool has_numbers = false;  ///< Whether the ids are numbers, so that a word such as "None" is a missing value.
   bool has_given_column = false;
-  std::string read_as;  ///< see IdList::read_as
-  std::string warning;  ///< describes a choice that the file leaves in doubt; empty if there is none
+  std::string read_as;  ///< See `IdList::read_as`.
+  std::string warning;  ///< A warning if the layout is ambiguous, and otherwise empty.
 };
 
-/// The row of an id that has training interactions.
+/// Returns the row of `id`, or nullopt if the id is unknown or has no training interactions.
 [[nodiscard]] std::optional<RowIndex> used_row_of(std::string_view id, const IdMap& known);
 
 /// Whether the line is a comment, or a rule or footer of an SQL client, such as "---+---" and "(3 rows)".
 [[nodiscard]] bool is_list_comment(std::string_view line);
 
-/// Also prepares `input` for reading JSON lines or part files. Returns nothing for a file without data. Throws
-/// Error{kBadInput} if the file is not text or the column cannot be identified.
+/// Detects the layout of a text file, and configures `input` for reading JSON lines or part files. Returns nullopt for
+/// a file without data. Throws Error{kBadInput} if the file is not text or the id column cannot be identified.
 [[nodiscard]] std::optional<ListLayout> find_list_layout(TextInput& input, const IdMap& known, Side side,
                                                          const ListOptions& options);
 

@@ -1,4 +1,4 @@
-// Reads a list of ids with the reading options of a command line and of a model.
+// Reads a list of ids, using the parsing options from the command line and from a model.
 #pragma once
 
 #include <filesystem>
@@ -8,26 +8,30 @@
 
 namespace concerto::data {
 
-/// Only the columns, separator, header, encoding and missing values of the ReadOptions are used.
+/// Options for reading a list of ids. Of each `ReadOptions`, only the columns, separator, header, encoding and
+/// missing-value settings are used.
 struct ListOptions {
-  ReadOptions given;    ///< from the command line
-  ReadOptions trained;  ///< from the model; applies only where it fits the list
-  /// Whether `given` may describe another file of the command. It then applies only where it fits the list.
+  ReadOptions given;    ///< The options from the command line.
+  ReadOptions trained;  ///< The options that the model was trained with. Each applies only if it fits the list.
+  /// Whether `given` may be meant for another input file of the command. If so, each option applies only if it fits the
+  /// list.
   bool is_shared = false;
-  /// The model's ids of the other side, which help to recognize interactions without a header. May be null.
+  /// The model's item ids for a list of users, or its user ids for a list of items. They help to recognize a file of
+  /// interactions without a header. May be null.
   const IdMap* other_ids = nullptr;
-  /// Rejects a list whose column or header would be a guess, for commands that remove what it names.
+  /// Whether to reject a list whose column or header would have to be guessed. Commands that delete the listed ids set
+  /// this.
   bool must_be_certain = false;
 };
 
 struct ListRead {
   IdList list;
-  bool has_given_column = false;  ///< whether the ids came from a column that ListOptions::given selects
-  std::string warning;            ///< describes a choice that the file leaves in doubt; empty if there is none
+  bool has_given_column = false;  ///< Whether the ids came from a column that `ListOptions::given` selects.
+  std::string warning;            ///< A warning if the layout of the file is ambiguous, and otherwise empty.
 };
 
-/// Like the installed read_id_list. Also throws Error{kBadInput} if a table lacks the given column, unless the options
-/// are shared.
+/// Reads a list of ids like the public overload of `read_id_list`, but with `options`. Also throws Error{kBadInput} if
+/// a table lacks the column that `options.given` selects, unless `options.is_shared` is set.
 [[nodiscard]] ListRead read_id_list(const std::filesystem::path& path, const IdMap& known, Side side,
                                     const ListOptions& options);
 

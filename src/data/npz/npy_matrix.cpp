@@ -52,7 +52,8 @@ constexpr std::array<NpyType, 9> kNpyTypes{{{"'<f4'", 4, npy_number<float>},
                                             {"'|u1'", 1, npy_number<std::uint8_t>},
                                             {"'|b1'", 1, npy_number<std::uint8_t>}}};
 
-/// The rows and columns in a header without spaces. There are no columns if it has no such shape.
+/// Parses (rows, columns) from a .npy header whose spaces have been removed. Returns 0 columns unless the shape has one
+/// or two dimensions.
 std::pair<std::uint64_t, std::uint64_t> npy_shape(std::string_view header) {
   constexpr std::string_view kKey = "'shape':(";
   if (header.find(kKey) == std::string_view::npos) return {};

@@ -1,4 +1,4 @@
-// A dense array with one or two dimensions in a .npy file. Source of the format: numpy.lib.format.
+// Reads a dense array with one or two dimensions from a .npy file. The format is specified in numpy.lib.format.
 #pragma once
 
 #include <cstdint>
@@ -9,12 +9,13 @@
 namespace concerto::data {
 
 struct NpyMatrix {
-  std::vector<float> values;  ///< row by row
-  std::uint32_t columns = 0;  ///< 1 for a vector
+  std::vector<float> values;  ///< The values in row-major order.
+  std::uint32_t columns = 0;  ///< The number of columns, which is 1 for a vector.
 };
 
-/// Reads floats of 32 or 64 bits, and with `takes_any_number` also those of 16 bits, integers and booleans. Throws
-/// Error{kBadInput} for any other file. `check_size` receives the number of values before they are read.
+/// Reads an array of 32-bit or 64-bit floats. With `takes_any_number`, also accepts 16-bit floats, integers and
+/// booleans. Throws Error{kBadInput} for any other file. `check_size` is called with the number of values before they
+/// are read.
 [[nodiscard]] NpyMatrix read_npy_matrix(const std::filesystem::path& path, bool takes_any_number,
                                         const std::function<void(std::uint64_t)>& check_size = {});
 

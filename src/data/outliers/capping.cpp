@@ -1,4 +1,4 @@
-// Replacing outliers with the nearest ordinary value, and describing them.
+// Replaces outliers with the nearest ordinary value, and formats the messages about them.
 #include "data/outliers/capping.hpp"
 
 #include <algorithm>
@@ -78,7 +78,7 @@ void ValueCapping::cap(std::span<const std::uint32_t> users, std::span<const std
 void ValueCapping::report(const std::function<std::string(Side, std::uint32_t)>& id_text, BuildCounts& counts) const {
   const std::vector<float> extremes = team_.gather(extreme_);
   const auto most = std::ranges::max_element(extremes, {}, [this](float value) { return range_.excess(value); });
-  const auto finder = static_cast<std::size_t>(most - extremes.begin());  // Only that member knows the user.
+  const auto finder = static_cast<std::size_t>(most - extremes.begin());  // Only this worker knows the value's ids.
   const auto text_of = [&](Side side, std::uint32_t id) {
     return team_.gather(finder == team_.index() ? id_text(side, id) : "")[finder];
   };

@@ -1,4 +1,5 @@
-// Carrying out DatasetOptions::outliers, for data in memory and for data that is processed in batches.
+// Applies `DatasetOptions::outliers` to interaction values, both for data in memory and for data that is processed in
+// batches.
 #pragma once
 
 #include <cstdint>
@@ -12,7 +13,7 @@
 
 namespace concerto::data {
 
-/// Returns the id that a number in a column of users or items stands for.
+/// A function that returns the original id for a number in the user or item column.
 using IdText = std::function<std::string(Side, std::uint32_t)>;
 [[nodiscard]] inline IdText id_text_of(const RawRatings& ratings) {
   return [&ratings](Side side, std::uint32_t id) {
@@ -20,24 +21,29 @@ using IdText = std::function<std::string(Side, std::uint32_t)>;
   };
 }
 
-/// The outliers of one column, and the most extreme of them.
+/// Describes the outliers of one column, with the most extreme one as an example.
 struct Outliers {
   EntryIndex count = 0;
-  std::string column;  ///< "value" or "timestamp"
+  std::string column;  ///< Either "value" or "timestamp".
   std::string extreme;
   std::string user;
   std::string item;
-  std::string others;  ///< the ordinary ones, as in "which range from 1 to 5"
+  std::string others;  ///< A clause about the ordinary values, such as "which range from 1 to 5".
 
-  /// "the value 9999 of user 7 and item 3 lies far outside all others, which range from 1 to 5"
+  /// Returns a message such as "the value 9999 of user 7 and item 3 lies far outside all others, which range from 1 to
+  /// 5".
   [[nodiscard]] std::string describe() const;
 };
 
-/// Adds outliers that were capped to `counts`, or throws Error{kBadInput} for OutlierAction::kError.
+/// Records capped outliers and a warning in `counts`. If `action` is `OutlierAction::kError` and there are outliers,
+/// throws Error{kBadInput} instead.
 void report_outliers(const Outliers& outliers, OutlierAction action, BuildCounts& counts);
 
-/// Show all values to `survey` first. If there are outliers, show all interactions to `cap` and then call `report`.
-/// Values that the options drop are left alone. Each member of a team shows its own share of the `entries`.
+/// Clamps outlying values to the range of the ordinary ones, in two passes. First pass all values to `survey`. If
+/// `finds_outliers` returns true, pass all interactions to `cap` and then call `report`.
+///
+/// Values that the options filter out are ignored. `entries` is the total number of interactions, and each worker of a
+/// team passes only its own share of them.
 class ValueCapping {
  public:
   ValueCapping(const DatasetOptions& options, EntryIndex entries, Team team = {});
@@ -46,10 +52,11 @@ class ValueCapping {
     return options.use_values && options.events.empty() && options.outliers != OutlierAction::kKeep;
   }
   void survey(std::span<const float> values);
-  /// Ends the survey.
+  /// Ends the first pass, combines the results of all workers, and returns whether there are outliers.
   [[nodiscard]] bool finds_outliers();
   void cap(std::span<const std::uint32_t> users, std::span<const std::uint32_t> items, std::span<float> values);
-  /// `id_text` returns the id that a number given to `cap` stands for.
+  /// Reports the outliers of all workers with `report_outliers`. `id_text` returns the original id for a user or item
+  /// number that was passed to `cap`.
   void report(const std::function<std::string(Side, std::uint32_t)>& id_text, BuildCounts& counts) const;
 
  private:
@@ -63,7 +70,7 @@ class ValueCapping {
   std::uint32_t item_ = 0;
 };
 
-/// All of these steps for data in memory.
+/// Runs all steps of `ValueCapping` on data in memory.
 void cap_values(RawRatings& ratings, const DatasetOptions& options, BuildCounts& counts);
 
 /// Finds the outliers of a matrix without changing it.

@@ -1,4 +1,4 @@
-// Tests for a gap among the largest numbers.
+// Detects outliers by testing for a gap among the largest numbers.
 #include "data/outliers/extremes.hpp"
 
 #include <algorithm>
@@ -8,19 +8,19 @@
 namespace concerto::data {
 namespace {
 
-/// Up to 1% of the numbers can be outliers, or three in a small data set.
+/// Returns the maximum number of outliers, which is 1% of `total`, or up to three in a small data set.
 std::size_t most_outliers(std::uint64_t total) {
   constexpr std::uint64_t kMostOutliers = 10'000;
   return std::min(std::max(total / 100, std::min<std::uint64_t>(total / 10, 3)), kMostOutliers);
 }
 
-/// The number of ordinary numbers with which a gap is compared.
+/// Returns how many ordinary values below a gap are used to judge it.
 std::size_t neighbors_of_gap(std::uint64_t total) {
   return std::min<std::uint64_t>(total / 4, 100);
 }
 
-/// Hill's estimate of how heavy a tail is. In a Pareto tail, it is the expected logarithm of the ratio between the two
-/// largest values, and that logarithm is exponentially distributed.
+/// Returns Hill's estimate of how heavy a tail is. In a Pareto tail, the logarithm of the ratio between the two largest
+/// values is exponentially distributed with this mean.
 double tail_weight(std::span<const double> descending) {
   while (descending.back() <= 0.0) descending = descending.first(descending.size() - 1);
   double sum = 0.0;
@@ -28,8 +28,9 @@ double tail_weight(std::span<const double> descending) {
   return descending.size() > 1 ? sum / static_cast<double>(descending.size() - 1) : 0.0;
 }
 
-/// How many times as large as the next value `count` outliers must be. The end of a rating scale is a clear limit, and
-/// many large weights are probably those of a rare event, such as a purchase.
+/// Returns the minimum ratio between the smallest of `count` outliers and the next value. The ratio is lower at the end
+/// of a rating scale, which is a clear limit. It is higher for many large weights, which probably belong to a rare
+/// event type such as a purchase.
 double least_ratio(bool are_ratings, bool is_scale_end, std::size_t count) {
   if (are_ratings) return is_scale_end ? 2.0 : 5.0;
   return count < 10 ? 50.0 : 1000.0;
@@ -37,7 +38,7 @@ double least_ratio(bool are_ratings, bool is_scale_end, std::size_t count) {
 
 /// Counts the outliers among the largest of `total` values, by their distances from `origin`.
 std::size_t count_far(std::vector<double> descending, double origin, std::uint64_t total, bool are_ratings) {
-  constexpr double kUnlikelyGap = 7.0;  // A Pareto tail has such a gap in one of 1,000 data sets.
+  constexpr double kUnlikelyGap = 7.0;  // A Pareto tail has such a gap in about 1 of 1,000 data sets.
   for (double& value : descending) value -= origin;
   for (std::size_t count = most_outliers(total); count > 0; --count) {
     const double ordinary = std::max(descending[count], std::fabs(origin));
@@ -64,7 +65,8 @@ void LargestNumbers::insert(double number) {
 
 void LargestNumbers::unite(const Team& team) {
   if (team.size() == 1) return;
-  // If each member has its share of the capacity at or above some number, the rest at or below it does not matter.
+  // Send fewer numbers by agreeing on a threshold. If every worker has its share of the capacity at or above the
+  // threshold, further numbers at or below it cannot affect the result.
   std::vector<double> own = descending();
   const std::size_t share = capacity_ / team.size() + 1;
   const double least = team.least(own.size() >= share ? own[share - 1] : -std::numeric_limits<double>::infinity());

@@ -1,7 +1,7 @@
-// Finding the few values that lie far outside all others, in one pass and constant memory.
+// Finds the few values that lie far outside all others, in one pass and with constant memory.
 //
-// An outlier is recognized by the gap between it and the next value, not by its distance from the mean, because the
-// tail of play counts is long but has no such gap.
+// An outlier is recognized by the gap between it and the next value, not by its distance from the mean, because data
+// such as play counts has a long tail but no such gap.
 #pragma once
 
 #include <cstddef>
@@ -14,16 +14,16 @@
 
 namespace concerto::data {
 
-/// The largest numbers of a stream.
+/// Keeps the largest numbers of a stream.
 class LargestNumbers {
  public:
-  /// Keeps enough of at most `total` numbers to tell which are outliers.
+  /// Keeps as many numbers as are needed to identify the outliers in a stream of at most `total` numbers.
   explicit LargestNumbers(std::uint64_t total);
 
   void add(double number) {
     if (number > floor_) insert(number);
   }
-  /// Adds the numbers of the other members.
+  /// Merges in the numbers of the other workers. All workers must call this together.
   void unite(const Team& team);
   [[nodiscard]] std::vector<double> descending() const;
 
@@ -41,14 +41,14 @@ struct OrdinaryRange {
   float high = 0.0F;
   bool has_outliers = false;
 
-  /// How far a value lies outside the range; 0 within it.
+  /// Returns how far `value` lies outside the range, or 0 if it is inside.
   [[nodiscard]] double excess(float value) const noexcept;
 };
 
-/// The result does not depend on the order of the values.
+/// Computes the `OrdinaryRange` of a stream of values. The result does not depend on their order.
 class ValueSurvey {
  public:
-  /// At most `total` values will be added. Unless they `are_ratings`, they are counts or weights.
+  /// At most `total` values may be added. If `are_ratings` is false, they are treated as counts or weights.
   ValueSurvey(std::uint64_t total, bool are_ratings) : highest_(total), lowest_(total), are_ratings_(are_ratings) {}
 
   void add(float value) {
@@ -65,7 +65,7 @@ class ValueSurvey {
 
  private:
   LargestNumbers highest_;
-  LargestNumbers lowest_;  // negated
+  LargestNumbers lowest_;  // The smallest values, negated.
   bool are_ratings_;
   std::uint64_t count_ = 0;
 };

@@ -1,12 +1,14 @@
-// Limits the summed weight of a pair, so that a bot that loads one page all day does not move everybody's lists.
+// Caps the summed weight of a user-item pair, so that a bot that reloads one page all day does not distort the
+// recommendations of all users.
 //
-// A sum is extreme if it is more than ten times the largest sum of 99 % of the users, more than 50 times the smallest
-// weight of a line, and larger than any single line. It is replaced with the largest sum that is not extreme. Each user
-// counts once, so a bot cannot raise the limit with many pairs.
+// A sum is extreme if it exceeds three limits: ten times the 99th percentile of the users' largest sums, 50 times the
+// smallest weight of an input line, and the largest weight of an input line. It is replaced with the largest sum that
+// is not extreme. Each user counts once, so a bot cannot raise the limit by having many pairs.
 //
-// A crawler spreads its events over many pairs instead. Among 100 users or more, up to three count as crawlers if each
-// has more than 5 % of all weight, and four times as much as any other user. A crawler's pairs share the total of the
-// heaviest other user, but no sum is lowered below the largest single line.
+// A crawler spreads its events over many pairs instead. If there are at least 100 users, up to three count as crawlers
+// if each has more than 5% of the total weight, and four times as much as any other user. A crawler's sums are capped
+// so that together they do not exceed the total of the heaviest other user, but no sum is lowered below the largest
+// weight of an input line.
 #pragma once
 
 #include <array>
@@ -19,8 +21,9 @@
 
 namespace concerto::data {
 
-/// Show it all lines, and then the sums of all users. If `finds_extremes`, pass these sums to `cap`, and call `report`.
-/// The members of a team each show their own share.
+/// Finds and caps extreme sums. First pass the values of all input lines to `survey_lines`, and the sums of all users
+/// to `survey_sums`. If `finds_extremes` returns true, pass the same sums to `cap` and then call `report`. Each worker
+/// of a team passes only its own share.
 class Saturation {
  public:
   explicit Saturation(const DatasetOptions& options, Team team = {});
@@ -29,10 +32,11 @@ class Saturation {
     return !options.has_ratings && options.use_values && options.duplicates == Duplicates::kSum &&
            options.outliers != OutlierAction::kKeep;
   }
-  /// Lines without values weigh 1.
+  /// Records the weights of input lines. An empty `values` means that each line has the weight 1.
   void survey_lines(std::span<const float> values);
   void survey_sums(const CompressedRows& by_user);
-  /// In an update, no sum is lowered below its value in `earlier`, and none up to `highest` is extreme.
+  /// Prepares for an update of a trained model. No sum is then lowered below its value in `earlier`, and sums up to
+  /// `highest` do not count as extreme.
   void continue_from(const CompressedRows& earlier, float highest);
   [[nodiscard]] bool finds_extremes();
 
@@ -46,17 +50,20 @@ class Saturation {
 
     void add(const Capped& more) noexcept;
   };
-  /// Caps `sums`, which are the values of `by_user`. Its row 0 is the user `first`. Threads may call this together.
+  /// Caps `sums`, which are the values of `by_user`, in place. Row 0 of `by_user` is the user `first`. May be called
+  /// from several threads at once.
   [[nodiscard]] Capped cap(const CompressedRows& by_user, std::span<float> sums, RowIndex first = 0) const;
-  /// All members call `id_text`, with the same row.
+  /// Adds the capped sums of all workers and a warning to `counts`, or throws Error{kBadInput} for
+  /// `OutlierAction::kError`. All workers call `id_text` with the same rows, so it may be a collective.
   void report(const Capped& own, const IdText& id_text, BuildCounts& counts) const;
 
  private:
-  static constexpr unsigned kBinShift = 20;  // A bin has the floats with one exponent and three leading digits.
+  // A bin holds the floats with the same exponent and the same three leading mantissa bits.
+  static constexpr unsigned kBinShift = 20;
 
   static constexpr std::size_t kBins = 1U << (31U - kBinShift);
 
-  /// Counts users by a positive number.
+  /// A histogram of one positive number per user. It keeps the count and the maximum of each bin.
   struct Histogram {
     std::array<std::uint64_t, kBins> users{};
     std::array<float, kBins> largest{};

@@ -1,7 +1,8 @@
-// The users for whom one member of a team does the work that follows training. One process has all of them.
+// Describes the users for which one worker of a team does the work that follows training. A single process owns all
+// users.
 //
-// A member's matrices have only its own users, in ascending order and numbered from 0. Its model keeps the rows of the
-// whole run, and needs to have only the factors of these users.
+// The worker's matrices contain only its own users, in ascending order and renumbered from 0. Its model keeps the
+// global row numbers, but needs the factors of only these users.
 #pragma once
 
 #include <span>
@@ -18,32 +19,34 @@ struct OwnUsers {
   Team team{};
   LocalRows numbers{};
 
-  /// `rows` are the member's share of so many `users`. The member that has the last user also gets the rows that are
-  /// added later, and the held-out interactions of unknown users.
+  /// Returns the `OwnUsers` of a worker that owns `rows` out of `users` rows in total. The worker that owns the last
+  /// user also owns any rows that are added later, and the held-out interactions of unknown users.
   [[nodiscard]] static OwnUsers of(Team team, std::vector<RowRange> rows, RowIndex users);
-  /// Gives each member about equally many consecutive chunks.
+  /// Divides the users so that each worker owns about the same number of consecutive chunks of rows.
   [[nodiscard]] static OwnUsers evenly(const Team& team, RowIndex users);
 
   [[nodiscard]] bool has_all() const { return numbers == LocalRows(); }
   [[nodiscard]] bool has_last() const noexcept {
     return !numbers.ranges().empty() && numbers.ranges().back().end == kNoRow;
   }
-  /// Returns the member's ranges in a matrix of so many rows.
+  /// Returns this worker's ranges of global rows in a matrix with `users` rows.
   [[nodiscard]] std::vector<RowRange> rows(RowIndex users) const;
-  /// Returns the ranges that some rows of the member's matrices stand for.
+  /// Converts a range of local rows to ranges of global rows.
   [[nodiscard]] std::vector<RowRange> rows_of(RowRange local) const;
 };
 
-/// Consecutive rows of a matrix that is divided among the members.
+/// A range of consecutive rows that this worker holds of a matrix that is divided among the workers.
 struct OwnRun {
   RowRange rows;
-  RowRange local;    ///< The same rows in the member's matrix.
-  EntryIndex first;  ///< The number of entries that the whole matrix has before them.
+  RowRange local;    ///< The same rows in the worker's local numbering.
+  EntryIndex first;  ///< The number of nonzeros that precede these rows in the whole matrix.
 };
 
-/// All members call the next two together. `own` has just the `rows`.
+/// Locates each range of `rows` in the whole matrix. `own` has the lengths of only these rows. All workers must call
+/// this together.
 [[nodiscard]] std::vector<OwnRun> place_rows(std::span<const RowRange> rows, const RowLengths& own, const Team& team);
-/// Returns the facts of a held-out set of which each member has its part.
+/// Returns the combined statistics of a held-out set of which each worker passes its own part. All workers must call
+/// this together.
 [[nodiscard]] HeldOutFacts facts_of_team(const HeldOut& own, const Team& team);
 
 }  // namespace concerto::data

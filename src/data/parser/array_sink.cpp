@@ -1,4 +1,4 @@
-// Arrays that grow by chunks (see array_sink.hpp).
+// See array_sink.hpp.
 #include "data/parser/array_sink.hpp"
 
 #include <algorithm>
@@ -11,7 +11,8 @@
 
 namespace concerto::data {
 
-// Makes room for `count` more entries; a first or a too small guess is replaced by one from the share read so far.
+// Appends `count` elements to `all`. If the capacity is too small, reserves the final size that is expected from
+// `progress`, the fraction of the file read so far.
 template <class T>
 void ArraySink::append_array(std::vector<T>& all, const T* more, std::size_t count, double progress) {
   if (all.size() + count > all.capacity()) {
@@ -20,7 +21,8 @@ void ArraySink::append_array(std::vector<T>& all, const T* more, std::size_t cou
     const double guess = kMargin * size / std::max(progress, 1e-6);
     reserve_large(all, std::max(all.size() + count, static_cast<std::size_t>(std::min(guess, 1e4 * size))));
   }
-  // Where the array enters a large page, the next one is wanted, if the file seems to reach it.
+  // When the array enters a new huge page, queue the following page for `look_ahead`, provided that the array is
+  // expected to reach it.
   constexpr std::size_t kPage = (std::size_t{1} << 21U) / sizeof(T);
   const bool is_first = all.empty();
   all.insert(all.end(), more, more + count);
@@ -33,7 +35,8 @@ void ArraySink::append_array(std::vector<T>& all, const T* more, std::size_t cou
   soon_written_.push_back(std::as_writable_bytes(std::span(all.data() + next, std::min(kPage, expected - next))));
 }
 
-// Else pages would be cleared in `append`, while all other threads wait for their turn.
+// Faults in one queued page. Otherwise the kernel would zero the page during `append`, while all other threads wait for
+// their turn.
 void ArraySink::look_ahead() {
   std::unique_lock lock(mutex_);
   if (soon_written_.empty()) return;
@@ -67,7 +70,8 @@ void ArraySink::append(const TextParser& chunk, double progress) {
 }
 
 std::string ArraySink::sort_labels(std::size_t side, bool saw_decimal, IdColumn& column) {
-  column.labels = labels_[side]->take_sorted(column.values, *pool_);  // for now a value for each number of the table
+  // For now, `column.values` maps each label's number in the table to its sorted position.
+  column.labels = labels_[side]->take_sorted(column.values, *pool_);
   if (!keeps_spellings_) {
     if (const auto cut = std::ranges::find_if(column.labels, is_cut_number); cut != column.labels.end()) return *cut;
     if (saw_decimal || std::ranges::any_of(column.labels, has_exponent)) fold_whole_numbers(column);

@@ -1,5 +1,6 @@
-// Entries of text, straight into their final arrays. Capacity is reserved from the share of the file read so far;
-// memory that is reserved but never written costs nothing, and so the peak is the arrays themselves.
+// An `EntrySink` that appends parsed interactions directly to their final arrays. It reserves capacity by extrapolating
+// from the fraction of the file read so far. Reserved memory that is never written costs nothing, so the peak memory is
+// just the size of the arrays.
 #pragma once
 
 #include <algorithm>
@@ -27,7 +28,7 @@ class ArraySink final : public EntrySink {
   [[nodiscard]] std::string busiest_word(std::size_t side, const IdColumn& column) override;
   void mirror(int sign, const std::string& file) override;
 
-  /// Gives the entries to what the reader has said of their file.
+  /// Moves the id, value and time arrays into `ratings`, and leaves its other fields unchanged.
   void move_into(RawRatings& ratings);
 
  private:
@@ -39,11 +40,11 @@ class ArraySink final : public EntrySink {
 
   ThreadPool* pool_;
   RawRatings entries_;
-  std::array<std::unique_ptr<LabelTable>, 2> labels_;  // null for a column of numbers
+  std::array<std::unique_ptr<LabelTable>, 2> labels_;  // For users and items. Null for a column of integer ids.
   bool has_values_ = false;
   bool has_times_ = false;
   bool keeps_spellings_ = false;
-  std::mutex mutex_;  // guards the next
+  std::mutex mutex_;  // Guards `soon_written_`.
   std::vector<std::span<std::byte>> soon_written_;
 };
 

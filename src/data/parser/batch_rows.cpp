@@ -1,5 +1,6 @@
-// The fast walk over the rows of a typed batch. It takes a row only if each cell is plain, and otherwise writes the
-// cells as text for `take_entry` (text_line.cpp), which alone decides what is right and what an error says.
+// The fast path for parsing the rows of a typed batch. It handles a row only if all its cells are plain, which means
+// that they need no cleanup and cause no error. Any other row is converted to text and passed to `take_entry`
+// (text_line.cpp), which alone defines the validity rules and the error messages.
 #include <algorithm>
 #include <charconv>
 #include <cmath>
@@ -39,7 +40,7 @@ namespace {
   return cells.type() == Cells::Type::kInteger || is_plausible_date(number);
 }
 
-/// The id of a cell in a column of numbers, or a negative number if the cell is anything else.
+/// Returns the integer id in a cell, or a negative number if the cell holds anything else.
 [[gnu::always_inline]] inline std::int64_t plain_number(const Cells& cells, std::size_t row) noexcept {
   std::int64_t number = -1;
   if (!cells.is_text()) return cells.read_integer(row, number) ? number : -1;
@@ -49,7 +50,8 @@ namespace {
   return is_whole && (text.size() == 1 || (!text.starts_with('0') && !text.starts_with('-'))) ? number : -1;
 }
 
-/// The number of interactions in a row whose lists are all typed and have one length, or else nothing.
+/// Returns the common length of the cells of `row` in the `lists` columns. Returns nullopt if their lengths differ, or
+/// if one is null or not a typed list.
 std::optional<std::size_t> common_length(const RowBatch& batch, std::span<const unsigned> lists, std::size_t row) {
   for (const unsigned column : lists) {
     const Cells& cells = batch.columns[column];
@@ -59,7 +61,8 @@ std::optional<std::size_t> common_length(const RowBatch& batch, std::span<const 
   return batch.columns[lists.front()].length(row);
 }
 
-/// Gives each element of consecutive lists a row, in which the other cells are repeated. `lines` has the row of each.
+/// Expands consecutive rows of lists to one row per element, repeating the other cells. `lines` holds the source row of
+/// each element.
 RowBatch exploded(const RowBatch& batch, std::span<const unsigned> lists, const std::vector<std::int32_t>& lines) {
   RowBatch flat{lines.size(), batch.columns};
   for (unsigned column = 0; column < flat.columns.size(); ++column) {
@@ -92,7 +95,7 @@ std::size_t TextParser::take_plain_labels(const Cells& cells, std::size_t first,
     return is_any_plain ? !label.empty() : is_printable_ascii(label) && is_plain_label(side, label);
   };
   std::uint32_t* const ids = ids_[side].get() + count_;
-  // The memory for a dictionary is limited to a multiple of that for the batch.
+  // Cache the dictionary only if it is not much larger than the batch, which bounds the memory.
   constexpr std::size_t kMostCodesPerRow = 16;
   if (!cells.dictionary().empty() && cells.dictionary().size() <= kMostCodesPerRow * batch_.rows) {
     coded_[side].use(cells);
@@ -109,7 +112,7 @@ std::size_t TextParser::take_plain_labels(const Cells& cells, std::size_t first,
 
 std::size_t TextParser::take_plain_rows(const RowBatch& batch, std::size_t first, std::size_t count) {
   const ColumnPlaces& places = rules_.layout.places;
-  // Each column shortens the run to its plain cells.
+  // Each column is parsed up to its first cell that is not plain, which reduces `count` for the columns after it.
   const auto take_column = [&](unsigned column, auto* results, const auto& take) {
     const Cells& cells = batch.columns[column];
     std::size_t done = 0;
@@ -150,7 +153,8 @@ bool TextParser::write_row(const RowBatch& batch, std::size_t row) {
     const bool is_id = column == places.user || column == places.item;
     std::int64_t number = 0;
     const bool is_kept = is_id && cells.is_text();
-    // Assigning a view keeps the address of an equal text, to which the key of a repeated id may refer.
+    // Assigning from a view reuses the buffer, so an equal text keeps its address. The cached key of a repeated id may
+    // point to it.
     if (!is_kept)
       text->assign(std::string_view(cells.read_integer(row, number) ? std::to_string(number) : cells.written(row)));
     fields_[column] = is_kept ? cells.text(row) : *text;
@@ -166,7 +170,8 @@ bool TextParser::take_flat_rows(const RowBatch& batch, std::span<const std::int3
   const ColumnPlaces& places = rules_.layout.places;
   const auto is_single = [&](unsigned column) { return !lines.empty() && !batch_.columns[column].is_list(); };
   std::optional<std::uint64_t> written_line;
-  // Runs grow while all is plain, so that the work that an odd row wastes is at most twice the useful work before it.
+  // The run length grows while the rows are plain, so a row that is not plain wastes at most twice the useful work
+  // before it.
   for (std::size_t row = 0, run = 1; row < batch.rows;) {
     const std::size_t wanted = std::min(run, batch.rows - row);
     const std::size_t taken = take_plain_rows(batch, row, wanted);
@@ -175,7 +180,7 @@ bool TextParser::take_flat_rows(const RowBatch& batch, std::span<const std::int3
     if (taken == wanted) continue;
     lines_ = lines.empty() ? row : lines[row];
     if (!write_row(batch, row++)) return false;
-    // As in a list of text, an id that the elements of a line share is tidied and stored once.
+    // As for lists in text, an id that all elements of a line share is normalized and stored only once.
     if (std::exchange(written_line, lines_) != lines_) begin_elements({is_single(places.user), is_single(places.item)});
     if (!take_entry()) return false;
   }
@@ -190,7 +195,7 @@ void TextParser::parse_batch(const RowBatch& batch) {
   for (const unsigned column : lists) {
     const Cells& cells = batch.columns[column];
     if (cells.is_list()) most += cells.offset(batch.rows) - cells.offset(0);
-    // A list in a text has at most one element for every two characters.
+    // A list that is written as text has at most one element for every two characters.
     for (std::size_t row = 0; row < batch.rows && cells.is_text(); ++row) most += cells.text(row).size() / 2;
   }
   reset(most);
@@ -203,7 +208,7 @@ void TextParser::parse_batch(const RowBatch& batch) {
           "some cells from here on contain lists of ids; give each id its own row, for example with explode()");
   }
   if (lists.empty() && !take_flat_rows(batch, {})) return;
-  // A value or a time that is unexpectedly a list gets its error from `take_lists`.
+  // If a value or time column unexpectedly holds lists, leave the rows to `take_lists`, which reports the error.
   const bool can_explode = std::ranges::count_if(batch.columns, &Cells::is_list) == std::ssize(lists);
   for (std::size_t row = 0; !lists.empty() && row < batch.rows; ++row) {
     std::vector<std::int32_t> lines;

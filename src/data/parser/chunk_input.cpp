@@ -1,4 +1,4 @@
-// Text and typed tables as sources of chunks for the same parser.
+// Implements `ChunkInput` for text and for typed tables.
 #include "data/parser/chunk_input.hpp"
 
 #include <algorithm>
@@ -53,7 +53,7 @@ class TextChunks final : public ChunkInput {
  private:
   TextInput& text_;
   const std::vector<PartFile>& files_;
-  std::map<std::uint64_t, std::string> names_;  // of the columns in use, by position
+  std::map<std::uint64_t, std::string> names_;  // The names of the columns in use, by position.
   std::optional<LineChunks> chunks_;
 };
 
@@ -67,7 +67,7 @@ class TableChunks final : public ChunkInput {
     add_later_columns(options);
     const std::vector<std::vector<std::string>> sample = table_.first_rows(sampled);
     if (sample.empty()) throw Error(ErrorCode::kBadInput, "file contains no interactions", file());
-    // Like a partition, a pandas index gets no role by its position.
+    // Partition columns and pandas index columns never get a role based on their position.
     std::vector<std::string> secondary =
         table_.files.empty() ? std::vector<std::string>() : names_of(table_.files.front().partitions);
     secondary.insert(secondary.end(), table_.index.columns.begin(), table_.index.columns.end());
@@ -102,7 +102,8 @@ class TableChunks final : public ChunkInput {
   }
 
   void begin(const TextLayout& layout, const ReadOptions& options, unsigned groups_ahead, Share share) override {
-    const std::size_t bytes_of_row = table_.files.empty() ? 8 : 16;  // Each batch of a frame takes calls into Python.
+    // Frames get larger batches, because each batch needs calls into Python.
+    const std::size_t bytes_of_row = table_.files.empty() ? 8 : 16;
     TablePass pass{{}, options.chunk_bytes / bytes_of_row + 1, groups_ahead, share};
     for (unsigned field = 0; field < positions_.size(); ++field) {
       const bool is_unused_time = field == layout.places.time && !options.keep_times;
@@ -152,7 +153,8 @@ class TableChunks final : public ChunkInput {
     return fields;
   }
 
-  /// A frame brings its own choice of columns. Those of a model apply if the frame makes none and has them.
+  /// Returns `options` with the frame's own choice of columns. A column name in `options`, which comes from a model, is
+  /// kept only if the frame has that column and does not choose one itself.
   [[nodiscard]] ReadOptions with_frame_roles(ReadOptions options) const {
     if (!table_.frame) return options;
     const ColumnNames trained = std::exchange(options.columns, table_.frame->columns);
@@ -188,7 +190,8 @@ class TableChunks final : public ChunkInput {
     return positions;
   }
 
-  /// Lists and texts may be large, so they are left out if the names show that they get no role.
+  /// Returns the columns to sample for layout detection. List and text columns may be large, so they are skipped if the
+  /// column names show that they will get no role.
   [[nodiscard]] std::vector<std::size_t> columns_to_sample(const ReadOptions& options) const {
     const ColumnNames& given = options.columns;
     const auto is_named = [&](ColumnRole role, const std::string& setting) {
@@ -217,7 +220,7 @@ class TableChunks final : public ChunkInput {
   }
 
   Table& table_;
-  std::vector<std::size_t> positions_;  // in the table, of the layout's fields
+  std::vector<std::size_t> positions_;  // The table column of each field of the layout.
   std::unique_ptr<TableRows> rows_;
 };
 

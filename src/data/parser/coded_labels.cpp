@@ -22,7 +22,8 @@ void CodedLabels::number(std::span<std::uint32_t> ids, LabelList& labels, LabelT
   std::vector<std::uint32_t> new_codes;
   for (const std::uint32_t id : by_code_.empty() ? ids.first(0) : ids) {
     if (id < kCoded || by_code_[id - kCoded] != kNoRow) continue;
-    by_code_[id - kCoded] = labels.refer(cells_.dictionary()[id - kCoded]);  // Any number marks it as listed.
+    // Any value other than `kNoRow` marks the code as added.
+    by_code_[id - kCoded] = labels.refer(cells_.dictionary()[id - kCoded]);
     new_codes.push_back(id - kCoded);
   }
   by_position_.resize(labels.size());

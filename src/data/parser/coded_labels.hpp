@@ -1,5 +1,5 @@
-// What one parser remembers about the dictionary of a column of ids, so that each of its texts is checked and looked up
-// once instead of once for each row.
+// A parser's cache for a dictionary-encoded column of string ids. With it, each string is validated and looked up once
+// instead of once per row.
 #pragma once
 
 #include <cstdint>
@@ -14,14 +14,15 @@ namespace concerto::data {
 
 class CodedLabels {
  public:
-  /// Marks an id of a chunk as a code in the dictionary, rather than a position in the chunk's LabelList.
+  /// The flag that marks an id in a chunk as a dictionary code rather than a position in the chunk's `LabelList`.
   static constexpr std::uint32_t kCoded = std::uint32_t{1} << 31U;
 
-  /// Forgets everything unless the cells have the same dictionary as before. A chunk must use only one.
+  /// Switches to the dictionary of `cells`, and clears the cache if it differs from the previous one. A chunk must use
+  /// only one dictionary.
   void use(const Cells& cells);
 
-  /// Takes rows until a label fails `is_plain`, which is not asked again about a label that has passed. Returns their
-  /// number.
+  /// Writes the flagged codes of the rows from `first` on to `ids`, and returns how many it wrote. Stops at a null or
+  /// at a label that fails `is_plain`. A label that has passed is not checked again.
   template <class IsPlain>
   std::size_t take(const Cells& cells, std::size_t first, std::span<std::uint32_t> ids, const IsPlain& is_plain) {
     for (std::size_t k = 0; k < ids.size(); ++k) {
@@ -34,19 +35,19 @@ class CodedLabels {
     return ids.size();
   }
 
-  /// Returns the label of an id of either kind.
+  /// Returns the label of `id`, which is either a flagged code or a position in `labels`.
   [[nodiscard]] std::string_view text(std::uint32_t id, const LabelList& labels) const {
     return id < kCoded ? labels.texts()[id] : std::string_view(cells_.dictionary()[id - kCoded]);
   }
-  /// Replaces each id, of either kind, by the number of its label in `table`.
+  /// Replaces each id, whether a flagged code or a position in `labels`, with the number of its label in `table`.
   void number(std::span<std::uint32_t> ids, LabelList& labels, LabelTable& table);
 
  private:
-  Cells cells_;                           // They keep the dictionary alive, so that no other gets its address.
-  std::vector<std::uint8_t> has_passed_;  // by code
-  std::vector<std::uint32_t> by_code_;    // The number in the table, or kNoRow.
+  Cells cells_;  // Keeps the dictionary alive, so that no other dictionary can reuse its address.
+  std::vector<std::uint8_t> has_passed_;  // By code, whether the label has passed `is_plain`.
+  std::vector<std::uint32_t> by_code_;    // By code, the label's number in the `LabelTable`, or `kNoRow`.
   std::vector<std::uint32_t> by_position_;
-  std::uint64_t generation_ = 0;  // of the table
+  std::uint64_t generation_ = 0;  // The generation of the `LabelTable` for which `by_code_` is valid.
 };
 
 }  // namespace concerto::data

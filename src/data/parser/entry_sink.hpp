@@ -1,5 +1,5 @@
-// Where the reader of text puts entries: into arrays (array_sink.hpp), or into files (spill/spilled_ratings.hpp).
-// Sides are those of the parser: 0 for users, 1 for items.
+// The interface to which the reader delivers parsed interactions. Implementations store them in arrays (array_sink.hpp)
+// or in files (spill/spilled_ratings.hpp). As in the parser, `side` is 0 for users and 1 for items.
 #pragma once
 
 #include <cstddef>
@@ -15,27 +15,31 @@ namespace concerto::data {
 class EntrySink {
  public:
   virtual ~EntrySink() = default;
-  /// The file is read from its beginning, perhaps once more: what came before is void.
+  /// Starts a pass over the file and discards the results of any earlier pass.
   virtual void begin(const ParseRules& rules) = 0;
-  /// Numbers the labels of a chunk before it is appended. Called from several threads, in no order.
+  /// Assigns numbers to the string ids of a chunk before it is appended. Called from several threads, in any order.
   virtual void take_ids(TextParser& chunk) = 0;
-  /// One chunk at a time, in the order of the file, of which the share `progress` is read.
+  /// Appends the interactions of a chunk. Called for one chunk at a time, in file order. `progress` is the fraction of
+  /// the file that has been read.
   virtual void append(const TextParser& chunk, double progress) = 0;
-  /// From the thread that has appended, while no other waits for it.
+  /// Lets the sink prepare for later chunks. Called by the thread that has just appended, after it has let the next
+  /// thread proceed.
   virtual void look_ahead() {}
-  /// The number of Parquet row groups that may wait in memory. A sink with a memory limit allows none.
+  /// Returns how many Parquet row groups may be decoded in advance. A sink with a memory limit allows none.
   [[nodiscard]] virtual unsigned groups_ahead() const { return 0; }
-  /// The workers that read the file together. Each sink then gets the chunks of its own share.
+  /// Returns the workers that read the file together. Each worker's sink gets only the chunks of its own share.
   [[nodiscard]] virtual Team team() const { return {}; }
-  /// All chunks have come.
+  /// Called after the last chunk has been appended.
   virtual void end() {}
 
-  /// Sorts the labels of a side, folds whole numbers, and replaces the ids of the entries with their ranks. If a label
-  /// is_cut_number, returns the first such label instead.
+  /// Sorts the string ids of a side, merges different spellings of the same whole number, and renumbers the
+  /// interactions by sorted position. Returns an empty string on success. If `is_cut_number` holds for an id, returns
+  /// the first such id instead.
   [[nodiscard]] virtual std::string sort_labels(std::size_t side, bool saw_decimal, IdColumn& column) = 0;
-  /// See data::busiest_missing_word. `column` is the one that `sort_labels` was given.
+  /// Returns the result of `busiest_missing_word` for a side. `column` must be the one that was passed to
+  /// `sort_labels`.
   [[nodiscard]] virtual std::string busiest_word(std::size_t side, const IdColumn& column) = 0;
-  /// See add_mirror_images.
+  /// Adds the other triangle of a symmetric or skew-symmetric matrix. See `add_mirror_images`.
   virtual void mirror(int sign, const std::string& file) = 0;
 };
 

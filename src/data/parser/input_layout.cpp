@@ -1,4 +1,4 @@
-// Lines of JSON are shown to the detection of layouts as the table that they become.
+// See input_layout.hpp. JSON lines are converted to a table before their layout is detected.
 #include "data/parser/input_layout.hpp"
 
 #include <algorithm>
@@ -21,7 +21,8 @@
 namespace concerto::data {
 namespace {
 
-// Where no field has a known name, one inside of another object may: "business.business_id".
+// For each unset role that no top-level field has a known name for, looks for a nested field that does, such as
+// "business.business_id".
 void find_inner_fields(const std::vector<JsonField>& fields, ColumnNames& columns) {
   constexpr std::array<std::pair<ColumnRole, std::string ColumnNames::*>, 4> kRoles = {
       {{ColumnRole::kUser, &ColumnNames::user},
@@ -43,7 +44,7 @@ void find_inner_fields(const std::vector<JsonField>& fields, ColumnNames& column
 TextLayout table_layout(const DetectLayout& detect, const std::vector<JsonField>& fields, ReadOptions options) {
   find_inner_fields(fields, options.columns);
   TextLayout layout = detect(fields, options);
-  // An array is a list even if it is so rare that the column as a whole does not look like a column of lists.
+  // Treat a field with arrays as a list column even if the arrays are too rare for the detection to notice.
   for (unsigned column = 0; column < fields.size(); ++column) {
     const bool is_known = std::ranges::find(layout.lists, column) != layout.lists.end();
     if (fields[column].is_list && layout.places.has(column) && !is_known) layout.lists.push_back(column);
@@ -51,7 +52,8 @@ TextLayout table_layout(const DetectLayout& detect, const std::vector<JsonField>
   return layout;
 }
 
-// Arrays are read only if they hold the users or the items. Otherwise they are removed from `fields`.
+// Detects the layout of fields that may include arrays. Arrays are read only if they hold the users or the items.
+// Otherwise they are removed from `fields`.
 TextLayout layout_of_fields(const DetectLayout& detect, std::vector<JsonField>& fields, const ReadOptions& options) {
   std::vector<JsonField> scalars = fields;
   std::erase_if(scalars, [](const JsonField& field) { return field.is_list; });
@@ -63,7 +65,7 @@ TextLayout layout_of_fields(const DetectLayout& detect, std::vector<JsonField>& 
     try {
       return table_layout(detect, candidates, options);
     } catch (const Error&) {
-      if (!failure) failure = std::current_exception();  // the first message also lists the arrays
+      if (!failure) failure = std::current_exception();  // Keep the first error, which also lists the arrays.
       return std::nullopt;
     }
   };
@@ -85,7 +87,7 @@ TextLayout json_layout(TextInput& input, const std::vector<PartFile>& files, con
   std::vector<JsonField> fields = json_fields(sample.text);
   if (fields.empty() || json_rows(sample.text, fields).find_first_not_of('\n') == std::string::npos) {
     input.set_json_fields({{}});
-    (void)input.sample(kSampleBytes);  // throws what is wrong with the first line
+    (void)input.sample(kSampleBytes);  // Throws if the first line is malformed.
     const bool is_cut = !sample.is_whole && sample.text.find('\n') == std::string::npos;
     throw Error(ErrorCode::kBadInput,
                 is_cut ? "the first line is too long to detect the fields; move a shorter line to the top"
@@ -93,7 +95,7 @@ TextLayout json_layout(TextInput& input, const std::vector<PartFile>& files, con
                 input.file().string());
   }
   if (!sample.is_whole) add_later_fields(fields, files, options);
-  // Objects become a table under the names of their fields, and columns are found in it as in any other.
+  // Convert the objects to a table with the field names as its header, and detect the columns as in any other table.
   const auto detect = [&](const std::vector<JsonField>& chosen, ReadOptions as_table) {
     std::string table;
     for (const JsonField& field : chosen) table += (table.empty() ? "" : "\t") + field.name;
@@ -115,7 +117,8 @@ TextLayout json_layout(TextInput& input, const std::vector<PartFile>& files, con
   return layout;
 }
 
-// The beginning of the text with its first records in full, unless they are too long or have too many fields.
+// Returns a sample of the input that contains its first records in full, unless they are too long or have too many
+// fields.
 TextSample first_records(TextInput& input) {
   constexpr std::size_t kMostBytes = std::size_t{1} << 26U;
   constexpr std::ptrdiff_t kMostSeparators = std::ptrdiff_t{1} << 21U;

@@ -1,4 +1,4 @@
-// The layout of what a file holds as text, whatever it is written in.
+// Detects the layout of an input file, whether it is delimited text or JSON lines.
 #pragma once
 
 #include <functional>
@@ -12,16 +12,18 @@
 
 namespace concerto::data {
 
-/// Looks at the beginning of `input` as `detect_layout` does, and tells it what must be known to read on: the lines
-/// above the entries, and the fields of JSON that are columns. Throws what opening and `detect_layout` throw.
+/// Runs `detect_layout` on the beginning of `input`. Also configures `input` with what it needs to read on, namely the
+/// header lines and the JSON fields that become columns. Propagates the errors from opening the file and from
+/// `detect_layout`.
 [[nodiscard]] TextLayout layout_of(TextInput& input, const std::vector<PartFile>& files, const ReadOptions& options,
                                    bool may_have_size = true);
 
-/// Finds the layout of a table that has only these fields.
+/// A function that detects the layout of a table that has only the given fields.
 using DetectLayout = std::function<TextLayout(const std::vector<JsonField>&, const ReadOptions&)>;
 
-/// For fields with names, as in JSON and Parquet. With `moves_lists`, lists go to the end of `fields`, or are removed
-/// if they are not read. The columns of the layout are the fields that remain.
+/// Detects the layout of a format with named fields, such as JSON or Parquet. With `moves_lists`, list fields are moved
+/// to the end of `fields`, or are removed if they will not be read. The layout's column numbers refer to the resulting
+/// `fields`.
 [[nodiscard]] TextLayout layout_of_named_fields(std::vector<JsonField>& fields, const DetectLayout& detect,
                                                 const ReadOptions& options, bool moves_lists);
 

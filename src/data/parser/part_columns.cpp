@@ -15,7 +15,8 @@
 namespace concerto::data {
 namespace {
 
-/// Returns nothing for a part that cannot be read. The reader reports that when it gets there.
+/// Returns the beginning of a part, or an empty string if it cannot be read. The reader reports the error when it
+/// reaches that part.
 std::string beginning_of_part(const PartFile& file, const ReadOptions& options) {
   constexpr std::size_t kBytes = 1U << 14U;
   try {
@@ -56,7 +57,8 @@ bool takes_open_role(const std::string& name, const std::vector<JsonField>& fiel
 }
 
 void add_later_fields(std::vector<JsonField>& fields, const std::vector<PartFile>& files, const ReadOptions& options) {
-  // The parser skips unknown fields, so only a look at every part can rule out that values are dropped.
+  // The parser skips unknown fields. If no value field has been found yet, check every part so that values are not
+  // silently dropped.
   const bool may_drop_values = files.size() > 1 && takes_open_role("rating", fields, options);
   for (const PartFile& file : may_drop_values ? files : later_parts(files)) {
     for (const JsonField& field : json_fields(beginning_of_part(file, options))) {
@@ -79,7 +81,7 @@ void require_same_columns(const std::vector<PartFile>& files, const ReadOptions&
       first = &file;
       first_names.assign(names.begin(), names.end());
     }
-    if (std::ranges::find_first_of(names, first_names) == names.end()) return;  // This line is no header.
+    if (std::ranges::find_first_of(names, first_names) == names.end()) return;  // This line is not a header.
     for (const std::string& name : first_names) {
       if (std::ranges::count(names, name) == 0) reject_part_without(name, file);
     }

@@ -1,4 +1,5 @@
-// Columns that only some parts of a table have. They must be noticed even if the first part lacks them.
+// Handles columns that only some part files of a table have. Such a column must be noticed even if the first part lacks
+// it.
 #pragma once
 
 #include <string>
@@ -11,18 +12,19 @@
 
 namespace concerto::data {
 
-/// Returns up to 64 evenly spaced later parts, whose columns count before reading begins. On an object store, where
-/// each part costs requests, it returns only the last one.
+/// Returns up to 64 evenly spaced parts other than the first, whose columns are inspected before reading begins. On an
+/// object store, where each part costs requests, returns only the last part.
 [[nodiscard]] std::vector<PartFile> later_parts(std::vector<PartFile> files);
 
-/// Returns whether a column of this name would take a role for which none of `fields` has a name.
+/// Returns whether a column called `name` would get a role (such as user, value or time) that no name in `fields`
+/// matches.
 [[nodiscard]] bool takes_open_role(const std::string& name, const std::vector<JsonField>& fields,
                                    const ReadOptions& options);
 
-/// Appends the fields of later parts of JSON lines that take an open role.
+/// Appends to `fields` the JSON fields of later parts for which `takes_open_role` is true.
 void add_later_fields(std::vector<JsonField>& fields, const std::vector<PartFile>& files, const ReadOptions& options);
 
-/// Throws Error{kBadInput} if the header of a part lacks a column that another part has. It opens every part.
+/// Throws Error{kBadInput} if the header of a part lacks a column that another part has. Opens every part.
 void require_same_columns(const std::vector<PartFile>& files, const ReadOptions& options);
 
 }  // namespace concerto::data

@@ -1,4 +1,5 @@
-// One line in full, whatever it holds: what is right, what is left out, and what an error says.
+// The parser's general path, which handles any line. It defines which lines are valid, which are skipped, and what the
+// error messages say.
 #include <algorithm>
 #include <utility>
 
@@ -22,14 +23,15 @@ const char* skip_remedy(const TextLayout& layout) {
                                  : kSkipRemedy;
 }
 
-/// Files that were joined have a header in their midst.
+/// Returns whether `line` repeats the header, as happens in concatenated files.
 bool is_header_again(const TextLayout& layout, std::string_view line) noexcept {
   if (line.ends_with('\r')) line.remove_suffix(1);
   if (line.starts_with("\xef\xbb\xbf")) line.remove_prefix(3);
   return !layout.header.empty() && line == layout.header;
 }
 
-/// " (user, item, value)" in the order of the file; empty if some column is none of the four that are read.
+/// Returns the roles of the columns in file order, as in " (user, item, value)". Returns an empty string if some column
+/// has no role.
 std::string column_roles(const TextLayout& layout) {
   const ColumnPlaces& places = layout.places;
   std::string roles;
@@ -50,7 +52,7 @@ std::string wrong_field_count(const TextLayout& layout, std::size_t found, std::
          ": " + quote(line);
 }
 
-/// Whether quotes enclose many lines that are complete records, as two stray quotes do.
+/// Returns whether a quoted field spans many lines that look like complete records, which indicates two stray quotes.
 bool encloses_records(std::string_view text, const TextLayout& layout) {
   constexpr std::size_t kManyLines = 20;
   Fields fields;
@@ -187,7 +189,8 @@ void TextParser::begin_elements(std::array<bool, 2> is_repeated) {
   if (is_repeated[1]) tidy_key(1, rules_.layout.places.item);
 }
 
-// Takes one entry for each element. The lists of a line run in parallel, and its other fields apply to all elements.
+// Adds one interaction for each list element. The lists of a line are read in parallel, and its other fields apply to
+// all elements.
 bool TextParser::take_lists() {
   const TextLayout& layout = rules_.layout;
   std::array<unsigned, 4> columns{};
@@ -228,7 +231,7 @@ bool TextParser::take_lists() {
 bool TextParser::take_entry() {
   const TextLayout& layout = rules_.layout;
   float value = 1.0F;
-  if (layout.places.has_events) {  // The type comes first, because a skipped event need not have an item.
+  if (layout.places.has_events) {  // Check the event type first, since a skipped event may have no item.
     const std::string_view type = fields_[layout.places.value];
     if (cell_kind(type) != CellKind::kData && !rules_.events.listed(type)) return skip_missing(layout.places.value);
     const std::optional<float> weight = rules_.events.weight_of(type);
@@ -263,7 +266,7 @@ bool TextParser::take_entry() {
 }
 
 bool TextParser::take_adjacency() {
-  while (fields_.back().empty()) fields_.pop_back();  // of a spreadsheet; some field holds something
+  while (fields_.back().empty()) fields_.pop_back();  // Drop a spreadsheet's padding. At least one field is not empty.
   tidy_key(0, 0);
   if (is_missing(0)) return skip_missing(0);
   if (!check_key(0, 0)) return !problem_;
@@ -293,7 +296,7 @@ bool TextParser::take_id(std::size_t side, unsigned field, std::uint32_t& id) {
   if (rules_.is_label[side]) return take_label(side, field, id);
   if (rules_.layout.is_index) return take_index(side, field, id);
   const std::string_view whole = whole_number(text);
-  const bool is_padded = whole.size() > 1 && whole[0] == '0' && !rules_.is_declared[side];  // "007" is text
+  const bool is_padded = whole.size() > 1 && whole[0] == '0' && !rules_.is_declared[side];  // "007" is a string id.
   const auto number = is_digits(whole) && !is_padded ? digits_value(whole) : exact_integer(text);
   if (number && *number < rules_.limit[side]) {
     id = static_cast<std::uint32_t>(*number);
@@ -349,7 +352,8 @@ bool TextParser::take_value(unsigned field, float& value) {
   }
   const ParsedFloat parsed = parse_value(text, rules_.layout.decimal_mark);
   value = parsed.kind == NumberKind::kFinite ? parsed.value : rules_.missing_value.value_or(1.0F);
-  // If the model ignores values, "not rated" is as good as any. Without names, a word may be a header that was missed.
+  // If the model ignores values, text such as "not rated" is acceptable. But if no header was detected, such a word may
+  // belong to a missed header, so it is still checked.
   if (rules_.missing_value && (rules_.layout.read_as.has_header || cell_kind(text) != CellKind::kData)) return true;
   switch (parsed.kind) {
     case NumberKind::kFinite:
@@ -370,7 +374,7 @@ bool TextParser::take_time(unsigned field, std::int64_t& time) {
   if (parsed || is_missing_time_cell(fields_[field])) return true;
   reject_line(field + 1, quote(fields_[field]) + " " + kNoTimestamp);
   if (problem_ || !rules_.may_lack_times) return false;
-  --skipped_;  // As with a missing time, the line stays if it can do without one.
+  --skipped_;  // As with a missing time, the line is kept because times are optional.
   return true;
 }
 
