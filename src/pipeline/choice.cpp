@@ -1,4 +1,4 @@
-// See choice.hpp.
+// Plans, trains and scores the candidates of model.auto and model.loss = "auto" (see choice.hpp).
 #include "pipeline/choice.hpp"
 
 #include <algorithm>
@@ -69,7 +69,7 @@ double days_of_log(std::span<const double> seconds) {
   return (data::HourlyCounts(seconds).end().seconds - data::start_of_latest(seconds, 0.99)) / data::kDayInSeconds;
 }
 
-/// Returns a half-life that suits the length of the log, and then a longer and a shorter one.
+/// Returns a trend half-life that suits an interaction log of this many `days`, followed by a longer and a shorter one.
 std::vector<std::string> trends_to_try(double days, const Log& log) {
   if (days > 28.0) return {"7d", "28d", "2d"};
   if (days > 4.0) return {"1d", "4d", "6h"};
@@ -80,7 +80,7 @@ std::vector<std::string> trends_to_try(double days, const Log& log) {
   return {};
 }
 
-/// Plans the own counts of a model that recommends repeats.
+/// Adds the repeat settings to `plan` if the model recommends repeats. They weight each user's own item counts.
 void plan_own_counts(const Config& config, const ChoiceData& data, tune::Plan& plan, const Log& log) {
   if (!config.model.automatic || !config.model.repeats || config.model.objective != "implicit") return;
   plan.tries_repeat_weight = is_open_key(config, "model.repeat_weight");
@@ -96,7 +96,8 @@ void plan_own_counts(const Config& config, const ChoiceData& data, tune::Plan& p
   if (days_of_log(*data.seconds) <= 28.0) plan.repeat_half_lives = {"7d", "30d", "1d"};
 }
 
-/// Unless the user names a metric, model.auto goes by NDCG, which is less noisy than recall.
+/// Returns the metric by which candidates are compared. For implicit feedback, model.auto uses NDCG unless the user
+/// sets a metric, because NDCG is less noisy than recall.
 Metric metric_of_choice(const Config& config) {
   std::vector<Metric> metrics = train_options(config).metrics;
   if (config.model.objective == "implicit") {
@@ -110,7 +111,8 @@ Metric metric_of_choice(const Config& config) {
   return metric;
 }
 
-/// The first users are the ones that are measured, so the members take the chunks in turn.
+/// Assigns the chunks of users to the workers round-robin. Only the first users are evaluated, so contiguous shares
+/// would be unbalanced.
 data::OwnUsers chunks_in_turn(const data::Team& team, RowIndex users) {
   std::vector<RowRange> rows;
   for (std::size_t chunk = team.index(); chunk < chunk_count(users); chunk += team.size())
@@ -157,7 +159,7 @@ class CandidateScorer {
   tune::Scored operator()(const tune::Candidate& candidate, const tune::Scored* best) const try {
     Config config = fit_to_data(candidate.for_data(shape_), shape_);
     config.output = {};
-    config.model.warm_start.clear();  // That model may have seen the validation set.
+    config.model.warm_start.clear();  // The warm-start model may have seen the validation set.
     const auto training_of = [](const tune::Candidate& one) {
       return std::tie(one.config.model.loss, one.config.model.feature_strength);
     };
@@ -196,7 +198,8 @@ class CandidateScorer {
   }
 
  private:
-  /// Solved rows follow a new penalty within a few epochs, so they start from those of a `similar` model.
+  /// Trains a candidate. Solvers that solve linear systems adapt to a new penalty within a few epochs, so they start
+  /// from the factors of a `similar` model if there is one.
   [[nodiscard]] std::shared_ptr<const Model> train_rows(const Config& config, const Model* similar) const {
     TrainOptions options = trial_options(config);
     give_priors(features_, options);
@@ -215,7 +218,7 @@ class CandidateScorer {
                              : train(engine_.backend(), data_.train, nullptr, nullptr, options, start, {}, stop_);
     const auto model = std::make_shared<Model>(trained_model(result, options, data_.train, config));
     add_training_facts({}, data_.train, options.epochs, *model);
-    // Only the first users are measured, so each candidate reads these instead of copying all.
+    // Only the first users are evaluated, so each candidate reads them on demand instead of copying all users.
     if (!model->read_users)
       model->read_users = reader_of(std::exchange(model->users, FactorTable::partial(model->users.shape())));
     return model;

@@ -1,4 +1,4 @@
-// model.auto and model.loss = "auto": trains and scores the candidates of tune/plan.hpp.
+// Implements model.auto and model.loss = "auto" by training and scoring the candidates of tune/plan.hpp.
 #pragma once
 
 #include <functional>
@@ -16,25 +16,27 @@
 namespace concerto {
 
 struct ChoiceReport {
-  std::string basis;  ///< The metric and the validation set.
+  std::string basis;  ///< A description of the metric and the validation set.
   std::vector<tune::Choice> choices;
 };
 
-/// The workers of a job that compare the candidates together. Each has the whole sample and all of its factors.
+/// The workers of a job that compare the candidates together. Each holds the whole sample and all of its factors.
 struct ChoiceTeam {
   data::Team team{};
-  /// Trains on all members, and gives each the result of one process. If it is empty, each member trains alone.
+  /// Trains on all workers together, and gives each the result that a single process would get. If it is empty, each
+  /// worker trains alone.
   std::function<TrainResult(const Dataset&, const TrainOptions&, const std::optional<WarmStart>&)> train{};
-  unsigned local_workers = 1;                 ///< They share the memory of this machine.
-  const PreparedDirectory* stored = nullptr;  ///< See LoadedData.
+  unsigned local_workers = 1;                 ///< The number of workers that share this machine's memory.
+  const PreparedDirectory* stored = nullptr;  ///< See `LoadedData::stored`.
   std::span<const VisitEntry> validation_visits{};
 };
 
-/// Returns a line such as "trend of 7d: 0.1200 (+0.0359, standard error 0.0041), chosen".
+/// Returns a line such as "trend of 7d: 0.1200 (gain +0.0359, standard error 0.0041), chosen".
 [[nodiscard]] std::string describe(const tune::Choice& choice);
 
-/// Puts the chosen settings into `config`. A warm start keeps the loss of its model. Of large data, only a sample of
-/// the users takes part. Throws Error{kCancelled} after a stop request. All `workers` call this together.
+/// Compares the candidates, and writes the chosen settings into `config`. A warm start keeps the loss of its model. On
+/// large data, only a sample of the users is used. Throws Error{kCancelled} after a stop request. All `workers` call
+/// this together.
 ChoiceReport choose_settings(Config& config, const Dataset& train, const SharedHeldOut& validation,
                              const TrainingFeatures& features, Engine& engine, const Log& log,
                              const std::stop_token& stop, const ChoiceTeam& workers = {});

@@ -1,4 +1,4 @@
-// See choice_data.hpp.
+// Samples users and holds out a validation set for model.auto (see choice_data.hpp).
 #include "pipeline/choice_data.hpp"
 
 #include <algorithm>
@@ -19,19 +19,21 @@ namespace {
 
 constexpr double kValidationShare = 0.1;
 
-/// Rows are in random order, so the first chunks are a sample. model.auto trains about five models on it.
+/// Returns the users of the sample. Rows are in random order, so the first chunks are a random sample. It is kept
+/// small, because model.auto trains about five models on it.
 RowRange sample_of_users(const Config& config, const Dataset& data, std::uint64_t room, const Log& log) {
   constexpr EntryIndex kFewestEntries = 5'000'000;
   constexpr EntryIndex kLargestSample = 20'000'000;
   constexpr RowIndex kMostUsers = 1'000'000;
-  constexpr std::uint64_t kBytesOfEntry = 48;    // with its time, while the sample is split
-  constexpr std::uint64_t kCopiesOfFactors = 5;  // of the best model and a candidate, trained and adjusted
+  constexpr std::uint64_t kBytesOfEntry = 48;    // Includes the timestamp and the copies during the split.
+  constexpr std::uint64_t kCopiesOfFactors = 5;  // The best model and a candidate, trained and adjusted.
   const RowLengths users = data.lengths(Side::kUsers);
   const EntryIndex entries =
       config.model.automatic ? std::clamp(users.entries() / 10, kFewestEntries, kLargestSample) : kLargestSample;
   const std::uint64_t row_bytes = kCopiesOfFactors * FactorTable::bytes({1, config.model.rank, false});
   const auto bytes_for = [&](RowIndex rows) { return kBytesOfEntry * users.offsets[rows] + row_bytes * rows; };
-  // A smaller sample does not save the memory of the items, so they may not leave it too small to choose by.
+  // Reserve memory for the item factors, but at most three quarters of `room`. A smaller sample does not shrink them,
+  // and the sample must stay large enough for a reliable choice.
   room -= std::min(row_bytes * data.lengths(Side::kItems).rows, room - room / 4);
   RowIndex end = 0;
   for (RowIndex chunk = 0; end < std::min(users.rows, kMostUsers) && users.offsets[end] < entries; ++chunk) {
@@ -48,12 +50,12 @@ RowRange sample_of_users(const Config& config, const Dataset& data, std::uint64_
 
 struct DatedSample {
   CompressedRows pairs;
-  std::vector<std::int64_t> times;  ///< The latest time of each pair, or none.
+  std::vector<std::int64_t> times;  ///< The latest timestamp of each pair. Empty if timestamps are not used.
   std::span<const MergedEntry> merged;
   bool has_ratings;
-  std::vector<bool> is_merged = std::vector<bool>(pairs.entries());  ///< Most pairs need no search in `merged`.
+  std::vector<bool> is_merged = std::vector<bool>(pairs.entries());  ///< Spares most pairs a search in `merged`.
 
-  /// A dislike cannot be a hit.
+  /// Returns whether a pair may be used for validation. A dislike cannot be a hit.
   [[nodiscard]] bool can_test(EntryIndex entry) const { return has_ratings || pairs.value(entry) > 0.0F; }
   /// Returns the interactions of a pair before its latest one.
   [[nodiscard]] std::span<const MergedEntry> earlier(EntryIndex entry) const {
@@ -62,10 +64,10 @@ struct DatedSample {
   }
 };
 
-/// For each pair of a sample, how many of its latest interactions are held out.
+/// For each user-item pair of a sample, the number of its latest interactions that are held out.
 using HeldCounts = std::vector<std::uint32_t>;
 
-/// Holds out some interactions of the first users, and never a user's last one.
+/// Holds out random interactions until `users` users have some. Every user keeps at least one interaction for training.
 HeldCounts hold_out_at_random(const DatedSample& sample, RowIndex users, std::uint64_t seed) {
   const CompressedRows& all = sample.pairs;
   HeldCounts cut(all.entries());
@@ -84,7 +86,7 @@ HeldCounts hold_out_at_random(const DatedSample& sample, RowIndex users, std::ui
 
 constexpr RowIndex kFewestScoredUsers = 30;
 
-/// Returns the first users who have only held-out interactions.
+/// Returns a sample of the users whose interactions are all held out, as visits of new users.
 std::vector<VisitEntry> visits_after_cut(const DatedSample& sample, const HeldCounts& cut) {
   const CompressedRows& pairs = sample.pairs;
   std::vector<VisitEntry> visits;
@@ -103,7 +105,8 @@ std::vector<VisitEntry> visits_after_cut(const DatedSample& sample, const HeldCo
   return visits;
 }
 
-/// A bot can fill the latest lines, so the cut is moved back until it holds out its share of the other users' lines.
+/// Moves the time cutoff so that it holds out `share` of the interactions of ordinary users. A single bot can otherwise
+/// account for most of the latest interactions.
 void cut_without_bots(const RawRatings& events, RowIndex users, double share, std::vector<Part>& parts) {
   constexpr RowIndex kLeastUsers = 100;
   constexpr int kMostBots = 3;
@@ -130,7 +133,8 @@ void cut_without_bots(const RawRatings& events, RowIndex users, double share, st
   }
 }
 
-/// Returns nothing if the times leave neither enough users on both sides of the cut, nor enough visits after it.
+/// Holds out the latest interactions. The result is empty if that leaves neither enough users with interactions on both
+/// sides of the cutoff, nor enough new users after it.
 HeldCounts hold_out_latest(const DatedSample& sample, const SplitOptions& split, ThreadPool& pool) {
   const CompressedRows& pairs = sample.pairs;
   RawRatings events;
@@ -209,7 +213,7 @@ ChoiceData divided(const DatedSample& sample, const HeldCounts& cut, const IdMap
           std::move(earlier_entries)};
 }
 
-/// Keeps the held-out interactions of the first `users` that have both these and training interactions.
+/// Restricts the validation set to the first `users` users that have both held-out and training interactions.
 void keep_measured_users(ChoiceData& data, RowIndex users) {
   const CompressedRows held = data.validation.known.view();
   const CompressedRows trained = data.train.by_user();

@@ -13,20 +13,23 @@
 
 namespace concerto {
 
-/// The users are the first rows of the training data, and the items have the same rows as there.
+/// The users are the first rows of the full training data, and the items keep their row numbers.
 struct ChoiceData {
   Dataset train;
   HeldOut validation;
-  std::string description;                             ///< of the validation set, for people
-  std::shared_ptr<const std::vector<double>> seconds;  ///< The times of `train`. Null after a split at random.
-  std::vector<data::EarlierTime> earlier{};            ///< The other times of its pairs, with model.repeats.
-  /// Users who first appear after the cut. They are there only if they far outnumber those of `validation`.
+  std::string description;  ///< A human-readable description of the validation set.
+  /// The timestamp of each interaction in `train`. Null after a random split.
+  std::shared_ptr<const std::vector<double>> seconds;
+  std::vector<data::EarlierTime> earlier{};  ///< The earlier timestamps of repeated pairs, with model.repeats.
+  /// The interactions of users who first appear after the time cutoff. Empty unless these users far outnumber those of
+  /// `validation`, or `validation` has too few users.
   std::vector<VisitEntry> visits{};
 };
 
-/// Uses `validation` and its `visits` if model.auto is set and it is there. Otherwise interactions are held out in the
-/// manner of data.split, which by default is by time if the data has times. The result does not depend on the number of
-/// threads. The sample and its models take at most about `room` bytes. `stored` is as in LoadedData.
+/// Builds the sample and its validation set. With model.auto, it uses `validation` and its `visits` if that set exists,
+/// and otherwise holds out interactions in the manner of data.split, by default by time. Without model.auto or usable
+/// timestamps, it holds them out at random. The result does not depend on the number of threads. The sample and its
+/// models take at most about `room` bytes. For `stored`, see `LoadedData::stored`.
 [[nodiscard]] ChoiceData choice_data(const Config& config, const Dataset& data, const PreparedDirectory* stored,
                                      const SharedHeldOut& validation, std::span<const VisitEntry> visits,
                                      std::uint64_t room, ThreadPool& pool, const Log& log);

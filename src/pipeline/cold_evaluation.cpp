@@ -1,4 +1,5 @@
-// See cold_evaluation.hpp. A part is measured as a smaller model that has only the part's items.
+// Evaluates the warm and cold parts of a test set (see cold_evaluation.hpp). Each part is evaluated with a smaller
+// model that has only the part's items.
 #include "pipeline/cold_evaluation.hpp"
 
 #include <algorithm>
@@ -18,7 +19,8 @@
 namespace concerto {
 namespace {
 
-/// The entries of some users whose items are among the ascending `items`. Columns become places in `items`.
+/// Returns the interactions between the users that `is_kept_user` accepts and `items`, which must be ascending. The
+/// columns of the result are indices into `items`.
 template <class IsKept>
 CompressedMatrix entries_among(const CompressedRows& all, std::span<const RowIndex> items, const IsKept& is_kept_user) {
   std::vector<RowIndex> places(all.column_count, kNoRow);
@@ -43,7 +45,7 @@ void clear_factors(FactorTable& table, bool keeps_biases) {
 
 class PartEvaluator {
  public:
-  /// The part has the interactions of cold or warm users with `items`.
+  /// The part consists of the test interactions with `items`, either of the cold users or of the warm users.
   PartEvaluator(const Model& model, const EvaluationTask& task, std::vector<RowIndex> items, bool has_cold_users,
                 Backend& backend, ThreadPool& pool)
       : model_(model), task_(task), items_(std::move(items)), backend_(backend), pool_(pool) {
@@ -75,7 +77,8 @@ class PartEvaluator {
     return values;
   }
 
-  /// An item's score is the sum of its cosine similarities to the user's items.
+  /// Evaluates the content-only baseline. An item's score is the sum of the cosine similarities between its features
+  /// and those of the user's items.
   [[nodiscard]] std::optional<MetricValues> content_only() const {
     if (rankings_.empty() || !task_.item_content || !task_.trained) return std::nullopt;
     CompressedMatrix content = task_.item_content();
@@ -112,7 +115,8 @@ class PartEvaluator {
   }
 
  private:
-  /// If a side is `unknown`, only the mean and the biases of the other side count.
+  /// Evaluates the model on the part. If a side is `unknown`, predictions use only the mean and the other side's
+  /// biases.
   [[nodiscard]] MetricValues measure(const std::vector<Metric>& metrics, std::optional<Side> unknown) const {
     Model part;
     part.objective = model_.objective;
@@ -150,7 +154,7 @@ class PartEvaluator {
   std::vector<Metric> ratings_;
 };
 
-/// Some visits, with a row for each.
+/// A range of visits as matrices with one row per visit: the items to fold in (`given`) and those to predict (`later`).
 struct VisitRows {
   VisitRows(const Model& model, std::span<const VisitEntry> visits, RowRange rows)
       : given{rows.size(), model.items.rows(), {0}, {}, {}}, later{given, {}} {
@@ -179,7 +183,7 @@ struct VisitRows {
 
   CompressedMatrix given;
   HeldOut later;
-  std::vector<double> places;  ///< in time, of each given item
+  std::vector<double> places;  ///< The position in time of each item in `given`.
 };
 
 }  // namespace
@@ -202,7 +206,7 @@ std::optional<PartMetrics> evaluate_visits(const Model& model, std::span<const V
       data::weigh_by_recency(weights, own.places, recency);
     const FoldIn solve = make_row_solver(fold_in_options_of(model))->fold_in(backend, fixed_items(model));
     FactorTable users = solve(backend, weights.view(), nullptr);
-    std::ranges::fill(weights.values, 1.0F);  // Each given item is also an own item of one day.
+    std::ranges::fill(weights.values, 1.0F);  // For the user's own item counts, each folded-in item counts once.
     measures.add(std::move(users), own.later, own.given.view(), {rows}, weights.view());
   }
   PartMetrics part{std::string(kNewUsersPart), whole.entries(), measures.values(whole, team)};
@@ -247,7 +251,8 @@ bool do_features_help(const PartMetrics& part) {
   if (!part.without_features || part.interactions < kEnoughToTell) return true;
   const double without = part.without_features->at(name);
   if (!parse_metric(name).higher_is_better()) return value < 0.9995 * without;
-  const double margin = part.name == "cold_items" ? 0.25 : 0.0;  // Random orders vary more.
+  // The baseline of cold items is a random order, which is noisier.
+  const double margin = part.name == "cold_items" ? 0.25 : 0.0;
   return value >= without + margin * std::min(without, 1.0 - without);
 }
 

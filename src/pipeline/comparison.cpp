@@ -1,5 +1,6 @@
-// The two models have their users in different rows. The run's users are taken in groups, and the old model's factors
-// of each group are gathered, so that neither model needs to be in memory at once.
+// Compares a new model with the previous one (see comparison.hpp). The two models store their users in different rows.
+// The run's users are processed in groups, and the previous model's factors are gathered for each group, so that
+// neither model has to be in memory as a whole.
 #include "pipeline/comparison.hpp"
 
 #include <algorithm>
@@ -23,12 +24,12 @@
 namespace concerto {
 namespace {
 
-/// Data loses some entries from night to night.
+/// The fraction of the previous training set that should still be present. Data loses a few interactions between runs.
 constexpr double kNearlyAll = 0.9;
-/// New users below this share change a mean by less than chance does.
+/// A smaller fraction of new users changes a mean by less than its noise.
 constexpr double kHardlyAny = 0.01;
 
-/// Cuts the own users into groups. All members get equally many, of which the last ones may be empty.
+/// Splits this worker's users into groups. All workers get the same number of groups, so the last ones may be empty.
 std::vector<RowRange> groups_of(const Model& old, const MeasuredRun& run) {
   const ComparisonSizes sizes(old.users.shape(), run.trained.rows, run.trained.entries(), run.own.team.size());
   std::vector<RowRange> groups = cut_batches(run.trained.rows, sizes.user_bytes, sizes.group_bytes);
@@ -36,7 +37,8 @@ std::vector<RowRange> groups_of(const Model& old, const MeasuredRun& run) {
   return groups;
 }
 
-/// Returns test pairs without the repeats, which an earlier model may know without a leak.
+/// Returns the test pairs, without those in `trained` if the metrics score repeats. An earlier model may know such
+/// repeated pairs without any leakage.
 CompressedMatrix first_pairs(const HeldOut& test, const CompressedRows& trained, const MeasuredRun& run) {
   return run.metrics.front().includes_seen ? without_pairs(test.known.view(), trained) : test.known;
 }
@@ -45,7 +47,7 @@ void add_overlap(Overlap& sum, const Overlap& part) {
   sum = {sum.compared + part.compared, sum.common + part.common, part.sampled};
 }
 
-/// Measures the old model on the run's test set.
+/// Evaluates the previous model on the run's test set.
 class OldMeasures {
  public:
   OldMeasures(const StoredPrevious& old, const Model& model, const MeasuredRun& run)
@@ -79,7 +81,7 @@ class OldMeasures {
   }
 
   void warn(const std::string& name, const Log& log) const {
-    if (old_->counts_otherwise()) return;  // Samples of pairs depend on how ids are written.
+    if (old_->counts_otherwise()) return;  // The hashed samples of pairs are not comparable if the id bases differ.
     if (trained_.sampled > 0 && trained_.of_sample() < kNearlyAll) {
       log.warn(fmt::format(
           "{:.0f}% of the training interactions of {} are missing from this data and cannot be excluded from its "
@@ -96,7 +98,7 @@ class OldMeasures {
       return overlap(old_->model().trained_pairs, entries.view(), LocalRows(users), model_->user_ids, model_->item_ids,
                      run_->pool);
     };
-    std::vector<RowIndex> rows(group.size(), kNoRow);  // It has only the users of the test set.
+    std::vector<RowIndex> rows(group.size(), kNoRow);  // Only the users of the test set get a row.
     for (RowIndex row = 0; row < group.size(); ++row) {
       if (test.known.view().count(row) > 0) rows[row] = old_->user_rows()[group.begin + row];
     }
@@ -110,7 +112,7 @@ class OldMeasures {
     const HeldOut part = held_out(test, rows);
     if (part.entries() == 0) rows.clear();
     const RowIndex any = rows.empty() ? 0 : std::min(std::ranges::min(rows), facts_.users - 1);
-    std::ranges::replace(rows, kNoRow, any);  // These rows have no entries.
+    std::ranges::replace(rows, kNoRow, any);  // These users have no interactions, so any row will do.
     FactorTable factors = old_->users(rows);
     const CompressedMatrix counts = old_->own_counts(rows);
     if (!rows.empty()) measures_.add(std::move(factors), part, seen.view(), users, counts.view());
@@ -122,7 +124,8 @@ class OldMeasures {
     });
   }
 
-  /// Renumbers the items, and counts what the old model does not know.
+  /// Translates a held-out set to the previous model's item rows, and counts the users and interactions that are
+  /// unknown to that model.
   [[nodiscard]] HeldOut held_out(const HeldOut& from, std::span<const RowIndex> old_rows) {
     const auto user = [&](RowIndex row) { return row == kNoRow || old_rows[row] == kNoRow ? kNoRow : row; };
     const auto item = [this](RowIndex row) { return row == kNoRow ? kNoRow : old_->item_rows()[row]; };
@@ -150,9 +153,9 @@ class OldMeasures {
   bool ranks_;
   HeldOutFacts test_;
   BatchMeasures measures_;
-  HeldOutFacts facts_;  ///< of the test set as the old model sees it
-  Overlap trained_;     ///< of the run's training set with the old model's
-  Overlap tested_;      ///< of the test set with it
+  HeldOutFacts facts_;  ///< The counts of the test set, as the previous model sees it.
+  Overlap trained_;     ///< The overlap between the training sets of the run and of the previous model.
+  Overlap tested_;      ///< The overlap between the test set and the previous model's training set.
 };
 
 MetricValues measure_without_new_users(const Model& model, const MeasuredRun& run, const std::vector<Metric>& metrics,
@@ -232,7 +235,7 @@ Comparison compare_with(const std::filesystem::path& path, const Model& model, c
   for (Metric& metric : metrics) metric.includes_seen = false;
   const MeasuredRun fair{seen.view(), test, metrics, run.clips, run.backend, run.pool, run.own};
   Comparison comparison = compare_models(old, name, model, fair, log);
-  // Rankings without the new users take precedence, because the first value of a name counts.
+  // Lookups find the first value of a name, so rankings without the new users take precedence over these values.
   std::ranges::copy(measure_model(model, test, seen.view(), metrics, run.clips, run.backend, run.own).values,
                     std::back_inserter((comparison.now ? *comparison.now : comparison.now.emplace()).values));
   return comparison;

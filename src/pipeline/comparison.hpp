@@ -1,4 +1,4 @@
-// Measures the model that a run is about to replace, for the conditions of output.publish_if.
+// Evaluates the model that a run is about to replace, for the conditions of output.publish_if.
 #pragma once
 
 #include <filesystem>
@@ -8,7 +8,7 @@
 
 namespace concerto {
 
-/// What a run trained on and measures with. The matrices have the users of `own`.
+/// A run's training set, test set and evaluation settings. The matrices hold only the users of `own`.
 struct MeasuredRun {
   CompressedRows trained;
   const HeldOut& test;
@@ -19,18 +19,20 @@ struct MeasuredRun {
   data::OwnUsers own{};
 };
 
-/// A model beside the one that it may replace.
+/// The result of comparing a new model with the previous one, which it may replace.
 struct Comparison {
-  std::optional<MetricValues> previous;  ///< nothing where it cannot be measured
-  /// The new model on the users and pairs that are fair to both. Nothing if that is about the whole test set.
+  std::optional<MetricValues> previous;  ///< The previous model's metrics, or nothing if it cannot be evaluated.
+  /// The new model's metrics on the users and pairs that are fair to both models. Empty if these make up nearly the
+  /// whole test set.
   std::optional<MetricValues> now;
-  bool is_waived = false;  ///< The test set has nothing on which the previous model could be measured fairly.
+  bool is_waived = false;  ///< Whether the test set has nothing on which the previous model can be evaluated fairly.
 };
 
-/// `previous` is what `concerto evaluate` would say of the model at `path` on the run's test part, with the run's
-/// training entries left out; `model` is the run's. Warns of what speaks against the comparison: entries that the old
-/// model was trained on, or that are no longer there to be left out. The errors of load_model.
-/// The members of a team call this together.
+/// Compares the run's new `model` with the model at `path`. `Comparison::previous` is what `concerto evaluate` would
+/// report for that model on the run's test set, with the run's training interactions excluded. Warns if the comparison
+/// is biased, because the previous model was trained on test interactions, or because some of its training interactions
+/// are no longer in the data and cannot be excluded. Throws the errors of `load_model`. All workers of the team call
+/// this together.
 [[nodiscard]] Comparison compare_with(const std::filesystem::path& path, const Model& model, const MeasuredRun& run,
                                       const Log& log);
 

@@ -1,4 +1,4 @@
-// The checks of a test set, the model's metrics and the baselines.
+// Checks a test set, and computes the metrics of a model and its baselines (see evaluation.hpp).
 #include "pipeline/evaluation.hpp"
 
 #include <algorithm>
@@ -24,12 +24,13 @@
 namespace concerto {
 namespace {
 
-/// If more of the pairs are known, they are the training data.
+/// If the model knows more than this fraction of the test pairs, they are taken to be training data and not repeats.
 constexpr double kMoreThanRepeats = 0.95;
 constexpr std::size_t kMoreThanChance = 10;
 
-/// With repeats, a known pair is no leak, unless its line is from before the end of the model's log. Returns false if
-/// the times cannot tell.
+/// Warns if the model was trained on test interactions, judging by their timestamps. With repeats, a known pair is a
+/// leak only if its test interaction is not later than the end of the training data. Returns false if the timestamps
+/// cannot decide this.
 bool check_for_early_lines(const Model& model, const EvaluationTask& task, ThreadPool& pool, const FitLog& log) try {
   const Model& stored = task.stored != nullptr ? *task.stored : model;
   const double end = end_of_log(stored).seconds;
@@ -56,7 +57,8 @@ bool check_for_early_lines(const Model& model, const EvaluationTask& task, Threa
   return false;
 }
 
-/// With repeats, the histories of folded-in users may share pairs with the test set, but hardly all of them.
+/// Warns if the histories of folded-in users contain nearly all of their test pairs. With repeats, some overlap is
+/// expected.
 void check_histories(const Model& model, const Model& stored, const CompressedRows& trained, const EvaluationTask& task,
                      const FitLog& log) {
   const CompressedRows test = task.test.known.view();
@@ -85,7 +87,7 @@ void check_test_set(const Model& model, const EvaluationTask& task, ThreadPool& 
     throw Error(ErrorCode::kBadInput, "other lists and values for each user need a metric such as recall@20",
                 "metrics");
   log_not_positive(test.not_positive, task.test_name, log.log());
-  const bool has_ids = test.user_ids.ids > 0;  // A prepared directory has rows instead.
+  const bool has_ids = test.user_ids.ids > 0;  // A prepared directory stores row numbers instead of ids.
   if (has_ids) log_match(task.test_name, test, "the model", log);
   if (has_rating_metric(task.metrics) && !model.objective.is_implicit()) {
     DatasetOptions warning;
@@ -126,7 +128,7 @@ MetricValues measure_ranking(const ItemPopularity& popularity, const HeldOut& te
   return values_of_team(sums, metrics, whole, own.team);
 }
 
-/// evaluate_popularity without a second copy of the training set.
+/// Evaluates the popularity baseline like `evaluate_popularity`, but needs no second copy of the training set by item.
 MetricValues popularity_baseline(const HeldOut& test, const CompressedRows& trained, const CompressedRows& excluded,
                                  std::span<const RowIndex> order, const std::vector<Metric>& metrics,
                                  const data::OwnUsers& own) {
@@ -242,7 +244,7 @@ std::optional<MetricValues> evaluate_own_most_frequent(const Model& model, const
 void warn_of_recent_popularity(const Model& model, const MetricValues& values,
                                const std::optional<MetricValues>& recent, const Log& log) {
   if (!recent || recent->standard_errors.empty()) return;
-  const std::string& name = recent->standard_errors.front().first;  // the first metric that is not coverage
+  const std::string& name = recent->standard_errors.front().first;  // The first metric that is not coverage.
   const double simple = recent->at(name);
   const double own = values.find(name).value_or(1.0);
   if (own > simple || own == 1.0 || simple == 0.0) return;
@@ -287,7 +289,7 @@ Evaluated evaluate_model(const Model& model, const EvaluationTask& task, Engine&
   if (!stored.seen || !was_updated(stored) || scores_repeats) return evaluate_as_given(model, task, engine, log);
   HeldOut rest = task.test;
   const CompressedMatrix taken = take_trained_pairs(rest, model, stored);
-  // If nothing else is left, the caller is measuring the fit to training data, and gets a warning that says so.
+  // If no other pairs remain, the caller is evaluating the fit to the training data, and gets a warning that says so.
   if (taken.columns.empty() || rest.known.columns.empty()) return evaluate_as_given(model, task, engine, log);
   log.misfit(
       fmt::format("{}: {} of the {} interactions are not evaluated, because the model was trained or updated with them",
@@ -299,7 +301,7 @@ Evaluated evaluate_model(const Model& model, const EvaluationTask& task, Engine&
   fair.measure = task.measure;
   if (fair.trained && stored.user_ids.has_rows_of(model.user_ids) &&
       count_common(taken.view(), *fair.trained) < taken.columns.size()) {
-    fair.trained = stored.seen->trained.rows;  // Otherwise these pairs would take up the first places of the lists.
+    fair.trained = stored.seen->trained.rows;  // Exclude the updated pairs too, or they would top the lists.
   }
   return evaluate_as_given(model, fair, engine, log);
 }

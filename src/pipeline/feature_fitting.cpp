@@ -1,4 +1,4 @@
-// See feature_fitting.hpp.
+// Loads side features, fits their maps and adds cold rows (see feature_fitting.hpp).
 #include "pipeline/feature_fitting.hpp"
 
 #include <algorithm>
@@ -26,7 +26,7 @@ namespace {
 
 constexpr std::uint32_t kFinalRidgeSteps = 50;
 
-/// An item that a filter has removed is not new.
+/// Removes the `filtered` ids from the cold items. An item whose interactions a filter has removed is not new.
 void drop_cold_ids(EncodedRows& cold, const std::vector<std::string>& filtered, const Log& log) {
   const IdMap ids = IdMap::labels(filtered, kRowOrderSeed, 0);
   const auto is_filtered = [&ids](const std::string& id) { return ids.find(id).has_value(); };
@@ -66,7 +66,8 @@ SideFeatures fit_side(const Model& model, Side side, const LoadedFeatures& loade
 
 bool is_measured_in_training(const SharedHeldOut& held_out, const Dataset& train, const DataConfig& data) {
   if (!held_out.is_there() || (data.item_features.empty() && data.user_features.empty())) return true;
-  // If ids are indices, a cold one has a row too. Usually the first users decide.
+  // If ids are indices, a cold id has a row too, so check for training interactions. The first chunk of users usually
+  // settles the question.
   const RowLengths users = train.lengths(Side::kUsers);
   const auto is_warm_item = [items = train.lengths(Side::kItems)](RowIndex item) { return items.count(item) > 0; };
   for (RowIndex chunk = 0; held_out.facts().known_entries > 0 && chunk < chunk_count(users.rows); ++chunk) {

@@ -1,4 +1,4 @@
-// See finishing.hpp.
+// Completes a trained model and computes its final metrics (see finishing.hpp).
 #include "pipeline/finishing.hpp"
 
 #include <utility>
@@ -34,7 +34,7 @@ DatedRows training_times(const Config& config, const Dataset& train, const Prepa
                          const data::OwnUsers& own) {
   const ReadingRules rules = reading_rules(config);
   const data::Team& team = own.team;
-  // A job decides as one process does, so that their models agree.
+  // A job decides by the size of the whole data, as a single process does, so that both produce the same model.
   const bool are_wanted =
       rules.is_implicit && rules.wants_times && do_times_fit(train.entries(), {config.compute.memory_limit_bytes});
   DatedRows dated{{}, nullptr, own};
@@ -67,7 +67,7 @@ DatedRows training_times(const Config& config, const Dataset& train, const Prepa
     if (rules.keep_times || error.code() != ErrorCode::kBadInput) throw;
     return dated;
   }
-  // Directories that an earlier release has prepared may still have late times.
+  // Clamp timestamps to the end of the log. A directory that an earlier release prepared may still have late outliers.
   dated.end = data::HourlyCounts(seconds, team).end();
   for (double& time : seconds) time = std::min(time, dated.end.seconds);
   dated.seconds = std::make_shared<const std::vector<double>>(std::move(seconds));
@@ -107,7 +107,7 @@ void measure_finished(Model& model, const TrainingSetup& setup, const LoadedData
     outcome.recent_popularity = evaluate_recent_popularity(model, *outcome.test, seen, options.metrics, own);
     outcome.own_most_frequent = evaluate_own_most_frequent(model, *outcome.test, seen, options.metrics, own);
   }
-  // Nobody is kept waiting for metrics after a stop.
+  // After a stop request, do not make the user wait for metrics.
   if (!rewrites_rows(setup.config, data) || own.team.any(result.was_stopped)) return;
   const auto measure = [&](const HeldOut& part) -> std::optional<MetricValues> {
     if (has_ranking(options.metrics) && !own.team.any(part.facts().has_known_user)) return std::nullopt;
@@ -128,7 +128,7 @@ void measure_finished(Model& model, const TrainingSetup& setup, const LoadedData
   outcome.parts = evaluate_parts(model, task, engine.backend(), engine.pool());
 }
 
-/// Measures the new users of the test set, and removes ranking metrics that cover nobody.
+/// Evaluates the new users of the test set, and removes ranking metrics that cover no users.
 void complete_metrics(Model& model, const TrainingSetup& setup, const LoadedData& data, TrainingOutcome& outcome,
                       Engine& engine, const Log& log, const data::Team& team) {
   std::optional<MetricValues>& test = outcome.result.final_test;
@@ -151,7 +151,8 @@ void complete_rows(Model& model, const Config& config, const Dataset& train, con
   add_features(model, features, train, train_options(config), engine.pool(), data.own);
   data.by_user = trained_rows(model, train, data.own);
   adjust_model(model, config, data, engine, log);
-  // A single worker that saves a failed job has no memory for all users, and reads them only once.
+  // Only a team caches its users. A single worker that saves a failed job lacks the memory for all users, and reads
+  // them only once.
   if (config.model.recency > 0.0 && data.own.team.size() > 1) hold_own_users(model, data.own);
 }
 

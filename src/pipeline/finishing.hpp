@@ -1,7 +1,7 @@
 // The stage between the last epoch and publication: cold rows, adjustments, seen items, and the final metrics.
 //
-// The workers of a job call these functions together, each for its own users, and exchange only sums. One process is a
-// team of one.
+// The workers of a job call these functions together, each for its own users, and exchange only sums. A single process
+// acts as a team of one worker.
 #pragma once
 
 #include "pipeline/trained_model.hpp"
@@ -9,23 +9,25 @@
 
 namespace concerto {
 
-/// Whether finish_model changes factors.
+/// Returns whether `finish_model` changes or adds factors.
 [[nodiscard]] bool rewrites_rows(const Config& config, const TrainingFeatures& features);
 [[nodiscard]] bool rewrites_rows(const Config& config, const LoadedData& data);
 
-/// Returns the times of the training interactions, but not the interactions. The times are null if there are none or
-/// they are of no use. Throws Error{kBadInput} if they do not suit the settings. `stored` is as in LoadedData.
+/// Returns the timestamps of the training interactions, and leaves `by_user` empty. `seconds` is null if there are no
+/// timestamps or they are not needed. Throws Error{kBadInput} if the settings need timestamps and these are missing or
+/// unsuitable. For `stored`, see `LoadedData::stored`.
 [[nodiscard]] DatedRows training_times(const Config& config, const Dataset& train,
                                        const PreparedDirectory* stored = nullptr, const data::OwnUsers& own = {});
 
-/// Adds the cold rows to a model of `train`, and adjusts it. It sets `data.by_user` to the training set in the model's
-/// rows.
+/// Adds the cold rows to a model that was trained on `train`, and applies `adjust_model()`. Sets `data.by_user` to the
+/// training set, with the model's row numbers.
 void complete_rows(Model& model, const Config& config, const Dataset& train, const TrainingFeatures& features,
                    DatedRows& data, Engine& engine, const Log& log);
 
-/// Completes the rows, measures the held-out sets again if that has changed any, and measures recent popularity. With
-/// `keeps_seen`, it sets Model::seen, which may refer to `data`. The seen items and `outcome.test` are those of `own`.
-/// Without an `outcome`, it measures nothing and reads only the data that the model needs.
+/// Calls `complete_rows`, evaluates the held-out sets again if that changed any factors, and evaluates the
+/// recent-popularity baseline. With `keeps_seen`, it sets `Model::seen`, which may refer to `data`. The seen items and
+/// `outcome->test` cover only the users of `own`. If `outcome` is null, it evaluates nothing and reads only the data
+/// that the model needs.
 void finish_model(Model& model, const TrainingSetup& setup, const LoadedData& data, bool keeps_seen,
                   TrainingOutcome* outcome, Engine& engine, const Log& log, const data::OwnUsers& own = {});
 

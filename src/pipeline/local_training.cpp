@@ -1,4 +1,4 @@
-// What comes before and after the epochs of one process.
+// The steps before and after the epochs of a single-process run (see local_training.hpp).
 #include "pipeline/local_training.hpp"
 
 #include <exception>
@@ -19,11 +19,11 @@
 namespace concerto {
 namespace {
 
-/// Frees the data, except for what the model and its publication need.
+/// Runs the first training or the refit. Frees `data`, except for what the model and its publication need.
 Trained train_once(TrainingSetup& setup, LoadedData data, const TrainingHooks& hooks, Engine& engine, const Log& log,
                    const std::stop_token& stop) {
   const bool is_refit = setup.rules.trains_on_validation;
-  const HeldOut* const any_validation = data.validation.whole.get();  // It may turn out to be cold.
+  const HeldOut* const any_validation = data.validation.whole.get();  // `take_data` may set it aside as cold.
   Dataset& train = data.train;
   setup.take_data(data, engine, is_refit ? Log() : log);
   setup.check_times(data);
@@ -49,7 +49,7 @@ Trained train_once(TrainingSetup& setup, LoadedData data, const TrainingHooks& h
       hooks.wants_seen || config.output.keep_seen || config.evaluate.item_to_item || !config.output.publish_if.empty();
   add_run_facts(setup, data, outcome.result.kept_epoch, model);
   model.trained_pairs = sample_pairs(train.by_user(), train.users(), train.items(), engine.pool());
-  // This baseline takes one thread, and so does much of finish_model, so they run at the same time.
+  // The popularity baseline is single-threaded, as is much of `finish_model`, so they run concurrently.
   std::future<MetricValues> popularity;
   if (test != nullptr) {
     const std::launch policy = engine.pool().size() > 1 ? std::launch::async : std::launch::deferred;
@@ -67,12 +67,12 @@ Trained train_once(TrainingSetup& setup, LoadedData data, const TrainingHooks& h
   if (test != nullptr) outcome.popularity = outcome.popularity.value_or(popularity.get());
   if (!outcome.test && test != nullptr) outcome.test = std::move(*data.test.whole);
   setup.options.features = {};
-  if (needs_seen) {  // So far, the seen items only refer to the data.
+  if (needs_seen) {  // The seen items still point into `data`, so take ownership of it.
     SharedRows rows = with_more_rows(std::move(train).share_by_user(), model.user_ids.size(), model.item_ids.size());
     model.seen = std::make_shared<const SeenItems>(SeenItems{std::move(rows), model.seen->untrained});
   }
   if (const std::span<const float> counts = adjustments_of(model).own_counts.rows.values; !counts.empty()) {
-    Adjustments& adjustments = change_adjustments(model);  // The counts too refer to the pairs of the data.
+    Adjustments& adjustments = change_adjustments(model);  // The own counts also point into `data`.
     if (needs_seen) adjustments.set_own_counts(model.seen->trained, {counts.begin(), counts.end()});
     if (!needs_seen) adjustments.own_counts = {};
   }

@@ -23,20 +23,20 @@
 
 namespace concerto {
 
-/// What a front end adds to the epochs.
+/// The observer and the checkpoint settings that a front end supplies for the epochs.
 struct EpochControl {
   TrainObserver observer;
   Continuity continuity{};
 };
 
 struct TrainingHooks {
-  /// Called before the epochs of the first training and of the refit, once it is clear that they fit in memory.
+  /// Called before the epochs of the first training and of the refit, after the memory check has passed.
   std::function<EpochControl(const LoadedData& data, const HeldOut* validation, const TrainOptions& options,
                              bool is_refit)>
       begin;
   /// Loads the data again for solver.refit, with the validation set in the training set.
   std::function<LoadedData()> reload{};
-  /// Whether Model::seen is wanted even if the settings do not need it.
+  /// Whether to set `Model::seen` even if the settings do not need it.
   bool wants_seen = false;
 };
 
@@ -45,13 +45,14 @@ struct Trained {
   TrainingOutcome outcome;
 };
 
-/// Settles the setup, trains, and refits if that is asked for. If the refit fails or is stopped, the first model is
-/// returned with a warning. Throws the errors of require_training_memory, load_warm_start and train().
+/// Resolves the data-dependent settings, trains, and refits if solver.refit is set. If the refit fails or is stopped,
+/// the first model is returned with a warning. Throws the errors of `require_training_memory`, `load_warm_start` and
+/// `train()`.
 [[nodiscard]] Trained train_locally(TrainingSetup& setup, LoadedData data, const TrainingHooks& hooks, Engine& engine,
                                     const Log& log, const std::stop_token& stop);
 
-/// Judges the model by the setup's output settings, and writes it unless it is rejected.
-/// With `keeps_on_failure`, it is written as by publish_or_keep.
+/// Checks the model against the setup's output settings, and writes it unless `is_written` says otherwise. With
+/// `keeps_on_failure`, it uses `publish_or_keep`, which saves the model elsewhere if writing fails.
 [[nodiscard]] Publication publish_locally(const TrainingSetup& setup, const Model& model, TrainingOutcome& outcome,
                                           bool was_terminated, Engine& engine, const Log& log,
                                           bool keeps_on_failure = false);

@@ -1,4 +1,4 @@
-// See measuring.hpp.
+// Computes the metrics of a finished model in batches of users (see measuring.hpp).
 #include "pipeline/measuring.hpp"
 
 #include <algorithm>
@@ -100,7 +100,8 @@ void BatchMeasures::add(FactorTable users, const HeldOut& part, const Compressed
   scorer.users = &store.buffer();
   scorer.host_users = &store.factors();
   sums_.measure_ratings(scorer, part);
-  scorer.user_numbers = LocalRows(std::move(rows));  // They decide the sample, but do not apply to `host_users`.
+  // Global row numbers determine the sample. They do not index `host_users`.
+  scorer.user_numbers = LocalRows(std::move(rows));
   if (merger_) {
     scorer.top_k = [&, &merger = *merger_](const TopKQuery& query) {
       return merger.best(query, counts, first, std::bind_front(&Backend::top_k, scorer_.backend));

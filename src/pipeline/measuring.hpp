@@ -1,5 +1,6 @@
-// The metrics of a finished model, whose users may be in memory or be read a batch at a time. The members of a team
-// call these functions together, each with the interactions of its own users, and all get the metrics of all users.
+// Computes the metrics of a finished model, whose user factors may be in memory or be read in batches. The workers of a
+// team call these functions together, each with the interactions of its own users, and all get the metrics of all
+// users.
 #pragma once
 
 #include <memory>
@@ -16,23 +17,24 @@
 
 namespace concerto {
 
-/// `held_out` and `seen`, which rankings leave out, are in the rows of the model. `clips`: predictions are kept within
-/// the range of its training values.
+/// Evaluates `model` on `held_out`. Rankings exclude the pairs in `seen`. Both use the model's row numbers. With
+/// `clips`, predictions are clamped to the range of the training values.
 [[nodiscard]] MetricValues measure_model(const Model& model, const HeldOut& held_out, const CompressedRows& seen,
                                          const std::vector<Metric>& metrics, bool clips, Backend& backend,
                                          const data::OwnUsers& own = {});
 
-/// Makes the lists of a model with own counts from lists that know nothing of them.
+/// Merges each user's own item counts into their top-N lists, for a model that recommends repeats.
 class CountMerger {
  public:
   using TopK = std::function<TopKResult(const TopKQuery&)>;
 
-  /// The model outlives this.
+  /// The model must outlive this object.
   CountMerger(const Model& model, const RepeatSettings& settings);
-  /// Row 0 of the query is the row `first` of `counts`. `ranking` makes the lists without counts.
+  /// Returns the merged lists. Row 0 of the query corresponds to row `first` of `counts`. `ranking` computes the lists
+  /// without counts.
   [[nodiscard]] TopKResult best(TopKQuery query, const CompressedRows& counts, RowIndex first,
                                 const TopK& ranking) const;
-  /// Gives each user the most popular items.
+  /// Returns the most popular items for each user, without those that the query excludes.
   [[nodiscard]] TopKResult bestsellers(const TopKQuery& query) const;
 
  private:
@@ -41,37 +43,39 @@ class CountMerger {
   ItemPopularity popularity_;
 };
 
-/// Adds up the sums of all members, which were made for `metrics` and `whole`.
+/// Adds up the metric sums of all workers, and returns the metrics. `own` must have been created for `metrics` and
+/// `whole`.
 [[nodiscard]] MetricValues values_of_team(const MetricSums& own, const std::vector<Metric>& metrics,
                                           const HeldOutFacts& whole, const data::Team& team);
 
 /// Warns if ranking metrics leave out most users of the test set, because the model does not know them.
 void warn_of_unranked_users(const MetricValues& values, const Log& log);
 
-/// An orientation without entries, for when nothing is left out.
+/// Returns an empty matrix of the model's users by its items, for rankings that exclude nothing.
 [[nodiscard]] CompressedMatrix nothing_seen(const Model& model);
 
-/// Cuts a held-out set, which must outlive this, into batches of users.
+/// Splits a held-out set into batches of users. The set must outlive this object.
 class HeldOutBatches {
  public:
   explicit HeldOutBatches(const HeldOut& held_out);
-  /// Returns the entries of these rows, numbered from 0. The last rows also get the entries of unknown users.
+  /// Returns the interactions of `rows`, with the users renumbered from 0. The last batch also gets the interactions of
+  /// unknown users.
   [[nodiscard]] HeldOut of(RowRange rows) const;
 
  private:
   CompressedRows known_;
-  std::vector<UnknownEntry> unknown_;  ///< It is sorted by user.
+  std::vector<UnknownEntry> unknown_;  ///< Sorted by user.
 };
 
-/// Measures a model on users that come a batch at a time.
+/// Evaluates a model on users that are supplied in batches.
 class BatchMeasures {
  public:
-  /// The model and the backend outlive this.
-  /// `whole` is the test set, which decides the sample of users.
+  /// The model and the backend must outlive this object. `whole` describes the whole test set, and determines which
+  /// users are sampled.
   BatchMeasures(const Model& model, const std::vector<Metric>& metrics, HeldOutFacts whole, bool clips,
                 Backend& backend);
-  /// `part` and `seen` have the rows of `users`, which stand for `rows`. Their own counts begin at the row `first` of
-  /// `counts`.
+  /// Evaluates a batch. `users`, `part` and `seen` have one row per user of the batch, and `rows` gives these users'
+  /// global row numbers. Their own item counts begin at row `first` of `counts`.
   void add(FactorTable users, const HeldOut& part, const CompressedRows& seen, std::vector<RowRange> rows,
            const CompressedRows& counts, RowIndex first = 0);
   [[nodiscard]] MetricValues values(const HeldOutFacts& whole, const data::Team& team) const;

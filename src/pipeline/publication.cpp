@@ -1,4 +1,4 @@
-// Doubts, conditions and the partial model.
+// Checks a trained model against the conditions of output.publish_if, and manages MODEL.partial (see publication.hpp).
 #include "pipeline/publication.hpp"
 
 #include <algorithm>
@@ -33,12 +33,12 @@ std::string setting_for_loss(const TrainOptions& options) {
   return fmt::format("raise model.regularization ({:g})", options.objective.regularization);
 }
 
-/// The model that stands where the new one is to be.
+/// The model that is currently at the output path.
 struct PreviousModel {
   bool is_there = false;
-  std::string manifest;  ///< empty where no condition asks for its size
+  std::string manifest;  ///< Empty unless a condition needs the previous model's size.
   Comparison comparison;
-  std::string caveats;  ///< "; " and a sentence, for each thing that speaks against the comparison
+  std::string caveats;  ///< The caveats of the comparison, each preceded by "; ".
 };
 
 PreviousModel look_at_previous(const fs::path& path, const std::vector<Condition>& conditions,
@@ -78,7 +78,7 @@ JudgedCondition judge_size(const Condition& condition, const TrainedFacts& facts
                          std::nullopt, true};
   if (condition.reference == Condition::Reference::kPrevious) {
     const std::optional<double> size = json_number(previous.manifest, "/trained/" + condition.metric);
-    if (!size) return judged;  // models of earlier versions do not say
+    if (!size) return judged;  // There is no previous model, or it does not record its size.
     judged.limit = condition.limit(*size);
   } else {
     judged.limit = condition.limit(0.0);
@@ -99,7 +99,7 @@ JudgedCondition judge(const Condition& condition, const TrainedFacts& facts, con
                : condition.reference == Condition::Reference::kRecentPopularity ? facts.recent_popularity
                : condition.reference == Condition::Reference::kOwnMostFrequent  ? facts.own_most_frequent
                                                                                 : facts.popularity);
-  if (is_of_previous && previous.comparison.is_waived)  // Only ranking metrics have the second baseline.
+  if (is_of_previous && previous.comparison.is_waived)  // Only ranking metrics have recent popularity.
     reference = std::max(value_of(facts.popularity), value_of(facts.recent_popularity));
   if (is_of_previous && !reference) {
     judged.holds = !previous.is_there;
@@ -111,7 +111,7 @@ JudgedCondition judge(const Condition& condition, const TrainedFacts& facts, con
   return judged;
 }
 
-/// Why a condition refuses the model.
+/// Returns a sentence that explains why a condition rejects the model.
 std::string reason_of(const JudgedCondition& judged, const Condition& condition, const PreviousModel& previous) {
   const std::string caveats = condition.reference == Condition::Reference::kPrevious ? previous.caveats : "";
   if (!judged.limit) {
@@ -134,7 +134,7 @@ TrainedFacts TrainedFacts::of(const TrainingOutcome& outcome, const std::string&
                      outcome.popularity,    trained_json,      outcome.recent_popularity, outcome.own_most_frequent};
   const auto visits = std::ranges::find(outcome.parts, kNewUsersPart, &PartMetrics::name);
   if (visits == outcome.parts.end()) return facts;
-  // In a log of visits, the few known users are those whose visit happened to cross the cut.
+  // In a log of anonymous visits, the few known users are those whose visit happened to span the time cutoff.
   constexpr std::uint64_t kEnoughUsers = 100;
   const std::uint64_t known = result.final_test ? result.final_test->users_evaluated : 0;
   if (known >= kEnoughUsers || (known > 0 && visits->model.users_evaluated < 10 * known)) return facts;
@@ -228,7 +228,7 @@ void review_model(const Model& model, const TrainingOutcome& outcome, const Log&
   if (collapse.degree != Collapse::Degree::kNone) log.warn("training has begun to collapse: " + collapse.advice);
   constexpr RowIndex kMoreThanAnExample = 20;
   if (!model.objective.is_implicit() || model.user_ids.used() < kMoreThanAnExample) return;
-  const FactorTable& held = model.read_items ? model.users : model.items;  // Both sides vanish together.
+  const FactorTable& held = model.read_items ? model.users : model.items;  // User and item factors vanish together.
   for (RowIndex row = 0; row < held.rows(); ++row) {
     if (std::ranges::any_of(held.row(row), [](float value) { return std::fabs(value) > kVanishing; })) return;
   }
@@ -243,7 +243,7 @@ Publication judge_together(const TrainingSetup& setup, const Model& model, Train
   const OutputConfig& output = setup.config.output;
   const TrainOptions& options = setup.options;
   const data::Team& team = own.team;
-  const bool is_first = team.index() == 0;  // The others may not see the place of the model.
+  const bool is_first = team.index() == 0;  // The other workers may have no access to the model's path.
   TrainResult& result = outcome.result;
   const bool is_before_refit = !outcome.awaited_sizes_json.empty();
   // The model from before a refit is complete, so conditions may make it the first one to be published.
@@ -268,7 +268,7 @@ Publication judge_together(const TrainingSetup& setup, const Model& model, Train
     return comparison;
   };
   if (!is_first) {
-    while (team.any(false)) {  // The first member asks for a comparison.
+    while (team.any(false)) {  // Each round, the first worker signals whether it needs a comparison.
       try {
         (void)compare(Log());
       } catch (const Error&) {  // NOLINT(bugprone-empty-catch): The first member has the same error, and reports it.
@@ -328,7 +328,7 @@ void remove_partial(const fs::path& model, const Log& log) {
     check_model_target(partial);
     storage::remove_directory(partial);
   } catch (const Error&) {
-    return;  // somebody has put something there
+    return;  // Leave it alone, because it may hold files that are not ours.
   }
   log.info(fmt::format("removed {}, left over from an earlier run", partial.string()));
 }

@@ -1,4 +1,4 @@
-// What becomes of a model once it is trained: it takes the place of the one that stands there, or not.
+// Decides whether a newly trained model is published, replacing the model at the output path.
 #pragma once
 
 #include <cstdint>
@@ -21,82 +21,88 @@ namespace concerto {
 
 enum class Fate : std::uint8_t {
   kPublished,
-  kRefused,  ///< a condition of output.publish_if does not hold: it is thrown away, or a version that is not current
-  kPartial,  ///< SIGTERM ended the run, and a model stands there: the new one is put beside it
+  /// The model failed the checks of output.publish_if. It is discarded, or saved as a version that is not current.
+  kRefused,
+  kPartial,  ///< SIGTERM ended the run and a model already exists, so the new one is saved next to it.
 };
 
 struct JudgedCondition {
   std::string text;
-  double value = 0.0;           ///< of the new model, for users that both know where it is compared with another
-  std::optional<double> limit;  ///< nothing: there is nothing to compare with
+  /// The new model's value. If it is compared with the previous model, it covers the users that both models know.
+  double value = 0.0;
+  std::optional<double> limit;  ///< The threshold, or nothing if there is no value to compare with.
   bool holds = true;
 };
 
 struct Publication {
   Fate fate = Fate::kPublished;
-  std::filesystem::path model;  ///< what it is read by once it is written; empty: it is not written
+  std::filesystem::path model;  ///< The path for reading the new model. Empty if the model is not written.
   std::vector<JudgedCondition> conditions;
-  std::optional<MetricValues> previous;  ///< of the model that stood there, where a condition asks for it
-  std::vector<std::string> reasons;      ///< why it is refused, a sentence each
-  ModelTarget target{};                  ///< what it is written to
+  std::optional<MetricValues> previous;  ///< The previous model's metrics, if a condition needs them.
+  std::vector<std::string> reasons;      ///< Why the model is rejected, with one sentence per reason.
+  ModelTarget target{};                  ///< Where the model is written.
 };
 
-/// A version is written though it is refused.
+/// Returns whether the model is saved. A tagged version is saved even if it is rejected.
 [[nodiscard]] bool is_written(Fate fate, const OutputConfig& output);
 
-/// Where the last epoch of a run goes that could not go on: to MODEL.partial if a model stands there, else to MODEL. As
-/// a version it is named TAG.partial, which leaves the tag to the run that finishes.
+/// Returns where to save the model of an unfinished run: MODEL.partial if a model already exists, and MODEL otherwise.
+/// In the second case, a version is named TAG.partial, which leaves the tag free for the run that finishes.
 [[nodiscard]] ModelTarget unfinished_target(const OutputConfig& output);
 
-/// What a run is judged by.
+/// The results of a run on which the decision to publish is based.
 struct TrainedFacts {
   const std::vector<EpochRecord>& epochs;
   std::uint32_t kept_epoch = 0;
   std::optional<double> loss;
   std::optional<MetricValues> test;
   std::optional<MetricValues> popularity;
-  const std::string& trained_json;  ///< as the model has it (setup/provenance.hpp)
+  const std::string& trained_json;  ///< The value of `Model::trained_json` (see setup/provenance.hpp).
   std::optional<MetricValues> recent_popularity;
   std::optional<MetricValues> own_most_frequent;
   bool is_of_new_users = false;
 
-  /// If the test set has hardly any known users, its new users stand in for it.
+  /// Collects the results from `outcome`. If the test set has hardly any known users, the metrics of its new users are
+  /// used instead.
   [[nodiscard]] static TrainedFacts of(const TrainingOutcome& outcome, const std::string& trained_json);
 };
 
-/// Compares with the model that a run may replace. What `log` is warned of speaks against the comparison.
+/// Compares the new model with the previous one. Warnings sent to `log` are caveats of the comparison.
 using Compare = std::function<Comparison(const Log& log)>;
 
-/// What speaks against a model, each as a sentence that names the setting to change: a loss that rose, and popularity
-/// that does better by the first metric, by more than so many standard errors.
+/// Returns the signs that training went wrong, each as a sentence that names a setting to change. They are a loss that
+/// rose, and a popularity baseline that wins on the first metric by more than `errors` standard errors.
 [[nodiscard]] std::vector<std::string> doubts_about(const TrainedFacts& facts, const TrainOptions& options,
                                                     double errors = 0.0);
 
-/// Decides. Each doubt is a warning. If there are conditions, a doubt that exceeds the noise refuses the model too. A
-/// condition on the previous model holds if there is none. If that model is damaged or cannot be measured fairly, the
-/// better popularity baseline takes its place. `compare` is called if a condition needs it. `was_terminated` says that
-/// SIGTERM ended the run.
+/// Decides whether to publish a model. Each result of `doubts_about` is logged as a warning. If output.publish_if has
+/// conditions, a result that exceeds the noise rejects the model instead. A condition that refers to the previous model
+/// holds if there is no previous model. If that model is damaged or cannot be evaluated fairly, the better popularity
+/// baseline takes its place. `compare` is called only if a condition needs it. `was_terminated` says that SIGTERM ended
+/// the run.
 [[nodiscard]] Publication decide_publication(const OutputConfig& output, const TrainedFacts& facts,
                                              const TrainOptions& options, bool was_terminated, const Compare& compare,
                                              const Log& log);
 
-/// Warns of what a look at the finished model and its test metrics shows, whether it is published or not.
+/// Warns of problems that the finished model and its test metrics show, whether or not it is published.
 void review_model(const Model& model, const TrainingOutcome& outcome, const Log& log);
 
-/// decide_publication for a finished run. If a stop left `outcome` with the metrics of a sample of users, and
-/// conditions depend on them, all users are evaluated first. Conditions on metrics need Model::seen and `outcome.test`.
-/// If the object store fails, `writing` keeps the model elsewhere. The members of a team call this together, and the
-/// first one gets the result.
+/// Calls `decide_publication` for a finished run. If a stop left `outcome` with the metrics of a sample of users, and
+/// conditions depend on them, all users are evaluated first. Conditions on metrics need `Model::seen` and
+/// `outcome.test`. If the object store fails, the model is saved elsewhere with `writing`, and an error that names the
+/// place is thrown. All workers of a team call this together, and only the first gets the result.
 [[nodiscard]] Publication judge_model(const TrainingSetup& setup, const Model& model, TrainingOutcome& outcome,
                                       bool was_terminated, const ModelWriting& writing, Engine& engine, const Log& log,
                                       const data::OwnUsers& own = {});
 
-/// Of a refused model: "my.model was not replaced: " or "my.model@b was saved but not made current: ", and why.
+/// Returns the message for a rejected model, such as "my.model was not replaced: " or "my.model@b was saved but not
+/// made current: ", followed by the reasons.
 [[nodiscard]] std::string refusal_text(const std::string& model, const Publication& publication);
 
-/// MODEL.partial, whatever slashes MODEL ends with.
+/// Returns MODEL.partial, ignoring any trailing slashes of MODEL.
 [[nodiscard]] std::filesystem::path partial_path(const std::filesystem::path& model);
-/// The model was written: what an earlier run left beside it is removed, and `log` told.
+/// Removes the MODEL.partial that an earlier run left behind, and logs that. Call this after the model has been
+/// written.
 void remove_partial(const std::filesystem::path& model, const Log& log);
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// From a training's result to a model.
+// Turns the result of training into a model (see trained_model.hpp).
 #include "pipeline/trained_model.hpp"
 
 #include <algorithm>
@@ -43,7 +43,7 @@ Model trained_model(TrainResult& result, const TrainOptions& options, const Data
   model.objective.mean = result.mean;
   model.users = std::move(result.users);
   model.items = std::move(result.items);
-  // What values there are may be weights of the entries' age alone.
+  // The data can have values even if its own were ignored, because time decay stores its weights there.
   model.values_ignored = !train.has_values() || !reading_rules(config.model).use_values;
   model.lowest_value = result.lowest_value;
   model.highest_value = result.highest_value;
@@ -70,7 +70,7 @@ void add_training_facts(const DataSource& source, const Dataset& train, std::uin
 
 void TrainingOutcome::follow(TrainResult first, EntryIndex entries) {
   refit = {result.epochs, entries};
-  if (!first.epochs.empty()) result.epochs = std::move(first.epochs);  // A worker that joined later has none.
+  if (!first.epochs.empty()) result.epochs = std::move(first.epochs);  // A worker that joined late has no history.
   result.stopped_early = first.stopped_early;
   result.converged = first.converged;
   if (!result.was_stopped) result.final_validation = std::move(first.final_validation);

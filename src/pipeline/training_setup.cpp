@@ -1,4 +1,4 @@
-// Settling the hyperparameters, and finding settings that have no effect.
+// Resolves the hyperparameters of a run, and finds settings that have no effect (see training_setup.hpp).
 #include "pipeline/training_setup.hpp"
 
 #include <algorithm>
@@ -51,7 +51,8 @@ std::string why_unused_by_solver(const std::string& key, const Config& config, b
   return {};
 }
 
-/// With this many users, the standard error of a recall is about 0.001. Coverage cannot be estimated from a sample.
+/// With model.auto, limits the final ranking metrics on large data to a sample of users. With `kEnoughUsers` users, the
+/// standard error of recall is about 0.001. Coverage cannot be estimated from a sample.
 void sample_large_evaluation(Config& config, const Dataset& train, const Log& log) {
   constexpr std::uint32_t kEnoughUsers = 100'000;
   constexpr std::uint64_t kManyScores = 10'000'000'000;
@@ -163,7 +164,7 @@ void TrainingSetup::choose(const LoadedData& data, Engine& engine, const Log& lo
   workers.validation_visits = data.validation_visits;
   if (!std::exchange(is_choice_open, false)) return;
   choices = choose_settings(config, data.train, data.validation, data.features, engine, log, stop, workers);
-  release_freed_memory();  // The check of the memory for training must not count the sample.
+  release_freed_memory();  // The memory check before training must not count the sample.
 }
 
 void TrainingSetup::settle(const Dataset& train, const Log& log, std::span<const float> values) {

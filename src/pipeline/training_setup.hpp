@@ -30,47 +30,49 @@ struct TrainingSetup {
     return {.configured_bytes = config.compute.memory_limit_bytes, .ranks = local_ranks};
   }
 
-  /// Takes over the settings of an earlier part of this run, as with_settings_of does, before settle().
+  /// Adopts the settings `json` of an earlier part of this run, as `with_settings_of` does. Call this before
+  /// `settle()`.
   void continue_from(const std::string& json);
-  /// Fixes how far data.event_store is read, before the data is loaded. That is the position in the settings `json` of
-  /// an
-  /// earlier part of this run, or else data.event_position, or else the newest one.
+  /// Fixes the position up to which data.event_store is read. Call this before the data is loaded. The position comes
+  /// from the settings `json` of an earlier part of this run, or else from data.event_position, or else is the newest
+  /// one.
   void pin_events(const std::string& json = {});
-  /// Completes loaded data with its features, and checks that it has the held-out sets that the settings need.
+  /// Adds the side features to loaded data, and checks that it has the held-out sets that the settings need.
   void take_data(LoadedData& data, Engine& engine, const Log& log);
-  /// Throws the errors of training_times now instead of after training. The members of a team call this together.
+  /// Throws the errors of `training_times` now instead of after training. All workers of a team call this together.
   void check_times(const LoadedData& data, const data::Team& team = {}) const;
-  /// Makes the choices of model.auto and model.loss = "auto" if they are open, before settle(). Throws the errors of
-  /// choose_settings.
+  /// Makes the choices of model.auto and model.loss = "auto", unless they are already made. Call this before
+  /// `settle()`. Throws the errors of `choose_settings`.
   void choose(const LoadedData& data, Engine& engine, const Log& log, const std::stop_token& stop,
               ChoiceTeam workers = {});
 
-  /// Chooses the settings that depend on the data, logs them, and warns of settings without effect. `values` is as in
-  /// shape_of.
+  /// Resolves the data-dependent settings, logs them, and warns of settings without effect. `values` is passed to
+  /// `shape_of`.
   void settle(const Dataset& train, const Log& log, std::span<const float> values = {});
 
   /// Loads model.warm_start.
   [[nodiscard]] std::optional<WarmTables> load_start(const LoadedData& data, const Log* log);
-  /// Warns if that model has seen the held-out sets. The members of a team call this together.
+  /// Warns if the warm-start model was trained on the held-out sets. All workers of a team call this together.
   void check_held_out_sets(const WarmTables& warm, const LoadedData& data, ThreadPool& pool, const Log& log,
                            const data::Team& team = {}) const;
-  /// Whether the result of continuing from a checkpoint with these settings would replace an update that it lacks.
+  /// Returns whether resuming from a checkpoint with the settings `json` would overwrite a model update that the
+  /// checkpoint lacks.
   [[nodiscard]] bool would_undo_update(const std::string& json) const;
 
   /// Returns the setup of the second training of solver.refit.
   [[nodiscard]] TrainingSetup for_refit(std::uint32_t epochs) const;
 
   Config config;
-  Config kept;  ///< as the model and the report record it
+  Config kept;  ///< The configuration that the model and the report record.
   TrainOptions options;
   ReadingRules rules;
   DataSource source;
-  /// What the other value of model.defaults would have changed, as describe_differences lists it.
+  /// The settings that the other value of model.defaults would have changed, as listed by `describe_differences`.
   std::string effect_of_defaults;
-  std::optional<bool> began_warm;  ///< as continue_from has found it
+  std::optional<bool> began_warm;  ///< Whether the resumed run began with a warm start. Set by `continue_from`.
   bool is_on_gpu = false;
-  bool multiplies_bf16 = false;          ///< Whether the CPU backend does, which depends on the processor.
-  std::pair<IdType, IdType> id_types{};  ///< of users and items
+  bool multiplies_bf16 = false;  ///< Whether the CPU backend multiplies in bf16, which depends on the processor.
+  std::pair<IdType, IdType> id_types{};  ///< The types of the user ids and of the item ids.
   std::shared_ptr<Lineage> lineage;      ///< Set by load_start().
   bool is_choice_open = config.model.needs_trials();
   ChoiceReport choices;
@@ -79,7 +81,7 @@ struct TrainingSetup {
 /// Throws Error{kBadInput} if a condition of output.publish_if needs a test set and there is none.
 void require_test_set_for_conditions(const OutputConfig& output, bool is_there);
 
-/// Warns of each key that is set to other than its default, and for which `why_unused` returns a reason.
+/// Warns of each key that the user set to a non-default value and for which `why_unused` returns a reason.
 void warn_of_unused_settings(const Config& config, const std::function<std::string(const std::string& key)>& why_unused,
                              const Log& log);
 

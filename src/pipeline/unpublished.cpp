@@ -1,4 +1,4 @@
-// Other places for a model that cannot be published (see unpublished.hpp).
+// Fallback locations for a model that cannot be published (see unpublished.hpp).
 #include "pipeline/unpublished.hpp"
 
 #include <filesystem>
@@ -15,7 +15,7 @@
 namespace concerto {
 namespace {
 
-/// An empty string if there is no such place.
+/// Returns a fallback path next to `model` or in the temporary directory, or an empty string if there is none.
 std::string other_place(const std::filesystem::path& model, bool is_beside) {
   try {
     if (!is_beside) return storage::folder_to_keep(std::filesystem::temp_directory_path() / "model").string();
@@ -25,7 +25,7 @@ std::string other_place(const std::filesystem::path& model, bool is_beside) {
   }
 }
 
-/// Returns where the model is now, or an empty string.
+/// Tries the fallback locations in turn. Returns the path where the model was saved, or an empty string.
 std::string keep_elsewhere(const ModelTarget& target, const ModelWriting& writing) {
   for (const bool is_beside : {true, false}) {
     std::string place = writing.ask_first([&] { return other_place(target.directory, is_beside); });
@@ -51,7 +51,8 @@ void publish_or_keep(const Model& model, const ModelTarget& target, const ModelW
     writing.write(target);
   } catch (const Error& error) {
     if (!writing.is_shared(error)) throw;
-    const bool is_remote = storage::is_remote(target.directory);  // A pointer that was not switched says so itself.
+    // In an object store, the error itself says if the model was saved but not made current.
+    const bool is_remote = storage::is_remote(target.directory);
     if (!writing.ask_first([&] { return !is_remote && is_in_place(model, target) ? "yes" : ""; }).empty())
       return log.warn(fmt::format("the new model is in place, but may not survive a power failure: {}", error.what()));
     if (!writing.ask_first([&] { return error.reason() == ErrorReason::kOutputKept ? "yes" : ""; }).empty()) throw;

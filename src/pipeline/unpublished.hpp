@@ -1,4 +1,4 @@
-// What a run does when writing its model fails, so that the training is not lost.
+// Saves a model in a fallback location if writing it fails, so that the training is not lost.
 #pragma once
 
 #include <functional>
@@ -12,19 +12,20 @@
 namespace concerto {
 
 struct ModelWriting {
-  /// Throws Error.
+  /// Writes the model to a target. Throws Error on failure.
   std::function<void(const ModelTarget&)> write;
   /// Calls its argument on the first worker, and gives the result to all workers.
   std::function<std::string(const std::function<std::string()>&)> ask_first = [](const auto& ask) { return ask(); };
-  /// Whether an error is known to all workers, so that they can go on together.
+  /// Returns whether all workers received an error, so that they can recover from it together.
   std::function<bool(const Error&)> is_shared = [](const Error&) { return true; };
   /// Throws the error on all workers.
   // NOLINTNEXTLINE(bugprone-exception-copy-constructor-throws,cert-err60-cpp): Error is always thrown by value
   std::function<void(const Error&)> fail = [](const Error& error) { throw error; };
 };
 
-/// Writes the model to `target`. An error that comes when the model is already in place is only a warning. After any
-/// other, this tries MODEL.unpublished and then the temporary directory, and fails with a message that names the place.
+/// Writes the model to `target`. An error that occurs after the model is in place only causes a warning. After any
+/// other error, this tries to save the model as MODEL.unpublished and then in the temporary directory, and throws an
+/// error that says where it was saved.
 void publish_or_keep(const Model& model, const ModelTarget& target, const ModelWriting& writing, const Log& log);
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// See updated_pairs.hpp.
+// Removes the pairs that a model was updated with from a test set (see updated_pairs.hpp).
 #include "pipeline/updated_pairs.hpp"
 
 #include "compute/row_copies.hpp"

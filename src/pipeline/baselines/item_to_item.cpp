@@ -1,4 +1,4 @@
-// Likeness of items from the users that they share.
+// Computes item similarities from the users that items share (see item_to_item.hpp).
 #include "pipeline/baselines/item_to_item.hpp"
 
 #include <algorithm>
@@ -15,11 +15,12 @@
 namespace concerto {
 namespace {
 
-/// What does well on data of a thousand to a hundred thousand items.
+/// This value works well on data with a thousand to a hundred thousand items.
 constexpr float kEasePenalty = 500.0F;
 constexpr RowIndex kMostInverted = 30'000;
 constexpr std::size_t kNearest = 200;
-/// Cosine: who has met more says nothing of likeness, and would take the square of it in time.
+/// With more than `kMostInverted` items, users with more interactions than this are skipped. They say little about
+/// similarity, and their cost is quadratic.
 constexpr EntryIndex kMostEntries = 10'000;
 
 }  // namespace
@@ -85,7 +86,7 @@ void ItemToItem::make_cosine(ThreadPool& pool) {
       for_each_shared(item, [&](RowIndex other) { shared[other] += 1.0F; });
       const auto own = static_cast<float>(by_item_.count(item));
       std::vector<Near>& list = lists[item];
-      // Only what was counted is looked at and cleared: few of many items share users.
+      // Read and clear only the counted items, because few of all items share users with this one.
       for_each_shared(item, [&](RowIndex other) {
         const float both = std::exchange(shared[other], 0.0F);
         if (both == 0.0F || other == item) return;

@@ -1,7 +1,8 @@
-// The baseline that ranks items by their likeness to those of a user. Two of its kind:
-//   EASE: the linear model of each item by all others that explains the training data best, with a penalty; closed
-//         form, but a matrix of items by items must be inverted. Source: Steck 2019.
-//   cosine: how many users two items share, over the root of the product of their users, of each item's 200 nearest.
+// The item-to-item baseline, which ranks items by their similarity to a user's items. There are two variants:
+// - EASE (Steck 2019) predicts each item from all others with a regularized linear model. It has a closed form, but
+//   must invert a matrix of items by items.
+// - Cosine divides the number of users that two items share by the square root of the product of their user counts. It
+//   keeps the 200 nearest neighbors of each item.
 #pragma once
 
 #include <cstdint>
@@ -23,20 +24,23 @@ class ItemToItem {
  public:
   enum class Kind : std::uint8_t { kEase, kCosine };
 
-  /// Which of them fits in `memory_bytes`, and in minutes: EASE up to 30,000 items.
+  /// Returns `kEase` if its matrix fits in `memory_bytes` and there are at most 30,000 items, so that it finishes in
+  /// minutes. Returns `kCosine` otherwise.
   [[nodiscard]] static Kind kind_for(RowIndex items, std::uint64_t memory_bytes) noexcept;
 
-  /// Both orientations of the training entries, whose values do not count and which outlive this.
+  /// Trains the baseline. `by_user` and `by_item` are the training set in CSR and CSC form, and must outlive this
+  /// object. Their values are ignored.
   ItemToItem(Kind kind, const CompressedRows& by_user, const CompressedRows& by_item, ThreadPool& pool);
 
-  /// Only ranking metrics, of which there must be one. Nothing where a stop was requested before the end.
+  /// Evaluates the baseline. `metrics` must be nonempty and contain only ranking metrics. Returns nothing if a stop is
+  /// requested before the end.
   [[nodiscard]] std::optional<MetricValues> measure(const HeldOut& held_out, const CompressedRows& excluded,
                                                     std::span<const RowIndex> item_order,
                                                     const std::vector<Metric>& metrics, ThreadPool& pool,
                                                     const std::stop_token& stop = {}) const;
 
  private:
-  /// Visits each item of each user of an item, so that one they share n users with comes n times.
+  /// Calls `visit` for each item of each user of `item`, so an item that shares n users with it is visited n times.
   template <class Visit>
   void for_each_shared(RowIndex item, const Visit& visit) const;
   void make_ease(ThreadPool& pool);
@@ -45,18 +49,18 @@ class ItemToItem {
 
   CompressedRows by_user_;
   CompressedRows by_item_;
-  std::vector<float> weights_;  // EASE: items by items
-  CompressedMatrix nearest_;    // cosine
+  std::vector<float> weights_;  // For EASE, a dense matrix of items by items.
+  CompressedMatrix nearest_;    // For cosine, the nearest neighbors of each item.
 };
 
-/// "EASE" or "cosine".
+/// Returns "EASE" or "cosine".
 [[nodiscard]] std::string name_of(ItemToItem::Kind kind);
 
-/// Error{kBadInput} at `where` unless there is a ranking metric.
+/// Throws Error{kBadInput}, located at `where`, unless there is a ranking metric.
 void require_ranking(const std::vector<Metric>& metrics, const std::string& where);
 
-/// The baseline on `held_out` by the ranking metrics among `metrics`, and `log` told which one it is. Nothing where a
-/// stop was requested.
+/// Trains the baseline, logs which variant it uses, and evaluates it on `held_out` with the ranking metrics among
+/// `metrics`. Returns nothing if a stop was requested.
 [[nodiscard]] std::optional<MetricValues> evaluate_item_to_item(
     const HeldOut& held_out, const CompressedRows& excluded, const CompressedRows& by_user,
     const CompressedRows& by_item, std::span<const RowIndex> item_order, const std::vector<Metric>& metrics,

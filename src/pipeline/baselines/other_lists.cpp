@@ -1,4 +1,4 @@
-// See other_lists.hpp.
+// Reads and evaluates the recommendations of another system (see other_lists.hpp).
 #include "pipeline/baselines/other_lists.hpp"
 
 #include <algorithm>
@@ -18,7 +18,8 @@ namespace {
 constexpr std::string_view kRankWords = "rank rnk ranking position pos";
 constexpr std::string_view kDistanceWords = "distance dist";
 
-/// Lists that were filtered afterwards may lack some ranks.
+/// Returns whether the values are ranks rather than scores. Gaps are allowed, because the lists may have been filtered
+/// after ranking.
 bool has_ranks(const CompressedRows& lists) {
   RowIndex counted = 0;
   for (RowIndex user = 0; user < lists.rows; ++user) {
@@ -61,7 +62,7 @@ CompressedMatrix ordered_lists(const RawRatings& raw, const IdMap& users, const 
   return lists;
 }
 
-/// Moves the unknown test items that are among `items` to the known ones.
+/// Returns a copy of `test` in which unknown items count as known if `items` has their ids.
 HeldOut with_more_items(const HeldOut& test, const IdMap& items, ThreadPool& pool) {
   HeldOut more;
   RowEntries found;
@@ -97,7 +98,7 @@ RawRatings read_other_lists(const std::filesystem::path& path, FileRules rules, 
     });
     if (named != found.ignored.end()) options.columns.value = *named;
   };
-  // Each choice replaces those before it. A prediction outranks the true rating that may stand beside it.
+  // Each match overrides the earlier ones. A column of predictions takes precedence over a column of true ratings.
   const std::string value = data::name_key(found.columns.value);
   if (value.empty()) {
     take_column(kDistanceWords, false);

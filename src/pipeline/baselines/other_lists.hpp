@@ -10,12 +10,13 @@
 
 namespace concerto {
 
-/// Reads lines of a user, an item and perhaps a rank or a score. `rules` are those of the model's other files.
+/// Reads a file whose lines have a user, an item and optionally a rank or a score. `rules` are the reading rules of the
+/// model's other files.
 [[nodiscard]] RawRatings read_other_lists(const std::filesystem::path& path, FileRules rules, ThreadPool& pool);
 
-/// Values that count up from 0 or 1 for every user are ranks, and any others are scores. Without values, the order of
-/// the lines counts. An item that the model does not know can be a hit if `test` has its id. Throws Error{kBadInput} if
-/// no user of the test set has a list.
+/// Evaluates `lists` on `test`. Their values are taken as ranks if they are whole numbers that count up from 0 or 1 for
+/// most users, and as scores otherwise. Without values, the order of the lines is used. An item that the model does not
+/// know can be a hit if `test` has its id. Throws Error{kBadInput} if no user of the test set has a list.
 [[nodiscard]] MetricValues evaluate_other_lists(const RawRatings& lists, const Model& model, const HeldOut& test,
                                                 const CompressedRows& excluded, const std::vector<Metric>& metrics,
                                                 ThreadPool& pool, const Log& log);

@@ -1,4 +1,4 @@
-// See previous_model.hpp.
+// Shares the previous model among the workers of a team (see previous_model.hpp).
 #include "pipeline/baselines/previous_model.hpp"
 
 #include <algorithm>
@@ -15,7 +15,8 @@
 namespace concerto {
 namespace {
 
-/// Returns the row in `to` of the ids that have these ascending ranks in `from`. It is kNoRow if that has no entries.
+/// Returns the rows in `to` of some ids of `from`. `ranks` are their ascending positions in the sorted ids of `from`.
+/// The row is `kNoRow` if `to` lacks the id or has no interactions for it.
 std::vector<RowIndex> find_ranks(const IdMap& to, const IdMap& from, std::span<const RowIndex> ranks) {
   std::vector<RowIndex> found;
   from.stream([&](RowRange some) {
@@ -23,12 +24,13 @@ std::vector<RowIndex> find_ranks(const IdMap& to, const IdMap& from, std::span<c
       const auto there = to.find_at(from, ranks[found.size()]);
       found.push_back(there && to.is_used(*there) ? *there : kNoRow);
     }
-    to.stream([](RowRange) {});  // drops its pages
+    to.stream([](RowRange) {});  // Releases the resident pages of `to`.
   });
   return found;
 }
 
-/// The first member answers one question at a time, so that its memory does not grow with the team.
+/// Sends each worker's question to the first worker, and returns its answer. The first worker handles one question at a
+/// time, so that its memory does not grow with the number of workers.
 template <class Question, class Answer>
 auto ask_first(const data::Team& team, const Question& own, const Answer& answer) {
   decltype(answer(own)) result;
@@ -49,7 +51,8 @@ auto ask_first(const data::Team& team, const Question& own, const Answer& answer
   return result;
 }
 
-/// Does what find_ranks does for these rows of `from`. Only the first member needs `to`.
+/// Returns the row in `to` for each of the `rows` of `from`, or `kNoRow` as in `find_ranks`. Only the first worker
+/// needs `to`.
 std::vector<RowIndex> rows_in(const IdMap& to, const IdMap& from, const LocalRows& rows, const data::Team& team) {
   std::vector<RowIndex> ranks;
   std::vector<RowIndex> places;
@@ -103,7 +106,7 @@ void StoredPrevious::share_items() {
     TableShape items;
     std::vector<std::byte> ids;
     Adjustments& adjustments = change_adjustments(old_);
-    adjustments.own_counts = SharedRows(CompressedMatrix());  // The first member has them.
+    adjustments.own_counts = SharedRows(CompressedMatrix());  // Only the first worker holds the counts.
     data::MessageReader(description)
         .read(facts_, old_.objective, old_.lowest_value, old_.highest_value, old_.trained_pairs.lowest, users, items,
               ids, adjustments.repeats, adjustments.trend, old_.item_counts);

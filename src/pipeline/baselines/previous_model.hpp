@@ -1,5 +1,6 @@
-// The model that a run may replace, for the members of a team. Only the first member is sure to see its directory, so
-// it reads the model and answers the others. All members make the same calls.
+// Gives the workers of a team access to the previous model, which a run may replace. Only the first worker is sure to
+// see the model's directory, so it reads the model and answers the others' requests. All workers must make the same
+// calls.
 #pragma once
 
 #include <filesystem>
@@ -14,26 +15,28 @@ namespace concerto {
 
 class StoredPrevious {
  public:
-  /// Matches the ids with those of `model`. Throws the errors of load_model.
+  /// Loads the model at `path`, and matches its ids with those of the new `model`. Throws the errors of `load_model`.
   StoredPrevious(const std::filesystem::path& path, const Model& model, const data::OwnUsers& own);
 
-  /// Has the items, the objective and the sample of pairs. Only on the first member does it have the users.
+  /// Returns the previous model, with its items, objective and sample of training pairs. Only the first worker also has
+  /// its users.
   [[nodiscard]] const Model& model() const noexcept { return old_; }
   [[nodiscard]] bool was_updated() const noexcept { return facts_.was_updated; }
   [[nodiscard]] bool has_seen() const noexcept { return facts_.has_seen; }
-  /// Whether the two models count indices from different numbers.
+  /// Returns whether the two models use indices as ids with different bases, such as 0 and 1.
   [[nodiscard]] bool counts_otherwise() const noexcept { return facts_.counts_otherwise; }
 
-  /// These two return the previous row of each own user and of each item, or kNoRow if it had no interactions.
+  /// These map each of this worker's users, and each item, to its row in the previous model. The row is `kNoRow` if
+  /// that model has no interactions for it.
   [[nodiscard]] std::span<const RowIndex> user_rows() const noexcept { return user_rows_; }
   [[nodiscard]] std::span<const RowIndex> item_rows() const noexcept { return item_rows_; }
 
-  /// Reads the factors of previous rows.
+  /// Returns the user factors for `rows` of the previous model.
   [[nodiscard]] FactorTable users(const std::vector<RowIndex>& rows) const;
-  /// Returns the own counts of previous rows, or no rows if the model's lists have none.
+  /// Returns the users' own item counts for `rows` of the previous model, or an empty matrix if it does not use counts.
   [[nodiscard]] CompressedMatrix own_counts(const std::vector<RowIndex>& rows) const;
-  /// Takes the pairs that the model was trained or updated with out of `pairs`, which has the own users of the new
-  /// model, and returns them. It needs `has_seen`.
+  /// Removes from `pairs` those that the previous model was trained or updated with, and returns them. The rows of
+  /// `pairs` are this worker's users in the new model. Requires `has_seen()`.
   [[nodiscard]] CompressedMatrix take_trained_pairs(CompressedMatrix& pairs) const;
 
  private:

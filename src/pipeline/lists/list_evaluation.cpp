@@ -1,4 +1,4 @@
-// See list_evaluation.hpp.
+// Evaluates lists with filters and caps, and their popularity baselines (see list_evaluation.hpp).
 #include "pipeline/lists/list_evaluation.hpp"
 
 #include <algorithm>
@@ -15,7 +15,7 @@
 namespace concerto {
 namespace {
 
-/// A ranking of the items that pass the filter, and the sums of the lists that it gives.
+/// A popularity baseline: its ranking of the items that pass the filter, and the metric sums of its lists.
 struct PopularLists {
   std::optional<MetricValues> Baselines::*result;
   std::vector<RowIndex> ranking;
@@ -66,7 +66,9 @@ Evaluated measure_lists(const EvaluationTask& task, const CompressedRows& hidden
                         const ListQuery& query, ListInputs inputs, ThreadPool& pool, const Log& log) {
   const Catalog& catalog = source.catalog();
   RankingSums sums(task.metrics, catalog.ids(Side::kItems).size());
-  std::vector<std::string> checked;  // The resolver logs the warnings, but errors must precede the baselines.
+  // Discarded, because the resolver logs the same warnings later. Errors must be thrown before the baselines use the
+  // filter.
+  std::vector<std::string> checked;
   if (query.where) catalog.check(*query.where, checked);
   std::vector<PopularLists> baselines = popular_baselines(catalog, task, query, inputs, sums);
   if (!sums.includes_seen()) inputs.seen = &hidden;
@@ -110,7 +112,7 @@ void measure_as_listed(EvaluationTask& task, ModelFactors& source, ListQuery que
   }
   for (Metric& metric : task.metrics) metric.keeps_users = metric.keeps_users || task.other_lists != nullptr;
   query.top = std::ranges::max(task.metrics, {}, &Metric::k).k;
-  query.include_seen = true;  // The task has its own seen items.
+  query.include_seen = true;  // The task supplies the seen items to exclude.
   query.falls_back = false;
   source.set_overlap(overlap, query.top + query.offset, log);
   task.measure = [&source, query, inputs, &pool, &log](const EvaluationTask& checked, const CompressedRows& hidden) {

@@ -6,12 +6,13 @@
 
 namespace concerto {
 
-/// Makes a task measure the answers to `query`, unless neither that, the inputs nor the source's catalog change a list.
-/// The task still decides the length of the lists and the seen items that they leave out.
+/// Makes `task` evaluate the lists that `query` produces. Does nothing if the query, `inputs`, `overlap` and the
+/// catalog of `source` would leave the plain top-N lists unchanged. The task still determines the length of the lists
+/// and the seen items that they exclude.
 ///
-/// The test set stays whole, so an item that the rules leave out is a miss. The popularity baselines follow the same
-/// rules, and the cold parts are not evaluated. Throws Error{kBadInput} for a rating metric and for the item-to-item
-/// baseline. All references, and what `inputs` points to, must outlive the task.
+/// The test set is not filtered, so an item that the rules exclude counts as a miss. The popularity baselines follow
+/// the same rules, and the cold parts are not evaluated. Throws Error{kBadInput} for a rating metric and for the
+/// item-to-item baseline. All references, and what `inputs` points to, must outlive the task.
 void measure_as_listed(EvaluationTask& task, ModelFactors& source, ListQuery query, const ListInputs& inputs,
                        double overlap, ThreadPool& pool, const Log& log);
 
