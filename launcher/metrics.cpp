@@ -1,4 +1,4 @@
-// A launcher that takes over may find the port still held by the one before it.
+// See metrics.hpp. A launcher that takes over retries, because its predecessor may still hold the port.
 #include "metrics.hpp"
 
 #include <chrono>
@@ -22,7 +22,8 @@ LauncherMetrics::LauncherMetrics(const LaunchPlan& plan)
   try {
     server_.emplace(options_, Log(log_of_metrics));
   } catch (const Error& error) {
-    // With etcd, this launcher may replace one whose heir runs on the same machine.
+    // With etcd, this launcher may be replacing a lost launcher 0. The launcher that took over meanwhile may run on
+    // this machine and hold the port.
     if (error.code() != ErrorCode::kIo || !is_etcd(plan.assignment.rendezvous)) throw;
     port_taken_ = error;
   }

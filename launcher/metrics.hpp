@@ -1,4 +1,5 @@
-// Which launcher serves the job's metrics: launcher 0, its replacement, and with etcd the one that takes over from it.
+// Serves the job's metrics from a launcher. This is done by launcher 0, by its replacement, or, with etcd, by the
+// launcher that takes over its duties.
 #pragma once
 
 #include <memory>
@@ -17,12 +18,12 @@ namespace concerto {
 /// Does nothing without --metrics-listen.
 class LauncherMetrics {
  public:
-  /// Launcher 0 takes the port now, so that a mistake shows before the job starts.
+  /// Launcher 0 binds the port here, so that a wrong address is reported before the job starts.
   explicit LauncherMetrics(const LaunchPlan& plan);
 
-  /// Once the launcher has its place in the job. `services` must outlive stop().
+  /// Call this once the launcher has joined the job. `services` must stay alive until `stop` is called.
   void begin(JobServices& services);
-  /// Serves from now on, or as soon as the port is free.
+  /// Starts serving the metrics, either now or as soon as the port is free.
   void take_over(JobServices& services);
   void stop() noexcept;
 

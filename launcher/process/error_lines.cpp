@@ -1,4 +1,4 @@
-// An error of the program `concerto` is known by its level; lines of other programs are never held.
+// Error lines of the program `concerto` are recognized by their log level. Lines of other programs are never held back.
 #include "process/error_lines.hpp"
 
 #include <algorithm>
@@ -12,7 +12,7 @@ namespace {
 constexpr Tick kLongestHold{2'000};
 constexpr std::size_t kMostHeld = 64;
 constexpr std::size_t kScreenLines = 24;
-/// Fewer than a failure keeps of a line.
+/// This is less than the length to which a `JobFailure` truncates a line.
 constexpr std::size_t kComparedBytes = 900;
 
 }  // namespace

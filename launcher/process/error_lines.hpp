@@ -1,5 +1,6 @@
-// Why a job failed is shown once, and last. Ranks often end with the very same error, amid what others say as they
-// stop; so their error lines are held back for a moment, and equal ones become one. Pure; time is an argument.
+// Makes sure that the reason for a job's failure is shown once, and last. Workers often exit with identical errors,
+// mixed with the output of other workers that are stopping. Error lines are therefore held back briefly, and identical
+// lines are merged. Does no I/O, and takes the time as an argument.
 #pragma once
 
 #include <cstddef>
@@ -16,17 +17,19 @@ class ErrorLines {
  public:
   struct Held {
     std::string text;
-    std::vector<Rank> ranks;  ///< that have written it, in that order
+    std::vector<Rank> ranks;  ///< The workers that wrote the line, in order of arrival.
   };
 
-  /// Is told every line of a rank, and returns whether it holds it back; else the caller shows it now.
+  /// Call this for every line of every worker. Returns true if the line is held back. Otherwise the caller must print
+  /// it now.
   [[nodiscard]] bool holds(const PrintLine& line, Tick now);
-  /// When release() is due though ranks still run; nothing where nothing is held.
+  /// Returns when `release` must be called even if workers are still running, or nullopt if no line is held.
   [[nodiscard]] std::optional<Tick> deadline() const noexcept { return deadline_; }
-  /// What is held, to be shown now. The first to come is last: it is the likeliest cause.
+  /// Returns the held lines, to be printed now. The earliest line comes last, because it is the most likely cause.
   [[nodiscard]] std::vector<Held> release();
-  /// Those of the failed rank's last lines that belong under the final message. Of a rank here, at most the one that
-  /// says why, if it has left the screen; of another machine's, its error unless that was shown here too, or else all.
+  /// Returns which of the failed worker's last lines to quote under the final message. This is its last error line,
+  /// unless that line is still on the screen. Without an error line, the last line of a local worker (`is_here`) is
+  /// used in the same way, and all lines of a remote worker are returned.
   [[nodiscard]] std::vector<std::string> to_quote(const JobFailure& failure, bool is_here) const;
 
  private:
@@ -34,7 +37,7 @@ class ErrorLines {
 
   std::vector<Held> held_;
   std::optional<Tick> deadline_;
-  std::deque<std::string> screen_;  ///< the beginnings of the last lines shown
+  std::deque<std::string> screen_;  ///< The beginnings of the most recently printed lines.
 };
 
 }  // namespace concerto

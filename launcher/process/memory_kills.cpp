@@ -1,4 +1,4 @@
-// The line "oom_kill N", which both versions of control groups have, in different files.
+// Reads the line "oom_kill N", which cgroup versions 1 and 2 keep in different files.
 #include "process/memory_kills.hpp"
 
 #include <algorithm>
@@ -30,7 +30,8 @@ void MemoryKills::age() {
 std::string MemoryKills::explain_kill() {
   if (kills() <= explained_) return {};
   ++explained_;
-  constexpr std::uint64_t kNoLimit = std::uint64_t{1} << 60U;  // version 1 says about 2^63 for none, version 2 "max"
+  // For no limit, version 1 reports about 2^63 and version 2 reports "max".
+  constexpr std::uint64_t kNoLimit = std::uint64_t{1} << 60U;
   std::uint64_t least = kNoLimit;
   for (const ControlGroup& group : groups_) least = std::min(least, memory_limit_bytes(group));
   if (least == kNoLimit) return "out of memory, killed by the kernel; start fewer workers on this node";

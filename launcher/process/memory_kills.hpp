@@ -1,4 +1,5 @@
-// Tells the kernel's SIGKILL for want of memory from anybody else's: the control group counts those kills.
+// Distinguishes the kernel's out-of-memory kills from other SIGKILLs, using the kill counter of the control group
+// (cgroup).
 #pragma once
 
 #include <cstdint>
@@ -11,12 +12,14 @@ namespace concerto {
 
 class MemoryKills {
  public:
-  /// `groups` as control_groups("memory") gives them, of version 1 or 2. Kills before now do not count.
+  /// `groups` is the result of `control_groups("memory")`, for cgroup version 1 or 2. Earlier kills are ignored.
   explicit MemoryKills(std::vector<ControlGroup> groups);
-  /// For a process that SIGKILL has ended: the cause, with the least limit and the remedy, if there has been a kill
-  /// that explains no other yet. Else empty, also where nothing can be read.
+  /// Call this for a process that was ended by SIGKILL. If there is an out-of-memory kill that has not yet been
+  /// attributed to a process, returns a message with the smallest memory limit and a remedy. Returns an empty string
+  /// otherwise, or if the counter cannot be read.
   [[nodiscard]] std::string explain_kill();
-  /// Forgets the kills from before the last call: they have hit other processes of the group.
+  /// Discards the kills that happened before the previous call, because they must have hit other processes of the
+  /// cgroup.
   void age();
 
  private:
@@ -24,7 +27,7 @@ class MemoryKills {
 
   std::vector<ControlGroup> groups_;
   std::uint64_t explained_;
-  std::uint64_t aged_ = 0;  ///< kills at the last age()
+  std::uint64_t aged_ = 0;  ///< The kill count at the last call of `age`.
 };
 
 }  // namespace concerto

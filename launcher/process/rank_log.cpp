@@ -1,4 +1,4 @@
-// Counting bytes, and renaming.
+// Counts the bytes written, and rotates the files by renaming them.
 #include "process/rank_log.hpp"
 
 #include <cerrno>

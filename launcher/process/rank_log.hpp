@@ -1,4 +1,4 @@
-// The log file of a rank, which takes a bounded part of the disk however long the job runs: a full FILE becomes FILE.1,
+// The log file of a worker. Rotation bounds its disk usage however long the job runs: a full FILE is renamed to FILE.1,
 // and so on up to FILE.3.
 #pragma once
 
@@ -14,15 +14,16 @@ namespace concerto {
 
 class RankLog {
  public:
-  /// Appends to what is there. No file gets more than `most_bytes`, but for a single longer line; 0: any number. What
-  /// is no regular file, a link included, is never rotated. Error{kIo}.
+  /// Opens the file for appending. No file grows beyond `most_bytes` unless a single line is longer, and 0 means no
+  /// limit. A path that is not a regular file, such as a symbolic link, is never rotated. Throws Error{kIo} if the file
+  /// cannot be opened.
   RankLog(const std::filesystem::path& path, std::uint64_t most_bytes);
 
-  /// Queues a line; files end at whole lines.
+  /// Queues a line. A line is never split between two files.
   void write_line(std::string_view line);
-  /// Writes what is queued.
+  /// Writes the queued lines.
   void pump() noexcept { sink_.pump(); }
-  /// The errno since which lines are dropped; 0: none is.
+  /// Returns the errno of the failure since which lines are being dropped, or 0 if there was none.
   [[nodiscard]] int error() const noexcept { return error_ != 0 ? error_ : sink_.error(); }
   [[nodiscard]] const std::string& path() const noexcept { return path_; }
 

@@ -1,4 +1,4 @@
-// A thread that polls for signals and never reads them.
+// A thread polls a signalfd but never reads from it, so the signals stay pending.
 #include "process/stop_watcher.hpp"
 
 #include <array>

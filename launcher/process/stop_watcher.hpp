@@ -1,5 +1,6 @@
-// Ctrl-C while the launcher's loop does not run: before it, when the job is looked for, and after it, when last words
-// are written. Signals are blocked, and a name server, a connection or a store may keep the main thread for long.
+// Handles Ctrl-C while the launcher's event loop is not running: before the loop, while the launcher looks for its job,
+// and after it, while the final messages are written. Signals are blocked at these times, and a name server, a
+// connection or the store can block the main thread for a long time.
 #pragma once
 
 #include <chrono>
@@ -10,28 +11,29 @@
 
 namespace concerto {
 
-/// Whether SIGTERM has come, and nobody has read it yet.
+/// Returns true if SIGTERM has arrived and has not been consumed yet.
 [[nodiscard]] bool is_sigterm_pending() noexcept;
 
 class StopWatcher {
  public:
   struct Ending {
     int status = 0;
-    std::string line;                      ///< for standard error, with its newline; may be empty
-    std::chrono::milliseconds delay{500};  ///< what the main thread is given to end in order
+    std::string line;                      ///< Printed to standard error. Includes its newline, and may be empty.
+    std::chrono::milliseconds delay{500};  ///< The time that the main thread gets to exit cleanly.
     bool is_wished_already = false;
-    bool fails_on_sigterm = false;  ///< whether the status after SIGTERM is 143 instead
+    bool fails_on_sigterm = false;  ///< If true, the exit status after SIGTERM is 143 instead of `status`.
   };
-  /// Ends the process, without destructors, `ending.delay` after SIGINT, SIGTERM or SIGHUP has come or `guard` has hung
-  /// up. It takes no signal away from whoever reads them later. Signals as run_guarded() leaves them.
+  /// Exits the process, without running destructors, `ending.delay` after SIGINT, SIGTERM or SIGHUP arrives or `guard`
+  /// hangs up. Does not consume the signal, so other code can still read it. The signals must be blocked, as
+  /// `run_guarded` leaves them.
   StopWatcher(const Descriptor& guard, Ending ending);
   ~StopWatcher() { dismiss(); }
   StopWatcher(const StopWatcher&) = delete;
   StopWatcher& operator=(const StopWatcher&) = delete;
 
-  /// Waits up to `limit` for the same wish, and returns whether it has come.
+  /// Waits up to `limit` for one of these signals or a hang-up of the guard, and returns true if one occurred.
   [[nodiscard]] bool is_stopped_within(std::chrono::milliseconds limit) const;
-  /// From now on it ends nothing.
+  /// Stops watching, so that this object no longer exits the process.
   void dismiss() noexcept;
 
  private:

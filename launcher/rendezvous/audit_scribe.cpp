@@ -16,7 +16,7 @@
 namespace concerto {
 namespace {
 
-/// Most jobs never name a log.
+/// The buffer is bounded because most jobs never configure an audit log.
 constexpr std::size_t kMostWaitingEvents = 10'000;
 constexpr std::string_view kFollowedKey = "audit/followed";
 
@@ -40,7 +40,7 @@ std::string event_of_change(RosterChange change) {
   }
 }
 
-/// Who reports it is in the key, which only they may write.
+/// Parses a reported event. The reporter's identity is taken from the key, which only that reporter may write.
 std::optional<AuditEvent> reported_event(const std::string& job, const StoreEntry& entry) {
   const std::string_view name = std::string_view(entry.key).substr(run_keys::kAuditEvents.size());
   const std::optional<Identity> who = parse_name_in_keys(job, name.substr(0, name.rfind('/')));
@@ -54,7 +54,7 @@ std::optional<AuditEvent> reported_event(const std::string& job, const StoreEntr
 void AuditScribe::add(const AuditEvent& event) {
   const std::scoped_lock lock(mutex_);
   if (log_) return log_->add(event);
-  // Refusals, which anybody can cause, leave room for the rest.
+  // Any client can cause "refused" events, so they may fill only half of the buffer.
   if (waiting_.size() < kMostWaitingEvents / (event.kind == "refused" ? 2 : 1)) return waiting_.push_back(event);
   ++dropped_;
 }
@@ -115,11 +115,12 @@ void AuditScribe::collect(Store& store) {
   std::vector<StoreEntry> entries = listing ? std::move(listing).value().entries : std::vector<StoreEntry>();
   std::ranges::sort(entries, {}, &StoreEntry::modified);
   for (const StoreEntry& entry : entries) {
-    if (entry.modified <= collected_) continue;  // it could not be erased
+    if (entry.modified <= collected_) continue;  // Already logged, but erasing it failed.
     collected_ = entry.modified;
     if (const auto event = reported_event(job_, entry)) log_->add(*event);
   }
-  // The head first: who sees that their event is gone finds a head that has it.
+  // Publish the head before erasing the events, so that a reporter who sees its event disappear finds a head that
+  // covers it.
   if (const AuditHead head = log_->sync(); head.records != published_) {
     if (!store.put(run_keys::kAuditHead, encode_audit_head(head)) ||
         !store.put(kFollowedKey, fmt::format("{} {}", followed_, taken_))) {

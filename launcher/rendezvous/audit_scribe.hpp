@@ -1,5 +1,5 @@
-// The first launcher's part in a job's audit log: it alone writes it. The launcher reads no configuration, so rank 0
-// begins the file and names it in the store; until then events wait here.
+// Writes a job's audit log on the first launcher, which is its only writer while the job runs. The launcher reads no
+// configuration, so rank 0 creates the file and publishes its path in the store. Events are buffered until then.
 #pragma once
 
 #include <chrono>
@@ -15,7 +15,7 @@
 
 namespace concerto {
 
-/// add() is for any thread, the rest for one.
+/// `add` may be called from any thread. All other methods must be called from one thread.
 class AuditScribe {
  public:
   AuditScribe(std::string job, std::string name) : job_(std::move(job)), name_(std::move(name)) {}
@@ -23,15 +23,17 @@ class AuditScribe {
   [[nodiscard]] const std::string& name() const noexcept { return name_; }
   [[nodiscard]] bool is_open() const noexcept { return log_.has_value(); }
   void add(const AuditEvent& event);
-  /// Of a key of the store, unless the launcher before it has logged that revision.
+  /// Adds the event for the store write at `revision`, unless this launcher or its predecessor has already logged that
+  /// revision.
   void add_once(Revision revision, const AuditEvent& event);
 
-  /// Once; later calls do nothing. Only a file that is an audit log already is written to, whoever names it. A failure
-  /// is told to the store and to standard error, and collect() tries again.
+  /// Opens the log. Only the first call has an effect. Writes only to a file that already is an audit log, regardless
+  /// of who supplied the path. A failure is reported to the store and to standard error, and `collect` retries.
   void open(const std::string& path, Store& store);
-  /// Rosters that it, or the launcher before it, has logged are passed over.
+  /// Logs a membership view, unless this launcher or its predecessor has already logged it.
   void follow(const Roster& roster);
-  /// Logs what ranks and operators have reported, makes all durable, and puts the head into the store.
+  /// Logs the events that workers and operators have reported, flushes the log to disk, and publishes its head in the
+  /// store.
   void collect(Store& store);
 
  private:
@@ -41,13 +43,14 @@ class AuditScribe {
   std::string job_;
   std::string name_;
   std::string path_;
-  std::optional<std::string> untold_failure_;  ///< until the store has it; empty: there is no failure any more
-  std::optional<std::chrono::steady_clock::time_point> retry_at_;  ///< once opening has failed
-  Revision taken_ = 0;                                             ///< by add_once
-  std::uint32_t followed_ = 0;                                     ///< the last roster that is logged
+  /// A failure that is still to be written to the store. An empty string means that the failure is to be erased there.
+  std::optional<std::string> untold_failure_;
+  std::optional<std::chrono::steady_clock::time_point> retry_at_;  ///< Set once opening has failed.
+  Revision taken_ = 0;                                             ///< The last revision that `add_once` has logged.
+  std::uint32_t followed_ = 0;                                     ///< The number of the last logged membership view.
   std::uint64_t published_ = 0;
   Revision collected_ = 0;
-  std::mutex mutex_;  // held to change what follows, and by add()
+  std::mutex mutex_;  // Held by `add`, and to change the members below.
   std::optional<AuditLog> log_;
   std::vector<AuditEvent> waiting_;
   std::uint64_t dropped_ = 0;

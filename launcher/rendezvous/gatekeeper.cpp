@@ -1,4 +1,4 @@
-// One watch, and between its answers whatever is due.
+// The thread runs one watch on the store, and performs the scheduled writes between its results.
 #include "rendezvous/gatekeeper.hpp"
 
 #include <algorithm>

@@ -1,5 +1,5 @@
-// The first launcher's thread for who is let in and who no longer is: it follows the run's keys for the audit log, and
-// where the store is its own, revokes ranks that are out and certificates whose time is over.
+// The first launcher's access control thread. It watches the run's keys and records changes in the audit log. With the
+// built-in store, it also revokes workers that are no longer members, and certificates that have expired.
 #pragma once
 
 #include <atomic>
@@ -21,21 +21,22 @@ namespace concerto {
 
 class Gatekeeper {
  public:
-  /// A rank that leaves has so long for its last words.
+  /// The time that a departing worker gets to finish its last store calls.
   static constexpr std::chrono::seconds kRankIsRevokedAfter{2};
 
-  /// `name`: this launcher's, in the log.
+  /// `name` identifies this launcher in the audit log.
   Gatekeeper(const std::string& job, const std::string& name, bool revokes)
       : job_(job), revokes_(revokes), scribe_(job, name) {}
 
-  /// Follows what comes after `job_revision`, until stop(); `store` lives so long.
+  /// Starts watching for changes after `job_revision`. `store` must stay alive until `stop` is called.
   void start(Store& store, Revision job_revision);
-  /// Where there is a log, after a last look at the store.
+  /// Stops the thread. If there is an audit log, the thread first reads the store one last time.
   void stop();
 
-  // From any thread, at any time.
+  // Adds an event to the audit log. May be called from any thread at any time.
   void audit(const AuditEvent& event) { scribe_.add(event); }
-  /// Lists it in the store, and revokes it then: a handshake is the only time that a certificate is looked at.
+  /// Records a granted certificate in the store, and revokes it at `until`. The revocation is needed because
+  /// certificates are checked only during a handshake.
   void granted(const Identity& identity, WallTime until);
   [[nodiscard]] bool has_revoked_a_launcher() const noexcept { return has_revoked_a_launcher_; }
 

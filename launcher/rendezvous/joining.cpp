@@ -1,4 +1,4 @@
-// One try after another, each with the token as it is then.
+// Retries joining in a loop. An initial launcher rereads the token for each attempt, because the join file may change.
 #include "rendezvous/joining.hpp"
 
 #include <algorithm>
@@ -17,12 +17,12 @@
 namespace concerto {
 namespace {
 
-/// The last try still gets the time to find out what is wrong.
+/// Even the last attempt gets enough time to diagnose the problem.
 constexpr std::chrono::milliseconds kShortestTry{1'000};
-/// After this a port that swallows packets is reported.
+/// The initial time limit of an attempt, after which a port that drops packets is reported.
 constexpr std::chrono::milliseconds kFirstTry{6'000};
 
-/// Silence is all that a firewall shows of itself.
+/// Adds a hint about firewalls to a timeout, because a timeout is the only symptom of a blocked port.
 Failure with_port_named(Failure failure, const std::string& address) {
   if (failure.kind != FailureKind::kTimeout) return failure;
   const std::size_t colon = address.rfind(':');
@@ -72,7 +72,7 @@ Result<JoinedJob> try_to_join(const JoinApplicant& applicant, const Result<AnyTo
   return JoinedJob{token.value().job, std::move(joined).value()};
 }
 
-/// With the place that it is from.
+/// Returns the token of a late launcher, and the name of the option or variable that it came from.
 std::pair<AnyToken, const char*> late_token_of(const ServiceOptions& options) {
   if (!options.join_token.empty()) return {parse_any_token(options.join_token, kJoinTokenVariable), kJoinTokenVariable};
   if (!options.join_file.empty()) {
@@ -112,7 +112,7 @@ JoinedJob join_late(const ServiceOptions& options) {
     if (joined) return std::move(joined).value();
     const Failure& failure = joined.failure();
     if (!may_pass(failure)) throw Error(ErrorCode::kBadInput, failure.message, source);
-    // Only a token made in advance can be older than its job.
+    // Retry an unreachable launcher only with a token made in advance, because only such a token can predate its job.
     if ((!is_advance && failure.kind == FailureKind::kUnreachable) || std::chrono::steady_clock::now() >= end) {
       throw Error(ErrorCode::kIo,
                   "the job has ended, or its launcher 0 cannot be reached from this node: " + failure.message,
@@ -122,8 +122,8 @@ JoinedJob join_late(const ServiceOptions& options) {
   }
 }
 
-/// The token is right, and another launcher has had this one's number. That may be its dead forerunner, so the failure
-/// is one that a scheduler retries.
+/// Joins as a late launcher when the token is valid but another launcher has already used this node rank. That may have
+/// been this launcher's dead predecessor, so a failure throws Error{kIo}, which schedulers retry.
 JoinedJob join_as_successor(const AnyToken& given, const Assignment& assignment, const std::string& refusal) {
   Result<JoinedJob> joined = try_to_join(JoinApplicant(JoinPurpose::kLate), given, assignment, kFirstTry);
   if (!joined) throw Error(ErrorCode::kIo, refusal, "--rendezvous");
@@ -152,7 +152,7 @@ JoinedJob join_job(const ServiceOptions& options) {
     if (joined) return std::move(joined).value();
     const FailureKind kind = joined.failure().kind;
     std::string reason = joined.failure().message;
-    // Launcher 0 may be busy with a thousand others, to which giving up and coming again only adds.
+    // Launcher 0 may be busy with a thousand other launchers. Timing out and reconnecting would only add to its load.
     if (kind == FailureKind::kTimeout) longest = std::max(longest, store_patience(assignment.nodes));
     if (kind == FailureKind::kConflict) throw Error(ErrorCode::kBadInput, reason);
     if (kind == FailureKind::kRefused && given && std::holds_alternative<AdvanceToken>(given.value())) {
@@ -160,7 +160,8 @@ JoinedJob join_job(const ServiceOptions& options) {
     }
     const bool is_other_job = given && is_of_another_job(given.value(), assignment);
     const char* const place = is_other_job ? "--job" : source;
-    // A file may be left over from a job that has died, as after a requeue: then the right one is still to come.
+    // The file may be left over from a dead job, for example after a requeue. The right file is then still to be
+    // written.
     const bool may_change = is_in_file && (given ? std::holds_alternative<JoinToken>(given.value())
                                                  : !is_given_join_file(options.join_file));
     if (kind == FailureKind::kRefused || (!may_change && !may_pass(joined.failure()))) {

@@ -1,5 +1,5 @@
-// How a launcher other than the first gets into a job whose store is embedded: which token it takes, and which
-// failures are worth another try.
+// Joins a launcher other than the first to a job that uses the built-in store. Chooses the join token, and decides
+// which failures to retry.
 #pragma once
 
 #include <string>
@@ -13,13 +13,14 @@ namespace concerto {
 struct JoinedJob {
   std::string job;
   JoinedCredentials credentials;
-  /// Why it was not let in under its --node-rank: it may stay only as the successor of a launcher that is lost.
+  /// If not empty, the reason why the launcher was not admitted under its --node-rank. It may then stay only as the
+  /// replacement of a lost launcher.
   std::string refusal{};
 };
 
-/// A late launcher without a token makes one from the control file.
-/// Tries until `options.join_limit`. Error{kBadInput} where token or options are wrong, Error{kIo} where launcher 0 is
-/// not found; and what `options.pause` throws.
+/// Joins the job, retrying for up to `options.join_limit`. A late launcher without a token creates one from the control
+/// file. Throws Error{kBadInput} if the token or the options are wrong, and Error{kIo} if launcher 0 is not found.
+/// Exceptions from `options.pause` propagate.
 [[nodiscard]] JoinedJob join_job(const ServiceOptions& options);
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// A look now and then, until all launchers have come.
+// Polls the rendezvous address to detect a second launcher that also acts as launcher 0.
 #include "rendezvous/lookout.hpp"
 
 #include <utility>

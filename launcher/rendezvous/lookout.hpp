@@ -1,5 +1,6 @@
-// Finds out that two launchers were both told to be the first: on two machines each can listen at the port, and would
-// wait for the other in vain. The one to which the rendezvous does not lead sees another authority there.
+// Detects that two launchers were both started as launcher 0. On different machines, both can listen on the port, and
+// each would wait for the other forever. The one to which the rendezvous address does not lead finds a different
+// certificate authority at that address.
 #pragma once
 
 #include <chrono>
@@ -12,23 +13,23 @@
 
 namespace concerto {
 
-/// One line with the remedy, if a first launcher answers at `rendezvous` whose authority has not `own_fingerprint`.
-/// Blocks for the look-up of the name, and at most `limit` more.
+/// Returns a one-line error with a remedy if a launcher 0 answers at `rendezvous` and its authority's fingerprint
+/// differs from `own_fingerprint`. Blocks for the name lookup plus at most `limit`.
 [[nodiscard]] std::optional<std::string> other_first_launcher(const std::string& rendezvous,
                                                               const std::string& own_fingerprint,
                                                               std::chrono::milliseconds limit);
 
-/// Asks that again and again, on a thread of its own.
+/// Calls `other_first_launcher` periodically on its own thread.
 class Lookout {
  public:
-  /// `found` is called at most once, and not after stop().
+  /// `found` is called at most once, and never after `stop`.
   Lookout(std::string rendezvous, std::string own_fingerprint, std::chrono::milliseconds every,
           std::function<void(const std::string&)> found);
-  /// Waits for a look that is under way.
+  /// Waits for a check that is in progress.
   ~Lookout();
   Lookout(const Lookout&) = delete;
   Lookout& operator=(const Lookout&) = delete;
-  /// Never waits.
+  /// Ends the checks, without waiting for one that is in progress.
   void stop();
 
  private:

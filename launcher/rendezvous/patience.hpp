@@ -1,4 +1,5 @@
-// Trying again while a launcher finds its job: the pause between two tries, and calls that outlast a silent store.
+// Retry helpers for the time in which a launcher looks for its job: the pause between attempts, and store calls that
+// survive an unresponsive store.
 #pragma once
 
 #include <chrono>
@@ -12,10 +13,12 @@
 
 namespace concerto {
 
-/// Waits a little, and throws to give up. `awaited` completes "waiting for ", and is said now and then.
+/// Waits briefly between two attempts, and throws to give up. `awaited` completes the message "waiting for ", which is
+/// printed occasionally.
 using Pause = std::function<void(const std::string& awaited)>;
 
-/// The value of a call of the store that may be repeated. Error{kIo} where it is refused, or has failed for `limit`.
+/// Retries an idempotent store call and returns its value. Throws Error{kIo} if the call fails permanently, or keeps
+/// failing for `limit`.
 template <class Call>
 auto patiently(const char* doing, std::chrono::milliseconds limit, const Pause& pause, const Call& call) {
   const auto end = std::chrono::steady_clock::now() + limit;

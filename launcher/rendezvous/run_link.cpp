@@ -1,4 +1,4 @@
-// Two queues and two watches, each with a thread.
+// Runs four threads: one for store calls, one for credentials, and one for each of the two watches.
 #include "rendezvous/run_link.hpp"
 
 #include <algorithm>
@@ -71,7 +71,8 @@ void RunLink::work(std::deque<Task>& tasks, const std::stop_token& stop) {
   }
 }
 
-/// Pauses before it says yes. When the store has been silent for too long is for PeerLink to say.
+/// Returns true, after a short pause, if the failure is transient. `PeerLink` decides when the store has been silent
+/// for too long.
 bool RunLink::is_worth_repeating(const Result<void>& outcome, const std::stop_token& stop) {
   if (outcome || !may_pass(outcome.failure())) return false;
   std::unique_lock lock(mutex_);
@@ -106,7 +107,7 @@ void RunLink::read(const ReadRun& what) {
     last_ticket_ = what.ticket;
   }
   enqueue(calls_, [this, what]() -> Result<void> {
-    if (const std::lock_guard lock(mutex_); what.ticket != last_ticket_) return {};  // a later one answers it
+    if (const std::lock_guard lock(mutex_); what.ticket != last_ticket_) return {};  // A later read answers this one.
     auto listing = list_run();
     if (!listing) return listing.failure();
     tell(KeysFound{.entries = std::move(listing).value().entries, .ticket = what.ticket});
@@ -115,7 +116,7 @@ void RunLink::read(const ReadRun& what) {
 }
 
 void RunLink::create(const CreateKey& what) {
-  // A repetition finds what an attempt that timed out has written.
+  // If an attempt timed out but succeeded, the retry finds the value that it wrote.
   enqueue(calls_, [this, what]() -> Result<void> {
     if (auto same = confirm_job(); !same) return same;
     const auto outcome = store_->compare_and_swap(what.key, 0, what.value);

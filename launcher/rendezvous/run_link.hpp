@@ -1,5 +1,5 @@
-// A launcher's way to the keys of its job's run, and to credentials for new lives: threads that wait for the store, so
-// that the launcher's loop never does.
+// Gives a launcher asynchronous access to the store keys of its run, and to credentials for new worker incarnations.
+// Background threads wait for the store, so that the launcher's event loop never blocks on it.
 #pragma once
 
 #include <condition_variable>
@@ -22,29 +22,31 @@
 
 namespace concerto {
 
-/// Keys as a reading or a write has found them; they may be ahead of the watch.
+/// The keys that a read or a write has returned. They may be newer than what the watch has delivered.
 struct KeysFound {
   std::vector<StoreEntry> entries;
-  std::uint64_t ticket = 0;  ///< of the ReadRun that this answers, with all before it; 0: none
+  /// The ticket of the `ReadRun` that this answers, along with all earlier ones. 0 for a write.
+  std::uint64_t ticket = 0;
 };
-/// For a StartLife.
+/// The result of a `StartLife`: the credentials, or the reason why they were denied.
 struct LifeAdmitted {
   StartLife start;
   Descriptor credentials;
   std::optional<Error> refusal;
 };
-/// A batch that is a reset has all keys of the run.
+/// A batch that is marked as a reset contains all keys of the run.
 using RunEvent = std::variant<StoreWatch::Batch, KeysFound, LifeAdmitted>;
 
-/// From one thread. What is asked is done in order, and again until the store has answered. Nothing is read or written
-/// once the store holds another job than at the beginning.
+/// Must be used from one thread. Requests are performed in order, and are retried until the store answers. Once the
+/// store holds a different job than at the start, nothing more is read or written.
 class RunLink {
  public:
   using Admission = std::function<Descriptor(Rank, Incarnation)>;
 
-  /// `store` outlives it. `job_revision`: at which kPolicyKey was made. `admit` may block, and throw Error.
+  /// `store` must outlive this object. `job_revision` is the revision at which `kPolicyKey` was created. `admit` may
+  /// block and may throw `Error`.
   RunLink(Store& store, Revision job_revision, Admission admit);
-  /// Drops what is not done, and waits for calls that are under way.
+  /// Drops pending requests, and waits for the calls that are in progress.
   ~RunLink();
   RunLink(const RunLink&) = delete;
   RunLink& operator=(const RunLink&) = delete;
@@ -53,16 +55,16 @@ class RunLink {
   void create(const CreateKey& what);
   void erase(const std::string& key);
   void admit(const StartLife& what);
-  /// Waits until all that was asked of the store is done, but at most for `limit`.
+  /// Waits until all requested store calls are done, for at most `limit`.
   void flush(Tick limit);
-  /// Whether the ranks' heartbeats are among the events.
+  /// Sets whether the events include the workers' heartbeats.
   void follow_heartbeats(bool is_wanted);
-  /// After a silence of the store, which the connection of a watch may not have noticed.
+  /// Restarts the watches. Call this after a store outage, which the connection of a watch may not have noticed.
   void watch_anew();
-  /// Begins no further call.
+  /// Prevents any further calls from starting.
   void stop() noexcept;
 
-  /// Readable when take_events() has something.
+  /// Returns a descriptor that is readable when `take_events` has events.
   [[nodiscard]] int wake_descriptor() const noexcept { return wake_.get(); }
   [[nodiscard]] std::vector<RunEvent> take_events();
 
@@ -86,11 +88,11 @@ class RunLink {
   std::mutex mutex_;
   std::condition_variable_any changed_;
   std::deque<Task> calls_;
-  std::deque<Task> admissions_;  ///< apart, so that no death waits for a certificate
+  std::deque<Task> admissions_;  ///< A separate queue, so that reporting a death never waits for a certificate.
   std::vector<RunEvent> events_;
   std::uint64_t last_ticket_ = 0;
   bool wants_heartbeats_ = false;
-  std::stop_source renewal_;  ///< ends the present watches
+  std::stop_source renewal_;  ///< Interrupts the current watches.
 
   std::vector<std::jthread> threads_;
 };

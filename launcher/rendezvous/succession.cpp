@@ -1,4 +1,4 @@
-// Looking into a job's store before taking part in it.
+// Inspects a job's store before the launcher takes part in the job.
 #include "rendezvous/succession.hpp"
 
 #include <algorithm>
@@ -17,7 +17,7 @@
 namespace concerto {
 namespace {
 
-/// etcd rounds leases up, and looks for those that have ended twice a second.
+/// etcd rounds lease times up, and checks for expired leases only twice a second.
 constexpr Tick kLeaseSlack{2'500};
 
 bool is_run_under_way(Store& store, const ServiceOptions& options) {
@@ -53,7 +53,8 @@ bool await_succession(Store& store, const ServiceOptions& options) {
         patiently("listing launchers", options.store_silence, options.pause, [&] { return working_launchers(store); });
     const bool has_twin = living.erase(node) > 0;
     if (living.empty()) return false;
-    // An embedded store that answers is a launcher that lives.
+    // If the built-in store answers, the launcher that serves it is alive, so there is no need to wait for leases to
+    // expire.
     if (is_certain || (!has_twin && !is_etcd(options.assignment.rendezvous))) return !has_twin;
     options.pause(fmt::format("the job to end or to continue without the previous launcher {}", node));
   }

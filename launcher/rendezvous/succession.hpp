@@ -1,5 +1,5 @@
-// How a launcher gets its place in a job that has begun without it: one with --join, and one that a scheduler has
-// started again for a node that was lost.
+// Lets a launcher enter a job that has started without it. Such a launcher either has --join, or was restarted by a
+// scheduler to replace a lost node.
 #pragma once
 
 #include <cstdint>
@@ -11,18 +11,19 @@
 
 namespace concerto {
 
-/// Whether the job in `store` trains on without the launcher that had this one's --node-rank. The keys of dead
-/// launchers last as long as their leases, so while a run seems under way the answer takes `options.lost_after` and a
-/// few seconds; else one call. Error{kIo} where the store does not answer; and what `options.pause` throws.
+/// Returns true if the job in `store` is continuing without the previous launcher that had this --node-rank. The keys
+/// of a dead launcher remain until its lease expires. While a run appears to be in progress, this can therefore take
+/// `options.lost_after` plus a few seconds. Otherwise it takes one store call. Throws Error{kIo} if the store does not
+/// answer. Exceptions from `options.pause` propagate.
 [[nodiscard]] bool await_succession(Store& store, const ServiceOptions& options);
 
 struct AgreedPolicy {
   JobPolicy policy;
-  Revision revision = 0;  ///< at which it was written
+  Revision revision = 0;  ///< The store revision at which the policy was written.
 };
 
-/// Launcher 0 publishes its own; the others wait for that, up to `options.join_limit`. Error{kIo} where it does not
-/// come.
+/// Returns the job's policy. Launcher 0 publishes its own, and the other launchers wait for it for up to
+/// `options.join_limit`. Throws Error{kIo} if it does not appear.
 [[nodiscard]] AgreedPolicy agree_on_policy(Store& store, const ServiceOptions& options);
 
 }  // namespace concerto

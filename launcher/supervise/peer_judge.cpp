@@ -1,4 +1,4 @@
-// Times since the store's last answer, against limits.
+// Compares the time since the store's last answer with the timeouts.
 #include "supervise/peer_judge.hpp"
 
 #include <algorithm>
@@ -7,16 +7,16 @@
 namespace concerto {
 namespace {
 
-/// Shorter silences are elections and busy disks.
+/// Shorter silences are usually leader elections or busy disks, and are not reported.
 constexpr Tick kSilenceWorthAWord{2'500};
-/// When the store is back, another launcher may still be in a call that has to run out.
+/// When the store comes back, another launcher may still be blocked in a call that has to time out first.
 constexpr Tick kCallThatHangs{5'000};
 constexpr Tick kShortestStandstill{1'000};
 
 }  // namespace
 
 Tick PeerJudge::renewal() const noexcept {
-  // Renewals are also how the silence of etcd is noticed.
+  // Renewals are also how an etcd outage is detected.
   return store_silence_ ? std::min(lost_after_ / 5, Tick{1'000}) : lost_after_ / 5;
 }
 
@@ -42,7 +42,7 @@ std::vector<std::uint32_t> PeerJudge::suspects(Tick now) const {
   const bool is_unsettled = may_have_cost_leases(now) || now < all_back_at_;
   std::vector<std::uint32_t> nodes;
   for (const auto& [node, since] : vanished_at_) {
-    // A store that falters again and again does not hide the dead for ever.
+    // The excuse has a time limit, so that a store with repeated outages does not hide a dead launcher forever.
     const bool is_excused =
         store_silence_ && is_unsettled && now - since < *store_silence_ + kCallThatHangs + lost_after_;
     if (!is_excused && !has_just_woken(now)) nodes.push_back(node);

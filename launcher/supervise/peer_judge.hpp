@@ -1,9 +1,10 @@
-// Whose silence it is: a launcher's or the store's. Pure; time is an argument.
+// Decides whether a missing launcher has failed or the store is to blame. Does no I/O, and takes the time as an
+// argument.
 //
-// A launcher's key vanishes when its lease ends. After an etcd has stood still, that happens to living launchers too,
-// which then take a new lease. So nobody is suspected while the store is silent, nor until all have had the time to
-// come back. An embedded store is launcher 0, and gets no more patience than any launcher; but a launcher that has
-// stood still itself, as in a job that was suspended, holds that time against nobody.
+// A launcher's key disappears when its lease expires. After an etcd outage, this also happens to live launchers, which
+// then take a new lease. No launcher is therefore suspected while etcd is silent, or before all have had time to come
+// back. The built-in store is part of launcher 0, and has the same timeout as any launcher. However, a launcher that
+// was itself suspended, for example along with the whole job, does not count that time against the others.
 #pragma once
 
 #include <cstdint>
@@ -19,24 +20,27 @@ enum class StoreHealth : std::uint8_t { kAnswering, kSilent, kLost };
 
 class PeerJudge {
  public:
-  /// `store_silence`: how long the store is waited for; nothing where it is embedded. It has answered `now`.
+  /// `store_silence` is how long to wait for etcd, or nullopt for the built-in store. The store is assumed to have
+  /// answered at `now`.
   PeerJudge(Tick lost_after, std::optional<Tick> store_silence, Tick now)
       : lost_after_(lost_after), store_silence_(store_silence), answered_at_(now), running_at_(now) {}
 
-  /// How often a launcher renews its lease, which lasts `lost_after`.
+  /// Returns the interval at which a launcher renews its lease, which lasts for `lost_after`.
   [[nodiscard]] Tick renewal() const noexcept;
-  /// This launcher runs. Several times a second, and before each question.
+  /// Records that this launcher is running, in order to detect suspensions. Call it several times a second, and before
+  /// each query.
   void running(Tick now);
-  /// Leases of the embedded store may have ended only because the whole job stood still.
+  /// Returns true shortly after this launcher was suspended. Leases of the built-in store may then have expired only
+  /// because the whole job was suspended.
   [[nodiscard]] bool has_just_woken(Tick now) const noexcept { return now < awake_at_; }
-  /// The store has renewed this launcher's lease.
+  /// Records that the store has renewed this launcher's lease.
   void answered(Tick now);
   void vanished(std::uint32_t node, Tick now) { vanished_at_.emplace(node, now); }
-  /// It is back, or has been dealt with.
+  /// Forgets a missing launcher that has come back or has been dealt with.
   void forget(std::uint32_t node) { vanished_at_.erase(node); }
 
   [[nodiscard]] StoreHealth store(Tick now) const noexcept;
-  /// Launchers whose absence the store does not explain, ascending.
+  /// Returns the launchers whose absence is not explained by a store outage, in ascending order.
   [[nodiscard]] std::vector<std::uint32_t> suspects(Tick now) const;
 
  private:

@@ -1,4 +1,4 @@
-// Judging what has ended. What is started in its place is in recovery_lives.cpp.
+// Judges the exits of workers and the losses of launchers. Replacements are started in recovery_lives.cpp.
 #include "supervise/recovery.hpp"
 
 #include <algorithm>
@@ -15,25 +15,28 @@
 namespace concerto {
 namespace {
 
-/// After it, what can be judged without the store is.
+/// How long to wait for a read of the store. Afterwards, whatever can be decided without the store is decided.
 constexpr Tick kReadingPatience{3'000};
 
-/// If all launchers are drained at once, the first one's workers thus remain to write the checkpoint.
+/// Delays the departure of the first launcher. If all launchers are drained at once, its workers then remain to write
+/// the checkpoint.
 constexpr Tick kFirstLeavesAfter{500};
 
-/// The signal that has ended a process, also as the status of a shell around the program; 0: none.
+/// Returns the signal that ended a process, or 0 if none did. Also recognizes the status 128 + signal of a wrapper
+/// shell.
 int ending_signal(const ExitStatus& status) {
   const int number = status.code() - ExitStatus{.is_signal = true, .value = 0}.code();
   return number > 0 && number < NSIG ? number : 0;
 }
 
-/// Ctrl-C is a wish, and a reader that has gone would be gone for the next life too.
+/// Returns true if a signal killed the process and a restart may help. Ctrl-C is deliberate, and after SIGPIPE the
+/// reader would be gone for the next incarnation too.
 bool is_accident(const ExitStatus& status) {
   const int number = ending_signal(status);
   return number != 0 && number != SIGINT && number != SIGPIPE;
 }
 
-/// As a rank ends that finds itself expelled, or cannot reach the members.
+/// Returns true for the exit status of a worker that finds itself evicted or cannot reach the members.
 bool is_shut_out(const ExitStatus& status) {
   return status.code() == exit_status(ErrorCode::kIo);
 }
@@ -70,7 +73,8 @@ bool JobRecovery::is_closing() const {
          (!view_.has_begun() && is_deserted_);
 }
 
-/// A launcher may learn that all founders have ended before it has read that their replacements are training.
+/// Detects that all initial workers ended before a run began. A late launcher first reads the store, because it may
+/// learn of their end before it learns that their replacements are training.
 void JobRecovery::note_desertion(Tick now) {
   if (is_deserted_ || view_.has_begun() || !supervisor_->have_founders_ended()) return;
   is_deserted_ = options_.node < options_.policy.nodes || has_read(desertion_reading_, now);
@@ -137,7 +141,9 @@ void JobRecovery::heed_signal(int number, Tick now) {
   }
 }
 
-/// Asks anew under each roster but orders: a loss may call a leave off, and a life may have been on its way in.
+/// Requests that this launcher's workers leave, one at a time. The request is repeated for each new membership view,
+/// except those that only change levels or block owners. A loss may cancel a departure, and a worker may have been
+/// about to join.
 void JobRecovery::leave_run(Tick now) {
   const std::optional<Roster>& roster = view_.roster();
   if (!leave_ || !roster || is_closing() || !is_due(leave_->not_before, now)) return;
@@ -159,7 +165,8 @@ void JobRecovery::leave_run(Tick now) {
   }
 }
 
-/// A stop is asked of the run by the ranks of the launcher that was signalled, unless it has none among the members.
+/// Forwards a stop request to this launcher's workers if necessary. Normally the workers of the signaled launcher ask
+/// the run to stop, but that launcher may have no workers among the members.
 void JobRecovery::relay_stop() {
   const auto& stopping = supervisor_->stopping_nodes();
   if (stopping.empty() || !view_.has_begun() || view_.is_past_training()) return;
@@ -216,7 +223,7 @@ void JobRecovery::tick(Tick now) {
   if (std::ranges::any_of(locals_, [this](const auto& one) { return view_.has_joined(one.second.life); })) {
     supervisor_->settle_in();
   }
-  // A process that is reaped may have a successor: the supervisor must not end in between.
+  // A process that is reaped may be replaced, so the supervisor must not finish in between.
   supervisor_->expect_lives(true, now);
   if (view_.gone_nodes().contains(options_.node)) {
     supervisor_->withdraw(launcher_failure(options_.node, 1,
@@ -256,8 +263,8 @@ void JobRecovery::judge_cases(Tick now) {
   }
 }
 
-/// Whether to judge though the store has not answered. A launcher that is cut off cannot know that its ranks were
-/// expelled, so it ends alone rather than fail a job that may have gone on.
+/// Returns true if a case should be judged although the store has not answered. A disconnected launcher cannot know
+/// whether its workers were evicted, so it exits alone rather than fail a job that may have continued.
 bool JobRecovery::judge_unread(const Case& one, Tick now) {
   if (!is_over(one.reading, now)) return false;
   if (!view_.has_begun() || !options_.policy.survives_losses()) return true;
@@ -265,14 +272,14 @@ bool JobRecovery::judge_unread(const Case& one, Tick now) {
   if (one.status == ExitStatus{} || is_accident(one.status)) return true;
   if (options_.serves_store || supervisor_->working_nodes().empty()) return true;
   if (has_local(Local::State::kRunning)) return false;
-  // A launcher that has stood still takes the store for silent until it has asked again.
+  // A launcher that was suspended considers the store silent until it has tried to reach it again.
   if (!is_due(one.reading.since + kReadingPatience, now)) return false;
   supervisor_->notice("the store is not responding; the job may have continued without this launcher");
   supervisor_->withdraw(supervisor_->failure_of(one.rank, one.status), now);
   return true;
 }
 
-/// Whether the exit is the supervisor's to deal with, as in a job that survives nothing.
+/// Returns true if the exit goes to the supervisor unchanged, as in a job that survives no losses.
 bool JobRecovery::is_fatal(const Case& one, const Local& local) const {
   if (local.is_killed || view_.has_left(local.life)) return false;
   if (supervisor_->is_failing() || !view_.has_begun()) return true;
@@ -280,13 +287,14 @@ bool JobRecovery::is_fatal(const Case& one, const Local& local) const {
   const bool is_own_failure = one.status != ExitStatus{} && !is_accident(one.status);
   if (view_.has_joined(local.life)) {
     if (is_out_of_memory || !options_.policy.survives_losses()) return true;
-    // The others may have missed it sooner than its end was judged here.
+    // The other workers may have evicted it before its exit was judged here.
     if (view_.expulsion(local.life)) return is_own_failure && !is_shut_out(one.status) && !is_closing();
-    // A script has gone on to other work, and tells how that has ended.
+    // The process is a script that went on to other work after the run, and its status describes that work.
     if (view_.is_done() && !one.status.is_signal && ending_signal(one.status) != SIGKILL) return true;
     return !is_accident(one.status) || ending_signal(one.status) == supervisor_->stop_signal();
   }
-  // The job needs it no more, has never counted on it, or has survived the same cut already.
+  // The exit is harmless if the job no longer needs the worker, never counted on it, or has already survived the same
+  // network partition.
   if (is_closing() || view_.postings().at(one.rank).is_entry) return false;
   if (local.may_be_cut_off && is_shut_out(one.status)) return false;
   return is_out_of_memory || is_own_failure;
@@ -344,7 +352,7 @@ void JobRecovery::follow_nodes(Tick now) {
   if (is_heir && !std::exchange(has_inherited_, true)) effects_.emplace_back(InheritJob{});
 }
 
-/// Processes that are no members and will not become any.
+/// Kills processes that are not members of the run and will not become members.
 void JobRecovery::end_outsiders(Tick now) {
   for (auto& [rank, local] : locals_) {
     if (local.state != Local::State::kRunning || local.is_killed || !view_.has_begun()) continue;
@@ -383,7 +391,7 @@ void JobRecovery::end_stuck_lives(Tick now) {
   }
 }
 
-/// After the run a process that is not stopped may take its time: it can be a script with more to do.
+/// After the run, a process that is not suspended has no time limit, because it can be a script with more work to do.
 std::string JobRecovery::why_stuck(const Local& local, Tick now) {
   const bool has_joined = view_.has_joined(local.life);
   if (local.stopped_at && is_due(*local.stopped_at + options_.stop_patience, now)) {
@@ -395,7 +403,7 @@ std::string JobRecovery::why_stuck(const Local& local, Tick now) {
     }
   }
   if (has_joined || !open_since_ || !start_took_) return {};
-  // A worker on another machine may have to prepare alone what the initial workers shared.
+  // A worker on another machine may have to do alone the data preparation that the initial workers shared.
   const Tick limit = options_.join_limit + std::max<Rank>(2, options_.policy.world_size()) * *start_took_;
   if (!is_due(std::max(local.since, *open_since_) + limit, now)) return {};
   return fmt::format("has not joined within {} s (raise --join-limit to wait longer)", limit.count() / 1000);
@@ -419,7 +427,8 @@ void JobRecovery::fail_without_members(Tick now) {
   supervisor_->fail_job(loss_of(*last), now);
 }
 
-/// The first member alone ends with the status of a run that is done; the last roster has it too.
+/// Fails the job with the status of a finished run if the first member was lost. Only the first member exits with that
+/// status, but the last membership view also records it.
 void JobRecovery::stand_in_for_first_member(Tick now) {
   const std::optional<Roster>& roster = view_.roster();
   if (!roster || !view_.is_done()) return;

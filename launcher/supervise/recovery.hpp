@@ -1,14 +1,19 @@
-// Which losses a job survives, and what follows them: a state machine in front of the supervisor, which is told only
-// what ends the job. Events in, effects out; no clock, process or store.
+// Decides which losses a job survives, and how it recovers from them. This state machine sits in front of the
+// supervisor, and passes on only the failures that end the job. It turns events into effects, and uses no clock,
+// process or store itself.
 //
-// The rules. The end of a process or a launcher is judged on a reading of the store that began after it. A rank that
-// had joined and has died by a signal, with its launcher, or was expelled, is started again while the job has restarts
-// left, and else dropped while it has more than its least number of ranks. The ranks of a lost launcher are rather
-// dropped than crowded onto other machines. Nothing is started once training is over or a stop was asked for. A late
-// launcher is a guest until one of its ranks has joined: it decides nothing for others, and its failure is its own.
-// Members watch each other; a life that has not joined yet, whose run is over, or whose fellows are dead, is watched
-// from here. A signal to a launcher with --join takes its ranks out of the run, and stops only a job that needs them.
-// With --leave-on-sigterm, SIGTERM does the same to any launcher that does not serve the store.
+// The rules are:
+// - The loss of a process or a launcher is judged from a read of the store that began after the loss.
+// - If a worker that had joined is killed by a signal, is lost with its launcher, or is evicted, it is restarted while
+//   the job has restarts left. Otherwise it is dropped, if the job has more than its minimum number of workers.
+// - The workers of a lost launcher are preferably dropped rather than crowded onto other machines.
+// - Nothing is started once training is over or a stop has been requested.
+// - A late launcher is a "guest" until one of its workers has joined. A guest makes no decisions for others, and its
+//   failure does not affect the job.
+// - Members of the run monitor each other. The launcher monitors a worker that has not joined yet, whose run is over,
+//   or whose peers are all dead.
+// - A signal to a launcher with --join makes its workers leave the run, and stops the job only if the job needs them.
+//   With --leave-on-sigterm, SIGTERM has this effect on any launcher that does not serve the store.
 #pragma once
 
 #include <cstdint>
@@ -30,62 +35,72 @@ namespace concerto {
 
 struct RecoveryOptions {
   JobPolicy policy;
-  std::uint32_t node = 0;     ///< `policy.nodes` or more: a late launcher
-  std::uint32_t entries = 0;  ///< ranks that a late launcher brings
-  bool is_successor = false;  ///< it replaces a lost launcher: as many adopted ranks leave as it brings
+  std::uint32_t node = 0;     ///< This launcher's number. It is `policy.nodes` or more for a late launcher.
+  std::uint32_t entries = 0;  ///< The number of workers that a late launcher adds.
+  /// True if this launcher replaces a lost one. For each worker that it adds, one worker that another launcher had
+  /// adopted leaves.
+  bool is_successor = false;
   bool serves_store = false;
   bool leaves_on_sigterm = false;
-  std::uint32_t slots = std::numeric_limits<std::uint32_t>::max();  ///< the most ranks here, where each needs a GPU
-  Tick join_limit{300'000};                                         ///< for a run to begin, and for a life to join
-  Tick fencing_grace{10'000};  ///< for a rank that is no member any more to end by itself
-  Tick stop_patience{5'000};   ///< with a process that is stopped while no member watches it
-  Tick first_backoff{100};     ///< before a restart; twice as long after each further short life
+  /// The maximum number of workers on this node, if each needs a GPU.
+  std::uint32_t slots = std::numeric_limits<std::uint32_t>::max();
+  Tick join_limit{300'000};    ///< The time limit for the run to begin, and for a worker to join.
+  Tick fencing_grace{10'000};  ///< The time that a worker that is no longer a member gets to exit by itself.
+  Tick stop_patience{5'000};   ///< How long to tolerate a suspended process that no member monitors.
+  /// The delay before a restart. It doubles after each incarnation that ends within `short_life`.
+  Tick first_backoff{100};
   Tick longest_backoff{10'000};
   Tick short_life{5'000};
 };
 
-// -- effects --
+// -- Effects --
 
-/// Read all keys of the run. Answered by key_written() for each, and then read_done().
+/// Requests a read of all keys of the run. Answer with `key_written` for each key, and then `read_done`.
 struct ReadRun {
   std::uint64_t ticket = 0;
 };
-/// Write a key unless it is there. Answered by key_written() with what it holds.
+/// Requests writing a key unless it exists. Answer with `key_written` and the value that the key then holds.
 struct CreateKey {
   std::string key;
   std::string value;
 };
-/// Get credentials for a life and start it, if is_awaited() then. Answered by started() or start_failed().
+/// Requests getting credentials for an incarnation and starting it, if `is_awaited` is still true by then. Answer with
+/// `started` or `start_failed`.
 struct StartLife {
   LifeId life;
-  std::uint32_t slot = 0;  ///< which of this machine's shares of GPUs and processors; beyond them: an extra rank
+  /// The index of the worker's share of this machine's GPUs and processors. An index beyond the available shares
+  /// denotes an extra worker.
+  std::uint32_t slot = 0;
 };
-/// All launchers before this one are gone: keep the job's name, and clear up at the end.
+/// Says that all lower-numbered launchers are gone. This launcher must keep the job's name reserved, and clean up at
+/// the end.
 struct InheritJob {};
 using RecoveryEffect = std::variant<ReadRun, CreateKey, StartLife, InheritJob>;
 
 class JobRecovery {
  public:
-  /// `supervisor` outlives it, and has not been started.
+  /// `supervisor` must outlive this object, and must not have been started yet.
   JobRecovery(const RecoveryOptions& options, Supervisor& supervisor, Tick now);
 
-  /// What is to be done since the last call, in order. The supervisor has effects of its own.
+  /// Returns the effects produced since the last call, in order. The supervisor has its own effects.
   [[nodiscard]] std::vector<RecoveryEffect> take_effects();
 
-  // -- events; those that the supervisor has too come here in its place --
+  // -- Events. If the supervisor has an event of the same name, call the one here instead. --
   void key_written(const std::string& key, const std::string& value);
   void read_done(std::uint64_t ticket) { read_ = ticket; }
-  /// Of StartLife; first lives are the supervisor's.
+  /// Reports that a `StartLife` has succeeded. First incarnations are reported to the supervisor instead.
   void started(Rank rank, std::int64_t process, Tick now);
   void start_failed(Rank rank, int status, const std::string& message);
-  /// `cause`: not empty where it was killed for lack of memory.
+  /// Reports that a worker has exited. `cause` is not empty if it was killed for lack of memory.
   void exited(Rank rank, const ExitStatus& status, Tick now, const std::string& cause = {});
-  /// Whether the process of a rank that runs is stopped, as by SIGSTOP; at least whenever that changes.
+  /// Reports whether a running worker's process is suspended, for example by SIGSTOP. Call this at least whenever that
+  /// changes.
   void seen_stopped(Rank rank, bool is_stopped, Tick now);
   void node_lost(std::uint32_t node, const std::string& evidence, Tick now);
   void signalled(int number, Tick now);
   void abandoned(const std::string& reason, Tick now);
-  /// Draws the conclusions: after any events, the supervisor's too, and not later than next_deadline().
+  /// Makes the pending decisions. Call it after any events, including the supervisor's, and no later than
+  /// `next_deadline`.
   void tick(Tick now);
 
   [[nodiscard]] bool is_awaited(const LifeId& life) const;
@@ -94,43 +109,46 @@ class JobRecovery {
   [[nodiscard]] std::optional<Tick> next_deadline() const noexcept { return deadline_; }
 
  private:
-  /// The last life of a rank at this launcher.
+  /// The latest incarnation of a rank on this launcher.
   struct Local {
     enum class State : std::uint8_t { kBackingOff, kStarting, kRunning, kExited, kOver };
     LifeId life;
     State state = State::kRunning;
     std::uint32_t slot = 0;
-    Tick since{0};  ///< in this state
+    Tick since{0};  ///< When the current state began.
     Tick backoff{0};
     std::optional<Tick> kill_at;
     std::optional<Tick> stopped_at;
     bool is_killed = false;
-    bool may_be_cut_off = false;  ///< the last life that had joined was expelled alive
-    bool is_unfit = false;        ///< it has ended by itself before it joined, and would again
-    Rank relieves = kNoRank;      ///< an adopted rank that is to leave when this life has joined
+    /// True if the last incarnation that joined was evicted while alive, which suggests a network partition.
+    bool may_be_cut_off = false;
+    bool is_unfit = false;  ///< True if the process exited with status 0 before joining, as a restarted one would too.
+    Rank relieves = kNoRank;  ///< An adopted worker that is to leave once this incarnation has joined.
     std::optional<JobFailure> loss;
   };
   struct Reading {
     std::uint64_t ticket = 0;
     Tick since{0};
   };
-  /// The end of a process or a launcher, until the store has been read.
+  /// The loss of a process or a launcher, whose judgment waits for a read of the store.
   struct Case {
     Reading reading{};
-    Rank rank = kNoRank;  ///< kNoRank: of launcher `node`
+    Rank rank = kNoRank;  ///< The worker that exited, or `kNoRank` if launcher `node` was lost.
     std::uint32_t node = 0;
     ExitStatus status;
     std::string words;
   };
   enum class Remedy : std::uint8_t { kRestart, kDrop, kNone };
 
-  // recovery.cpp: what has ended
+  // Defined in recovery.cpp: judging exits and losses.
   [[nodiscard]] Reading begin_reading(Tick now);
-  /// Answered, or not worth more waiting.
+  /// Returns true if the read has been answered, or is not worth waiting for any longer.
   [[nodiscard]] bool is_over(const Reading& reading, Tick now);
-  /// Whether the store has been read since the first call with this `reading`.
+  /// Starts a read of the store on the first call with this `reading`. Returns true once that read is over (see
+  /// `is_over`).
   [[nodiscard]] bool has_read(std::optional<Reading>& reading, Tick now);
-  /// Whether the store has been read since the job began to close: a life may have joined just before.
+  /// Returns true once the store has been read since the job began to shut down. A worker may have joined just before
+  /// that.
   [[nodiscard]] bool knows_last_members(Tick now);
   void open_case(Case one, Tick now);
   void judge_cases(Tick now);
@@ -146,7 +164,8 @@ class JobRecovery {
   void note_desertion(Tick now);
   void end_outsiders(Tick now);
   void end_stuck_lives(Tick now);
-  /// Empty where it is not stuck, or is the members' to judge.
+  /// Returns why a worker should be killed as stuck. The result is empty if it is not stuck, or if the other members
+  /// monitor it.
   [[nodiscard]] std::string why_stuck(const Local& local, Tick now);
   void fail_without_members(Tick now);
   void stand_in_for_first_member(Tick now);
@@ -155,7 +174,7 @@ class JobRecovery {
   [[nodiscard]] bool is_due(Tick when, Tick now);
   [[nodiscard]] bool has_local(Local::State state) const;
 
-  // recovery_lives.cpp: what is started
+  // Defined in recovery_lives.cpp: starting new incarnations.
   [[nodiscard]] bool is_vacant(const Posting& posting) const;
   [[nodiscard]] JobFailure loss_of(const Posting& posting) const;
   [[nodiscard]] Remedy remedy_for(const Posting& posting) const;
@@ -175,9 +194,11 @@ class JobRecovery {
   Supervisor* supervisor_;
   RunView view_;
   Tick began_at_;
-  std::optional<Tick> start_took_;      ///< until the run had begun: a new life must load the same data
-  std::optional<Tick> open_since_;      ///< to lives that join, without a break
-  std::optional<Tick> unheeded_since_;  ///< a dead member is in the roster, and nobody expels it
+  /// How long it took for training to begin. A new incarnation must load the same data.
+  std::optional<Tick> start_took_;
+  std::optional<Tick> open_since_;  ///< Since when the run has continuously accepted joining workers.
+  /// Since when the membership view has contained a dead member that no worker evicts.
+  std::optional<Tick> unheeded_since_;
   std::vector<RecoveryEffect> effects_;
   std::optional<Tick> deadline_;
   std::map<Rank, Local> locals_;
@@ -185,27 +206,27 @@ class JobRecovery {
   std::uint64_t asked_ = 0;
   std::uint64_t read_ = 0;
   std::optional<Reading> closing_reading_;
-  int held_signal_ = 0;                              ///< until it is known whether this launcher is still a guest
-  std::set<LifeId> declared_;                        ///< dead, by this launcher
-  std::map<std::uint32_t, std::string> lost_nodes_;  ///< as seen from here, with the evidence
+  int held_signal_ = 0;        ///< A signal that is deferred until it is known whether this launcher is still a guest.
+  std::set<LifeId> declared_;  ///< The incarnations that this launcher has declared dead.
+  std::map<std::uint32_t, std::string> lost_nodes_;  ///< The launchers that this one considers lost, with the evidence.
   std::map<LifeId, Tick> orphaned_at_;
   std::set<Rank> relieved_;
   struct Proposal {
     std::uint32_t index = 0;
     LedgerRecord record;
-    std::string notice;  ///< for when it is accepted
+    std::string notice;  ///< The message to print if the proposal is accepted.
   };
   std::optional<Proposal> proposal_;
   struct Leave {
     int signal = 0;
-    std::string request;  ///< the name of the last one
-    std::string refusal;  ///< of that request
-    int status = 0;       ///< of this launcher, once its workers have left
+    std::string request;  ///< The name of the latest request to leave.
+    std::string refusal;  ///< The reason why that request was rejected, if it was.
+    int status = 0;       ///< This launcher's exit status once its workers have left.
     Tick not_before{0};
   };
   std::optional<Leave> leave_;
   bool has_member_finished_ = false;
-  bool is_deserted_ = false;  ///< all founders have ended, and no run had begun
+  bool is_deserted_ = false;  ///< True if all initial workers ended before a run had begun.
   std::optional<Reading> desertion_reading_;
   std::optional<Reading> room_reading_;
   bool has_inherited_ = false;

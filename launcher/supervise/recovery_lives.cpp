@@ -1,4 +1,5 @@
-// Starting lives: a record in the ledger first, and the process when the ledger shows it.
+// Starts new worker incarnations. A launcher first proposes a record for the ledger (run_view.hpp), and starts the
+// process once the ledger contains that record.
 #include <algorithm>
 #include <utility>
 
@@ -12,16 +13,17 @@
 namespace concerto {
 namespace {
 
-/// Launchers offer to adopt a rank in turn, the one with the fewest ranks first; the ledger takes one offer.
+/// Launchers offer to adopt a lost launcher's worker at this interval, starting with the one that has the fewest
+/// workers. The ledger accepts only one offer.
 constexpr Tick kAdoptionTurn{250};
 constexpr int kAdoptionTurns = 8;
-/// Then nobody has room for it.
+/// If no launcher has adopted a worker after this time, none has room for it.
 constexpr Tick kAdoptionLimit{15'000};
 
 }  // namespace
 
 void JobRecovery::propose(const LedgerRecord& record, std::string notice) {
-  if (proposal_) return;  // what is still wanted then is proposed again
+  if (proposal_) return;  // If still needed, the record is proposed again later.
   proposal_ = {.index = view_.records(), .record = record, .notice = std::move(notice)};
   effects_.emplace_back(CreateKey{.key = ledger_key(view_.records()), .value = encode_record(record)});
 }
@@ -37,7 +39,7 @@ void JobRecovery::key_written(const std::string& key, const std::string& value) 
   if (!proposal.notice.empty()) supervisor_->notice(proposal.notice);
 }
 
-/// Whether that life is lost, and the ledger does not say yet what follows.
+/// Returns true if this incarnation is lost, and the ledger does not yet record a restart or a drop.
 bool JobRecovery::is_vacant(const Posting& posting) const {
   if (posting.is_dropped || view_.has_left(posting.life)) return false;
   if (posting.node != options_.node) return view_.gone_nodes().contains(posting.node);
@@ -143,7 +145,7 @@ void JobRecovery::fail_at_limit(const Posting& posting, const std::string& limit
   supervisor_->fail_job(std::move(failure), now);
 }
 
-/// A late launcher takes its numbers one by one; it has failed when none of them has come to join.
+/// Claims rank numbers for a late launcher, one at a time. The launcher fails if all its workers end without joining.
 void JobRecovery::enter(Tick now) {
   const auto refuse = [&](ErrorCode code, std::string why) {
     supervisor_->fail_job(launcher_failure(options_.node, exit_status(code), std::move(why)), now);
@@ -159,7 +161,8 @@ void JobRecovery::enter(Tick now) {
       refuse(ErrorCode::kIo, "--join: the job did not start training within --join-limit");
     }
   } else if (!proposal_) {
-    // The lowest rank writes model and report, by its own command and working directory.
+    // Prefer numbers above the initial ones, because the lowest rank writes the model and the report, using its own
+    // command line and working directory.
     const Rank from = options_.is_successor ? 0 : options_.policy.world_size();
     const std::vector<Rank> free = view_.free_ranks(options_.entries, from);
     if (free.size() == options_.entries) {
@@ -167,7 +170,7 @@ void JobRecovery::enter(Tick now) {
               fmt::format("joining the job as rank {}", free.front()));
       return;
     }
-    if (!has_read(room_reading_, now)) return;  // Ranks may have left that this launcher does not know of yet.
+    if (!has_read(room_reading_, now)) return;  // Workers may have left without this launcher knowing yet.
     const std::string why =
         fmt::format("the job has room for {} more worker{}, not {}, because it was started with --max-ranks {}",
                     free.size(), free.size() == 1 ? "" : "s", options_.entries, options_.policy.max_ranks);
@@ -176,7 +179,7 @@ void JobRecovery::enter(Tick now) {
   }
 }
 
-/// Each rank of a successor that has joined takes the place of one that a survivor has adopted.
+/// For each joined worker of a replacement launcher, asks one worker that a surviving launcher had adopted to leave.
 void JobRecovery::relieve_adopters() {
   if (is_closing()) return;
   for (auto& [rank, local] : locals_) {
@@ -229,7 +232,7 @@ void JobRecovery::start_lives(Tick now) {
   if (is_closing()) return;
   for (const auto& [rank, posting] : view_.postings()) {
     if (posting.node != options_.node) continue;
-    // Not beside the life before, which has its ports and its GPU.
+    // Wait for the previous incarnation to end, because it holds the ports and the GPU.
     const auto last = locals_.find(rank);
     if (last == locals_.end() || (last->second.life != posting.life && last->second.state == Local::State::kOver)) {
       prepare(posting, now);

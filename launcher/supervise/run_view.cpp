@@ -1,4 +1,4 @@
-// Rosters and deaths are sets of facts; only the ledger needs its order.
+// Membership views and deaths can be applied in any order. Only the ledger must be applied in sequence.
 #include "supervise/run_view.hpp"
 
 #include <algorithm>
@@ -81,7 +81,7 @@ void RunView::take(Roster roster) {
   if (roster.change == RosterChange::kLeft) left_.insert(subject);
   if (roster.change == RosterChange::kLost) {
     expelled_[subject] = roster.evidence;
-    // Those who were to leave may be needed after all.
+    // After a loss, workers that were leaving may be needed after all.
     for (const RosterMember& one : roster.members) note_leaving({one.rank, one.incarnation}, one.is_leaving);
   }
   if (!roster_ || roster.epoch > roster_->epoch) roster_ = std::move(roster);

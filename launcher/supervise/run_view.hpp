@@ -1,8 +1,9 @@
-// What a launcher knows of its job's run, folded from the keys under "run/": the ranks' rosters, and the ledger in
-// which launchers agree who starts which life of which rank. Pure.
+// A launcher's view of its job's run, built from the store keys under "run/". These are the workers' membership views,
+// and the ledger in which the launchers agree on which of them starts each incarnation. Does no I/O.
 //
-// The ledger is a chain of records "run/ledger/N", each written once by compare-and-swap. So every life has one
-// launcher, limits hold for the whole job, and a launcher that was given up reads so before it can claim anything.
+// The ledger is a sequence of records "run/ledger/N", each written once by compare-and-swap. Every incarnation
+// therefore has exactly one launcher, and limits hold for the whole job. A launcher that was declared lost reads that
+// record before it can claim anything.
 #pragma once
 
 #include <cstdint>
@@ -20,15 +21,15 @@
 
 namespace concerto {
 
-/// One process in the history of a rank.
+/// Identifies one incarnation of a worker.
 using LifeId = std::pair<Rank, Incarnation>;
 
 struct LedgerRecord {
   enum class Kind : std::uint8_t {
-    kRestart,  ///< `node` starts the next life of `rank`, which counts towards the limit
-    kEntry,    ///< `node` has come late, and takes the free number `rank`
-    kDrop,     ///< the job goes on without `rank`
-    kGone,     ///< launcher `node` is given up, with all its lives
+    kRestart,  ///< `node` starts the next incarnation of `rank`. This counts as a restart.
+    kEntry,    ///< The late launcher `node` claims the free number `rank`.
+    kDrop,     ///< The job continues without `rank`.
+    kGone,     ///< Launcher `node` is declared lost, with all its workers.
   };
   Kind kind = Kind::kRestart;
   std::uint32_t node = 0;
@@ -36,20 +37,20 @@ struct LedgerRecord {
   friend bool operator==(const LedgerRecord&, const LedgerRecord&) = default;
 };
 
-/// Of the record at `index`, from 0; keys sort by it.
+/// Returns the key of the record at the zero-based `index`. The keys sort by index.
 [[nodiscard]] std::string ledger_key(std::uint32_t index);
-/// For the store, and back; nothing for other text.
+/// Convert a record to and from its text in the store. Parsing returns nullopt for any other text.
 [[nodiscard]] std::string encode_record(const LedgerRecord& record);
 [[nodiscard]] std::optional<LedgerRecord> parse_record(const std::string& text);
-/// The numbers of "PREFIX1/2/3"; empty for a key of another form.
+/// Returns the numbers of a key such as "PREFIX1/2/3", or an empty vector if the key has another form.
 [[nodiscard]] std::vector<std::uint32_t> numbers_in_key(std::string_view key, std::string_view prefix);
 
-/// The newest life of a rank, and where it is.
+/// The newest incarnation of a rank, and the launcher that runs it.
 struct Posting {
   LifeId life;
   std::uint32_t node = 0;
-  bool is_entry = false;    ///< a late launcher's first
-  bool is_adopted = false;  ///< the rank has come to `node` from a launcher that was lost
+  bool is_entry = false;    ///< True for the first incarnation that a late launcher starts for this rank.
+  bool is_adopted = false;  ///< True if the worker moved to `node` from a lost launcher.
   bool is_dropped = false;
 };
 
@@ -57,12 +58,14 @@ class RunView {
  public:
   explicit RunView(const JobPolicy& policy);
 
-  /// A key that is written once; others are ignored. In any order, and any number of times.
+  /// Applies a membership view, a death or a ledger record, and ignores other keys. Keys may be passed in any order and
+  /// any number of times.
   void take(const std::string& key, const std::string& value);
 
-  /// The newest; nothing before ranks have met, and for programs that are no run.
+  /// Returns the newest membership view. Returns nullopt before the rendezvous is complete, or if the launched program
+  /// is not a training run.
   [[nodiscard]] const std::optional<Roster>& roster() const noexcept { return roster_; }
-  /// Its ranks have met: from now on a loss may be survived.
+  /// Returns true once the workers have completed the rendezvous. From then on, a loss can be survived.
   [[nodiscard]] bool has_begun() const noexcept { return roster_.has_value(); }
   /// Whether the workers have loaded their data and begun to train.
   [[nodiscard]] bool has_trained() const noexcept { return roster_ && !roster_->is_first_start(); }
@@ -70,26 +73,28 @@ class RunView {
   [[nodiscard]] bool is_done() const noexcept { return roster_ && roster_->stage == RunStage::kDone; }
 
   [[nodiscard]] bool is_member(const LifeId& life) const { return roster_ && roster_->has(life.first, life.second); }
-  /// At any time.
+  /// Returns true if this incarnation has ever joined the run.
   [[nodiscard]] bool has_joined(const LifeId& life) const;
   [[nodiscard]] bool has_left(const LifeId& life) const { return left_.contains(life); }
-  /// The evidence on which the others have expelled it; nothing: they have not.
+  /// Returns the evidence on which the other workers evicted this incarnation, or nullopt if they did not.
   [[nodiscard]] std::optional<std::string> expulsion(const LifeId& life) const;
-  /// By its launcher's word, with its launcher, or as its rank has another life. The roster may not say so yet.
+  /// Returns true if a launcher has declared this incarnation dead, its launcher is lost, or it was dropped or
+  /// replaced. The membership view may not reflect this yet.
   [[nodiscard]] bool is_dead(const LifeId& life) const;
 
   [[nodiscard]] const std::map<Rank, Posting>& postings() const noexcept { return postings_; }
   [[nodiscard]] const std::set<std::uint32_t>& gone_nodes() const noexcept { return gone_; }
-  /// The index of the next record.
+  /// Returns the number of ledger records, which is the index of the next one.
   [[nodiscard]] std::uint32_t records() const noexcept { return records_; }
   [[nodiscard]] std::uint32_t restarts() const noexcept { return restarts_; }
-  /// Whether the job counts on that rank: it has joined, was not asked to leave, and lives or is to live again.
+  /// Returns true if the job counts on this worker: it has joined, was not asked to leave, and is alive or will be
+  /// restarted.
   [[nodiscard]] bool counts_on(const Posting& posting) const;
-  /// On how many it counts.
+  /// Returns the number of workers that the job counts on.
   [[nodiscard]] Rank strength() const;
-  /// `count` numbers that nobody has, from `from` to the policy's limit and then from 0; fewer where there are no more.
+  /// Returns up to `count` unused rank numbers. The search starts at `from` and wraps around at the policy's limit.
   [[nodiscard]] std::vector<Rank> free_ranks(std::uint32_t count, Rank from = 0) const;
-  /// Whether that launcher has started the job, or a rank that it brought has joined.
+  /// Returns true if this launcher is an initial one, or if a worker that it added has joined.
   [[nodiscard]] bool has_taken_part(std::uint32_t node) const;
 
  private:
@@ -99,14 +104,16 @@ class RunView {
   JobPolicy policy_;
   std::optional<Roster> roster_;
   std::set<LifeId> joined_;
-  std::map<LifeId, std::pair<std::uint32_t, bool>> leaving_;  ///< the last roster that says whether, and what it says
+  /// The number of the last membership view that said whether the incarnation is leaving, and what it said.
+  std::map<LifeId, std::pair<std::uint32_t, bool>> leaving_;
   std::set<LifeId> left_;
   std::set<LifeId> dead_;
   std::map<LifeId, std::string> expelled_;
   std::map<Rank, Posting> postings_;
-  std::map<LifeId, std::uint32_t> entries_;  ///< with their launchers
+  /// The first incarnations that late launchers added, with their launchers.
+  std::map<LifeId, std::uint32_t> entries_;
   std::set<std::uint32_t> gone_;
-  std::map<std::uint32_t, std::string> early_records_;  ///< that have come before their predecessors
+  std::map<std::uint32_t, std::string> early_records_;  ///< Ledger records that arrived before their predecessors.
   std::uint32_t records_ = 0;
   std::uint32_t restarts_ = 0;
 };

@@ -1,4 +1,4 @@
-// What the supervisor does for a job that survives losses; when, is decided in recovery.hpp.
+// The supervisor's operations for a job that survives losses. `JobRecovery` (recovery.hpp) decides when to call them.
 #include <algorithm>
 #include <csignal>
 #include <utility>
@@ -55,7 +55,7 @@ void Supervisor::withdraw(JobFailure failure, Tick now) {
   if (is_over_ || std::exchange(is_withdrawn_, true)) return;
   if (!failure_) failure_ = std::move(failure);
   is_failure_agreed_ = true;
-  // SIGTERM would ask the whole run to stop.
+  // Kill the workers, because SIGTERM would ask the whole run to stop.
   if (phase_ != Phase::kKilling) kill_all(now);
 }
 

@@ -1,4 +1,4 @@
-// Counting heartbeats.
+// Detects a silent worker by comparing its heartbeats with those of the worker that suspects it.
 #include "supervise/witness.hpp"
 
 #include <algorithm>
@@ -11,7 +11,7 @@
 namespace concerto {
 namespace {
 
-/// Three of the observer's span two whole periods: one heartbeat that is late is no evidence.
+/// Three heartbeats of the observer span two whole periods, so one late heartbeat does not count as evidence.
 constexpr std::size_t kMissedHeartbeats = 3;
 
 }  // namespace

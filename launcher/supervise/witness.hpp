@@ -1,7 +1,8 @@
-// The launcher as second observer: it shares a rank's suspicion only on evidence of its own. Pure.
+// Lets the launcher act as a second observer of failures. It confirms a worker's suspicion only if it has evidence of
+// its own. Does no I/O.
 //
-// A suspect's silence in the store is measured in heartbeats of the rank that suspects it, not in seconds. So it needs
-// no setting, and neither a silent store nor a starved launcher makes anybody look dead.
+// A suspect's silence in the store is measured in heartbeats of the suspecting worker, not in seconds. This needs no
+// setting, and neither a silent store nor a launcher that is starved of CPU time makes a worker look dead.
 #pragma once
 
 #include <cstdint>
@@ -20,30 +21,33 @@ namespace concerto {
 
 class Witness {
  public:
-  /// Of a witness key.
+  /// A change to make to a `run_keys::witness` key.
   struct Change {
     LifeId suspect;
-    std::optional<std::string> evidence;  ///< nothing: it is taken back
+    std::optional<std::string> evidence;  ///< The value to write, or nullopt to withdraw the confirmation.
   };
 
-  /// A key was written or deleted, in the store's order. All but suspicions and heartbeats are ignored.
+  /// Reports that a key was written or deleted. Calls must be in the store's order. Keys other than suspicions and
+  /// heartbeats are ignored.
   void take(const std::string& key, bool is_deletion);
-  /// Before they are read anew.
+  /// Call this before the suspicions are read again from scratch.
   void forget_suspicions() { suspicions_.clear(); }
-  /// Whether a member suspects a member.
+  /// Returns true if a member suspects another member.
   [[nodiscard]] bool has_suspects(const Roster& roster) const;
-  /// What has changed since the last call. `is_stopped`: whether that life is a process here, stopped by a signal.
+  /// Returns the changes since the last call. `is_stopped` says whether an incarnation is a local process that a signal
+  /// has suspended.
   [[nodiscard]] std::vector<Change> review(const Roster& roster, const std::function<bool(const LifeId&)>& is_stopped);
 
  private:
-  using Suspicion = std::pair<Rank, LifeId>;  ///< observer and suspect
+  using Suspicion = std::pair<Rank, LifeId>;  ///< The observer and the suspect.
 
   [[nodiscard]] static bool is_among(const Suspicion& suspicion, const Roster& roster);
   [[nodiscard]] bool is_silent(Rank suspect, Rank observer) const;
 
   std::set<Suspicion> suspicions_;
-  std::uint64_t heartbeats_ = 0;                      ///< of all ranks
-  std::map<Rank, std::deque<std::uint64_t>> recent_;  ///< which of these were a rank's last few
+  std::uint64_t heartbeats_ = 0;  ///< The number of heartbeats seen from all workers.
+  /// For each worker, the values of `heartbeats_` at its last few heartbeats.
+  std::map<Rank, std::deque<std::uint64_t>> recent_;
   std::set<LifeId> witnessed_;
 };
 

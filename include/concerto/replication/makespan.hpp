@@ -1,5 +1,5 @@
-// Blocks on ranks of different speeds, so that the last rank is done soon: scheduling on uniform machines, by local
-// search from where the blocks are, which moves few of them.
+// Assigns blocks to workers of different speeds so that the last worker finishes early (makespan scheduling on uniform
+// machines). Uses a local search from the current assignment, which moves few blocks.
 //
 // Source: Schuurman and Vredeveld 2007, "Performance guarantees of local search for multiprocessor scheduling" (the
 // jump and swap neighbourhoods).
@@ -12,13 +12,14 @@
 
 namespace concerto {
 
-/// By rank: the weights of its blocks times its `slowness`, the time for a unit of weight.
+/// Returns the finishing time of each worker. This is the total weight of its blocks times its `slowness`, which is the
+/// time per unit of weight.
 [[nodiscard]] std::vector<double> finishing_times(std::span<const double> weights, std::span<const Rank> owners,
                                                   std::span<const double> slowness);
 
-/// Owners with which the longest of those times is no longer. Ranks give away their last blocks first, which they reach
-/// last. One of slowness 0 has no block and gets none. `keeps_one`: no rank gives away its only block. Takes about the
-/// square of the blocks.
+/// Returns new block owners for which the longest finishing time is no greater than before. Workers give away their
+/// last blocks first, because they reach those last. A worker with slowness 0 must have no blocks, and gets none. With
+/// `keeps_one`, no worker gives away its only block. The cost is roughly quadratic in the number of blocks.
 [[nodiscard]] std::vector<Rank> shorten_makespan(std::span<const double> weights, std::vector<Rank> owners,
                                                  std::span<const double> slowness, bool keeps_one);
 

@@ -1,13 +1,15 @@
-// Whose turn it is to write a block of many writers: a pure function of the block's frontier, so that the right to
-// write travels with the state, and ranks agree on it whichever record of members each has read.
+// Decides whose turn it is to write a block that has many writers. The turn is a pure function of the block's frontier
+// (version vector). The right to write therefore travels with the block's state, and workers agree on it even if they
+// have read different membership views.
 //
-// All ranks go round the blocks in one direction, each from a start of its own, and none overtakes another. So a block
-// is next written by the rank that has contributed the fewest sweeps, and of those by the one whose start is nearest
-// before it. Only the block's owner changes who is in line, by a new version: it retires a life that is gone, whose
-// deltas it refuses from then on, and enrolls a newcomer behind the rank that has the turn.
+// All workers cycle through the blocks in the same direction, each from its own starting block, and none overtakes
+// another. A block's next writer is thus the worker that has contributed the fewest sweeps. Ties go to the worker whose
+// start is closest before the block. Only the block's owner changes the set of writers, by publishing a new version. It
+// retires an incarnation that is gone, and rejects its deltas from then on. It enrolls a joining worker behind the
+// worker that has the turn.
 //
-// A step's blocks are neighbours and do not wrap round the table's end, so ranks cannot wait for each other in a
-// circle.
+// A step's blocks are adjacent and do not wrap around the end of the matrix, so workers cannot wait for each other in a
+// cycle.
 //
 // Source: Yun, Yu, Hsieh, Vishwanathan and Dhillon 2014, "NOMAD: non-locking, stochastic multi-machine algorithm for
 // asynchronous and decentralized matrix completion".
@@ -23,27 +25,30 @@
 
 namespace concerto {
 
-/// The sequence in the frontier of a life that writes no more.
+/// The sequence number that marks a retired writer in a frontier.
 inline constexpr std::uint64_t kRetired = std::numeric_limits<std::uint64_t>::max();
 
 class Turns {
  public:
-  /// `founders`: by rank, 0 for none. They start evenly apart on `blocks` blocks, all other ranks between them.
+  /// `founders` holds the incarnation of each initial worker by rank, and 0 for other ranks. The initial workers start
+  /// evenly spaced over `blocks` blocks, and the other workers start between them.
   Turns(std::span<const Incarnation> founders, std::uint32_t blocks);
 
   [[nodiscard]] std::uint32_t start(Rank rank) const noexcept { return starts_[rank]; }
   [[nodiscard]] bool is_in_line(Rank rank, const FrontierEntry& entry) const noexcept;
-  /// Of the block at this place; kNoRank: nobody is in line. Linear in the ranks.
+  /// Returns the next writer of the block at position `place`, or `kNoRank` if it has no writers. The cost is linear in
+  /// the number of ranks.
   [[nodiscard]] Rank next_writer(std::uint32_t place, std::span<const FrontierEntry> frontier) const noexcept;
-  /// All that are in line have contributed the same sweeps.
+  /// Returns true if all current writers have contributed the same number of sweeps.
   [[nodiscard]] bool is_between_sweeps(std::span<const FrontierEntry> frontier) const noexcept;
-  /// In blocks: half the distance between writers, so that one step's blocks travel during the next.
+  /// Returns the maximum number of blocks in a step. This is half the distance between writers, so that one step's
+  /// blocks can be transferred during the next step.
   [[nodiscard]] std::uint32_t longest_step(Rank writers) const noexcept;
 
  private:
   std::uint32_t blocks_;
   std::vector<Incarnation> founders_;
-  std::vector<std::uint32_t> starts_;  ///< by rank
+  std::vector<std::uint32_t> starts_;  ///< The starting block of each rank.
 };
 
 }  // namespace concerto
