@@ -1,4 +1,4 @@
-// Sizes as src/model/model_writer.cpp writes them, and room as statfs tells it.
+// Predicts the sizes of the files that src/model/model_writer.cpp writes, and gets the free space from statfs.
 #include "setup/disk_space.hpp"
 
 #include <algorithm>
@@ -25,7 +25,8 @@ ModelSize predict_model_size(const Dataset& train, const TrainOptions& options, 
   for (const IdMap* ids : {&train.users(), &train.items()})
     ids->write_image(true, [&size](std::span<const std::byte> piece) { size.other_bytes += piece.size(); });
   size.other_bytes += std::min<std::uint64_t>(train.entries(), PairSample::kMost) * sizeof(std::uint64_t);
-  if (!config.model.trend.empty()) size.column_bytes += items * sizeof(float);  // The trained rows are kept too.
+  // The item factors from before the trend adjustment are stored too.
+  if (!config.model.trend.empty()) size.column_bytes += items * sizeof(float);
   if (config.model.recency > 0.0) size.column_bytes += train.users().size() * sizeof(float);
   if (config.output.keep_seen && config.model.uses_times()) size.other_bytes += train.entries() * sizeof(double);
   if (config.output.keep_seen && config.model.repeats) size.other_bytes += train.entries() * sizeof(float);
@@ -43,7 +44,7 @@ ModelDisk disk_of_model(const std::filesystem::path& model) {
   ModelDisk disk;
   const std::filesystem::path& place = error ? named : real;
   if (storage::is_remote(model)) {
-    disk.folder = storage::folder_beside(model).string();  // where the model is staged
+    disk.folder = storage::folder_beside(model).string();  // A remote model is staged in this local directory.
   } else {
     disk.has_versions = has_versions(model);
     disk.folder = (disk.has_versions ? place : place.parent_path()).string();
@@ -51,7 +52,7 @@ ModelDisk disk_of_model(const std::filesystem::path& model) {
   }
   struct statfs told {};
   if (::statfs(disk.folder.c_str(), &told) != 0 || told.f_blocks == 0) return disk;
-  const std::uint64_t blocks = geteuid() == 0 ? told.f_bfree : told.f_bavail;  // root may use the reserve
+  const std::uint64_t blocks = geteuid() == 0 ? told.f_bfree : told.f_bavail;  // Root may also use the reserved blocks.
   disk.is_known = !__builtin_mul_overflow(blocks, told.f_frsize, &disk.free_bytes);
   disk.may_compress = told.f_type == kBtrfs || told.f_type == kZfs;
   return disk;
@@ -64,7 +65,7 @@ DiskVerdict judge_disk(const ModelSize& size, const ModelDisk& disk) {
   if (size.bytes() <= disk.free_bytes) return verdict;
   if (disk.has_old_model) verdict.what += " (the old model is kept until the new one is complete)";
   if (disk.has_versions) verdict.what += " (old versions are kept until you run `concerto versions MODEL remove NAME`)";
-  // Advice errs the other way: it leaves room for the manifest, and for files that end within a block.
+  // The advice is pessimistic, unlike the check. It leaves room for the manifest and for partly filled disk blocks.
   const std::uint64_t spare = (std::uint64_t{64} << 10U) + size.column_bytes / 64;
   const std::uint64_t for_factors = disk.free_bytes - std::min(disk.free_bytes, size.other_bytes + spare);
   const std::uint64_t fitting = for_factors / std::max<std::uint64_t>(size.column_bytes, 1);

@@ -1,4 +1,4 @@
-// Values in JSON text.
+// Reads, writes and compares values in JSON strings.
 #include "setup/json_text.hpp"
 
 #include <nlohmann/json.hpp>
@@ -36,9 +36,9 @@ void collect_changes(const Json& from, const Json& to, const std::string& name, 
   }
 }
 
-/// null where there is nothing at the pointer.
+/// Returns the value at `pointer`, or a JSON null if there is none.
 Json json_at(const std::string& text, const std::string& pointer) {
-  // Callers look up many settings of one model in a row.
+  // Cache the last parsed document, because callers look up many settings of one model in a row.
   thread_local std::string parsed_text = "null";
   thread_local Json json;
   if (text != parsed_text) {

@@ -1,4 +1,4 @@
-// JSON as text, for those who write or ask for a few values of it.
+// Helpers that read or write a few values in a JSON string, so that callers need no JSON library.
 #pragma once
 
 #include <optional>
@@ -10,28 +10,29 @@
 
 namespace concerto {
 
-/// {"recall@20": 0.3, ...}
+/// Returns the metrics as a JSON object, such as {"recall@20": 0.3, ...}.
 [[nodiscard]] std::string metrics_to_json(const MetricValues& values);
-/// A JSON string literal with its quotes.
+/// Returns `text` as a JSON string literal, including the quotes.
 [[nodiscard]] std::string json_quote(const std::string& text);
-/// The number at a JSON pointer such as "/data/min_value"; nothing where there is none.
+/// Returns the number at a JSON pointer such as "/data/min_value", or nothing if there is no number.
 [[nodiscard]] std::optional<double> json_number(const std::string& text, const std::string& pointer);
-/// The text at a JSON pointer, likewise.
+/// Returns the string at a JSON pointer, or nothing if there is no string.
 [[nodiscard]] std::optional<std::string> json_text(const std::string& text, const std::string& pointer);
 [[nodiscard]] std::optional<bool> json_flag(const std::string& text, const std::string& pointer);
 
-/// The leaves of a JSON object as ("table.key", "value"); Error{kCorrupt} naming `where` if it is none.
+/// Flattens a JSON object into pairs ("table.key", "value"). Throws Error{kCorrupt} naming `where` if `text` is not
+/// valid JSON.
 [[nodiscard]] std::vector<std::pair<std::string, std::string>> json_leaves(const std::string& text,
                                                                            const std::string& where);
-/// The object at a JSON pointer, as text; "{}" where there is none.
+/// Returns the object at a JSON pointer as JSON text, or "{}" if there is no object.
 [[nodiscard]] std::string json_object(const std::string& text, const std::string& pointer);
 
-/// Returns the object with this text at a JSON pointer.
+/// Returns the JSON object `text` with the string `value` stored at `pointer`.
 [[nodiscard]] std::string with_json_text(const std::string& text, const std::string& pointer, const std::string& value);
 
-/// A leaf in which two objects differ. Its values are JSON text: "null" where it is missing.
+/// A leaf value in which two JSON objects differ. `from` and `to` are JSON text, and are "null" for a missing value.
 struct JsonChange {
-  std::string name;  ///< "table.key"
+  std::string name;  ///< The dotted path of the value, such as "table.key".
   std::string from;
   std::string to;
 };

@@ -1,4 +1,4 @@
-// Looking at paths: what is read is there, what is written can be put there and overwrites nothing that is read.
+// Checks that inputs exist, and that outputs can be written without overwriting an input.
 #include "setup/paths.hpp"
 
 #include <algorithm>
@@ -39,7 +39,7 @@ void require_readable(const fs::path& path, const std::string& what) {
   }
 }
 
-/// Is this path that place, or below it? Links and other spellings are seen through.
+/// Returns true if `path` is `place` or lies below it, even if they are spelled differently or use symbolic links.
 bool lies_in(const fs::path& path, const fs::path& place) {
   if (storage::is_remote(path) || storage::is_remote(place))
     return (storage::normal(path) / "").native().starts_with((storage::normal(place) / "").native());
@@ -76,7 +76,7 @@ void require_data(const fs::path& path, const std::string& what) {
     return;
   }
   require_readable(path, what);
-  // A pipe cannot be read: data is looked at once for its format and its size, and then read.
+  // Pipes are rejected because data is opened twice: once to detect its format and size, and once to read it.
   if (storage::is_file(path) || Dataset::is_prepared(path)) return;
   const std::string problem =
       storage::is_folder(path) ? why_no_parts(path) : "pipes, sockets and devices are not supported";

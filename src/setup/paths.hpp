@@ -1,5 +1,5 @@
-// What can be checked of paths before any work starts: that inputs are there, that outputs can be put where they are to
-// go, and that none of them overwrites an input.
+// Checks paths before any work starts: inputs must exist, outputs must be writable, and no output may overwrite an
+// input. The parameter `what` is the name of the argument or key that gave the path, for error messages.
 #pragma once
 
 #include <filesystem>
@@ -11,45 +11,49 @@
 
 namespace concerto {
 
-/// Error{kBadInput} unless a readable file or a prepared directory is there. `what` names the argument, as below.
+/// Throws Error{kBadInput} unless `path` is readable data, such as a file, a set of part files or a prepared directory.
 void require_data(const std::filesystem::path& path, const std::string& what);
 
-/// Does the path mean a model or a version of one, be that there or not?
+/// Returns true if `path` refers to a model directory or to a version in one. The version itself need not exist.
 [[nodiscard]] bool means_model(const std::filesystem::path& path);
 
-/// Error{kBadInput} unless a model is there, be it damaged.
+/// Throws Error{kBadInput} unless a model exists at `path`. Its files are not checked for damage.
 void require_model(const std::filesystem::path& path, const std::string& what);
 
-/// Error{kBadInput} when an output could not be put there for want of a writable parent directory.
+/// Throws Error{kBadInput} if the parent directory of an output is missing or not writable.
 void require_output_parent(const std::filesystem::path& path, const std::string& what);
 
-/// The same for a file, and that no directory stands there.
+/// Throws Error{kBadInput} if a file cannot be written to `path`, because `path` is a directory or its parent directory
+/// is missing or not writable.
 void require_file_target(const std::filesystem::path& path, const std::string& what);
 
-/// The same for a model directory, that nothing foreign stands there, and that `tag` (empty: none) fits what does.
+/// Throws Error{kBadInput} if a model cannot be written to `path`. The parent directory must be writable, anything
+/// already at `path` must be a model or a directory of versions, and `tag` must be compatible with it. `tag` is the
+/// version name, or empty.
 void require_model_target(const std::filesystem::path& path, const std::string& tag, const std::string& what);
 
-/// Removes what killed runs left on the way to `target` (remove_abandoned) or to its versions, and says so.
+/// Removes and logs the temporary files that killed runs left while writing `target` or its versions. See
+/// `remove_abandoned`.
 void clear_abandoned(const std::filesystem::path& target, const Log& log);
 
-/// A path and the argument that gives it; an empty path: not given.
+/// A path, and the name of the argument or key that gave it. The path is empty if it was not given.
 struct NamedPath {
   std::string what;
   std::filesystem::path path;
 };
 
-/// Absolute, without dots and without a slash at its end. Nothing has to be there.
+/// Returns `path` as an absolute path without "." or ".." components or a trailing slash. The path need not exist.
 [[nodiscard]] std::filesystem::path absolute_place(const std::filesystem::path& path);
 
-/// Do both name the same place, whatever slashes and dots they have? Nothing has to be there.
+/// Returns true if the paths are equal after `absolute_place` has normalized them. They need not exist.
 [[nodiscard]] bool is_same_place(const std::filesystem::path& one, const std::filesystem::path& other);
 
-/// Error{kBadInput} when writing `output` would overwrite an input, or a directory that holds one, or within one.
+/// Throws Error{kBadInput} if `output` is one of the inputs, contains one, or lies inside one.
 void require_apart(const NamedPath& output, const std::vector<NamedPath>& inputs);
 
-/// Returns `others` and all files that a run reads according to `data`. Those that are not set are empty.
+/// Returns `others` followed by all input files that `data` names. A file that is not set has an empty path.
 [[nodiscard]] std::vector<NamedPath> inputs_of(const DataConfig& data, std::vector<NamedPath> others = {});
-/// Calls require_data for each of these files.
+/// Calls `require_data` for `data.train`, and for every other input file that is set in `data`.
 void require_inputs(const DataConfig& data);
 
 }  // namespace concerto

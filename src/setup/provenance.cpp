@@ -1,4 +1,4 @@
-// Facts about a training run as JSON.
+// Builds and reads the provenance JSON of a model.
 #include "setup/provenance.hpp"
 
 #include <charconv>
@@ -92,7 +92,7 @@ std::string provenance_of_update(const std::string& before, const DataSource& so
 bool was_updated(const Model& model) {
   const bool has_test_set = json_number(model.config_json, "/data/split/test") ||
                             !json_text(model.config_json, "/data/test").value_or("").empty();
-  // Version 0.3 did not count updates, but cleared the metrics.
+  // Version 0.3 did not count updates, but an update cleared the metrics.
   return json_number(model.trained_json, "/updates") || (model.metrics_json == "{}" && has_test_set);
 }
 
@@ -149,7 +149,7 @@ EventMark event_mark_of(const std::string& provenance) {
   EventMark mark;
   for (const auto& [store, position] : positions.items()) {
     mark[store].position = position.get<EventPosition>();
-    // Version 0.4 would have moved the position without the stamp.
+    // Use the stamp only if it belongs to this position. An update by version 0.4 moves the position but not the stamp.
     if (stamps.contains(store) && stamps[store][0] == position)
       mark[store].stamp = stamps[store][1].get<std::int64_t>();
   }

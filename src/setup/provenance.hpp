@@ -1,4 +1,4 @@
-// When and from what a model was trained, for whoever finds it later.
+// Records when and from which data a model was trained. This provenance is stored in the model as JSON.
 #pragma once
 
 #include <cstdint>
@@ -14,53 +14,60 @@
 
 namespace concerto {
 
-/// What a run reads, as it is when the run begins.
+/// The state of the training data at the start of a run.
 struct DataSource {
-  std::string path;                    ///< as the configuration names it
-  std::optional<std::uint64_t> bytes;  ///< of a file, like the next
+  std::string path;  ///< The path as it is written in the configuration.
+  /// The file size. This and `modified` are set only if the data is a single file.
+  std::optional<std::uint64_t> bytes;
   std::optional<std::time_t> modified;
-  std::optional<std::time_t>
-      epoch;  ///< SOURCE_DATE_EPOCH, which stands for the time, so that equal runs give equal bytes
+  /// The value of SOURCE_DATE_EPOCH. It replaces the current time, so that identical runs give bit-identical models.
+  std::optional<std::time_t> epoch;
   EventMark events{};
 };
 
-/// Error{kBadInput} where SOURCE_DATE_EPOCH is no time.
+/// Returns the size and modification time of the data at `path`. Throws Error{kBadInput} if SOURCE_DATE_EPOCH is
+/// invalid.
 [[nodiscard]] DataSource look_at_source(const std::string& path);
 
-/// {"at": "2026-01-31T03:00:12Z", "version": ..., "data": ..., "data_bytes": ..., "data_modified": ..., "users": ...,
-/// "items": ..., "entries": ..., "epochs": ...}; `at` is now.
+/// Returns the provenance of a newly trained model, as a JSON object with the keys "at", "version", "data",
+/// "data_bytes", "data_modified", "users", "items", "entries" and "epochs". "at" is the current time, such as
+/// "2026-01-31T03:00:12Z".
 [[nodiscard]] std::string provenance_json(const DataSource& source, const Dataset& train, std::uint32_t epochs);
 
-/// The same for an updated model. It also counts the updates, and keeps the time of the last training. `digest` is that
-/// of its input, or empty.
+/// Returns the provenance of an updated model. In addition to the keys of `provenance_json`, it counts the updates and
+/// keeps the time of the last training from `before`. `digest` is the digest of the update's input, or empty.
 [[nodiscard]] std::string provenance_of_update(const std::string& before, const DataSource& source, const Dataset& all,
                                                const std::string& digest);
 
 struct Model;
 [[nodiscard]] bool was_updated(const Model& model);
 
-/// Marks a model as changed after its training.
+/// Returns the provenance `before` with "at" set to the current time, to mark a model as changed after training.
 [[nodiscard]] std::string provenance_of_change(const std::string& before);
 
-/// Returns `before` with the sizes that remain after a removal.
+/// Returns the provenance `before`, marked as changed and with the counts that remain after users or items were
+/// removed.
 [[nodiscard]] std::string provenance_of_removal(const std::string& before, RowIndex users, RowIndex items,
                                                 std::optional<EntryIndex> entries);
 
 /// Returns the time of the last full training, which updates do not change, or an empty string.
 [[nodiscard]] std::string time_of_training(const std::string& provenance);
 
-/// Returns the end of the interactions that a model has learned. It is undated if the model has not read their times.
+/// Returns the time at which the model's interaction history ends. The result is `data::kUndated` if the model has no
+/// timestamps.
 [[nodiscard]] data::LogEnd end_of_log(const Model& model);
-/// `doubts` counts the successive updates that lay far after the end, but did not move it.
+/// Returns `provenance` with the end of the interaction history recorded in it. `doubts` is the number of consecutive
+/// updates whose timestamps lay so far after the end that they were not allowed to move it.
 [[nodiscard]] std::string with_end_of_log(const std::string& provenance, const data::LogEnd& end, unsigned doubts = 0);
 
-/// Returns the digests of the latest timed inputs of updates.
+/// Returns the digests of the inputs of the most recent updates. Only inputs with timestamps have a digest.
 [[nodiscard]] std::vector<std::string> inputs_of_updates(const std::string& provenance);
 
-/// What the updates from an event store since the last training have recorded.
+/// State that updates from an event store have accumulated since the last training.
 struct EventNotes {
-  std::uint64_t skipped = 0;            ///< events that could not be used
-  std::optional<double> value_limit{};  ///< It is kept, so that extreme values do not raise it step by step.
+  std::uint64_t skipped = 0;  ///< The number of events that could not be used.
+  /// The cap on event values. It is stored, so that extreme values cannot raise it from one update to the next.
+  std::optional<double> value_limit{};
 };
 
 [[nodiscard]] EventMark event_mark_of(const std::string& provenance);

@@ -24,17 +24,19 @@ namespace {
 
 using Solver = MemoryShape::Solver;
 
-/// All ranks above 512 use the same kernels.
+/// The largest number of factors that is checked. All models with more than 512 factors use the same kernels.
 constexpr std::uint32_t kLargestRank = 528;
 /// The kernels cut rows with more than 8,192 interactions into segments. With more than 256 factors, they cut rows with
 /// more than 512 interactions.
 constexpr RowIndex kSegmentedRow = 8193;
 constexpr RowIndex kLongRow = 600;
-constexpr RowIndex kMediumRow = 261;  ///< Such a row gets a Gram matrix, in fp32 only for many steps.
+/// A row of this length is solved through its Gram matrix. In fp32, this happens only with many conjugate gradient
+/// steps.
+constexpr RowIndex kMediumRow = 261;
 constexpr std::uint32_t kWidestSystem = 256;
 
-/// Describes the first number that differs. Errors are relative to the largest number of the row, but at least to a
-/// hundredth of the largest number of all.
+/// Describes the first value that exceeds the tolerance, or returns an empty string. The tolerance is relative to the
+/// largest magnitude in the row, or to 1% of the largest magnitude overall if that is greater.
 std::string first_difference(const Output& expected, const Output& actual) {
   const auto largest = [](std::span<const double> numbers) {
     return std::accumulate(numbers.begin(), numbers.end(), 0.0,
@@ -56,8 +58,9 @@ std::string first_difference(const Output& expected, const Output& actual) {
 
 // -- ranking --
 
-/// The factors have more bits than bf16, but few enough that every product is exact in fp32. The lists must therefore
-/// be identical on all backends. Query 0 is zero, so that all of its cosines tie and screening cannot decide its list.
+/// Checks row copies and top-k lists. The factors have more bits than bf16, but few enough that every product is exact
+/// in fp32. The lists must therefore be identical on all backends. Query 0 is zero, so that all of its cosines tie and
+/// approximate screening cannot decide its list.
 void rank_items(Backend& backend, Recorder& recorder) {
   constexpr RowIndex kQueries = 16;
   constexpr RowIndex kCandidates = 2100;
@@ -93,23 +96,24 @@ void rank_items(Backend& backend, Recorder& recorder) {
     for (const auto& [items, is_cosine] : {std::pair(&*candidates, false), {&*unbiased, false}, {&*unbiased, true}}) {
       recorder.begin(fmt::format("top_k ({} places)", k));
       TopKResult list = backend.top_k({queries.get(), std::span(rows).last(1), items, &exclude, k, is_cosine, order});
-      list.scores.resize(std::min(k, kCandidates / 2));  // The last places are empty.
+      // Drops the end of a long list, where there are no candidates left.
+      list.scores.resize(std::min(k, kCandidates / 2));
       is_cosine ? recorder.record(list.scores, list.scores.size()) : recorder.record(list.candidates, k, 0.0);
     }
   }
   recorder.begin("top_k (in parts)");
-  constexpr RowIndex kManyCandidates = 12400;  // Several thread blocks share them.
+  constexpr RowIndex kManyCandidates = 12400;  // Enough to be divided among several thread blocks.
   const auto many = upload(backend, random_table({kManyCandidates, kRank, false}, 9, 1.0F, 2));
   recorder.record(backend.top_k({queries.get(), std::span(rows).last(1), many.get(), nullptr, 10}).candidates, 10, 0.0);
 }
 
 // -- solving --
 
-/// What selects the kernels of a training run.
+/// The parameters that determine which kernels a training run uses.
 struct SolverCase {
   Solver solver = Solver::kCg;
   std::uint32_t rank = 0;
-  std::uint32_t slice = 0;  ///< 0 unless the solver is iALS++
+  std::uint32_t slice = 0;  ///< The subspace size of iALS++, or 0 for other solvers.
   RowIndex longest_row = 0;
   bool values = false;
   bool biases = false;
@@ -127,7 +131,8 @@ SolverCase case_of(const MemoryShape& shape, const GpuUses& uses) {
                   .is_implicit = shape.is_implicit};
   if (shape.solver == Solver::kSubspace) {
     kind.slice = std::clamp(shape.slice, 1U, shape.rank);
-    kind.rank = std::min(shape.rank, kind.slice + (shape.rank - 1) % kind.slice + 1);  // the first and the last slice
+    // Keeps only one full slice and the last slice.
+    kind.rank = std::min(shape.rank, kind.slice + (shape.rank - 1) % kind.slice + 1);
   }
   if (kind.rank > kLargestRank) kind.rank = kLargestRank - kind.rank % 16;
   const bool has_segments =
@@ -204,7 +209,8 @@ class SolverProblem {
     return kind_.solver == Solver::kCholesky ? InnerSolver::kCholesky : InnerSolver::kCg;
   }
 
-  /// These problems leave out the longest row, which needs no other kernels in them.
+  /// Checks the kernels for features and for distributed jobs. The longest row is left out, because it would exercise
+  /// no further kernels here.
   void check_uses(Backend& backend, Recorder& recorder) const {
     CompressedMatrix shorter = by_user_;
     shorter.offsets.back() = shorter.offsets[shorter.rows - 1];
@@ -316,7 +322,8 @@ class SolverProblem {
 
 // -- the softmax loss --
 
-/// A draw and a step for each side. The directions are exact in bf16, and their lengths are near 1.
+/// Samples negatives and takes one softmax step, for users and for items. The factors are exact in bf16, and their
+/// norms are close to 1.
 class SoftmaxProblem {
  public:
   explicit SoftmaxProblem(const SolverCase& kind) : rank_(kind.rank), is_job_(kind.uses.is_job) {
@@ -356,7 +363,8 @@ class SoftmaxProblem {
     return table;
   }
 
-  /// Rounding may change a row of a sample, so only the samples' total weights are compared.
+  /// Checks the sampling of negatives. Rounding may change which rows are sampled, so only the total weight of each
+  /// sample is compared.
   void draw(Backend& backend, const Buffer& fixed, Side fixed_side, Recorder& recorder) const {
     recorder.begin("draw_negatives (anchors)");
     const std::vector weights(pool_.size(), 3.0F);
@@ -425,7 +433,8 @@ class SoftmaxProblem {
 
 using Problem = std::function<void(Backend&, Recorder&)>;
 
-/// Uses a backend of its own, so that the run's backend keeps no memory and no statistics of the check.
+/// Runs `problem` on the GPU and on `cpu`, and returns a failure message or an empty string. It creates its own GPU
+/// backend, so that the check leaves no memory or statistics in the run's backend.
 std::string compare(const CudaOptions& options, const std::string& name, const Problem& problem, Backend& cpu) {
   const auto gpu = make_cuda_backend(options);
   std::string failure;
@@ -500,9 +509,10 @@ std::string check_gpu_training(const CudaOptions& options, MemoryShape shape, co
   std::string failure = check_gpu_solver(options, shape, uses);
   if (failure.empty()) failure = check_gpu_evaluation(options, shape);
   if (!failure.empty() || !uses.is_job || shape.solver == Solver::kSoftmax) return failure;
-  // A job solves lost rows exactly, whatever its solver is, and it may exchange summed systems.
+  // A distributed job may also need an exact solver, to recompute lost rows, and may exchange partial Gram matrices.
   shape.solver = shape.rank <= kMaxCholeskyRank ? Solver::kCholesky : Solver::kCg;
-  shape.users = shape.items = 0;  // The summed systems use the kernels of long rows.
+  // No extra-long row is needed, because the partial Gram matrices use the kernels for long rows.
+  shape.users = shape.items = 0;
   return check_gpu_solver(options, shape, {.is_job = true});
 }
 

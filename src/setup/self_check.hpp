@@ -13,7 +13,7 @@
 
 namespace concerto {
 
-/// What selects kernels, apart from the shape of a run.
+/// The properties of a run, other than its `MemoryShape`, that determine which kernels it uses.
 struct GpuUses {
   bool has_features = false;
   bool is_job = false;

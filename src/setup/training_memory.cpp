@@ -1,4 +1,4 @@
-// Prediction of memory from shapes and what a configuration keeps beside them.
+// Predicts training memory from the matrix shapes and from the extra copies that the configuration requires.
 #include "setup/training_memory.hpp"
 
 #include <algorithm>
@@ -25,7 +25,8 @@ bool measures_previous(const std::string& text) {
 
 std::uint64_t bytes_without_comparison(const Config& config, MemoryShape shape, std::string_view backend) {
   shape.gathers_bf16 = gathers_bf16_on_cpu(config.compute);
-  const unsigned kept = config.solver.stop_after > 0 ? 2 : 1;  // which a snapshot copies while it is written
+  // Early stopping also keeps the best epoch. A checkpoint copies all kept factors while it is written.
+  const unsigned kept = config.solver.stop_after > 0 ? 2 : 1;
   const unsigned copies = kept * (config.output.snapshots.empty() ? 1 : 2) + (config.solver.refit ? 1 : 0);
   const std::uint64_t warm =
       config.model.warm_start.empty() ? 0 : 2 * FactorTable::bytes({shape.items, shape.rank, shape.biases});
@@ -41,7 +42,7 @@ std::uint64_t bytes_without_comparison(const Config& config, MemoryShape shape, 
   return keeps_first_data ? bytes + shape.entries * (shape.values ? 8 : 4) : bytes;
 }
 
-/// Whether the workers of a job would each hold only their own users.
+/// Returns true if a distributed job would partition the users, so that each worker needs less memory.
 bool gains_from_workers(const Config& config, const MemoryShape& shape) {
   const bool can_partition =
       config.solver.kind == "sgd" || (config.solver.kind == "als" && !config.compute.deterministic);
@@ -51,9 +52,10 @@ bool gains_from_workers(const Config& config, const MemoryShape& shape) {
 }  // namespace
 
 ComparisonSizes::ComparisonSizes(const TableShape& previous, RowIndex users, EntryIndex entries, std::size_t workers)
-    // A user also takes offsets and row numbers, and the interactions are held in the rows of both models.
+    // Each user also needs offsets and row numbers, and each interaction is held once in the row numbering of each
+    // model.
     : user_bytes(FactorTable::bytes({1, previous.rank, previous.biases}) + 64 + 16 * entries / std::max(users, 1U)),
-      // Each group may read all of the previous model, so there are about 32 at most.
+      // Each group may read the whole previous model, so limit the number of groups to about 32.
       group_bytes(std::max(kBatchBytes, workers * users * user_bytes / 32)) {}
 
 std::uint64_t predict_comparison_bytes(const Config& config, const MemoryShape& shape) {
@@ -63,12 +65,12 @@ std::uint64_t predict_comparison_bytes(const Config& config, const MemoryShape& 
   try {
     manifest = read_manifest(output.model);
   } catch (const Error&) {
-    return 0;  // The comparison reports this.
+    return 0;  // The error is reported later, when the models are compared.
   }
   const auto count = [&](const char* name) { return static_cast<RowIndex>(json_number(manifest, name).value_or(1.0)); };
   const TableShape users{count("/users"), count("/rank"), true};
   const ComparisonSizes sizes(users, shape.users, shape.entries);
-  constexpr std::uint64_t kIdBytes = 64;  // in both models
+  constexpr std::uint64_t kIdBytes = 64;  // The bytes for one id in both models.
   return std::min(sizes.group_bytes, shape.users * sizes.user_bytes) + shape.users * sizeof(RowIndex) +
          std::min(kBatchBytes, FactorTable::bytes(users)) + std::min(kBatchBytes, shape.users * kIdBytes) +
          3 * FactorTable::bytes({count("/items"), users.rank, true});
@@ -106,14 +108,15 @@ void require_training_memory(const Config& config, const MemoryShape& shape, Eng
     return need_of(other);
   };
   std::uint32_t fitting = shape.rank - 1;
-  while (fitting > 0 && need_at(fitting) > left - left / 50) --fitting;  // the next run may have a little less
+  // Leave a margin of 2%, because the next run may have a little less memory.
+  while (fitting > 0 && need_at(fitting) > left - left / 50) --fitting;
   std::string remedy =
       fitting > 0 ? fmt::format("lower model.rank to {}", fitting) : "lower model.rank and use less data,";
-  if (!config.model.warm_start.empty()) remedy = "use less data";  // The rank is that of the model.
+  if (!config.model.warm_start.empty()) remedy = "use less data";  // A warm start fixes the rank.
   if (gains_from_workers(config, shape))
     remedy = "share the users among several machines with concerto-launch, or " + remedy;
   if (shape.solver == MemoryShape::Solver::kSgd && !config.model.nonnegative) {
-    MemoryShape by_als = shape;  // which makes no copy of the entries
+    MemoryShape by_als = shape;  // Unlike SGD, ALS makes no copy of the interactions.
     by_als.solver = MemoryShape::Solver::kCg;
     if (need_of(by_als) <= left - left / 50) remedy = "set solver.kind = \"als\", or " + remedy;
   }

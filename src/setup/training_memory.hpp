@@ -1,5 +1,5 @@
-// What memory training takes beyond its data: for `train`, which refuses what does not fit, and for `doctor`, which
-// says so beforehand.
+// Predicts the memory that training needs in addition to the data. `train` uses it to reject a run that does not fit,
+// and `doctor` to report that in advance.
 #pragma once
 
 #include <cstdint>
@@ -14,28 +14,31 @@
 
 namespace concerto {
 
-/// How `output.publish_if` divides the users to measure the previous model on them.
+/// Memory sizes for evaluating the previous model, as `output.publish_if` may require. The users are evaluated in
+/// groups.
 struct ComparisonSizes {
-  /// `previous` is the shape of that model's users. `users` and `entries` are those of one of the `workers`.
+  /// `previous` is the shape of the previous model's user matrix. `users` and `entries` are the counts on one of the
+  /// `workers`.
   ComparisonSizes(const TableShape& previous, RowIndex users, EntryIndex entries, std::size_t workers = 1);
 
-  std::uint64_t user_bytes;   ///< for a user's previous factors and interactions
-  std::uint64_t group_bytes;  ///< for the users that are measured together
+  std::uint64_t user_bytes;   ///< The bytes for one user's previous factors and interactions.
+  std::uint64_t group_bytes;  ///< The bytes for one group of users.
 };
 
-/// Returns the memory that measuring the previous model takes, or 0 if no condition needs it or there is no such model.
+/// Returns the bytes needed to evaluate the previous model, or 0 if no condition needs it or there is no such model.
 [[nodiscard]] std::uint64_t predict_comparison_bytes(const Config& config, const MemoryShape& shape);
 
-/// Returns the additional memory to ask for if a run that streams `prepared` has no room for `need_bytes`. This
-/// includes the data if, with that much memory, the run would no longer stream it.
+/// Returns how much memory to ask the user for when a run that streams the directory `prepared` from disk cannot get
+/// `need_bytes`. The result includes the size of the data if, with the higher limit, the run would load the data
+/// instead of streaming it.
 [[nodiscard]] std::uint64_t need_without_streaming(const std::filesystem::path& prepared, std::uint64_t need_bytes);
 
-/// Host memory that training by one process takes at most.
+/// Returns the peak host memory of single-process training, in bytes.
 [[nodiscard]] std::uint64_t predict_host_bytes(const Config& config, const MemoryShape& shape, std::string_view backend,
                                                std::uint64_t feature_bytes);
 
-/// Refuses training that does not fit: by the GPU's memory first, since it may leave the work to the cpu; then by the
-/// host's. Error{kOutOfMemory}, which names the rank and the memory that would do.
+/// Throws Error{kOutOfMemory} if training does not fit in memory. The message says how much memory is needed and which
+/// `model.rank` would fit. GPU memory is checked before host memory, because a lack of it may move the work to the CPU.
 void require_training_memory(const Config& config, const MemoryShape& shape, Engine& engine, bool streams = false,
                              std::uint64_t feature_bytes = 0, const TrainOptions& options = {});
 

@@ -1,4 +1,4 @@
-// Reading once, and once more with times where they decide something.
+// Reads a file once, and a second time with timestamps if these are needed to resolve duplicates.
 #include "setup/data/built_file.hpp"
 
 #include <utility>
@@ -12,12 +12,13 @@ namespace {
 
 using Input = SpilledPreparation::Input;
 
-/// The steps in which files in memory and on disk differ.
+/// The steps that differ between building in memory and spilling to disk.
 struct FileSteps {
-  /// Reads the file in place of what was read before, and returns whether it has a column of values and one of times.
+  /// Reads the file, replacing what was read before. Returns true if it has both a value column and a time column.
   std::function<bool(const ReadOptions&)> read;
   std::function<bool()> has_repeats;
-  /// Uses up what was read. With `stops_at_repeat`, it returns false and keeps nothing if a pair repeats.
+  /// Builds the matrices, consuming what was read. With `stops_at_repeat`, it keeps nothing and returns false if a pair
+  /// occurs more than once.
   std::function<bool(DatasetOptions, bool stops_at_repeat)> build;
 };
 
@@ -35,7 +36,8 @@ void read_and_build(const FileSteps& steps, const FileRules& rules) {
       reading.keep_times || rules.building.keep_times || rules.building.half_life_seconds > 0.0;
   reading.keep_times = needs_all_times || needs_times(rules.splits.test) || needs_times(rules.splits.validation);
   bool is_dated = false;
-  // Reads the times too. If they are optional and one is invalid, it reads the rest and returns the error.
+  // Reads the file with timestamps. If they are optional and one is invalid, reads it again without them and returns
+  // the error.
   const auto read_with_times = [&]() -> std::optional<Error> {
     ReadOptions dated = reading;
     if (!reading.keep_times) dated.keep_times = dated.may_lack_times = true;
@@ -58,8 +60,8 @@ void read_and_build(const FileSteps& steps, const FileRules& rules) {
   building.keep_times = building.keep_times || rules.wants_times;
   if (is_dated && !needs_all_times && building.by_time && building.duplicates == Duplicates::kLast &&
       building.use_values) {
-    // Most files of ratings repeat no pair. Building may not notice that one does, so repeats are then looked for
-    // first.
+    // Most rating files have no duplicate pairs, so first try to build without timestamps. With value filters or
+    // `keeps_repeats`, building can miss a duplicate, so check for them beforehand.
     const bool surely_repeats = (building.filters_values() || building.keeps_repeats) && steps.has_repeats();
     if (!surely_repeats && steps.build(building, true)) return;
     if (const std::optional<Error> error = read_with_times()) warn_of_unread_times(*error, rules.log);
@@ -67,7 +69,8 @@ void read_and_build(const FileSteps& steps, const FileRules& rules) {
   steps.build(building, false);
 }
 
-/// Held-out files get no weights of age unless their times are asked for.
+/// Returns `rules` for a held-out file. Its timestamps are not stored, and its interactions are weighted by age only if
+/// `rules.reading.keep_times` is set.
 FileRules without_kept_times(FileRules rules) {
   rules.building.keep_times = false;
   rules.wants_times = false;
@@ -106,7 +109,7 @@ BuiltDataset build_file(const std::function<RawRatings(const ReadOptions&)>& rea
 HeldOut build_in_rows(const std::filesystem::path& path, RawRatings raw, const IdMap& users, const IdMap& items,
                       const FileRules& rules, ThreadPool& pool) {
   FileRules quiet = without_kept_times(rules);
-  quiet.log = {};  // It has said how the file is read.
+  quiet.log = {};  // The first read has already logged how the file is parsed.
   if (raw.values.empty()) quiet.building.accept_all_values();
   bool is_first = true;
   HeldOut built;
@@ -150,7 +153,8 @@ void spill_held_out_file(SpilledPreparation& work, Input input, const std::files
   FileRules fitted = without_kept_times(rules);
   fitted.reading = rules.layouts.fit(rules.reading, path);
   fitted.wants_times = rules.wants_times && !recognize(path, fitted.reading).columns.time.empty();
-  fitted.log = fitted.wants_times ? Log() : rules.log;  // As in read_entries, invalid times are no cause for a warning.
+  // As in `read_entries`, invalid optional timestamps cause no warning.
+  fitted.log = fitted.wants_times ? Log() : rules.log;
   Log log = rules.log;
   const auto read = [&](const ReadOptions& options) {
     const ReadAs& read_as = work.read(input, path, options).read_as;

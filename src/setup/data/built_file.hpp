@@ -1,5 +1,6 @@
-// Files of entries, read and built in one go. Of several entries of a pair the newest may be the one that counts; times
-// are read for that only where pairs do repeat, by reading the file again.
+// Reads a file of interactions and builds matrices from it. If a user-item pair occurs more than once, the rules may
+// keep the newest occurrence. The timestamps for that are read in a second pass, and only if the file has such
+// duplicates.
 #pragma once
 
 #include <filesystem>
@@ -15,27 +16,28 @@
 
 namespace concerto {
 
-/// Warns that the order of lines decides between duplicates, because of this error in a timestamp.
+/// Warns that the last line of duplicate pairs is kept instead of the newest, because `error` occurred in a timestamp.
 void warn_of_unread_times(const Error& error, const Log& log);
 
-/// Builds what `read` returns, which may be called again with other options. If pairs repeat and their times cannot be
-/// read, the last line counts, and a warning says so. `before_building` may be empty.
+/// Builds a data set from the interactions that `read` returns. `read` may be called again with other options. If there
+/// are duplicate pairs and their timestamps cannot be read, the last line is kept and a warning is logged.
+/// `before_building` may be empty.
 [[nodiscard]] BuiltDataset build_file(const std::function<RawRatings(const ReadOptions&)>& read, const FileRules& rules,
                                       ThreadPool& pool,
                                       const std::function<void(const RawRatings&)>& before_building = {});
 
-/// `raw`, which was read of `path`, in the rows of two id maps. Where values may be missing and are, no entry is below
-/// `min_value`.
+/// Maps `raw`, which was read from `path`, to the rows of the given id maps. The file is read again if timestamps are
+/// needed. If `raw` has no values, the value filters such as `min_value` drop nothing.
 [[nodiscard]] HeldOut build_in_rows(const std::filesystem::path& path, RawRatings raw, const IdMap& users,
                                     const IdMap& items, const FileRules& rules, ThreadPool& pool);
 
-/// Does what build_file does, for text that is spilled and written as it is built. `after_reading` may change the
-/// filters of `rules`. A validation split must also be in the JobPreparation of `work`.
+/// Works like `build_file`, but spills the text to disk and writes the data set as it is built. `after_reading` may
+/// change the filters of `rules`. A validation split must also be set in the `JobPreparation` of `work`.
 BuildCounts spill_file(SpilledPreparation& work, const std::filesystem::path& path, const FileRules& rules,
                        const std::function<void(const RawRatings&, const ReadOptions&)>& after_reading,
                        const std::function<void()>& before_building = {});
 
-/// Reads its test file, as load_into_rows does.
+/// Reads a test or validation file into `work`. This is the spilling counterpart of `load_into_rows`.
 void spill_held_out_file(SpilledPreparation& work, SpilledPreparation::Input input, const std::filesystem::path& path,
                          const FileRules& rules);
 

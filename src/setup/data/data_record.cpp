@@ -46,7 +46,8 @@ void data_record_fields(auto& fields, auto& record) {
 }  // namespace
 
 std::string encode_record(DataRecord record) {
-  // Only adjacency lines affect how other files are read. Otherwise a table gives the same bytes from any format.
+  // Only the adjacency format affects how other files are read. Other formats are not recorded, so that the same data
+  // gives a bit-identical directory from any of them.
   if (record.format != FileFormat::kAdjacency) record.format = FileFormat::kAuto;
   RecordEncoder encoder;
   data_record_fields(encoder, record);

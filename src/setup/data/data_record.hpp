@@ -15,12 +15,12 @@ class PreparedDirectory;
 struct DataRecord : prepared::BuildResults {
   /// The settings that the data was built with. Only those of for_each_stored_setting, and the split, are stored.
   DataConfig settings;
-  bool is_implicit = false;  ///< This and the next three are as in ReadingRules.
+  bool is_implicit = false;  ///< This field and the next three are copied from `ReadingRules`.
   bool use_values = true;
   bool keeps_repeats = false;
   bool names_objective = false;
 
-  FileFormat format = FileFormat::kAuto;  ///< This and the following describe the training file.
+  FileFormat format = FileFormat::kAuto;  ///< This field and those below describe the training file.
   ReadAs read_as;
   RowIndex shape_users = 0;
   RowIndex shape_items = 0;
@@ -30,16 +30,17 @@ struct DataRecord : prepared::BuildResults {
   [[nodiscard]] EntryIndex dropped() const noexcept {
     return counts.below_min_value + counts.above_max_value + counts.of_rare_items + counts.returned;
   }
-  /// Whether the training set has every line as it was read.
+  /// Returns true if no input line was dropped, merged, capped or held out.
   [[nodiscard]] bool is_lossless() const noexcept {
     return dropped() + counts.merged_duplicates + counts.capped + counts.held_out == 0;
   }
 };
 
-/// When a setting takes effect.
+/// The stage of loading at which a setting takes effect.
 enum class SettingStage : std::uint8_t { kParsing, kNumbering, kSelecting, kValues };
 
-/// Calls `visit(key, stage, value...)` with the values of each setting in some [data] tables. The order is stored.
+/// Calls `visit(key, stage, value...)` for each stored setting, with its value in each of the `DataConfig` arguments.
+/// The order of the calls is part of the file format.
 void for_each_stored_setting(const auto& visit, auto&... data) {
   using enum SettingStage;
   visit("data.format", kParsing, data.format...);
@@ -63,7 +64,7 @@ void for_each_stored_setting(const auto& visit, auto&... data) {
 }
 
 [[nodiscard]] std::string encode_record(DataRecord record);
-/// Throws Error{kCorrupt}.
+/// Reads the record of a prepared directory. Throws Error{kCorrupt} if it is damaged.
 [[nodiscard]] DataRecord read_record(const PreparedDirectory& files);
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// Entries of other files in the rows that there are.
+// Maps the interactions of a file or a prepared directory to the rows of existing id maps.
 #include "setup/data/entry_files.hpp"
 
 #include <algorithm>
@@ -26,7 +26,8 @@ HeldOut part_of(const Dataset::Opened& prepared, PreparedPart part) {
   return test;
 }
 
-/// Turns a stored test set back into lines. It must have the ids of its unknown entries.
+/// Converts a stored test set back to raw interactions with their ids. `test.named_unknown` must hold the ids of its
+/// unknown interactions.
 RawRatings with_ids(const HeldOut& test, const PreparedDirectory& files, ThreadPool& pool) {
   RawRatings lines = prepared::lines_of(files, test.known.view());
   drop_unused_labels(lines, pool);
@@ -72,7 +73,7 @@ RawRatings read_with_useful_times(const std::filesystem::path& path, const FileR
     dated.keep_times = dated.may_lack_times = true;
     try {
       return read_ratings(path, dated, pool);
-    } catch (const Error& error) {  // The next attempt reports any error that is not about the times.
+    } catch (const Error& error) {  // The read below reports any error that is not about the timestamps.
       if (error.code() != ErrorCode::kBadInput) throw;
     }
   }
@@ -123,7 +124,8 @@ HeldOut load_into_rows(const std::filesystem::path& path, const IdMap& users, co
                        const FileRules& rules, PreparedPart part, ThreadPool& pool) {
   if (is_large_text(path, users, rules)) return load_large_text(path, users, items, rules, pool);
   if (!Dataset::is_prepared(path)) {
-    // Ids beyond the training's are unknown, not errors, whatever was declared for the training file.
+    // The numbers of users and items that were declared for the training file do not apply. Larger ids are unknown ids,
+    // not errors.
     FileRules open = rules;
     open.reading.declared_users = 0;
     open.reading.declared_items = 0;
@@ -154,7 +156,7 @@ HeldOut load_into_rows(const std::filesystem::path& path, const IdMap& users, co
     entries.named_unknown = files.named_unknown_of(prepared::kTestPart);
   if (is_test && (merges || !has_same_rows) && entries.named_unknown.size() == entries.unknown.size()) {
     DatasetOptions building = rules.building;
-    building.accept_all_values();  // The filters were applied before values were summed.
+    building.accept_all_values();  // The value filters were already applied, before the values were summed.
     return build_held_out(with_ids(entries, files, pool), users, items, building, pool);
   }
   if (has_same_rows) return entries;

@@ -1,5 +1,5 @@
-// Files of entries beside training data or a model, in the rows that these have: held-out entries, what users have
-// seen, histories of new users.
+// Reads additional interaction files, such as held-out sets, seen items and histories of new users, and maps their ids
+// to the rows of a training set or a model.
 #pragma once
 
 #include <cstdint>
@@ -15,35 +15,36 @@
 
 namespace concerto {
 
-/// How such a file is read and built.
+/// The options for reading an interaction file and building a matrix from it.
 struct FileRules {
   ReadOptions reading;
   DatasetOptions building;
-  /// What a model calls the first user of a matrix, whatever number the file gives it.
+  /// The model's id for its first user. The first row of a matrix file gets this id, whatever number the file gives it.
   std::optional<std::uint32_t> first_user = {};
-  FileLayouts layouts = {};  ///< what `reading` says of text holds for files that have it
-  Log log = {};              ///< is told how the file was read, and of times that cannot be read
+  /// The candidate text layouts. The first one that fits a file replaces the layout in `reading`.
+  FileLayouts layouts = {};
+  Log log = {};  ///< Receives a description of how the file was parsed, and warnings about invalid timestamps.
   bool wants_times = false;  ///< Whether the times are read too, if the file has valid ones.
   Splits splits = {};
-  bool only_pairs = false;  ///< Whether every pair counts, whatever its value.
+  bool only_pairs = false;  ///< Whether every user-item pair is used, regardless of its value.
 };
 
-/// One line on how such a file was read, if it is text.
+/// Logs one line on how a text file was parsed, and the reader's warning if there is one.
 void log_read_as(const std::filesystem::path& path, const ReadAs& read_as, const Log& log);
 
 /// Reads a file, or the training set of a prepared directory.
 [[nodiscard]] RawRatings read_entries(const std::filesystem::path& path, const FileRules& rules, ThreadPool& pool);
 
-/// Which part of a prepared directory stands for it.
+/// Selects which set of a prepared directory is read.
 enum class PreparedPart { kTraining, kTest };
 
-/// Reads a file, or a part of a prepared directory and nothing else of it, into the rows of two id maps.
-/// Error{kBadInput} for a directory that lacks the test part.
+/// Reads a file, or only the set `part` of a prepared directory, and maps its ids to the rows of `users` and `items`.
+/// Throws Error{kBadInput} if the test set is requested from a directory that has none.
 [[nodiscard]] HeldOut load_into_rows(const std::filesystem::path& path, const IdMap& users, const IdMap& items,
                                      const FileRules& rules, PreparedPart part, ThreadPool& pool);
 
-/// One line on how many ids of a file have no training entries, if there are such: a file of other ids than the model's
-/// would else do nothing without a word.
+/// Logs how many ids of a file the model does not know, if there are any. Otherwise a file with the wrong ids would
+/// silently have no effect.
 void log_unknown_ids(const std::filesystem::path& path, const IdMatch& users, const IdMatch& items, const Log& log);
 
 [[nodiscard]] bool has_same_ids(const Dataset& prepared, const IdMap& users, const IdMap& items);

@@ -1,4 +1,4 @@
-// Which settings fit a file is decided by reading its beginning with them.
+// Decides whether a layout fits a file by parsing the beginning of the file with it.
 #include "setup/data/file_layout.hpp"
 
 #include <algorithm>
@@ -13,7 +13,7 @@
 namespace concerto {
 namespace {
 
-/// What is said of text alone; the rest of `reading` stays.
+/// Returns `reading` with the text layout settings of `layout`.
 ReadOptions with_layout(ReadOptions reading, const ReadOptions& layout) {
   reading.columns = layout.columns;
   reading.separator = layout.separator;
@@ -38,7 +38,8 @@ bool says_nothing(const ReadOptions& layout) {
          layout.encoding.empty();
 }
 
-/// What is given stands; columns are given or remembered together, because they were said of one file.
+/// Fills the unset fields of `given` from `remembered`. The columns are never mixed, because each set describes one
+/// file.
 ReadOptions completed(ReadOptions given, const ReadOptions& remembered) {
   if (given.columns == ColumnNames{}) given.columns = remembered.columns;
   if (given.separator.empty()) given.separator = remembered.separator;
@@ -59,7 +60,8 @@ std::optional<ReadAs> read_as(const std::filesystem::path& file, const ReadOptio
   }
 }
 
-/// A model's numbers of columns are those of files without a header. Where a header tells the columns apart, it counts.
+/// Returns true if `file` can be parsed with `layout`. Column numbers stored in a model are meant for files without a
+/// header, so they do not fit a file whose header identifies the columns.
 bool fits(const std::filesystem::path& file, const ReadOptions& layout, bool is_remembered) {
   const std::optional<ReadAs> found = read_as(file, layout);
   if (!found || !is_remembered || !found->has_header || !has_numbers(layout.columns)) return found.has_value();
@@ -68,7 +70,8 @@ bool fits(const std::filesystem::path& file, const ReadOptions& layout, bool is_
   return !read_as(file, unnamed);
 }
 
-/// The same without columns that files of pairs alone may lack.
+/// Returns `layout`, followed by variants that successively drop the time, value and event columns. A file of plain
+/// user-item pairs lacks these.
 std::vector<ReadOptions> with_fewer_columns(ReadOptions layout) {
   std::vector<ReadOptions> layouts{layout};
   for (std::string* column : {&layout.columns.time, &layout.columns.value, &layout.columns.event}) {
@@ -98,7 +101,8 @@ DataConfig remembered_reading(DataConfig data, FileFormat format, const ReadAs& 
   if (format == FileFormat::kAdjacency) data.format = "adjacency";
   const bool has_names = read_as.has_header && !has_numbers(read_as.columns);
   if (!has_names) return data;
-  const bool is_told = data.header == "yes";  // by its names it is found again
+  // If so, store the column names instead, because they also identify the header.
+  const bool is_told = data.header == "yes";
   const auto name = [&](std::string& wanted, const std::string& found) {
     if ((is_told || read_as.is_by_contents || !wanted.empty()) && !(wanted == "none" && found.empty())) wanted = found;
   };
@@ -130,7 +134,7 @@ FileLayouts::FileLayouts(const DataConfig& given, const Model& model, const std:
   if (says_nothing(remembered)) return;
   const ReadOptions both = completed(layout_options(given), remembered);
   layouts_.insert(layouts_.begin(), {both, both.columns == remembered.columns});
-  layouts_.push_back({remembered, true});  // of files that have not what was given for another one
+  layouts_.push_back({remembered, true});  // The fallback for files that the given layout does not fit.
 }
 
 ReadOptions FileLayouts::fit(const ReadOptions& reading, const std::filesystem::path& path) const {

@@ -1,5 +1,5 @@
-// How the text files of a command are laid out, where that was said for another one of them or when a model was
-// trained: settings hold for every file that has those columns.
+// Chooses the layout of a text file: its columns, separator, header and encoding. Settings that were given for another
+// file of the command, or when the model was trained, apply to every file that they fit.
 #pragma once
 
 #include <filesystem>
@@ -11,31 +11,32 @@
 
 namespace concerto {
 
-/// What a model is to remember of `data`, whose training file was read as `read_as`: names rather than numbers of
-/// columns, which other files may have in another order.
+/// Returns the `[data]` settings to store in a model, given that its training file was parsed as `read_as`. Column
+/// numbers are replaced by names if the header has them, because other files may order their columns differently.
 [[nodiscard]] DataConfig remembered_reading(DataConfig data, FileFormat format, const ReadAs& read_as);
 
-/// The columns, separator, header and encoding that were set when `model` was trained.
+/// Returns the columns, separator, header and encoding that were set when `model` was trained.
 [[nodiscard]] ReadOptions remembered_layout(const Model& model);
 
-/// Layouts that a file may have, the first that fits counts; where none does, the file is read as if nothing was said.
+/// A list of candidate layouts for text files. A file is read with the first one that fits it. If none fits, its layout
+/// is detected automatically.
 class FileLayouts {
  public:
   FileLayouts() = default;
-  /// Those that the file `data` was described by. If they are only remembered, a header outranks column numbers,
-  /// and UTF-8 outranks the encoding.
+  /// Uses the layout in `data` as the only candidate. `is_remembered` means that it comes from a model. In that case a
+  /// file's header takes precedence over column numbers, and UTF-8 over the encoding.
   explicit FileLayouts(const DataConfig& data, bool is_remembered = false);
-  /// Those that a command line gives, completed by what `model` remembers. Error{kBadInput} where some are given, and
-  /// none of `files` has them; empty names are left out.
+  /// Uses the layout `given` on the command line, completed by the one stored in `model`. Throws Error{kBadInput} if a
+  /// layout is given that fits none of the text files in `files`. Empty file names are ignored.
   FileLayouts(const DataConfig& given, const Model& model, const std::vector<std::string>& files);
 
-  /// `reading` with the layout of the file at `path`.
+  /// Returns `reading` with the layout that fits the file at `path`.
   [[nodiscard]] ReadOptions fit(const ReadOptions& reading, const std::filesystem::path& path) const;
 
  private:
   struct Layout {
     ReadOptions options;
-    bool is_remembered = false;  ///< by a model: it was said of another file
+    bool is_remembered = false;  ///< True if the layout comes from a model, and so describes another file.
   };
   std::vector<Layout> layouts_;
 };

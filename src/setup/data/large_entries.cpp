@@ -1,4 +1,4 @@
-// See large_entries.hpp.
+// Spills a large text file to a temporary prepared directory, and maps it to the rows of a model.
 #include "setup/data/large_entries.hpp"
 
 #include <algorithm>
@@ -24,10 +24,10 @@
 namespace concerto {
 namespace {
 
-/// The users or the items of a prepared text file.
+/// The user ids or the item ids of a prepared text file.
 struct FileIds {
   const IdMap* ids;
-  /// What the model adds to the numbers of a matrix file, if the two count from different numbers.
+  /// The offset to add to the ids of a matrix file if the file and the model number them from different bases.
   std::int64_t shift = 0;
 
   [[nodiscard]] std::string text_at(RowIndex rank) const {
@@ -35,7 +35,7 @@ struct FileIds {
     return std::to_string(static_cast<std::int64_t>(ids->number_at(rank).value_or(0)) + shift);
   }
 
-  /// Calls `visit(rank, row)` for each id, in ascending order.
+  /// Calls `visit(rank, row)` for each id in ascending order. `rank` is the id's position in that order.
   template <class Visit>
   void for_each(const Visit& visit) const {
     ids->stream([&](RowRange ranks) {
@@ -48,7 +48,8 @@ std::int64_t shift_to(const IdMap& model, const IdColumn& column) {
   return std::int64_t{column.first_index_in(model).value_or(0)} - column.first_index.value_or(0);
 }
 
-/// By row of `from`, the row of the same id in `to`, or kNoRow.
+/// Returns, for each row of `from`, the row of the same id in `to`, or `kNoRow`. Counts all ids and the unknown ones in
+/// `match`.
 std::vector<RowIndex> rows_in_model(const FileIds& from, const IdMap& to, IdMatch& match) {
   constexpr RowIndex kIdsBetweenDrops = RowIndex{1} << 19U;
   std::vector<RowIndex> rows(from.ids->size());
@@ -60,7 +61,8 @@ std::vector<RowIndex> rows_in_model(const FileIds& from, const IdMap& to, IdMatc
   return rows;
 }
 
-/// Replaces each kNoRow in `rows` with the id's row in the map that is returned, and each other row with kNoRow.
+/// Returns a new id map of the ids whose element of `rows` is `kNoRow`. Replaces these elements with the id's row in
+/// the new map, and all other elements with `kNoRow`.
 IdMap map_other_ids(const FileIds& from, std::vector<RowIndex>& rows) {
   std::vector<std::pair<std::string, RowIndex>> others;
   others.reserve(static_cast<std::size_t>(std::ranges::count(rows, kNoRow)));
@@ -74,7 +76,7 @@ IdMap map_other_ids(const FileIds& from, std::vector<RowIndex>& rows) {
   return map;
 }
 
-/// Calls `visit(user, item, value)` for each entry of the data, in the order of users.
+/// Calls `visit(user, item, value)` for each interaction, in the order of users.
 template <class Visit>
 void for_each_entry(const Dataset& data, const Visit& visit) {
   const RowLengths lengths = data.lengths(Side::kUsers);
@@ -96,14 +98,17 @@ class SpilledText {
               ThreadPool& pool);
 
   [[nodiscard]] HeldOut in_model_rows() const;
-  /// Adds the users that have no row in the model. Call it last.
+  /// Adds the users that have no row in the model. Call this last, because it overwrites `user_rows_`.
   void add_other_users(UserItems& to);
 
  private:
-  /// The entries whose user has one of `rows` rows in `user_rows_`, and whose item the model knows.
+  /// Returns a matrix with `rows` rows of the interactions whose user has a row in `user_rows_` and whose item the
+  /// model knows.
   [[nodiscard]] CompressedMatrix known_entries(RowIndex rows) const;
 
-  StagedDirectory scratch_;  // It is never committed, so it goes away with this object, or with the next after a kill.
+  // This directory is never committed, so it is removed with this object. If the process is killed, the next
+  // `SpilledText` removes it.
+  StagedDirectory scratch_;
   ThreadPool* pool_;
   RowIndex model_users_;
   RowIndex model_items_;
@@ -111,7 +116,7 @@ class SpilledText {
   std::int64_t user_shift_ = 0;
   std::vector<RowIndex> user_rows_;
   std::vector<RowIndex> item_rows_;
-  HeldOut counts_;  // without entries
+  HeldOut counts_;  // Holds only the statistics, and no interactions.
 };
 
 SpilledText::SpilledText(const std::filesystem::path& path, const IdMap& users, const IdMap& items,
@@ -170,7 +175,7 @@ CompressedMatrix SpilledText::known_entries(RowIndex rows) const {
   known.offsets.resize(std::size_t{rows} + 1);
   for_each_known([&](RowIndex user, RowIndex, float) { ++known.offsets[user + 1]; });
   const EntryIndex entries = std::reduce(known.offsets.begin(), known.offsets.end());
-  // Each row's end starts at the row's beginning, and moves as the row is filled.
+  // `offsets[row + 1]` starts at the beginning of the row, and advances to its end as the row is filled.
   std::exclusive_scan(known.offsets.begin(), known.offsets.end(), known.offsets.begin(), EntryIndex{0});
   known.columns.resize(entries);
   known.values.resize(data_.has_values() ? entries : 0);

@@ -1,4 +1,4 @@
-// Reading a text file into the rows of a model when the file, with its ids, may not fit in memory.
+// Reads a text file into the rows of a model when the file and its ids may not fit in memory.
 #pragma once
 
 #include <filesystem>
@@ -10,16 +10,16 @@
 
 namespace concerto {
 
-/// Returns whether to spill a file, which probably has no more users than `users`.
+/// Returns true if the file should be spilled to disk. The estimate assumes that it has no more users than `users`.
 [[nodiscard]] bool is_large_text(const std::filesystem::path& path, const IdMap& users, const FileRules& rules);
 
-/// What load_into_rows returns, by way of a prepared directory in the system's temporary directory. Besides the result,
-/// it takes only the memory that `prepare` takes.
+/// Returns the same result as `load_into_rows`, but goes through a prepared directory in the system's temporary
+/// directory. Besides the result, it needs only as much memory as `prepare`.
 [[nodiscard]] HeldOut load_large_text(const std::filesystem::path& path, const IdMap& users, const IdMap& items,
                                       const FileRules& rules, ThreadPool& pool);
 
-/// The same for pairs without values. `check` sees what pairs_in_rows would return, and the result is that of
-/// with_other_users.
+/// Works like `load_large_text`, but ignores values and keeps users that the model does not know. `check` is called
+/// with what `pairs_in_rows` would return. The result equals that of `with_other_users`.
 [[nodiscard]] UserItems load_large_pairs(const std::filesystem::path& path, const IdMap& users, const IdMap& items,
                                          const FileRules& rules, ThreadPool& pool,
                                          const std::function<void(const HeldOut&)>& check);

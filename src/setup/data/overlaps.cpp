@@ -1,4 +1,4 @@
-// Counting what files share, and warnings that say what it does to results.
+// Counts the interactions that data sets share, and warns about the effect on the results.
 #include "setup/data/overlaps.hpp"
 
 #include <algorithm>
@@ -13,12 +13,13 @@
 namespace concerto {
 namespace {
 
-/// Below this share next to nothing fits: a file of other ids, or with its columns swapped.
+/// If a smaller fraction of a file matches, it probably has other ids or swapped columns.
 constexpr double kNextToNothing = 0.05;
 constexpr double kHalf = 0.5;
-/// Other data with ids of the same kind, such as small numbers, shares some pairs by chance.
+/// Unrelated data with similar ids, such as small numbers, is assumed to share less than this fraction of pairs by
+/// chance.
 constexpr double kByChance = 0.25;
-/// Of fewer entries a sample says nothing of the whole.
+/// A sample with fewer interactions is too small to estimate a fraction from.
 constexpr std::uint64_t kEnoughToTell = 20;
 
 std::string percent(double share) {

@@ -1,5 +1,5 @@
-// What a file of entries has in common with what a model knows, was trained on or leaves out: files that are swapped or
-// of another data set give numbers that look right.
+// Measures how much an interaction file overlaps with a model's ids and training data. This detects files that were
+// swapped or belong to another data set, which would otherwise give plausible but wrong metrics.
 #pragma once
 
 #include <filesystem>
@@ -14,8 +14,8 @@
 
 namespace concerto {
 
-/// What is said of a file that is not what its option asks for: a warning, or, where most of it does not fit and
-/// `is_strict`, Error{kBadInput}.
+/// Reports that a file does not match its purpose. A mismatch is normally a warning. With `is_strict`, a mismatch of
+/// most of the file throws Error{kBadInput}.
 class FitLog {
  public:
   explicit FitLog(const Log& log, bool is_strict = false) : log_(log), is_strict_(is_strict) {}
@@ -28,29 +28,32 @@ class FitLog {
   bool is_strict_;
 };
 
-/// How many entries of one matrix are in the other too. Both have the same rows and columns, ascending.
+/// Counts the user-item pairs of `entries` that are also in `others`. Both must use the same row and column numbering,
+/// with the columns of each row in ascending order.
 [[nodiscard]] EntryIndex count_common(const CompressedRows& entries, const CompressedRows& others);
 
-/// Says how many entries of a file are of users and items that `whose` has ("the model", "the training data"), with a
-/// warning where next to nothing is, and what log_unknown_ids says.
+/// Logs how many interactions of a file have a known user and item, and reports a mismatch if almost none have. `whose`
+/// names the reference in the message, such as "the model" or "the training data". Also calls `log_unknown_ids`.
 void log_match(const std::filesystem::path& path, const HeldOut& entries, const std::string& whose, const FitLog& log);
-/// What it says of entries, of which so many are `known`.
+/// Logs that `known` of a file's `entries` interactions have a known user and item, and reports a mismatch if almost
+/// none have.
 void log_match(const std::filesystem::path& path, EntryIndex known, EntryIndex entries, const std::string& whose,
                const FitLog& log);
 
-/// Warns where the model has seen some of these held-out entries, as far as its sample of pairs shows. `who`: "the
-/// model", "the model of model.warm_start".
+/// Warns if the model was trained on some of the held-out interactions, judging by `trained`, its sample of training
+/// pairs. `who` names the model in the message, such as "the model" or "the model of model.warm_start".
 void warn_of_trained_entries(const std::string& part, const CompressedRows& held_out, const IdMap& users,
                              const IdMap& items, const PairSample& trained, const std::string& who, ThreadPool& pool,
                              const FitLog& log);
-/// The same from the overlap of the entries with that sample.
+/// Warns if `shared`, the overlap of a held-out set with a model's sample of training pairs, is not empty.
 void warn_of_trained_entries(const std::string& part, const Overlap& shared, const std::string& who, const FitLog& log);
 
-/// Adds up the overlaps of the members' own users.
+/// Combines the overlaps that the workers of `team` computed for their own users.
 [[nodiscard]] Overlap overlap_of_team(Overlap own, const data::Team& team);
 
-/// Warns where `seen`, in the rows of the model, is not what it was trained on. `needs_all`: rankings are measured, for
-/// which all of that has to be left out; else entries that were trained on will do.
+/// Checks that `seen`, which uses the model's rows, contains the model's training interactions. If `needs_all`, missing
+/// interactions cause a warning, because ranking metrics must exclude all of them. Otherwise it warns only if `seen`
+/// looks like unrelated data.
 void warn_of_foreign_entries(const std::filesystem::path& path, const CompressedRows& seen, const Model& model,
                              bool needs_all, ThreadPool& pool, const FitLog& log);
 

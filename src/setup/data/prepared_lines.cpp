@@ -1,4 +1,4 @@
-// The lines of a prepared directory, for a run that builds its own matrices from them.
+// Reads the raw interactions (lines) of a prepared directory, for a run that builds its own matrices from them.
 #include <algorithm>
 #include <memory>
 #include <tuple>
@@ -17,8 +17,8 @@ namespace {
 
 constexpr EntryIndex kLinesOfBatch = EntryIndex{1} << 16U;
 
-/// Drops the lines and the columns that a run with these `options` would not have read. Returns whether it looked for
-/// such lines.
+/// Drops the lines and columns that a run with these `options` would not have read from the original file. Returns true
+/// if lines may have been dropped.
 bool keep_wanted_lines(const PreparedSource& source, const ReadOptions& options, RawRatings& raw) {
   const DataRecord& record = source.record;
   const bool skips_undated = record.has_undated_lines && options.keep_times && !options.may_lack_times;
@@ -43,7 +43,8 @@ void describe_lines(const PreparedSource& source, bool only_training, RawRatings
   const DataRecord& record = source.record;
   raw.format = record.format;
   raw.read_as = record.read_as;
-  // A matrix that was prepared with labels has them as its file wrote them, so they may exceed its shape.
+  // If a matrix file was prepared with `ids = "labels"`, its ids are the file's own numbers, which may exceed its
+  // shape. The shape is then left unset.
   if (source.has_record && !only_training && !(record.is_lossless() && record.settings.ids == "labels"))
     std::tie(raw.shape_users, raw.shape_items) = std::pair(record.shape_users, record.shape_items);
 }

@@ -1,4 +1,4 @@
-// See prepared_source.hpp.
+// Checks a run's settings against a prepared directory, and decides whether its matrices can be reused.
 #include "setup/data/prepared_source.hpp"
 
 #include <algorithm>
@@ -21,7 +21,9 @@ bool keeps_newest_value(const std::string& duplicates, bool is_implicit, bool us
   return use_values && (duplicates == "last" || (duplicates.empty() && !is_implicit));
 }
 
-/// The text is not parsed again. Filters can be applied again only to lines, and only if these have all values.
+/// Throws Error{kBadInput} if `data` changes a setting that was fixed when the directory was prepared. Parsing settings
+/// are fixed because the text is not parsed again. Value filters can change only if the directory has the stored lines
+/// with all their values.
 void refuse_fixed_settings(const PreparedSource& source, const DataConfig& data) {
   const auto is_text = [](const std::string& file) { return !file.empty() && !Dataset::is_prepared(file); };
   const bool may_describe_other_file = is_text(data.test) || is_text(data.validation_file);
@@ -43,26 +45,30 @@ void refuse_fixed_settings(const PreparedSource& source, const DataConfig& data)
   for_each_stored_setting(compare, data, source.record.settings, defaults);
 }
 
-/// Whether the run would treat repeated pairs differently, if there are any.
+/// Returns true if the run would merge duplicate pairs differently from the directory, should there be any.
 bool merges_differently(const PreparedSource& source, const DataConfig& data, const ReadingRules& rules) {
   const DataRecord& record = source.record;
   const prepared::Header& header = source.files->header();
   const Duplicates stored = header.merging.duplicates;
   const Duplicates wanted = parse_duplicates(data.duplicates, rules.is_implicit);
-  if (stored == Duplicates::kKeep && wanted == stored)  // Times decide the order in which a pair's values are visited.
+  // Stored timestamps change the order in which a pair's values are visited.
+  if (stored == Duplicates::kKeep && wanted == stored)
     return source.has_record && rules.use_values && header.has_times && !rules.keep_times && !rules.wants_times;
-  // Older directories keep their duplicates by default, so that their checkpoints resume.
+  // In a directory without a record, duplicates stay unmerged unless `data.duplicates` is set, so that existing
+  // checkpoints can be resumed.
   if (stored == Duplicates::kKeep) return source.has_record || rules.names_duplicates;
   if (!source.has_record) return false;
   if (wanted == Duplicates::kKeep || wanted == Duplicates::kError) return true;
   const bool kept_newest = keeps_newest_value(record.settings.duplicates, record.is_implicit, record.use_values);
   if (rules.use_values)
     return wanted != stored || kept_newest != keeps_newest_value(data.duplicates, rules.is_implicit, true);
-  // Without values, only the pairs count. But older lines were removed before filters, splits and model.auto saw them.
+  // Without values, only the set of pairs matters. But if the directory kept only the newest line of each pair, the
+  // older lines were hidden from filters, splits and `model.auto`.
   return kept_newest && record.has_read_times && (record.dropped() + record.counts.held_out > 0 || rules.is_automatic);
 }
 
-/// Whether the run might cap other values. The test for outliers is stricter for ratings than for counts.
+/// Returns true if the run might cap outliers differently from the directory. The outlier test is stricter for ratings
+/// than for counts.
 bool caps_differently(const DataRecord& record, const DataConfig& data, const ReadingRules& rules) {
   if (record.counts.late > 0 && data.outliers == "error") return true;
   if (!rules.use_values || !record.use_values) return false;
@@ -105,7 +111,7 @@ void PreparedSource::complete_settings(Config& config) const {
   DataConfig& data = config.data;
   DataConfig stored = record.settings;
   if (stored.duplicates == "keep" || stored.duplicates == "error")
-    stored.duplicates.clear();  // Neither has merged any.
+    stored.duplicates.clear();  // Neither rule has merged any duplicates, so the run is free to choose.
   const DataConfig defaults;
   if (is_open("data.duplicates") && !stored.duplicates.empty() &&
       data.duplicates == duplicates_name(parse_duplicates("", config.model.objective == "implicit")))
@@ -136,7 +142,8 @@ bool PreparedSource::has_values() const {
 bool PreparedSource::has_repeats() const {
   const prepared::Header& header = files->header();
   const bool were_kept = header.merging.duplicates == Duplicates::kKeep;
-  // Dropped lines, and kept ones in different sets, may repeat a pair without having been counted.
+  // Duplicates are not counted among dropped lines, or across the training and test sets, so assume that there are
+  // some.
   if (has_record)
     return met_repeats(record.counts) || record.summary.has_repeats || record.dropped() > 0 ||
            ((were_kept || record.keeps_repeats) && header.has_test);
@@ -265,7 +272,7 @@ bool PreparedSource::has_filters_of(const DatasetOptions& options) const {
          files->header().merging.events.empty() == options.events.empty();
 }
 
-/// The rule matters only if it removed interactions, and their values or their number are used.
+/// The rule matters only if it merged interactions, and if the run uses their values or their number.
 void require_same_merging(const PreparedSource& source, PreparedPart part, const std::string& name, Duplicates wanted,
                           bool uses_values) {
   const MergeFacts& stored = source.files->header().merging;

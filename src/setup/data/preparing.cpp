@@ -1,4 +1,4 @@
-// See preparing.hpp.
+// Writes a prepared directory, either in memory or by spilling to disk.
 #include "setup/data/preparing.hpp"
 
 #include <algorithm>
@@ -26,7 +26,8 @@ bool is_text_file(const std::string& file, const Preparation& task) {
   return !file.empty() && !Dataset::is_prepared(file) && can_be_spilled(file, parse_format(task.data.format));
 }
 
-/// A split must spare the lines of a joined validation file, but spilled lines do not remember their file.
+/// Returns false if a validation file that is appended to the training data prevents spilling. A test split must not
+/// take lines from that file, but spilled lines do not record which file they came from.
 bool can_spill_added_lines(const Preparation& task) {
   return !task.joins_validation_file() || (is_text_file(task.data.train, task) &&
                                            is_text_file(task.data.validation_file, task) && !task.data.splits_test());
@@ -36,13 +37,15 @@ bool can_spill(const Preparation& task) {
   return is_text_file(task.data.train, task) && can_spill_added_lines(task);
 }
 
-/// Otherwise each worker reads that file, and leaves out the users who have been erased by then.
+/// Returns true if the validation file is stored in the directory. Otherwise each worker reads the file itself, and
+/// omits the users who have been erased by then.
 bool stores_validation_file(const Preparation& task) {
   return task.role != LoaderRole::kSingleProcess && !task.rules.trains_on_validation && task.data.event_store.empty() &&
          is_text_file(task.data.validation_file, task);
 }
 
-/// Appends what Loader::build appends in memory.
+/// Appends the events of the event store and the validation file to the spilled data, as `Loader::build` does in
+/// memory.
 void add_other_lines(const Preparation& task, const StoredInteractions& events, spill::SpilledRatings& file,
                      spill::Workspace& space) {
   if (!task.data.event_store.empty()) add_spilled_events(file, events, space);
@@ -56,7 +59,8 @@ void add_other_lines(const Preparation& task, const StoredInteractions& events, 
   spill::append_spilled(file, std::move(more), space);
 }
 
-/// Returns the file that has the test set, or nothing if that is split off or there is none.
+/// Returns the path of the test set, or an empty string if the test set is split from the training data or there is
+/// none.
 std::string test_file_of(const Preparation& task, const PreparedSource* source) {
   const DataConfig& data = task.data;
   if (source == nullptr) return data.test;
@@ -64,7 +68,8 @@ std::string test_file_of(const Preparation& task, const PreparedSource* source) 
   return data.test.empty() && source->has_separate_test() ? data.train : data.test;
 }
 
-/// The memory of the string ids if each line had a new one, judging by the first line. It is 0 if the ids are numbers.
+/// Estimates the memory for string ids if every line had a new id, judging by the first line. Returns 0 for numeric
+/// ids.
 std::uint64_t most_label_bytes(const Preparation& task) {
   constexpr std::size_t kLongestNumber = 9;
   if (!is_text_file(task.data.train, task)) return 0;
@@ -77,8 +82,8 @@ std::uint64_t most_label_bytes(const Preparation& task) {
   return of_line * estimate_entries(task.data.train);
 }
 
-/// The ids and the compression ratio are not known yet, so this errs on the high side, and by far under a configured
-/// limit.
+/// Returns true if preparing in memory is sure to fit in `left` bytes. The ids and the compression ratio are not known
+/// yet, so the estimate has a wide margin, which is wider still under a configured memory limit.
 bool surely_fits(const Preparation& task, std::uint64_t left) {
   constexpr std::uint64_t kTimesForAnyIds = 64;
   const std::uint64_t times = task.budget.configured_bytes > 0 ? 16 : 3;
@@ -88,7 +93,8 @@ bool surely_fits(const Preparation& task, std::uint64_t left) {
   return least <= left / kTimesForAnyIds || 3 * least + most_label_bytes(task) <= left;
 }
 
-/// The lines are stored before it is known whether the matrices will hold all of them.
+/// Writes the record and the sample of pairs. Also discards the raw lines if the matrices hold all of them, which was
+/// not yet known when the lines were stored.
 void complete_directory(const DataRecord& record, prepared::Writer& writer) {
   if (record.is_lossless()) writer.discard(prepared::kSourceLines);
   const std::string bytes = encode_record(record);
@@ -128,18 +134,20 @@ DataRecord prepare_in_memory(Preparation task) {
   return static_cast<const DataRecord&>(loaded);
 }
 
-/// The memory for a test set that cannot be spilled.
+/// Returns the memory needed for a test set that cannot be spilled, or 0 if there is no such set.
 std::uint64_t bytes_of_test(const Preparation& task) {
   return task.data.test.empty() || is_text_file(task.data.test, task) ? 0
                                                                       : 3 * predict_part_bytes(task.data.test, true);
 }
 
-/// Returns if the data may fit in memory after all, and otherwise throws the error of `prepare`.
+/// Handles a `shortage` during spilling. Returns if the data may fit in memory after all, and otherwise throws
+/// Error{kOutOfMemory}.
 void require_room_without_spilling(const Preparation& task, const MemoryShortage& shortage) {
   const DataConfig& data = task.data;
   release_freed_memory();
   const std::uint64_t left = memory_left(task.budget);
-  // That figure errs on the high side, so data that may well fit is not refused. Ids take more in memory, though.
+  // `needed_bytes` is an overestimate, so only half of it counts, to avoid rejecting data that may fit. Ids take more
+  // space in memory than when spilled, though.
   constexpr std::uint64_t kMoreBytesOfId = 30;
   const auto* const of_ids = dynamic_cast<const spill::IdShortage*>(&shortage);
   const std::uint64_t least = predict_loading_bytes(data.train, task.rules.use_values, 0) +
@@ -214,7 +222,8 @@ DataRecord prepare_spilled(const Preparation& task, const data::Team& team, cons
   return record;
 }
 
-/// If the workers' files differ, each directory is filled alone, and comparing the results then names the difference.
+/// Returns false if the workers' files differ. Each directory is then prepared separately, and the later comparison of
+/// the results reports the difference.
 bool can_prepare_together(const Preparation& task, const data::Team& team) {
   const DataConfig& data = task.data;
   std::optional<PreparedSource> source;

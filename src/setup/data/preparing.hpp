@@ -1,4 +1,5 @@
-// From a file to a prepared directory: in memory where that surely fits, else through the disk. The bytes are the same.
+// Converts a data file to a prepared directory. The work is done in memory if the data is sure to fit, and is otherwise
+// spilled to disk. Both strategies give bit-identical directories.
 #pragma once
 
 #include <filesystem>
@@ -13,19 +14,21 @@ namespace concerto {
 
 struct Preparation : Loader {
   std::filesystem::path directory{};
-  SharedKey key{};                       ///< Without one, the files are plain.
-  std::function<void()> on_last_step{};  ///< Is called once a stop would no longer keep the directory from appearing.
+  SharedKey key{};  ///< The encryption key, or null to write unencrypted files.
+  /// Called once a stop request can no longer prevent the directory from being created.
+  std::function<void()> on_last_step{};
 };
 
-/// Whether the members of a team can share the work. They all call this together.
+/// Returns true if the workers of `team` can share the work. This is a collective.
 [[nodiscard]] bool can_prepare_together(const Preparation& task, const data::Team& team);
 
 /// Writes the directory in this process, and returns its record for check_data. Throws the errors of the loader and of
 /// Dataset::write. Error{kOutOfMemory} names the memory that would do.
 DataRecord prepare(const Preparation& task);
 
-/// Does the same through the disk. A team writes the directory in parts, which it keeps in `homes`. Throws
-/// MemoryShortage on all members if the ids or the interactions of one user do not fit.
+/// Writes the directory like `prepare`, but always spills to disk. A team writes the directory in parts, which are
+/// stored as `homes` says. Throws `MemoryShortage` on all workers if the ids, or the interactions of one user, do not
+/// fit in memory.
 DataRecord prepare_spilled(const Preparation& task, const data::Team& team = {},
                            const prepared::PartHomes& homes = {{0}});
 

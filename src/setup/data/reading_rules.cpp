@@ -1,4 +1,4 @@
-// Words of the configuration as the data layer's options.
+// Translates configuration values into the options of the data layer.
 #include "setup/data/reading_rules.hpp"
 
 #include <algorithm>
@@ -21,7 +21,8 @@
 namespace concerto {
 namespace {
 
-constexpr std::array<std::string_view, 4> kDuplicatesNames = {"sum", "last", "keep", "error"};  // as enumerated
+// In the order of the enum `Duplicates`.
+constexpr std::array<std::string_view, 4> kDuplicatesNames = {"sum", "last", "keep", "error"};
 
 constexpr std::string_view kLastLine = "last_line";
 
@@ -40,7 +41,8 @@ bool has_guessed_times(const ReadAs& read_as, const DataConfig& data) {
   return data.columns.time.empty() && !data::is_known_name(read_as.columns.time, data::ColumnRole::kTime);
 }
 
-/// A large file is not read just for this. The split reports what is wrong with its times.
+/// Applies `suits_split_by_time` to `data.train`. A large file with a time column is accepted without being read,
+/// because the split will report any problem with its timestamps.
 bool file_suits_split_by_time(const DataConfig& data) {
   constexpr EntryIndex kMostLines = 1'000'000;
   ReadOptions options = layout_options(data);
@@ -132,7 +134,8 @@ config::ValueKind kind_of_values(const Config& config) {
     return is_unnamed || is_name_of_ratings(name) ? ValueKind::kRatings : ValueKind::kAmounts;
   }
   if (!read_as.columns.user.empty()) return ValueKind::kNone;
-  options.need_values = true;  // Matrices and adjacency lines have no columns.
+  // Matrix and adjacency files have no columns, so test whether they can be read with values.
+  options.need_values = true;
   try {
     (void)recognize(config.data.train, options);
   } catch (const Error&) {
@@ -256,7 +259,7 @@ ReadOptions read_options(const DataConfig& data, const ReadingRules& rules) {
   options.need_values = rules.need_values || data.min_value || data.max_value;
   if (rules.is_implicit && !data.events.empty()) options.need_values = false;  // A test file may list only pairs.
   options.forces_indices = data.ids == "indices";
-  // Stored data keeps the lines that only some runs would skip.
+  // A prepared directory keeps the lines that only some runs would skip.
   const bool spares_lines = rules.is_for_any_run && !rules.need_values && options.missing == MissingEntries::kSkip;
   options.may_lack_values = (!rules.use_values || spares_lines) && !options.need_values;
   if (spares_lines && rules.use_values) options.missing_value = prepared::kMissingValue;

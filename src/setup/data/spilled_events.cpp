@@ -1,4 +1,5 @@
-// The first member asks the owners how the file spells the ids of the events.
+// Merges events into spilled data. The file's string ids are divided among the workers, so the first worker asks their
+// owners how the file spells the ids of the events.
 #include "setup/data/spilled_events.hpp"
 
 #include <algorithm>
@@ -16,7 +17,7 @@
 namespace concerto {
 namespace {
 
-/// Returns a column of the file without entries, and with only the labels that are spellings of these `ids`.
+/// Returns an id column without values, whose labels are the file's spellings of `ids`.
 IdColumn known_spellings(const spill::SpilledRatings& file, Side side, const std::vector<std::string>& ids,
                          const spill::Workspace& space) {
   IdColumn known = file.column(side);

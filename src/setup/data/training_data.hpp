@@ -33,22 +33,22 @@ struct LoadedSet : SharedHeldOut {
   explicit LoadedSet(SharedHeldOut stored) : SharedHeldOut(std::move(stored)) {}
   explicit LoadedSet(std::shared_ptr<HeldOut> entries) : SharedHeldOut(entries.get()), whole(std::move(entries)) {}
 
-  /// Returns the part of some users, by default all of it.
+  /// Returns the interactions of the users in `own`, by default of all users.
   [[nodiscard]] HeldOut read(const data::OwnUsers& own = {}) const;
-  /// A copy of the result must not outlive this set.
+  /// Returns this set as a `SharedHeldOut`. A copy of the result must not outlive this set.
   [[nodiscard]] const SharedHeldOut& view() const noexcept { return *this; }
 
-  std::shared_ptr<HeldOut> whole;  ///< A single process always has the whole set in memory.
-  /// This and `digest` are set only if `whole` is null. It returns HeldOut::named_unknown for the wanted users.
+  std::shared_ptr<HeldOut> whole;  ///< The whole set in memory, or null. A single-process run always has it.
+  /// Reads `HeldOut::named_unknown` for the wanted users. This and `digest` are set only if `whole` is null.
   std::function<std::vector<NamedEntry>(const std::function<bool(RowIndex)>& is_wanted)> read_names;
   std::uint64_t digest = 0;
 };
 
-/// What one file of the configuration gave a rank.
+/// A fingerprint of one input file as a worker loaded it. Workers compare these to detect different data.
 struct DataPart {
-  std::string key;           ///< that names the file: "data.train", "data.test", "data.validation"
-  std::uint64_t digest = 0;  ///< the same on ranks whose files are alike, if their training data is
-  std::string words;         ///< "1000 entries"
+  std::string key;           ///< The key that names the file: "data.train", "data.test" or "data.validation".
+  std::uint64_t digest = 0;  ///< Equal on workers that have the same file and the same training data.
+  std::string words;         ///< A description for messages, such as "1000 entries".
   friend bool operator==(const DataPart&, const DataPart&) = default;
 };
 
@@ -61,73 +61,83 @@ struct LoadedData : DataRecord {
   /// has no row are in `unknown_left_out`.
   std::vector<LoadedSet> left_out;
   RawRatings unknown_left_out;
-  std::vector<DataPart> parts;  ///< Only workers have these. The first is data.train, with what is split off it.
+  /// Set only in a distributed job. The first element covers `data.train` and the sets split from it.
+  std::vector<DataPart> parts;
 
   TrainingFeatures features;
-  /// A set that has only cold users or items, or only visits, is here instead, because it is measured after training.
+  /// Replaces `test` if the set can be evaluated only after training, because it has only cold users or items, or only
+  /// new users who are folded in (see `VisitEntry`). `cold_validation` does the same for `validation`.
   LoadedSet cold_test;
   LoadedSet cold_validation;
 
-  /// The directory from which a worker reads the times and `unknown_left_out` when it needs them. It is otherwise null.
+  /// The prepared directory from which a worker reads timestamps and `unknown_left_out` on demand, or null if it does
+  /// not.
   std::shared_ptr<const PreparedDirectory> stored;
 
-  /// Reads and unites the left-out pairs of a member's users, in the rows of these ids. Only the first member needs the
-  /// ids of the users. It also gets those who have no row.
+  /// Returns the union of the left-out pairs of the users in `own`, in the rows of `users` and `items`. This is a
+  /// collective. Only the team's first worker needs the user ids, and it also gets the users who have no row.
   [[nodiscard]] UserItems untrained(const IdMap& users, const IdMap& items, const data::OwnUsers& own = {}) const;
 };
 
-/// Returns the training interactions of a member's users. The result may refer to `train`.
+/// Returns the training interactions of the users in `own`. The result may refer to `train`.
 [[nodiscard]] SharedRows own_rows(const Dataset& train, const data::OwnUsers& own);
-/// Returns the times of the training interactions of whole chunks of users, if there are any. `stored` is as above.
+/// Returns the timestamps of the training interactions of `users`, or an empty vector if there are none. The ranges
+/// must consist of whole chunks. `stored` is `LoadedData::stored`.
 [[nodiscard]] std::vector<std::int64_t> times_of_users(const Dataset& train, const PreparedDirectory* stored,
                                                        std::span<const RowRange> users);
-/// Visits EntryTimes::merged for the same users, whose interactions are numbered from 0.
+/// Calls `visit` for each element of `EntryTimes::merged` that belongs to `users`. The interactions of these users are
+/// numbered from 0. The arguments are as for `times_of_users`.
 void for_each_repeat(const Dataset& train, const PreparedDirectory* stored, std::span<const RowRange> users,
                      const std::function<void(const MergedEntry&)>& visit);
 
-/// Whether both name one prepared directory.
+/// Returns true if both paths name the same prepared directory.
 [[nodiscard]] bool is_same_directory(const std::filesystem::path& one, const std::filesystem::path& other);
 
-/// Workers read only their own rows of a prepared directory. The first one also checks held-out files against all rows.
+/// The role of the loading process. Workers read only their own rows of a prepared directory. The first worker also
+/// checks the held-out files against all rows.
 enum class LoaderRole : std::uint8_t { kSingleProcess, kFirstWorker, kWorker };
 
-/// All functions may throw the errors of reading and building, Error{kOutOfMemory} before they would exceed the
-/// budget, and Error{kCancelled} after a request to stop.
+/// Loads the data of a run. All methods may throw errors from reading and building, Error{kOutOfMemory} if they would
+/// exceed the budget, and Error{kCancelled} after a stop request.
 struct Loader {
-  DataConfig data;  ///< It has passed with_data_defaults, and its files have passed require_data.
+  DataConfig data;  ///< Must come from `with_data_defaults`, and its files must have passed `require_data`.
   ReadingRules rules;
   MemoryBudget budget;
-  ThreadPool* pool;  ///< It must outlive the loaded data.
+  ThreadPool* pool;  ///< Must outlive the loaded data.
   Log log{};
   std::stop_token stop{};
   LoaderRole role = LoaderRole::kSingleProcess;
 
-  /// Takes all three steps. If `lines` are given, data.train is only their name in messages.
+  /// Runs all three steps of the loader. If `lines` is given, it replaces the file, and `data.train` is only its name
+  /// in messages.
   [[nodiscard]] LoadedData load(std::optional<RawRatings> lines = {}) const;
-  /// Does the same with the directory in which a job has prepared the data for exactly these settings.
+  /// Works like `load`, for a directory in which a job has prepared the data with exactly these settings.
   [[nodiscard]] LoadedData load_prepared_for_job(const PreparedSource& source) const;
 
-  // `prepare` shares the following steps.
+  // The following steps are also used by `prepare`.
 
-  /// Builds the training set, its splits and the test set in memory. A caller that will store them passes `on_lines`,
-  /// which sees the lines before each attempt.
+  /// Builds the training set, its splits and the test set in memory. A caller that will store the data passes
+  /// `on_lines`, which is called with the raw interactions before each attempt to build.
   [[nodiscard]] LoadedData build(std::optional<RawRatings> lines,
                                  const std::function<void(const RawRatings&)>& on_lines = {}) const;
-  /// Resolves the settings for the training file, and notes them in `record`. The log of the result refers to `record`,
-  /// to which it adds its warnings.
+  /// Returns the rules for the training file, and notes them in `record`. The result's log holds a reference to
+  /// `record`, and adds its warnings to it.
   [[nodiscard]] FileRules training_rules(DataRecord& record, bool has_times, EntryIndex entries,
                                          const data::Team& team = {}) const;
-  /// The same for the lines of a prepared directory, which it also checks.
+  /// Works like `training_rules` for the stored lines of a prepared directory, and checks the directory against the
+  /// settings.
   [[nodiscard]] FileRules rules_for_lines(const PreparedSource& source, DataRecord& record,
                                           const data::Team& team = {}) const;
-  /// Resolves the settings for a held-out file. The arguments describe the training file.
+  /// Returns the rules for a held-out file. The arguments describe the training file.
   [[nodiscard]] FileRules held_out_rules(FileFormat format, const ReadAs& training) const;
-  /// The same for a validation file that is appended to lines with or without times and values.
+  /// Returns the rules for a validation file that is appended to the training data. The arguments describe the training
+  /// data.
   [[nodiscard]] FileRules validation_rules(bool has_times, bool has_values, FileFormat format,
                                            const ReadAs& training) const;
   /// Reads data.event_store, if it is set.
   [[nodiscard]] StoredInteractions stored_events() const;
-  /// Returns whether the run has a use for times, and data.train has them. Throws Error{kBadInput} if it needs them.
+  /// Returns true if the run can use timestamps and `data.train` has them. Throws Error{kBadInput} if they are required
+  /// but missing.
   [[nodiscard]] bool finds_times() const;
   /// Whether the validation file is added to the training set.
   [[nodiscard]] bool joins_validation_file() const {
@@ -140,13 +150,13 @@ struct Loader {
   return Loader{data, rules, budget, &pool, log, stop}.load();
 }
 
-/// Notes in `record` what a reader has found out about the training file.
+/// Copies what the reader found out about the training file from `about` to `record`.
 void note_reading(const RawRatings& about, bool has_times, DataRecord& record);
 
-/// One line on how a file of text was read, so that columns taken for others are seen before anything is trained.
+/// Logs one line on how a text file was parsed, so that the user can notice misidentified columns before training.
 void log_reading(const ReadAs& read_as, const Log& log);
 
-/// Whether there is memory for the times of so many interactions, if they are merely useful.
+/// Returns true if there is enough memory for the optional timestamps of `entries` interactions.
 [[nodiscard]] bool do_times_fit(EntryIndex entries, const MemoryBudget& budget);
 
 /// Throws Error{kBadInput} at `key` if the validation set cannot be added to the training set. It reads no
@@ -154,7 +164,7 @@ void log_reading(const ReadAs& read_as, const Log& log);
 void require_joinable_validation(const DataConfig& data, const ReadingRules& rules, const std::string& key);
 
 struct PreparedSource;
-/// Whether a run builds its own matrices from the stored lines. If memory is short, it does so only for
+/// Returns true if the run builds its own matrices from the stored lines. If memory is short, it does so only for
 /// settings that it cannot do without.
 [[nodiscard]] bool is_built_again(const PreparedSource& source, const DataConfig& data, const ReadingRules& rules,
                                   const MemoryBudget& budget, const Log& log);

@@ -1,4 +1,4 @@
-// See training_features.hpp.
+// Loads and encodes the feature files of a training run.
 #include "setup/data/training_features.hpp"
 
 #include <algorithm>
@@ -44,7 +44,7 @@ LoadedFeatures load_side(const Config& config, Side side, const Dataset& train, 
   Vocabulary erased_keys;
   std::string scratch;
   for (const auto& [user, erasure] : read_erasures(of_users ? data.event_store : "").state.erasures) {
-    // All workers must get the same users, whenever they read the store.
+    // Ignore later erasures, so that all workers get the same users regardless of when they read the store.
     if (data.event_position == 0 || erasure.position <= data.event_position)
       erased_keys.add(feature_token(user, scratch));
   }
@@ -113,7 +113,7 @@ std::uint64_t TrainingFeatures::fitting_bytes(const TrainOptions& options) const
 std::uint64_t TrainingFeatures::digest(Side side) const {
   const std::optional<LoadedFeatures>& loaded = of(side);
   if (!loaded) return 0;
-  ChecksumStream sum;  // It leaves out the values, whose last bits may depend on the machine.
+  ChecksumStream sum;  // The feature values are omitted, because their last bits may depend on the machine.
   for (const CompressedMatrix* rows : {&loaded->trained->by_row, &loaded->cold.features}) {
     sum.update(std::as_bytes(std::span(rows->offsets)));
     sum.update(std::as_bytes(std::span(rows->columns)));

@@ -1,4 +1,4 @@
-// The features of a training run: read, matched with the ids of the training data, and encoded.
+// Reads the user and item features of a training run, matches them with the ids of the training data, and encodes them.
 #pragma once
 
 #include <array>
@@ -22,7 +22,7 @@ struct LoadedFeatures {
   std::string source;
   FeatureEncoding encoding;
   std::shared_ptr<const RowFeatures> trained;
-  EncodedRows cold;  ///< the ids that have no interactions
+  EncodedRows cold;  ///< The ids that have no interactions, with their features.
 };
 
 struct TrainingFeatures {
@@ -34,20 +34,21 @@ struct TrainingFeatures {
   [[nodiscard]] bool empty() const noexcept { return !sides[0] && !sides[1]; }
   /// Sets TrainOptions::features.
   void give_to(TrainOptions& options) const;
-  /// The most memory that fitting the maps takes.
+  /// Returns the peak memory in bytes for fitting the linear maps from features to factors.
   [[nodiscard]] std::uint64_t fitting_bytes(const TrainOptions& options) const;
-  /// Equal on workers whose files give the same rows the same features.
+  /// Returns a digest that is equal on workers whose files assign the same features to the same rows.
   [[nodiscard]] std::uint64_t digest(Side side) const;
 };
 
-/// A value for FeatureFileOptions::require_memory whose error names the file. A limit of 0 means that of the machine.
+/// Returns a callback for `FeatureFileOptions::require_memory` whose error names the file. A limit of 0 means the
+/// machine's own limit.
 [[nodiscard]] std::function<void(std::uint64_t)> feature_memory_check(const std::string& path,
                                                                       std::uint64_t limit_bytes);
 
-/// Reads data.user_features and data.item_features, if they are set, and logs a line for each. Throws Error{kBadInput}
-/// if a file cannot be used, or has none of the ids of the training data, and Error{kOutOfMemory} if it is too large.
-/// `detected` are the names of the columns of the interactions, if they are known. See RowFeatures for the last
-/// argument.
+/// Reads `data.user_features` and `data.item_features`, if they are set, and logs a line for each. Throws
+/// Error{kBadInput} if a file cannot be used or has none of the ids of the training data, and Error{kOutOfMemory} if it
+/// is too large. `detected` holds the column names of the interaction file, if they are known. `has_only_likes` says
+/// that all interactions are positive.
 [[nodiscard]] TrainingFeatures load_features(const Config& config, const Dataset& train, ThreadPool& pool,
                                              const Log& log, const ColumnNames& detected = {},
                                              bool has_only_likes = false);

@@ -1,4 +1,4 @@
-// Building sets of items by user, and looking users up in them.
+// Builds sets of items by user, and looks up users in them.
 #include "setup/data/user_items.hpp"
 
 #include <algorithm>

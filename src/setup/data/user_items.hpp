@@ -14,11 +14,12 @@
 
 namespace concerto {
 
-/// Puts the pairs of `ratings` into the rows of two id maps, whatever their values. `ratings` must not be empty.
+/// Maps the user-item pairs of `ratings` to the rows of `users` and `items`, ignoring their values. `ratings` must not
+/// be empty.
 [[nodiscard]] HeldOut pairs_in_rows(const RawRatings& ratings, const IdMap& users, const IdMap& items,
                                     ThreadPool& pool);
 
-/// Makes an id map of the ids in a column, except those that `is_left_out`.
+/// Returns an id map of the ids in `column`, except those for which `is_left_out` returns true.
 [[nodiscard]] IdMap ids_of(const IdColumn& column, const std::function<bool(const std::string&)>& is_left_out = {});
 
 /// Completes `pairs`, the result of pairs_in_rows, with the users of `ratings` who have no row in `users`.
@@ -29,26 +30,27 @@ namespace concerto {
 [[nodiscard]] UserItems untrained_pairs(const RawRatings& ratings, const IdMap& users, const IdMap& items,
                                         ThreadPool& pool);
 
-/// Gives each member the rows of its own users in `all.items`, which only the first member has so far. The rows after
-/// the first `users` stay there.
+/// Scatters `all.items` from the team's first worker, so that each worker gets the rows of its own users. Rows from
+/// index `users` on belong to users that the model does not know, and stay on the first worker. This is a collective.
 void deal_pairs(UserItems& all, RowIndex users, const data::OwnUsers& own);
 
-/// Appends the rows of `to.other_users` to those of the model's users.
+/// Appends `others`, the rows of the users in `to.other_users`, after the rows of the model's users in `to.items`.
 void append_other_rows(UserItems& to, const CompressedRows& others);
 
-/// Returns the pairs of both matrices, without values.
+/// Returns the union of the pairs of two matrices, without values.
 [[nodiscard]] CompressedMatrix union_of_pairs(const CompressedRows& before, const CompressedRows& more);
-/// Returns the entries of `all` that are not among `others`, which may have fewer rows.
+/// Returns the interactions of `all` that are not in `others`. `others` may have fewer rows.
 [[nodiscard]] CompressedMatrix without_pairs(const CompressedRows& all, const CompressedRows& others);
-/// Returns the pairs of `ratings` that `rules` drop but that count as seen, such as dislikes and returns.
+/// Returns the pairs of `ratings` that `rules` drop but that count as seen, such as dislikes and returned purchases.
 [[nodiscard]] CompressedMatrix rejected_pairs(const RawRatings& ratings, const DatasetOptions& rules,
                                               const IdMap& users, const IdMap& items, ThreadPool& pool);
-/// Adds pairs that are in the rows of the model's users.
+/// Adds the pairs of `more`, whose rows are those of the model's users.
 inline void add_pairs(UserItems& to, const CompressedRows& more) {
   to.items = union_of_pairs(to.items.view(), more);
 }
 
-/// Returns the ascending items of the user with this row in `users`. If `row` is kNoRow, `id` identifies the user.
+/// Returns a user's items in ascending order. `row` is the user's row in `users`. If it is `kNoRow`, the user is looked
+/// up by `id`.
 [[nodiscard]] std::span<const RowIndex> items_of(const UserItems& all, const IdMap& users, RowIndex row,
                                                  std::string_view id);
 

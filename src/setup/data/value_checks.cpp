@@ -1,4 +1,4 @@
-// Looks at values once they are in rows (see value_checks.hpp).
+// Logs statistics and warnings about a data set after its matrices have been built.
 #include "setup/data/value_checks.hpp"
 
 #include <algorithm>
@@ -60,7 +60,8 @@ void log_equal_values(const TrainingSummary& train, const ReadingRules& rules, c
 }
 
 void log_large_rating(float largest, const Log& log) {
-  constexpr float kLargeValue = 1e6F;  // ratings and counts are below; ids and times are not
+  // Ratings and counts are usually below this, while ids and timestamps are often above.
+  constexpr float kLargeValue = 1e6F;
   if (largest <= kLargeValue) return;
   log.warn(
       fmt::format("the largest rating is {:g}, which looks like a timestamp or an id; select another column with "
@@ -87,7 +88,8 @@ void log_unrated_marks(const TrainingSummary& train, const Log& log) {
   const auto [lowest, of_lowest] = *std::next(counts.begin());
   const auto [second, of_second] = *std::next(counts.begin(), 2);
   if ((mark != 0.0F && mark != -1.0F) || lowest < 0.0F) return;
-  // The mark lies off the scale, or it is a peak beside a scale whose counts do not simply fall, as those of events do.
+  // The lowest value is suspicious if a gap separates it from the scale, or if it is a peak in the histogram. A peak is
+  // ignored if the frequencies keep falling after it, as they do for event counts.
   const bool is_apart = lowest - mark > 1.0F && lowest - mark > second - lowest;
   const bool is_peak = marked - of_lowest > 3.0 * std::sqrt(marked + of_lowest) && of_second > 0.8 * of_lowest;
   if (!is_apart && !is_peak && !has_both) return;

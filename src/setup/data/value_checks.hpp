@@ -1,5 +1,5 @@
-// Values that are read well and still cannot mean what a run takes them for. What has no meaning at all is refused
-// where training begins (train/start.hpp); the rest is said here, in a line each.
+// Warns about values that parse correctly but probably do not mean what the run assumes. Values that are invalid for
+// the objective are rejected when training begins (see train/start.hpp).
 #pragma once
 
 #include <string>
@@ -14,8 +14,8 @@ namespace concerto {
 
 struct DataRecord;
 
-/// Describes training data and its held-out sets, and warns of all that is odd about them. Every way of loading or
-/// preparing data ends with this call.
+/// Logs the sizes of the training data and its held-out sets, and warns about anything suspicious in them. This is the
+/// last step whenever data is loaded or prepared.
 void check_data(const DataRecord& record, const DataConfig& data, const ReadingRules& rules, const Log& log);
 
 /// Warns of outliers that cannot be capped, or throws for OutlierAction::kError. `name` begins the message, and
@@ -23,13 +23,15 @@ void check_data(const DataRecord& record, const DataConfig& data, const ReadingR
 void log_outliers(const CompressedRows& matrix, const IdMap& users, const IdMap& items, const DatasetOptions& options,
                   const std::string& name, const std::string& remedy, const Log& log);
 
-/// Warns of `count` entries of `file` that have a value of 0 or less and count as clicks all the same.
+/// Warns that `count` interactions of `file` have a value of 0 or less but still count as positive feedback. Does
+/// nothing if `count` is 0.
 void log_not_positive(EntryIndex count, const std::string& file, const Log& log);
 
-/// Warns if `data` names weights, for a model that ignores values. A column that serves as a filter gets no warning.
+/// Warns if `data` selects a value column or event weights. Call this for a model that ignores values. A column that
+/// serves as a filter causes no warning.
 void log_ignored_weights(const DataConfig& data, const std::string& remedy, const Log& log);
 
-/// Error{kBadInput} naming `file` where it has weights that `objective` cannot take.
+/// Throws Error{kBadInput} naming `file` if `entries` has a weight that is invalid for `objective`.
 void require_weights(const CompressedRows& entries, const Objective& objective, const std::string& file);
 
 }  // namespace concerto

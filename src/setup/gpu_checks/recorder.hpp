@@ -1,4 +1,5 @@
-// What the problems of the GPU self-check share. Each problem runs on the GPU and on the CPU, and records its results.
+// Helpers shared by the problems of the GPU self-check. Each problem runs on the GPU and on the CPU, and records its
+// results.
 #pragma once
 
 #include <algorithm>
@@ -10,9 +11,10 @@
 
 namespace concerto::self_check {
 
-/// The conformance suite allows 1e-4. A broken kernel is wrong in the first digits.
+/// The default relative tolerance. It can be looser than the 1e-4 of the conformance suite, because a broken kernel is
+/// wrong in the first digits.
 inline constexpr double kTolerance = 2e-3;
-/// Tensor cores take the weights of the negatives of the softmax loss in bf16.
+/// The tolerance for the softmax loss, for which tensor cores round the weights of the negatives to bf16.
 inline constexpr double kRoundedWeights = 1e-2;
 
 /// The result of one operation, as rows of `width` numbers.
@@ -23,7 +25,7 @@ struct Output {
   double tolerance = kTolerance;
 };
 
-/// Collects the results of one backend, and knows the operation in progress in case it throws.
+/// Collects the results of one backend, and remembers the current operation in case it throws.
 class Recorder {
  public:
   void begin(std::string operation) { outputs_.push_back({std::move(operation), 1, {}}); }

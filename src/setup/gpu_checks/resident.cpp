@@ -1,4 +1,4 @@
-// See resident.hpp.
+// Implements the GPU self-checks for operations on data that stays in GPU memory.
 #include "setup/gpu_checks/resident.hpp"
 
 #include <cmath>
@@ -13,7 +13,7 @@
 namespace concerto::self_check {
 namespace {
 
-/// Floats in the memory that a backend computes in.
+/// An array of floats in GPU memory for a GPU backend, and in host memory otherwise.
 class BackendFloats {
  public:
   BackendFloats(Backend& backend, std::vector<float> values) : host_(std::move(values)) {
@@ -31,7 +31,7 @@ class BackendFloats {
   std::unique_ptr<DeviceMemory> on_device_;
 };
 
-/// Row r has the columns that equal r modulo `step`.
+/// Returns a matrix in which row r has the columns that are congruent to r modulo `step`.
 CompressedMatrix striped_matrix(RowIndex rows, RowIndex columns, RowIndex step) {
   CompressedMatrix matrix{rows, columns, {0}, {}, {}};
   for (RowIndex row = 0; row < rows; ++row) {
@@ -53,7 +53,7 @@ void check_row_copies(Backend& backend, const FactorTable& table, Recorder& reco
   Device* const device = device_of(backend);
   recorder.begin("packed and rounded rows");
   auto rows = upload(backend, table);
-  if (device != nullptr) {  // The rows come back unchanged from all of this.
+  if (device != nullptr) {  // These operations together must leave the rows unchanged.
     BackendFloats packed(backend, floats);
     BackendFloats doubled(backend, floats);
     device->pack_rows(*rows, runs, false, packed.floats().data());
@@ -92,7 +92,7 @@ void check_row_copies(Backend& backend, const FactorTable& table, Recorder& reco
   recorder.record(std::vector{is_finite[0], is_finite[1], digests[0] != digests[1]}, 1);
 }
 
-/// All products are exact in fp32, so the lists are the same on all backends.
+/// Checks the evaluation of metrics. All products are exact in fp32, so the lists are the same on all backends.
 void check_test_set(Backend& backend, const TableShape& shape, Recorder& recorder) {
   constexpr RowIndex kUsers = 3;
   constexpr RowIndex kItems = 60;
@@ -134,7 +134,8 @@ void check_features(Backend& backend, const SmallSweep& sweep, Recorder& recorde
     BackendFloats right_side(backend, ridge.right_side_floats());
     on_device->sum_right_side(*target, runs, 1.0F, right_side.floats());
     on_device->fit(right_side.floats(), kSteps);
-    on_device->measure_penalty_change(*target, std::array{RowRun{}}, penalty);  // Without rows, it is that of the map.
+    // With no rows, this measures only the penalty of the map.
+    on_device->measure_penalty_change(*target, std::array{RowRun{}}, penalty);
     moved.device_prior = &on_device->predict(*target, runs);
     device->finish();
   } else {

@@ -1,4 +1,5 @@
-// The parts of the GPU self-check for the operations of compute/device.hpp. A CPU records what they should give.
+// The parts of the GPU self-check that cover the operations of compute/device.hpp. With a CPU backend, each function
+// records the expected results.
 #pragma once
 
 #include "concerto/train/trainer.hpp"
@@ -8,7 +9,7 @@
 
 namespace concerto::self_check {
 
-/// The rows of `moved` are computed from `entries` and `fixed`.
+/// The inputs of a small sweep, which computes new factors for `moved` from `entries` and `fixed`.
 struct SmallSweep {
   CompressedRows entries;
   const FactorTable& moved;
@@ -16,12 +17,13 @@ struct SmallSweep {
   TrainOptions options;
 };
 
-/// Packs, adds, rounds, fills and measures the rows of a table.
+/// Checks packing, adding, rounding, filling and checksumming the rows of a factor matrix.
 void check_row_copies(Backend& backend, const FactorTable& table, Recorder& recorder);
 void check_test_set(Backend& backend, const TableShape& shape, Recorder& recorder);
-/// Fits a map of features, and solves rows with its priors.
+/// Checks fitting a linear map from features to factors, and solving rows with its predictions as priors.
 void check_features(Backend& backend, const SmallSweep& sweep, Recorder& recorder);
-/// Computes the rows as a job with partitioned users computes items. `problem` has the negatives of a softmax loss.
+/// Checks the kernels with which a job with partitioned users computes its items. For the softmax loss, `problem` holds
+/// the negatives.
 void check_tiles(Backend& backend, const SmallSweep& sweep, bool sums_products, const TileProblem& problem,
                  Recorder& recorder);
 

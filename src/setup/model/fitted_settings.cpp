@@ -1,4 +1,4 @@
-// The shape of training data, and the settings that follow from it.
+// Computes statistics of the training data, and chooses unset hyperparameters.
 #include "setup/model/fitted_settings.hpp"
 
 #include <algorithm>
@@ -24,7 +24,7 @@ namespace {
 
 constexpr EntryIndex kEnoughValues = EntryIndex{1} << 20;
 
-/// Whole chunks from the first on, until they have enough entries.
+/// Returns the leading whole chunks of users that together have at least `kEnoughValues` interactions, or all users.
 RowRange sample_of(const RowLengths& users) {
   RowIndex chunk = 0;
   RowIndex end = 0;

@@ -1,4 +1,4 @@
-// The settings of a run that nobody has named, once its data is there.
+// Chooses the hyperparameters that the user has not set, from the data, a warm-start model or a checkpoint.
 #pragma once
 
 #include <span>
@@ -12,42 +12,50 @@
 
 namespace concerto {
 
-/// Values are taken from the first chunks of users with about a million entries: rows are in random order, and so every
-/// rank sees the same, which of prepared data reads its own rows only. Error{kCorrupt} for damaged ones.
-/// `values`: those of train.by_user(), from whoever has them in memory; then none are copied. Outliers count as the
-/// nearest ordinary value.
+/// Returns the statistics of `train` that the hyperparameters depend on. Value statistics come from the first chunks of
+/// users that together have about a million interactions. Rows are in random order, so this is a fair sample, and it is
+/// the same on all workers even if each reads only its own rows of prepared data. Outliers are clamped to the nearest
+/// ordinary value.
+///
+/// A caller that has the values of `train.by_user()` in memory can pass them as `values`, which avoids a copy. Throws
+/// Error{kCorrupt} if the sampled data is damaged.
 [[nodiscard]] DataShape shape_of(const Dataset& train, const ModelConfig& model, std::span<const float> values = {});
 
-/// `config` with rank and biases of its model.warm_start, if it has one and does not name them itself.
+/// Returns `config` with `model.rank` and `model.biases` taken from the model in `model.warm_start`, if there is one
+/// and they are unset.
 [[nodiscard]] Config with_warm_shape(Config config);
 
-/// The same, with the other unnamed settings chosen for `train`.
+/// Applies `with_warm_shape`, and then chooses the other unset hyperparameters for `train`.
 [[nodiscard]] Config fit_settings(Config config, const Dataset& train, std::span<const float> values = {});
 
-/// Unless solver.inner is set, a run keeps the kind of conjugate gradient that its configuration in JSON has.
+/// Returns `config` with the conjugate gradient variant of the earlier configuration `json`, unless `solver.inner` is
+/// set.
 [[nodiscard]] Config with_iteration_of(Config config, const std::string& json);
 
-/// Takes the loss, if it is "auto", and the unnamed hyperparameters from the configuration of the same run in JSON. A
-/// configuration of another objective or loss, or an empty string, changes nothing.
+/// Returns `config` with its unset hyperparameters, and its loss if that is "auto", taken from `json`, an earlier
+/// configuration of the same run. The hyperparameters are not taken if `json` is empty or has another objective or
+/// loss.
 [[nodiscard]] Config with_settings_of(Config config, const std::string& json);
 
-/// The configuration of the newest readable checkpoint in `folder` as JSON, or an empty string.
+/// Returns the configuration of the newest readable checkpoint in `folder` as JSON, or an empty string.
 [[nodiscard]] std::string settings_of_checkpoint(const std::string& folder);
 
-/// Adds to the settings of a checkpoint which model the run started from. `lineage` may be null.
+/// Returns the configuration as JSON for a checkpoint, with the checksum of the model that the run started from.
+/// `lineage` may be null.
 [[nodiscard]] std::string settings_for_checkpoint(const Config& config, const Lineage* lineage);
 
-/// Whether the model at `warm_start` has an update that the run of a checkpoint lacks. A newly trained model does not
-/// count, because the run may have saved it when it was stopped.
+/// Returns true if the model at `warm_start` has been updated since the checkpoint's run started from it. A newly
+/// trained model does not count, because the run may have saved it when it was stopped.
 [[nodiscard]] bool was_updated_since(const std::string& checkpoint_settings, const std::string& warm_start);
 
-/// Returns the options with which further rows of a model are computed.
+/// Returns the training options for computing additional rows of `model`.
 [[nodiscard]] TrainOptions options_of(const Model& model);
-/// The same for fold-in and explanations. SGD models from before version 0.4 keep their unconstrained results.
+/// Returns the options for fold-in and explanations. They equal `options_of`, except that non-negative SGD models from
+/// before version 0.4 stay unconstrained, so that their results do not change.
 [[nodiscard]] TrainOptions fold_in_options_of(const Model& model);
 
-/// Whether a run minimizes one squared loss of implicit feedback, whose value follows from its factors and
-/// interactions.
+/// Returns true if the run minimizes a single squared loss for implicit feedback, whose value depends only on the
+/// factors and the interactions.
 [[nodiscard]] bool has_plain_implicit_loss(const Config& config);
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// Models from their directories, whole or as start values.
+// Loads models from their directories, either whole or as initial factors for training.
 #include "setup/model/model_files.hpp"
 
 #include <algorithm>
@@ -20,7 +20,7 @@
 namespace concerto {
 namespace {
 
-/// A larger model is read a part at a time.
+/// The users of a model above this size are read on demand.
 constexpr std::uint64_t kMostLoadedBytes = std::uint64_t{256} << 20U;
 
 /// Calls `visit(row, old_row)` for the `wanted` rows of `ids` whose id is in `old_ids`. Neither map stays resident.

@@ -1,4 +1,4 @@
-// Models that a run or a command starts from.
+// Loads an existing model for a command, or as the warm start of a training run.
 #pragma once
 
 #include <filesystem>
@@ -14,31 +14,34 @@
 
 namespace concerto {
 
-/// Loads the model that the argument `what` names, in memory that is there. `tables`: how often its factors will be
-/// held. The users of a large model are read on demand (Model::read_users).
-/// Error{kBadInput} where there is none, {kOutOfMemory}, and those of load_model.
+/// Loads the model at `path` after checking that it fits in memory. `what` names the argument in error messages.
+/// `tables` is the number of copies of the factors that the caller will hold. The users of a large model are read on
+/// demand (see `Model::read_users`). Throws Error{kBadInput} if there is no model, Error{kOutOfMemory} if it does not
+/// fit, and the errors of `load_model`.
 [[nodiscard]] Model open_model(const std::filesystem::path& path, const std::string& what, unsigned tables,
                                SeenPart seen = SeenPart::kNone);
 
-/// Reads the users of such a model into memory, if they are not there. Error{kOutOfMemory}.
+/// Loads all user factors into memory if the model reads them on demand. Throws Error{kOutOfMemory} if they do not fit.
 void load_all_users(Model& model);
 
-/// Rank and biases of a model, from its manifest; no rows. The errors of read_manifest.
+/// Reads a model's rank and whether it has biases from its manifest. The result has 0 rows. Errors from `read_manifest`
+/// propagate.
 [[nodiscard]] TableShape shape_of_model(const std::filesystem::path& path);
 
-/// An earlier model in the rows of new data, which outlives it.
+/// The factors of an earlier model, mapped to the rows of a new data set. The data set must outlive this object.
 struct WarmTables {
-  std::function<void(FactorTable&)> read_users;  ///< as in WarmStart
-  FactorTable items;                             ///< with drawn values for the items that the model does not know
-  PairSample trained_pairs;                      ///< what that model was trained on
+  /// Overwrites the rows of the users that the model knows. See `WarmStart::read_users`.
+  std::function<void(FactorTable&)> read_users;
+  FactorTable items;         ///< Items that the model does not know have random initial factors.
+  PairSample trained_pairs;  ///< A sample of the pairs that the model was trained on.
   std::shared_ptr<Lineage> lineage;
 };
-/// Opens the model of `model.warm_start`; nothing where no such model is named. Unless `log` is null, says how many
-/// rows it knows, and warns where that is none or the model is of another objective. Error{kBadInput} where its rank or
-/// biases are others than the run's.
+/// Opens the warm-start model at `path`, or returns nothing if `path` is empty. Unless `log` is null, logs how many
+/// users and items the model knows, and warns if it knows none or has another objective. Throws Error{kBadInput} if its
+/// rank or its use of biases differs from `options`.
 [[nodiscard]] std::optional<WarmTables> load_warm_start(const std::filesystem::path& path, const Dataset& data,
                                                         const TrainOptions& options, const Log* log);
-/// These tables as `train` takes them; `warm` outlives what is returned.
+/// Converts `warm` to the form that `train` takes. `warm` must outlive the result.
 [[nodiscard]] std::optional<WarmStart> start_from(const std::optional<WarmTables>& warm);
 
 }  // namespace concerto

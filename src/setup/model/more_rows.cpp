@@ -1,4 +1,4 @@
-// See more_rows.hpp.
+// Extends factor matrices and interaction matrices with rows for new ids.
 #include "setup/model/more_rows.hpp"
 
 #include <algorithm>

@@ -1,4 +1,4 @@
-// Extending the parts of a model after its id maps have got new last rows.
+// Extends the matrices of a model after new rows were appended to its id maps.
 #pragma once
 
 #include <string>
@@ -8,10 +8,11 @@
 
 namespace concerto {
 
-/// Throws Error{kBadInput} at `where` if the ids were given as integers, and a new one is none.
+/// Throws Error{kBadInput} naming `where` if `type` is an integer type and an id that `after` adds to `before` is not
+/// an integer.
 void require_integers(IdType type, const IdMap& before, const IdMap& after, const char* noun, const std::string& where);
 
-/// The new rows are zero.
+/// Returns a copy of `table` that is extended to `rows` rows. The new rows are zero.
 [[nodiscard]] FactorTable with_more_rows(const FactorTable& table, RowIndex rows);
 
 /// New factors for some rows of a matrix.
@@ -20,18 +21,20 @@ struct ChangedRows {
   FactorTable factors;
 };
 
-/// Returns a copy with so many `rows`, and with the changes. The other new rows are zero.
+/// Returns a copy of `table` that is extended to `rows` rows, with `changed` applied. The other new rows are zero.
 [[nodiscard]] FactorTable with_changed_rows(const FactorTable& table, RowIndex rows, const ChangedRows& changed);
-/// The same for a matrix of `known` rows that is read on demand.
+/// Returns a reader that applies `changed` to the matrix that `read` reads on demand. That matrix has `known` rows.
+/// Rows beyond these are zero unless they are changed.
 [[nodiscard]] RowReader with_changed_rows(RowReader read, RowIndex known, const ChangedRows& changed);
-/// Gives `model` a row for each of its user ids, from `old` and `changed`. It reads them on demand if `old` does.
+/// Sets the user factors of `model` to those of `old`, extended to all of `model.user_ids` and with `changed` applied.
+/// They are read on demand if those of `old` are.
 void change_users(Model& model, const Model& old, const ChangedRows& changed);
 
-/// The new rows are empty, and the entries are shared.
+/// Returns `matrix` extended to the given size. The new rows are empty, and the interactions are shared with `matrix`.
 [[nodiscard]] SharedRows with_more_rows(const SharedRows& matrix, RowIndex rows, RowIndex columns);
 
-/// Moves pairs from the rows of the users `before` to those of `model`, in which other users and items may have got
-/// rows.
+/// Renumbers `pairs`, which uses the user rows `before`, for the ids of `model`. Users and items that had no row may
+/// have one in `model`.
 [[nodiscard]] UserItems with_more_ids(const UserItems& pairs, const IdMap& before, const Model& model);
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// See own_rows.hpp.
+// Reads a worker's own rows of a model in batches.
 #include "setup/model/own_rows.hpp"
 
 #include <algorithm>

@@ -1,4 +1,4 @@
-// The rows of a model that one member of a team works on.
+// Reads the rows of a model that belong to one worker of a team.
 #pragma once
 
 #include <vector>
@@ -9,18 +9,19 @@
 
 namespace concerto {
 
-/// Returns ranges for user_rows that cover the member's users and take at most a few megabytes each.
+/// Divides the worker's users into ranges for `user_rows`. The factors of each range take at most a few megabytes.
 [[nodiscard]] std::vector<RowRange> own_batches(const Model& model, const data::OwnUsers& own);
 
-/// Returns batches of that size in the member's own numbers. They may be larger, because they skip other members' rows.
+/// Returns batches with the size limit of `own_batches`, but in the worker's local row numbering. One batch may combine
+/// several of those ranges, because the local numbering skips other workers' rows.
 [[nodiscard]] std::vector<RowRange> local_batches(const Model& model, const data::OwnUsers& own);
-/// Returns the factors of such a batch.
+/// Returns the factors of the users in `local`, a batch from `local_batches`.
 [[nodiscard]] FactorTable local_user_rows(const Model& model, const data::OwnUsers& own, RowRange local);
 
-/// Reads the member's users once if they are computed on demand, and keeps them.
+/// Caches the worker's users in memory if the model reads or computes them on demand.
 void hold_own_users(Model& model, const data::OwnUsers& own);
 
-/// Gives all members the rows of a table, each of which is zero on all members but one.
+/// Gives every worker the complete `table` by summing it over the team. Each row must be zero on all workers but one.
 void unite_rows(FactorTable& table, const data::Team& team);
 
 }  // namespace concerto

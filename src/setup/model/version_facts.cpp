@@ -1,4 +1,4 @@
-// Versions by their manifests and ids.
+// Describes and compares model versions, using only their manifests and ids.
 #include "setup/model/version_facts.hpp"
 
 #include <algorithm>

@@ -1,4 +1,4 @@
-// What made the versions of a model, and how two of them differ.
+// Lists the versions of a model with their settings and metrics, and compares two versions.
 #pragma once
 
 #include <cstdint>
@@ -14,7 +14,7 @@ namespace concerto {
 struct VersionFacts {
   std::string name;
   std::uint64_t bytes = 0;
-  std::string problem;  ///< why its manifest cannot be read; the three objects are empty then
+  std::string problem;  ///< The error if the manifest cannot be read. The three JSON objects are then empty.
   std::string trained_json = "{}";
   std::string metrics_json = "{}";
   std::string config_json = "{}";
@@ -22,17 +22,18 @@ struct VersionFacts {
 
 struct VersionList {
   std::optional<std::string> current;
-  std::string problem;                 ///< why it cannot be told which is current
-  std::vector<VersionFacts> versions;  ///< by the time of training, then by name
+  std::string problem;                 ///< The error if the current version cannot be determined.
+  std::vector<VersionFacts> versions;  ///< Sorted by the time of training, then by name.
 };
 
-/// Reads manifests alone. Error{kBadInput} where the directory is none of versions.
+/// Lists the versions in `directory`, reading only their manifests. Throws Error{kBadInput} if it is not a directory of
+/// versions.
 [[nodiscard]] VersionList list_versions(const std::filesystem::path& directory);
 
-/// Ids with training entries in one version and none in the other.
+/// The ids that have training interactions in only one of two versions.
 struct IdsOfOne {
   std::uint64_t count = 0;
-  std::vector<std::string> first;  ///< in ascending order
+  std::vector<std::string> first;  ///< The first few of these ids, in ascending order.
 };
 
 struct IdChanges {
@@ -44,15 +45,15 @@ struct IdChanges {
 struct VersionDifference {
   std::string from;
   std::string to;
-  std::vector<JsonChange> settings;  ///< but output.tag
+  std::vector<JsonChange> settings;  ///< The changed settings, except `output.tag`.
   std::vector<JsonChange> trained;
   std::vector<JsonChange> metrics;
   IdChanges users;
   IdChanges items;
 };
 
-/// `from` and `to` are names, or "current". Reads manifests and ids, no factors; names `most_ids` ids of each kind at
-/// most. The errors of load_model.
+/// Compares two versions. `from` and `to` are version names, or "current". Reads manifests and ids, but no factors.
+/// Each list of gained or lost ids has at most `most_ids` elements. Throws the same errors as `load_model`.
 [[nodiscard]] VersionDifference compare_versions(const std::filesystem::path& directory, const std::string& from,
                                                  const std::string& to, std::uint32_t most_ids);
 
