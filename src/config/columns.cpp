@@ -1,4 +1,4 @@
-// Columns as a command line names them.
+// Parses a column selection from the command line, such as "user=userId,item=2".
 #include <algorithm>
 #include <array>
 #include <utility>

@@ -1,4 +1,5 @@
-// Reading conditions: a metric, a relation, and a sum of at most one reference, multiplied or not, and one number.
+// Parses conditions. A condition has a metric, a relation and a limit. The limit is a number, or a reference with an
+// optional factor and an optional offset.
 #include "concerto/config/condition.hpp"
 
 #include <array>
@@ -17,7 +18,7 @@ namespace concerto {
 namespace {
 
 constexpr std::array<std::pair<std::string_view, Condition::Relation>, 4> kRelations{
-    {{"<=", Condition::Relation::kAtMost},  // before "<", which it begins with
+    {{"<=", Condition::Relation::kAtMost},  // Must be tried before its prefix "<".
      {">=", Condition::Relation::kAtLeast},
      {"<", Condition::Relation::kBelow},
      {">", Condition::Relation::kAbove}}};
@@ -132,7 +133,7 @@ bool Condition::is_of_size() const noexcept {
 }
 
 bool Condition::holds(double value, double limit) const noexcept {
-  constexpr double kRounding = 1e-11;  // Workers add up a metric in another order than one process.
+  constexpr double kRounding = 1e-11;  // Workers sum a metric in a different order than a single process does.
   if (std::abs(value - limit) < kRounding * std::abs(limit)) value = limit;
   switch (relation) {
     case Relation::kBelow:

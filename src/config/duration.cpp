@@ -1,4 +1,4 @@
-// "90 days" in seconds, and intervals that are such a time or a number of epochs.
+// Parses durations such as "90 days", held-out periods, and checkpoint intervals.
 #include <array>
 #include <charconv>
 #include <cmath>

@@ -1,4 +1,4 @@
-// Settings for data of a given shape (see fit.hpp).
+// Chooses unset hyperparameters from the shape of the data. fit.hpp explains the approach.
 #include "concerto/config/fit.hpp"
 
 #include <algorithm>
@@ -40,7 +40,7 @@ constexpr std::array<std::string_view, 16> kFitted{
 constexpr std::array<std::string_view, 4> kOfPlainIteration{"solver.cg_steps", "solver.cg_tolerance", "solver.momentum",
                                                             "solver.accelerate"};
 
-/// Who gives one of these wants rows solved, not single entries followed.
+/// Setting any of these keys implies a solver that solves whole rows, such as ALS, rather than SGD.
 constexpr std::array<std::string_view, 7> kOfSolvedRows{
     "solver.inner",        "solver.cg_steps",        "solver.slice",       "solver.momentum",
     "solver.cg_tolerance", "replication.collective", "replication.rounds",
@@ -79,12 +79,12 @@ void note_unnamed(Config& config, const Places& places) {
 
 namespace {
 
-/// Three digits are as many as matter, and as people copy.
+/// Rounds to three significant digits. More would not affect the model, and users copy these values by hand.
 double rounded(double value) {
   return std::stod(fmt::format("{:.3g}", value));
 }
 
-/// Sets what is unnamed and nothing else.
+/// Chooses values for the keys in `config.unnamed`, and changes no others.
 class Fit {
  public:
   Fit(Config& config, const DataShape& shape)
@@ -99,11 +99,11 @@ class Fit {
     const double spread = shape_.value_stddev > 0.0 ? shape_.value_stddev : 1.0;
     const bool is_sgd = config_.solver.kind == "sgd";
     set("model.regularization_exponent", config_.model.regularization_exponent, 0.6);
-    // An update of SGD stops before the minimum is reached, which does a part of the penalty's work.
+    // SGD stops short of the minimum, which regularizes implicitly, so it needs a smaller penalty.
     const double share = is_sgd ? 0.36 : 0.5;
     set("model.regularization", config_.model.regularization, spread * share * noise_edge() / penalized(per_both()));
     if (config_.model.biases) {
-      // Biases grow with the values, factors with their root.
+      // Biases scale with the values, but factors scale with their square root.
       set("model.bias_regularization", config_.model.bias_regularization, *config_.model.regularization / spread);
     }
     set("model.init_stddev", config_.model.init_stddev, 0.1 * std::sqrt(spread));
@@ -112,7 +112,8 @@ class Fit {
     set("solver.value_scale", config_.solver.value_scale, spread);
     // Without a mean or biases, the large first gradients lower the adaptive rates for the rest of the training.
     const bool is_plain_nmf = config_.model.nonnegative && !config_.model.center && !config_.model.biases;
-    // With few factors, none is to spare, so each must leave its small first values within the epochs.
+    // With few factors, all of them are needed. A higher rate lets each grow from its small initial values within the
+    // epochs.
     const double rate = std::clamp(0.08 * std::pow(16.0 / config_.model.rank, 0.8), 0.08, 0.2);
     set("solver.learning_rate", config_.solver.learning_rate, is_plain_nmf ? 0.25 : rate);
     set("solver.decay", config_.solver.decay, 0.1);
@@ -121,7 +122,8 @@ class Fit {
   void implicit_feedback() {
     const double weight = typical_weight();
     if (config_.model.alpha) {
-      // Unobserved pairs weigh 1 here, so the penalty grows with the weight of the others; found for 1 to 300 of it.
+      // Unobserved pairs have weight 1 here, so the penalty grows with the weight of observed pairs. The formula was
+      // tuned for weights from 1 to 300.
       const double confidence = std::pow(std::max(1.0, *config_.model.alpha * weight), 0.8);
       set("model.regularization", config_.model.regularization,
           0.6 * confidence * noise_edge() / penalized(per_both()));
@@ -130,11 +132,12 @@ class Fit {
     // Long rows dominate the noise, so a few very popular items count as much as dense data.
     const double length =
         std::max({per_both() / 70.0, std::sqrt(per_user_ * shape_.item_crowd) / 130.0, per_user_ / items_ / 0.02});
-    // The more items a user has, the more it means that another item is missing. On large, sparse data, unobserved
-    // pairs together must still outweigh the interactions several times.
+    // The more items a user has, the stronger the evidence that a missing item is unwanted. On large, sparse data, the
+    // unobserved pairs together must still outweigh the interactions several times.
     const double side = std::sqrt(users_ * items_);
     const double sparsity = std::clamp(2.0 - 2.0 * length, 0.0, 1.0);
-    // On such data, plain conjugate gradient stops short of the minimum, which does a part of the regularization.
+    // On such data, plain conjugate gradient stops short of the minimum, which regularizes implicitly. The
+    // preconditioned variant therefore needs stronger regularization.
     const double stronger =
         config_.solver.inner == "pcg" ? 1.0 + 0.4 * sparsity * std::clamp(side / 15'000.0 - 1.0, 0.0, 1.0) : 1.0;
     const double outweighing = stronger * std::min(10.0, 4.0 * std::pow(side / 15'000.0, 0.8)) * sparsity;
@@ -147,7 +150,9 @@ class Fit {
         weight * penalty / penalized(per_both() + *config_.model.unobserved_weight * side));
   }
 
-  /// On ratings, which have no Gram matrix to precondition with, the faster iteration gives a higher test error.
+  /// Chooses `solver.inner` and `solver.tolerance`. Preconditioned conjugate gradient is chosen only for implicit
+  /// feedback. Ratings have no shared Gram matrix to precondition with, and the faster iteration gives them a higher
+  /// test error.
   void iteration() {
     constexpr std::uint32_t kMostFactors = 512;  // Inverting the preconditioner takes rank^3 operations.
     SolverConfig& solver = config_.solver;
@@ -160,8 +165,8 @@ class Fit {
   void first_users() {
     ModelConfig& model = config_.model;
     if (!can_over_relax() || config_.solver.inner != "pcg" || !model.warm_start.empty()) return;
-    // ALS corrects an imbalance between the sizes of users and items only slowly. There is little of it if the first
-    // users weigh about as much in an item's system as its penalty does.
+    // ALS corrects an imbalance between the norms of user and item factors only slowly. The imbalance is small if the
+    // initial user factors contribute about as much to an item's system as its penalty does.
     const double unobserved = (model.alpha ? 1.0 : *model.unobserved_weight) * users_;
     const double observed = model.alpha.value_or(1.0) * typical_weight() * per_item_;
     const double penalty = *model.regularization * penalized(model.alpha ? per_item_ : per_item_ + unobserved);
@@ -169,10 +174,11 @@ class Fit {
         std::clamp(3.2 * std::sqrt(penalty / (unobserved + observed)), 0.01, 3.0));
   }
 
-  /// Rows with few interactions overfit at a low temperature, and dense data has broader tastes. A large balance helps
-  /// only where there are many users and items.
+  /// Chooses the hyperparameters of the softmax loss. Rows with few interactions overfit at a low temperature, and
+  /// users in dense data have broader tastes. A large `model.balance` helps only if there are many users and items.
   void softmax() {
-    // 1 where a few items dominate a long tail of rare ones, whose directions are then mostly noise.
+    // `tail` is between 0 and 1. It is 1 if a few items dominate a long tail of rare ones, whose directions are then
+    // mostly noise.
     const double tail = std::clamp(std::log(shape_.item_crowd / per_item_ / 8.0 + 1e-9) / std::log(4.0), 0.0, 1.0) *
                         std::min(1.0, 20.0 / per_item_);
     set("model.popularity", config_.model.popularity, 0.6 + 0.4 * tail);
@@ -194,7 +200,8 @@ class Fit {
     return has_weights && shape_.value_size > 0.0 ? shape_.value_size : 1.0;
   }
 
-  /// A little more where items have many entries for each of a user's.
+  /// Returns the penalty for implicit feedback as a fraction of the noise edge. It grows slightly with the ratio of
+  /// interactions per item to interactions per user.
   [[nodiscard]] double share_of_clicks() const { return 0.42 * std::pow(per_item_ / per_user_, 0.05); }
 
   [[nodiscard]] bool is_unnamed(std::string_view key) const {
@@ -209,9 +216,9 @@ class Fit {
   }
 
   [[nodiscard]] double noise_edge() const { return std::sqrt(per_user_) + std::sqrt(per_item_); }
-  /// Entries of a row that is neither a usual user nor a usual item, but between them.
+  /// Returns the geometric mean of the interactions per user and per item.
   [[nodiscard]] double per_both() const { return std::sqrt(per_user_ * per_item_); }
-  /// What the regularization is multiplied with for a row of so many entries.
+  /// Returns the multiplier of `model.regularization` for a row with `entries` interactions.
   [[nodiscard]] double penalized(double entries) const {
     return std::pow(entries, *config_.model.regularization_exponent);
   }
@@ -224,8 +231,9 @@ class Fit {
   double per_item_;
 };
 
-/// What does well on a validation part of MovieLens data of two sizes: 0.07 and 0.01 a counted entry, and with another
-/// exponent what makes the same penalty of rows of 100 entries, or of 1,000 where unobserved pairs count too.
+/// Returns the fixed default of `model.regularization`. With an exponent of 1, it is 0.07 for ratings and 0.01 for
+/// implicit feedback, which did well on validation sets of two MovieLens sizes. With another exponent, it gives the
+/// same penalty for a row of 100 interactions, or of 1,000 for implicit feedback, where unobserved pairs count too.
 double usual_regularization(bool is_implicit, double exponent) {
   return is_implicit ? 0.01 * std::pow(1000.0, 1.0 - exponent) : 0.07 * std::pow(100.0, 1.0 - exponent);
 }
@@ -353,7 +361,8 @@ std::string describe_differences(const Config& config, const Config& other) {
   for (const std::string_view key : config::fitted_keys()) {
     const std::string own = config::toml_text(*config::find_rule(key), config);
     const std::string others = config::toml_text(*config::find_rule(key), other);
-    if (key == "solver.inner" && config.model.defaults == "auto") continue;  // It leads to the same minimum, sooner.
+    // Not worth listing, because it only reaches the same minimum sooner.
+    if (key == "solver.inner" && config.model.defaults == "auto") continue;
     if (own == others || !takes_part(key, config) || !takes_part(key, other)) continue;
     text += fmt::format("{}{} = {} instead of {}", text.empty() ? "" : ", ", key, own, others);
   }

@@ -1,4 +1,4 @@
-// Names are looked up as they come, values when all are there.
+// Builds a `Config` from individual keys. Names are checked as they are added, and values once all keys are known.
 #include "config/given.hpp"
 
 #include <algorithm>
@@ -37,7 +37,8 @@ bool is_table_name(std::string_view name) {
   fail(entry, fmt::format("unknown key {}{}", entry.name, key_hint(entry.name)));
 }
 
-/// Is it a table that exists? Anything but a table under a table's name, and unknown names, throw.
+/// Returns true for a known table and false for a known key. Throws for an unknown name, or if a table is given a plain
+/// value or a key is given a table.
 bool is_known_table(const Entry& entry) {
   const bool is_table = std::holds_alternative<TableMark>(entry.value);
   if (is_table_name(entry.name)) {
@@ -51,13 +52,14 @@ bool is_known_table(const Entry& entry) {
   return false;
 }
 
-/// Under strong a sentinel has nothing to watch.
+/// Chooses the initial consistency level for `replication.control`. The sentinel defaults to "eventual", because at
+/// "strong" it would have no drift to watch. Automatic control starts at "bounded".
 void choose_first_level(Config& config, bool is_named) {
   ReplicationConfig& run = config.replication;
   if (run.control == "sentinel" && !is_named) run.level = "eventual";
   if (run.control != "auto" || run.level == "bounded") return;
   run.level = "bounded";
-  std::erase(config.named, "replication.level");  // The user has not asked for this bound.
+  std::erase(config.named, "replication.level");  // The user did not choose this level.
 }
 
 void apply_periods_and_auto(Config& config, const Places& places) {

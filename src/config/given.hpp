@@ -1,4 +1,4 @@
-// Keys as they were given, one after the other, and the Config that they make.
+// Collects the keys that the user has set, and builds a `Config` from them.
 #pragma once
 
 #include <string>
@@ -12,19 +12,21 @@
 
 namespace concerto::config {
 
-/// The given keys by name: later entries replace earlier ones.
+/// The keys that were set explicitly. A later value for a key replaces an earlier one.
 class Given {
  public:
   [[nodiscard]] bool has(std::string_view key) const { return places_.contains(key); }
 
-  /// Error{kBadInput, kUnsupported} for a name that no key or table has.
+  /// Adds a key or a table. Throws Error{kBadInput} for an unknown name, or Error{kUnsupported} for one that this
+  /// version does not support yet.
   void add(const Entry& entry);
-  /// As add, and with data.split.test the table data.split is given too.
+  /// Works like `add`, but also marks the enclosing nested table as set, such as `data.split` for `data.split.test`.
   void add_with_table(const Entry& entry);
-  /// The key, or the table with its keys, is as if it had never been given. The errors of add.
+  /// Forgets a key, or a table with all its keys. Throws the same errors as `add` for an unknown name.
   void reset(const std::string& name, const std::string& where);
 
-  /// Assigned, checked, and with what follows from other keys. `name` stands for the whole in messages.
+  /// Builds and validates the configuration, including the values that follow from other keys. `name` identifies the
+  /// whole configuration in error messages.
   [[nodiscard]] Config config(ConfigUse use, std::string_view name) const;
 
  private:

@@ -1,4 +1,4 @@
-// The list of all configuration keys that `concerto train --list-keys` prints, and the manual's reference is made from.
+// Describes all configuration keys, for `concerto train --list-keys` and for the reference in the manual.
 #pragma once
 
 #include <string>
@@ -9,7 +9,7 @@ namespace concerto::config {
 
 struct KeyDescription {
   std::string_view name;
-  std::string values;  ///< the type, the range and any fixed default: "integer from 1 to 65536; default 64"
+  std::string values;  ///< The type, range and any fixed default, such as "integer from 1 to 65536; default 64".
   std::string_view help;
 };
 

@@ -1,4 +1,4 @@
-// See losses.hpp.
+// Answers which configuration keys each loss and solver supports, using `kSupportTable`.
 #include "config/losses.hpp"
 
 #include <utility>

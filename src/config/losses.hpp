@@ -18,7 +18,8 @@ namespace concerto::config {
 /// Returns the keys that no solver of a loss accepts. There are none for "auto".
 [[nodiscard]] std::vector<std::string_view> keys_foreign_to(std::string_view loss);
 
-/// Whether the configuration has the row's value, or for a row without one, any value but the default.
+/// Returns true if `config` uses the setting in `row`: the key has `row.value` or, if that is empty, any non-default
+/// value.
 [[nodiscard]] bool is_in_use(const SettingSupport& row, const Config& config);
 
 /// Returns the settings that select a solver which supports the row, such as `solver.kind = "als" or "sgd"`.

@@ -1,4 +1,5 @@
-// The periods at the end of a log that are held out: a duration such as "14d", or a date such as "2024-03-01".
+// Parses the period of most recent interactions to hold out: a duration such as "14d", or a start date such as
+// "2024-03-01".
 #pragma once
 
 #include <optional>
@@ -8,7 +9,8 @@
 
 namespace concerto::config {
 
-/// Returns the split by time that a text means, or nothing if it is neither a duration nor a date with the year first.
+/// Returns the time-based split for `text`, or nothing if it is neither a duration nor a date that starts with the
+/// year.
 [[nodiscard]] std::optional<SplitOptions> parse_period(const std::string& text);
 
 }  // namespace concerto::config

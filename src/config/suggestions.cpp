@@ -90,7 +90,7 @@ constexpr auto kValueSynonyms = std::to_array<ValueSynonyms>({
     {"data.format", R"(for Matrix Market files use "matrix_market")", "mtx mm"},
 });
 
-/// Ignores case, underscores, hyphens and spaces, so that regParam equals reg_param.
+/// Returns `name` in lower case and without underscores, hyphens and spaces, so that regParam equals reg_param.
 std::string simplified(std::string_view name) {
   std::string letters;
   for (const char letter : name) {
@@ -108,7 +108,8 @@ std::string_view last_part(std::string_view name) {
   return name.substr(name.rfind('.') + 1);
 }
 
-/// Allows one edit for every three letters. In a very short word another letter makes another word, as in "tpu".
+/// Returns true if `name` is within one edit per three letters of `known`. Words of the same length with at most three
+/// letters may differ only in order, because changing a letter gives another word, as with "tpu" and "gpu".
 bool is_misspelling(std::string_view name, std::string_view known) {
   const std::string given = simplified(name);
   const std::string meant = simplified(known);

@@ -16,10 +16,11 @@ namespace concerto::config {
 
 [[nodiscard]] std::string key_hint(std::string_view name);
 [[nodiscard]] std::string table_hint(std::string_view name);
-/// For a value of `key`, which takes one of the words in `known`. The caller lists these.
+/// Returns a hint for an invalid value of `key`, whose valid values are `known`. It does not list them, because the
+/// caller does.
 [[nodiscard]] std::string value_hint(std::string_view key, std::string_view value,
                                      std::span<const std::string_view> known);
-/// For any other name that must be one of `known`.
+/// Returns a hint for any other name that must be one of `known`.
 [[nodiscard]] std::string name_hint(std::string_view name, std::span<const std::string_view> known);
 
 }  // namespace concerto::config

@@ -1,4 +1,4 @@
-// A Config as a TOML file that gives it again.
+// Formats a `Config` as a TOML file that parses back to the same configuration.
 #include <fmt/format.h>
 
 #include "concerto/config/config.hpp"

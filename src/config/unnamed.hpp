@@ -1,4 +1,4 @@
-// The keys whose defaults follow from the objective and the data (fit.hpp), where nobody gives them.
+// Tracks the unset keys whose defaults depend on the objective and the data (see fit.hpp).
 #pragma once
 
 #include <span>
@@ -10,13 +10,14 @@ namespace concerto::config {
 
 [[nodiscard]] std::span<const std::string_view> fitted_keys();
 
-/// Whether a saved configuration needs this key even if it has its fixed default. The softmax loss has no fixed
-/// defaults, so its settled keys would be chosen from the data again.
+/// Returns true if a saved configuration must include `key` even if it has its fixed default, because loading would
+/// otherwise derive another value. For example, the softmax loss would choose its keys from the data again.
 [[nodiscard]] bool must_be_saved(std::string_view key, const Config& config);
 
-/// Puts those that are not among `places` into `config.unnamed`, and chooses solver.kind and model.biases, which follow
-/// from other keys. With model.defaults = "fixed", giving model.regularization leaves the other keys at their fixed
-/// defaults, for which such a value was found. model.rank is noted too: a warm start and `concerto tune` may choose it.
+/// Adds the data-dependent keys that are not in `places` to `config.unnamed`, and chooses `solver.kind` and
+/// `model.biases`, which follow from other keys. With `model.defaults = "fixed"`, setting `model.regularization` leaves
+/// the other keys at their fixed defaults, because that value was presumably tuned with them. An unset `model.rank` is
+/// added too, because a warm start or `concerto tune` may choose it.
 void note_unnamed(Config& config, const Places& places);
 
 }  // namespace concerto::config

@@ -1,4 +1,4 @@
-// Values in messages.
+// Formats configuration values and their types for error messages.
 #include "config/value.hpp"
 
 #include <fmt/format.h>
@@ -8,7 +8,7 @@
 namespace concerto::config {
 namespace {
 
-constexpr std::size_t kMostShown = 80;  // of a text
+constexpr std::size_t kMostShown = 80;  // Longer strings are truncated to this many bytes.
 
 }  // namespace
 

@@ -1,4 +1,4 @@
-// Values of keys as whoever configures gives them, before a rule says what they mean.
+// The raw values of configuration keys, as parsed and before they are checked against a key's rule.
 #pragma once
 
 #include <cstdint>
@@ -9,37 +9,37 @@
 
 namespace concerto::config {
 
-/// A table; its members are entries of their own.
+/// Marks a TOML table. Its members are separate `Entry` objects.
 struct TableMark {};
-/// A date, a time, or something nested deeper than a Record: nothing any key takes.
+/// A value that no key accepts: a date, a time, or something nested more deeply than a `Record`.
 struct Foreign {
-  std::string type;  ///< as messages call it: "a date", "a list", ...
+  std::string type;  ///< The name of the type for messages, such as "a date" or "a list".
 };
 
 using Plain = std::variant<bool, std::int64_t, double, std::string, Foreign>;
-/// A table in a list: its members by name.
+/// A table inside a list, as pairs of member name and value.
 using Record = std::vector<std::pair<std::string, Plain>>;
 
 using Scalar = std::variant<bool, std::int64_t, double, std::string, Foreign, Record>;
 using List = std::vector<Scalar>;
 using Value = std::variant<bool, std::int64_t, double, std::string, Foreign, List, TableMark>;
 
-/// As a Scalar or a Value.
+/// Converts a `Plain` to a `Scalar` or a `Value`.
 template <class Wider>
 [[nodiscard]] Wider widened(const Plain& plain) {
   return std::visit([](const auto& one) -> Wider { return one; }, plain);
 }
 
 struct Entry {
-  std::string name;  ///< dotted: "model.rank"
+  std::string name;  ///< The dotted name, such as "model.rank".
   Value value;
-  std::string where;  ///< "run.toml:3", or "--set model.rank=0"
+  std::string where;  ///< Where the key was set, such as "run.toml:3" or "--set model.rank=0".
   std::uint32_t line = 0;
 };
 
-/// What a message calls the type of a value: "a string", "an integer", ...
+/// Returns the name of a value's type for messages, such as "a string" or "an integer".
 [[nodiscard]] std::string type_name(const Value& value);
-/// The value as a message shows it: `"cg"`, `0.5`; empty for lists, tables and foreign values.
+/// Formats a value for messages, such as `"cg"` or `0.5`. Returns an empty string for a list, a table or a `Foreign`.
 [[nodiscard]] std::string shown(const Value& value);
 
 }  // namespace concerto::config

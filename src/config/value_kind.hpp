@@ -1,4 +1,4 @@
-// What the values of a data set are, as far as its column names tell.
+// The kind of values in a data set, as guessed from its column names.
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// Conditions on a model's metrics and on the size of its training data, as output.publish_if has them:
+// Conditions on a model's metrics and on the size of its training data, as used in `output.publish_if`. Examples:
 //
 //   recall@20 >= 0.95 * previous      rmse < popularity      ndcg@10 > 0.2      entries >= 0.9 * previous
 #pragma once
@@ -11,25 +11,25 @@ namespace concerto {
 
 struct Condition {
   enum class Relation : std::uint8_t { kBelow, kAtMost, kAbove, kAtLeast };
-  /// Whose metric it is held against; `kNumber`: nobody's.
+  /// The model or baseline that the metric is compared with. `kNumber` compares it with a constant.
   enum class Reference : std::uint8_t { kNumber, kPrevious, kPopularity, kRecentPopularity, kOwnMostFrequent };
   std::string text;
-  std::string metric;  ///< or "users", "items", "entries": how many were trained on
+  std::string metric;  ///< A metric name, or "users", "items" or "entries" for the size of the training data.
   Relation relation = Relation::kAtLeast;
   Reference reference = Reference::kNumber;
-  double factor = 1.0;  ///< of the reference
-  double offset = 0.0;  ///< added to it; the number itself where there is none
+  double factor = 1.0;  ///< Multiplies the reference's value.
+  double offset = 0.0;  ///< Added to that product. With `Reference::kNumber`, it is the limit itself.
 
   [[nodiscard]] bool is_of_size() const noexcept;
-  /// What the metric is compared with, where that of the reference is `reference_value`.
+  /// Returns the threshold for the metric, given the reference's value of the same metric.
   [[nodiscard]] double limit(double reference_value) const noexcept {
     return reference == Reference::kNumber ? offset : factor * reference_value + offset;
   }
-  /// False for what is no number.
+  /// Returns true if `value` has the required relation to `limit`. Returns false if either is NaN.
   [[nodiscard]] bool holds(double value, double limit) const noexcept;
 };
 
-/// Error{kBadInput} saying what is wrong and how a condition looks.
+/// Parses a condition. Throws Error{kBadInput} with the problem and an example if `text` is invalid.
 [[nodiscard]] Condition parse_condition(std::string_view text);
 
 }  // namespace concerto

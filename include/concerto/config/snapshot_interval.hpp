@@ -1,4 +1,4 @@
-// What output.snapshot_every means.
+// The interval between checkpoints, as set by `output.checkpoint_every`.
 #pragma once
 
 #include <cstdint>
@@ -6,13 +6,14 @@
 
 namespace concerto {
 
-/// One of the two is above 0.
+/// An interval in either epochs or seconds. Exactly one of the fields is positive.
 struct SnapshotInterval {
   std::uint32_t epochs = 0;
   double seconds = 0.0;
 };
 
-/// "5" is epochs; "60s" is a time as parse_duration reads it. Error{kBadInput} for anything else.
+/// Parses a number of epochs, such as "5", or a duration for `parse_duration`, such as "60s". Throws Error{kBadInput}
+/// for anything else.
 [[nodiscard]] SnapshotInterval parse_snapshot_interval(const std::string& text);
 
 }  // namespace concerto

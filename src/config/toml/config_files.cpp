@@ -1,4 +1,4 @@
-// Files and overrides become a Config.
+// Builds a `Config` from a TOML file and command-line overrides.
 #include <algorithm>
 #include <charconv>
 #include <filesystem>
@@ -33,7 +33,7 @@ bool is_any(const KeyRule& rule) {
   return (std::holds_alternative<Kinds>(rule.kind) || ...);
 }
 
-/// How a bare word of an override is read for this key.
+/// Returns how to interpret an unquoted value in an override of this key.
 BareWords bare_words_of(const KeyRule* rule) {
   if (rule == nullptr) return BareWords::kValue;
   if (is_any<config::MetricListKey, config::ConditionListKey, config::RoleListKey>(*rule)) return BareWords::kList;
@@ -67,14 +67,15 @@ config::Value number_or_text(const std::string& text) {
 
 void add_flag(const config::KeyFlag& flag, config::Given& given) {
   const std::string where = fmt::format("{} {}", flag.flag, config::one_line(flag.value));
-  if (flag.key == "data.test") given.reset("data.split", where);  // Each replaces the other's setting in the file.
+  // A flag for a test file or a test split replaces the other kind in the file.
+  if (flag.key == "data.test") given.reset("data.split", where);
   if (flag.key == "data.split.test") given.reset("data.test", where);
   const bool is_text = bare_words_of(config::find_rule(flag.key)) == BareWords::kText;
   given.add_with_table({.name = flag.key, .value = is_text ? flag.value : number_or_text(flag.value), .where = where});
 }
 
-/// Data without values, and with model.auto also quantities and prices, are implicit feedback. Returns a line for the
-/// log.
+/// Sets the objective to implicit feedback if it is unset and the data has no values. With `model.auto`, it does so
+/// also for values such as quantities and prices. Returns a line for the log, or an empty string if nothing changed.
 std::string infer_objective(config::Given& given, const std::function<config::ValueKind(const Config&)>& look) {
   if (given.has("model.objective") || given.has("data.events")) return {};
   config::Given implicit = given;
@@ -86,7 +87,7 @@ std::string infer_objective(config::Given& given, const std::function<config::Va
     const bool is_asked_for = given.has("model.auto") && config.model.automatic;
     if (kind == config::ValueKind::kRatings || (kind == config::ValueKind::kAmounts && !is_asked_for)) return {};
   } catch (const Error&) {
-    // The run reports what is wrong. With these keys, it is not the objective.
+    // Normally the run reports the error later. With these keys, it would wrongly blame the objective, so rethrow.
     if (given.has("model.auto") && (given.has("model.trend") || given.has("model.cold_share"))) throw;
     return {};
   }
@@ -95,7 +96,7 @@ std::string infer_objective(config::Given& given, const std::function<config::Va
          "--objective explicit and select them with --columns value=NAME";
 }
 
-/// Does a line start one of our tables, or set one of their keys? No line of a data file does.
+/// Returns true if `line` starts one of Concerto's tables or sets one of its keys. No line of a data file does.
 bool is_line_of_configuration(std::string_view line) {
   constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
   if (line.starts_with(kByteOrderMark)) line.remove_prefix(kByteOrderMark.size());

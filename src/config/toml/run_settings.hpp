@@ -20,14 +20,14 @@ struct KeyFlag {
 };
 
 struct RunSettings {
-  std::string input;                   ///< a configuration file, the training data, or empty
-  std::vector<KeyFlag> flags;          ///< They override the file.
-  std::vector<std::string> overrides;  ///< "table.key=value"; they override the file and the flags.
+  std::string input;                   ///< The path of a configuration file or of the training data. May be empty.
+  std::vector<KeyFlag> flags;          ///< Flags that override the file.
+  std::vector<std::string> overrides;  ///< Strings "table.key=value" that override the file and the flags.
 };
 
 struct RunConfig {
   Config config;
-  std::string file;    ///< the configuration file; empty if there is none
+  std::string file;    ///< The path of the configuration file, or empty if there is none.
   std::string note{};  ///< Says which objective was inferred from the data, if any.
 };
 
@@ -35,9 +35,9 @@ struct RunConfig {
 /// Concerto's tables or sets one of its keys. `if_empty` is the answer for a file of nothing but comments.
 [[nodiscard]] bool is_configuration(const std::filesystem::path& input, bool if_empty);
 
-/// Combines all settings. An input that is not a configuration is data.train. The errors are those of load_config, and
-/// data.train is required whatever `use` is.
-/// If no objective is set, `look` is asked what the data holds.
+/// Combines all settings into one configuration. An input that is not a configuration file becomes `data.train`, which
+/// is required for every `use`. If no objective is set, `look` is called to find out what kind of values the data has.
+/// Throws the same errors as `load_config`.
 [[nodiscard]] RunConfig load_run_config(const RunSettings& settings, ConfigUse use = ConfigUse::kTraining,
                                         const std::function<ValueKind(const Config&)>& look = {});
 
