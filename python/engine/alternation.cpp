@@ -1,5 +1,5 @@
-// The engine solves its items first, and the implicit library its users. The matrix is therefore trained transposed:
-// the engine's users are the items of this file.
+// Implements alternation.hpp. The engine solves for the items first, whereas the `implicit` library solves for the
+// users first. To match that library, the matrix is trained transposed, so the engine's users are the caller's items.
 #include "alternation.hpp"
 
 #include <algorithm>
@@ -32,7 +32,7 @@ Objective objective_of(const Settings& settings) {
   return objective;
 }
 
-/// Ends the computation where Ctrl-C was pressed, or Python ends.
+/// Throws if Ctrl-C was pressed or the interpreter is shutting down, which aborts the computation.
 void look_at_signals() {
   if (end_of_python().stop_requested()) throw Error(ErrorCode::kCancelled, "the Python interpreter is shutting down");
   const nb::gil_scoped_acquire lock;
@@ -94,7 +94,7 @@ nb::tuple alternate(const SparseRows& by_user, const FactorArray& users, const F
     compute.backend = settings.use_gpu ? "cuda" : "cpu";
     compute.threads = settings.threads;
     const Log silent;
-    Engine engine(compute, silent);  // New threads for each call, because the process may have forked.
+    Engine engine(compute, silent);  // Each call starts new threads, because the process may have forked.
     CompressedRows entries = by_user.view();
     if (std::ranges::all_of(entries.values, [](float value) { return value == 1.0F; })) entries.values = {};
     const CompressedMatrix by_item = transpose(entries, engine.pool());

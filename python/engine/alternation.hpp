@@ -1,4 +1,5 @@
-// Alternating least squares over clicks with confidences (Hu, Koren and Volinsky 2008), for concerto_mf.als.
+// Alternating least squares for implicit feedback with confidence weights (Hu, Koren and Volinsky 2008). This is the
+// backend of `concerto_mf.als`.
 #pragma once
 
 #include <cstdint>
@@ -7,28 +8,30 @@
 
 namespace concerto::python {
 
-/// An entry of value v has the confidence alpha * |v|, and is a dislike where v < 0; other pairs have 1.
+/// The ALS settings. An interaction with the value v has the confidence alpha * |v|, and is a dislike if v < 0.
+/// Unobserved pairs have the confidence 1.
 struct Settings {
   double regularization = 0.01;
   double alpha = 1.0;
-  std::uint32_t cg_steps = 3;  ///< 0: exact solutions
-  unsigned threads = 0;        ///< 0: all processors
-  bool use_gpu = false;        ///< for training
+  std::uint32_t cg_steps = 3;  ///< Conjugate gradient steps per row, or 0 to solve exactly.
+  unsigned threads = 0;        ///< The number of threads, or 0 to use all processors.
+  bool use_gpu = false;        ///< Whether to train on the GPU. The other functions always use the CPU.
 };
 
-/// Trains from the given factors with the engine's training loop, and returns (users, items). Needs the GIL.
+/// Trains from the given initial factors and returns the tuple (users, items). The caller must hold the GIL.
 ///
-/// After each iteration it calls `on_iteration(loss, factors)`. The loss is a mean over the confidences of all pairs,
-/// or None unless `with_loss`. The factors are (users, items), or None unless `with_factors`.
+/// Calls `on_iteration(loss, factors)` after each iteration. `loss` is the training loss divided by the sum of the
+/// confidences of all user-item pairs, or None if `with_loss` is false. `factors` is (users, items), or None if
+/// `with_factors` is false.
 [[nodiscard]] nb::tuple alternate(const SparseRows& by_user, const FactorArray& users, const FactorArray& items,
                                   const Settings& settings, std::uint32_t iterations, bool with_loss, bool with_factors,
                                   const nb::callable& on_iteration);
 
-/// The same loss for any factors.
+/// Returns the training loss of the given factors, divided by the sum of the confidences of all user-item pairs.
 [[nodiscard]] double mean_loss(const SparseRows& by_user, const FactorArray& users, const FactorArray& items,
                                const Settings& settings);
 
-/// Exact factors of new rows against `fixed`.
+/// Returns the exact least-squares factors of each row of `rows`, with the factors of the columns held at `fixed`.
 [[nodiscard]] Output<float, 2> solve_rows(const SparseRows& rows, const FactorArray& fixed, const Settings& settings);
 
 }  // namespace concerto::python

@@ -1,4 +1,4 @@
-// Copies between arrays and tables, whose rows are padded.
+// Copies factors between contiguous NumPy arrays and factor matrices, whose rows are padded.
 #include "arrays.hpp"
 
 #include <algorithm>

@@ -1,4 +1,4 @@
-// NumPy arrays in and out of the engine.
+// Types and conversions for passing NumPy arrays into and out of the engine.
 #pragma once
 
 #include <cstddef>
@@ -27,7 +27,7 @@ using Input = nb::ndarray<const T, nb::numpy, nb::ndim<kDimensions>, nb::c_conti
 using FactorArray = Input<float, 2>;
 using Numbers = Input<std::int64_t, 1>;
 
-/// A new array that owns its memory.
+/// An array that the engine fills and then hands to NumPy with `release`. It owns its memory until then.
 template <class T, std::size_t kDimensions>
 class Output {
  public:
@@ -48,11 +48,11 @@ class Output {
   std::unique_ptr<T[]> values_;
 };
 
-/// A compressed matrix in the memory of NumPy arrays, which it keeps. Python has checked what is in them.
+/// A CSR matrix that refers to NumPy arrays and keeps them alive. The Python code has validated their contents.
 struct SparseRows {
   Input<std::uint64_t, 1> offsets;
   Input<std::uint32_t, 1> columns;
-  Input<float, 1> values;  ///< may be empty: each is 1
+  Input<float, 1> values;  ///< Empty if all values are 1.
   std::uint32_t column_count = 0;
 
   [[nodiscard]] CompressedRows view() const {

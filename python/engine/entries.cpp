@@ -1,4 +1,4 @@
-// See entries.hpp.
+// Implements the Python bindings of `Ratings` and id arrays, and the helpers that inspect input data and settings.
 #include "entries.hpp"
 
 #include <algorithm>

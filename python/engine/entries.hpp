@@ -1,4 +1,4 @@
-// Interactions from files, tables and sparse matrices.
+// Python bindings for loading interactions from files, data frames and sparse matrices.
 #pragma once
 
 #include <nanobind/nanobind.h>

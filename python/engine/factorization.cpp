@@ -1,4 +1,5 @@
-// Arguments are of the right types here; what is wrong with their values throws Error, which becomes a ValueError.
+// Implements the Python bindings of `Recommender`. Arguments already have the right types when they get here. An
+// invalid value throws `Error`, which Python sees as a ValueError.
 #include "factorization.hpp"
 
 #include <algorithm>
@@ -48,14 +49,16 @@ IdType id_type_of(const Recommender& model, bool of_users) {
   return of_users ? model.model().user_id_type : model.model().item_id_type;
 }
 
-/// Returns the rows of the learned attributes in their order, or none if these are simply all rows. A matrix keeps its
-/// order. Strings of digits are trained as numbers, and the rows of the numbers between them are not shown.
+/// Returns the rows that the Python model exposes in its learned attributes (ids, factors and biases), in the order of
+/// those attributes. An empty result means all rows in their stored order. A model that was trained on a sparse matrix
+/// keeps the order of that matrix. String ids that consist of digits are trained as numbers, and the rows of the unused
+/// numbers between them are omitted.
 std::vector<RowIndex> shown_rows(const IdMap& ids, IdType type) {
   if (type != IdType::kPosition)
     return type == IdType::kString && ids.used() < ids.size() ? ids.used_rows() : std::vector<RowIndex>();
   std::vector<RowIndex> rows(ids.row_order().begin(), ids.row_order().end());
   if (ids.kind() != IdKind::kLabel) return rows;
-  std::vector<std::uint64_t> numbers(ids.size(), UINT64_MAX);  // Ids that are not positions come last.
+  std::vector<std::uint64_t> numbers(ids.size(), UINT64_MAX);  // Ids that are not matrix indices sort last.
   for (const RowIndex row : rows) {
     const std::string id = ids.text(row);
     std::from_chars(id.data(), id.data() + id.size(), numbers[row]);
@@ -64,7 +67,7 @@ std::vector<RowIndex> shown_rows(const IdMap& ids, IdType type) {
   return rows;
 }
 
-/// Rows of ids; kNoRow for those that the model does not know.
+/// Returns an array with `find(k)` for each k below `count`. An id that `find` does not know gives `kNoRow`.
 template <class Find>
 Output<std::uint32_t, 1>::Array rows_of_ids(std::size_t count, const Find& find) {
   Output<std::uint32_t, 1> rows(count);
@@ -72,7 +75,7 @@ Output<std::uint32_t, 1>::Array rows_of_ids(std::size_t count, const Find& find)
   return rows.release();
 }
 
-/// The table in the memory of the model, which it keeps alive. Rows are padded.
+/// Returns a read-only NumPy view of a factor matrix, with padded rows. The view keeps the model `owner` alive.
 auto view_of(const nb::object& owner, const FactorTable& table) {
   return nb::ndarray<const float, nb::numpy, nb::ndim<2>>(table.data(), {table.rows(), table.rank()}, owner,
                                                           {static_cast<std::int64_t>(table.stride()), 1});
@@ -82,7 +85,7 @@ auto biases_of(const nb::object& owner, const FactorTable& table) {
   return nb::ndarray<const float, nb::numpy, nb::ndim<1>>(table.biases().data(), {table.biases().size()}, owner);
 }
 
-/// (rows, scores), padded with -1 and NaN
+/// Returns the lists as a tuple of two arrays (rows, scores). Short lists are padded with -1 and NaN.
 nb::tuple arrays_of(const RowLists& lists, std::size_t queries) {
   Output<std::int64_t, 2> items(queries, lists.count);
   Output<float, 2> scores(queries, lists.count);
@@ -97,8 +100,8 @@ Side side_of(bool of_users) {
   return of_users ? Side::kUsers : Side::kItems;
 }
 
-/// `settings` has the keys of the table compute, and the key for encryption at rest. For a model that workers have just
-/// trained, `trained_on` has the types and spellings of the ids.
+/// Opens the model at `path`. `settings` supplies the `compute` options and the key for encryption at rest. If a
+/// distributed job has just trained the model, `trained_on` supplies the original types and spellings of the ids.
 Recommender open_recommender(const std::string& path, const concerto::Settings& settings,
                              const std::optional<const Ratings*>& trained_on) {
   const Config config = make_config(settings);
@@ -113,7 +116,7 @@ Recommender open_recommender(const std::string& path, const concerto::Settings& 
   });
 }
 
-/// `ids` may be missing, and `biases` empty.
+/// Wraps the arrays without copying the factors. `ids` may be absent, and `biases` may be empty.
 GivenFactors given_factors(const FactorArray& factors, const std::optional<const IdArray*>& ids,
                            const Input<float, 1>& biases) {
   return {{factors.data(), factors.size()},
@@ -132,7 +135,7 @@ Recommender recommender_of(const FactorArray& user_factors, const std::optional<
   return unlocked([&] { return Recommender::from_factors(users, items, config, mean); });
 }
 
-/// Reads a _trained.ListOptions, which must outlive the result.
+/// Converts a Python `_trained.ListOptions` object, which must outlive the result.
 RecommendOptions options_of(nb::handle given) {
   const auto ratings = [given](const char* name) {
     return given.attr(name).is_none() ? nullptr : nb::cast<const Ratings*>(given.attr(name));
@@ -158,7 +161,7 @@ RecommendOptions options_of(nb::handle given) {
   return options;
 }
 
-/// Returns `work(options)`, which runs without the GIL, and passes on what it logs.
+/// Runs `work(options)` without the GIL, forwards its log messages to Python, and returns its result.
 template <class Work>
 auto with_options(nb::handle given, const Work& work) {
   RecommendOptions options = options_of(given);
@@ -191,7 +194,8 @@ constexpr std::array kBaselines{
     std::pair("item_to_item", &Evaluation::item_to_item), std::pair("other_lists", &Evaluation::other_lists),
     std::pair("own_most_frequent", &Evaluation::own_most_frequent)};
 
-/// (metrics, baselines by name, counts by name, standard errors, the same four for each part by name)
+/// Returns the tuple (metrics, baselines by name, counts by name, standard errors, parts). `parts` maps the name of
+/// each part of the test set to a tuple of the first four values for that part.
 nb::tuple tuple_of(const Evaluation& evaluation) {
   nb::dict parts;
   for (const PartMetrics& part : evaluation.parts) {
@@ -210,8 +214,8 @@ nb::tuple tuple_of(const Evaluation& evaluation) {
                         evaluation.model.standard_errors, parts);
 }
 
-/// Returns the evaluation, the rows of the evaluated users, Evaluation::user_ids, and a dict with the users' values of
-/// each metric.
+/// Evaluates the model on `held_out`. Returns a tuple of the summary (see `tuple_of`), the rows of the evaluated users,
+/// `Evaluation::user_ids`, and a dict with the per-user values of each metric.
 nb::tuple evaluate_ratings(const Recommender& self, const Ratings& held_out,
                            const std::optional<const Ratings*>& trained, const std::vector<std::string>& metrics,
                            bool clip, bool item_to_item, std::optional<bool> include_seen,
@@ -407,7 +411,7 @@ void bind_contents(nb::class_<Recommender>& type) {
       .def(
           "dump",
           [](const Recommender& self, const std::string& path, bool with_seen) {
-            ModelTarget target(path, "", false);  // A temporary copy does not enter the lineage.
+            ModelTarget target(path, "", false);  // A temporary copy is not recorded in the model's lineage.
             target.keeps_seen = with_seen;
             unlocked([&] { save_model(self.model(), target); });
           },

@@ -1,11 +1,11 @@
-// The library (concerto.hpp) for Python: entries, training that can be interrupted, and models.
+// Python bindings for trained models, which wrap the `Recommender` of the C++ library (concerto.hpp).
 #pragma once
 
 #include <nanobind/nanobind.h>
 
 namespace concerto::python {
 
-/// Adds Ids, Ratings, Recommender, train, tune and find_columns to the module.
+/// Adds the class `Recommender` to the module.
 void bind_factorization(nanobind::module_& module);
 
 }  // namespace concerto::python

@@ -1,4 +1,4 @@
-// Threads within the engine are counted with the GIL.
+// Counts the threads that run engine code without the GIL, so that the interpreter's shutdown can wait for them.
 #include "interpreter.hpp"
 
 #include <chrono>
@@ -7,7 +7,7 @@
 namespace concerto::python {
 namespace {
 
-int at_work = 0;  // guarded by the GIL
+int at_work = 0;  // The number of live `Unlocked` objects. Guarded by the GIL.
 std::stop_source& end() {
   static std::stop_source source;
   return source;

@@ -1,4 +1,5 @@
-// Work beside a Python that lives on: other threads run meanwhile, and its end waits for who is still at work.
+// Releases the GIL while the engine works, so that other Python threads can run, and makes the interpreter's shutdown
+// wait for such work.
 #pragma once
 
 #include <stop_token>
@@ -7,8 +8,8 @@
 
 namespace concerto::python {
 
-/// From its making to its end the thread has no GIL. Threads that Python's end meets in here would be torn out of it,
-/// which ends the process with an error.
+/// Releases the GIL for its lifetime, and registers the thread so that `finish_work` waits for it. Without that wait,
+/// the interpreter's shutdown would terminate the thread inside C++ code, which aborts the process.
 class Unlocked {
  public:
   Unlocked();
@@ -20,10 +21,11 @@ class Unlocked {
   PyThreadState* state_;
 };
 
-/// Is stopped when Python ends.
+/// Returns a token on which a stop is requested when the interpreter shuts down.
 [[nodiscard]] std::stop_token end_of_python();
 
-/// To be called once, at Python's exit and with the GIL: stops who heeds end_of_python, and waits for all.
+/// Requests a stop on `end_of_python` and waits until no thread is inside an `Unlocked` scope. Call it once, at
+/// interpreter exit, with the GIL held.
 void finish_work();
 
 /// Runs `work` without the GIL.

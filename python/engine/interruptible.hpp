@@ -1,4 +1,4 @@
-// Long work beside a Python that lives on: other threads run, and Ctrl-C ends it.
+// Runs long computations so that other Python threads keep running and Ctrl-C can interrupt them.
 #pragma once
 
 #include <atomic>
@@ -17,13 +17,13 @@
 
 namespace concerto::python {
 
-/// Has the thread that called run_interruptibly run a function with the GIL, and waits for it. The function is skipped
-/// once the work has been interrupted.
+/// Runs a function with the GIL on the thread that called `run_interruptibly`, and waits for it to finish. The function
+/// is skipped once the work has been interrupted.
 using InPython = std::function<void(const std::function<void()>&)>;
 
-/// Calls `work(stop, in_python)` in a thread of its own, since signals reach Python in the calling one. That one has
-/// the GIL here, lets it go, and takes it some times a second to look at signals and to call `look`. What either raises
-/// stops the work and is raised here once it has ended.
+/// Runs `work(stop, in_python)` on a new thread, because the calling thread must stay free to handle Python's signals.
+/// The caller must hold the GIL. It is released during the work, and reacquired every 50 ms to check for signals and to
+/// call `look`. If either throws, the work is asked to stop, and the exception is rethrown once the work has ended.
 inline void run_interruptibly(const std::function<void(const std::stop_token&, const InPython&)>& work,
                               const std::function<void()>& look) {
   using namespace std::chrono_literals;
@@ -74,7 +74,7 @@ inline void run_interruptibly(const std::function<void(const std::stop_token&, c
   }
   lock.unlock();
   worker.join();
-  if (!interruption) heed(nullptr);  // The last messages are told too.
+  if (!interruption) heed(nullptr);  // Calls `look` once more, so that the last messages are delivered.
   if (interruption) std::rethrow_exception(interruption);
   if (failure) std::rethrow_exception(failure);
 }

@@ -16,7 +16,7 @@ namespace concerto::python {
 
 class Messages {
  public:
-  /// May be used from any thread, without the GIL.
+  /// Returns a log that buffers its lines in this object. It may be used from any thread, without the GIL.
   [[nodiscard]] Log log() {
     return Log([this](LogLevel level, const std::string& line) {
       const std::scoped_lock lock(mutex_);
@@ -24,7 +24,8 @@ class Messages {
     });
   }
 
-  /// Passes on what was logged since the last call. Needs the GIL, and throws if warnings are errors.
+  /// Forwards the lines logged since the last call to Python. The caller must hold the GIL. Throws if Python's warning
+  /// filter turns a warning into an error.
   void tell() {
     std::unique_lock lock(mutex_);
     const auto lines = std::exchange(lines_, {});
@@ -40,7 +41,7 @@ class Messages {
   std::vector<std::pair<LogLevel, std::string>> lines_;
 };
 
-/// Returns `work(log)`, which runs without the GIL, and passes on what it logs.
+/// Runs `work(log)` without the GIL, forwards its log messages to Python, and returns its result.
 template <class Work>
 auto with_messages(const Work& work) {
   Messages messages;

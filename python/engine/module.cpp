@@ -1,4 +1,4 @@
-// The module concerto_mf._engine. What its functions are given was checked by the Python code that calls them.
+// Defines the extension module `concerto_mf._engine`. The Python code that calls its functions validates the arguments.
 #include <nanobind/stl/optional.h>
 #include <nanobind/stl/string.h>
 #include <nanobind/stl/tuple.h>
@@ -25,7 +25,8 @@ NB_MODULE(_engine, module) {
       std::rethrow_exception(pointer);
     } catch (const Error& error) {
       const bool is_value = error.code() == ErrorCode::kBadInput || error.code() == ErrorCode::kUnsupported;
-      const bool names_function = error.where().find("::") != std::string::npos;  // of C++, which tells nobody here
+      // The name of a C++ function means nothing to a Python user, so it is left out of the message.
+      const bool names_function = error.where().find("::") != std::string::npos;
       const nb::handle other = error.code() == ErrorCode::kOutOfMemory ? PyExc_MemoryError : PyExc_RuntimeError;
       const nb::bytes text(names_function ? error.message().c_str() : error.what());
       const nb::object make = nb::module_::import_("concerto_mf._messages").attr("exception");

@@ -1,4 +1,4 @@
-// Rankings by the cpu backend.
+// Implements ranking.hpp on the CPU.
 #include "ranking.hpp"
 
 #include <algorithm>
@@ -12,14 +12,16 @@
 namespace concerto::python {
 namespace {
 
-/// Starting threads would take longer than a small ranking, so they are kept between calls, in pools of a few sizes.
+/// Ranks on a cached thread pool, because starting threads would take longer than a small ranking. Pools of a few sizes
+/// are kept between calls. A concurrent call starts threads of its own.
 TopKResult rank_on_kept_threads(const FactorTable& queries, const ArrayRanking& array, unsigned threads) {
   struct Pools {
     const unsigned processors = default_threads();
     std::mutex mutex;
     std::map<unsigned, ThreadPool> by_size;
   };
-  static Pools& pools = *new Pools;  // A daemon thread may still rank when the interpreter exits.
+  // Never freed, because a daemon thread may still be ranking when the interpreter exits.
+  static Pools& pools = *new Pools;
   const std::size_t worth = std::bit_floor(queries.rows() * array.candidates.size() / kProductsOfThread | 1U);
   const auto size = static_cast<unsigned>(std::min<std::size_t>(worth, threads > 0 ? threads : pools.processors));
   const std::unique_lock lock(pools.mutex, std::try_to_lock);

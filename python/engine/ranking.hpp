@@ -1,4 +1,4 @@
-// The best candidates of many queries, as arrays.
+// Top-k search for a batch of query vectors, with NumPy arrays as input and output.
 #pragma once
 
 #include <cstdint>
@@ -10,13 +10,14 @@
 namespace concerto::python {
 
 struct Ranked {
-  Output<std::int32_t, 2> candidates;  ///< -1 where there are no more
+  Output<std::int32_t, 2> candidates;  ///< The best rows for each query, padded with -1.
   Output<float, 2> scores;
 };
 
-/// For each row of `queries` the `k` rows of `candidates` with the highest products, or cosines; of equal ones the
-/// first, which `reverses_ties` lists in descending order as in implicit. `exclude` has a row for each query, and
-/// `is_listed` is 0 for the candidates that all queries exclude.
+/// Returns, for each row of `queries`, the `k` rows of `candidates` with the highest dot product, or cosine similarity
+/// if `cosine` is set. Ties are won by the lower rows. With `reverses_ties`, tied rows are listed in descending order,
+/// as in the `implicit` library. `exclude` has one row of excluded candidates for each query. `is_listed` is 0 for the
+/// candidates that are excluded for all queries.
 [[nodiscard]] Ranked rank(const FactorArray& queries, const FactorArray& candidates, std::uint32_t k,
                           const std::optional<SparseRows>& exclude,
                           const std::optional<Input<std::uint8_t, 1>>& is_listed, bool cosine, bool reverses_ties,

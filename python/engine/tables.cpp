@@ -1,4 +1,5 @@
-// See tables.hpp. Cells hold no Python objects, so the engine's threads need the GIL only to ask for them.
+// Implements tables.hpp. `Cells` holds no Python objects, so the engine's threads need the GIL only while they fetch
+// cells.
 #include "tables.hpp"
 
 #include "concerto/data/dataset.hpp"
@@ -17,7 +18,7 @@ using data::Cells;
 using Bytes = Input<std::uint8_t, 1>;
 using Names = std::vector<std::string>;
 
-/// Returns nothing unless each object is None or a string.
+/// Copies a list of Python strings into cells. Returns nullopt unless every object is None or a string.
 std::optional<Cells> cells_of_objects(const nb::list& objects, Cells::Type type, bool holds_numbers) {
   const auto arena = std::make_shared<data::TextArena>();
   std::vector<std::string_view> texts;
@@ -41,7 +42,7 @@ std::optional<Cells> cells_of_stream(const nb::capsule& capsule) {
   return unlocked([stream] { return Cells::of_strings(*stream); });
 }
 
-/// The frame does not keep `read` alive.
+/// Returns a frame that fetches its cells by calling `read(column, first, count)`. It does not keep `read` alive.
 data::Frame frame_of(const std::string& name, const Names& names, std::size_t rows, nb::handle read,
                      data::FrameRoles roles) {
   const auto read_cells = [read](std::size_t column, std::size_t first, std::size_t count) {
@@ -55,7 +56,8 @@ ColumnNames columns_of(const Names& roles) {
   return {roles.at(0), roles.at(1), roles.at(2), roles.at(3), roles.at(4)};
 }
 
-/// Returns null for other formats. Unlike the command, the package accepts parts with any names.
+/// Opens the Parquet file or folder at `path`, or returns null for other formats. Unlike the command line, the Python
+/// package accepts part files with any names.
 std::unique_ptr<data::Table> open_parquet_path(const std::string& path, const ColumnNames& columns) {
   const storage::ListingCache listings;
   if (Dataset::is_prepared(path)) return nullptr;
@@ -69,7 +71,8 @@ std::unique_ptr<data::Table> open_parquet_path(const std::string& path, const Co
   return table;
 }
 
-/// Returns the name of each column and of the top-level field that contains it.
+/// Returns the name of each column, paired with the name of the top-level field that contains it. Returns nullopt if
+/// `path` is not Parquet data.
 std::optional<std::vector<std::pair<std::string, std::string>>> parquet_columns(const std::string& path) {
   const std::unique_ptr<data::Table> table = open_parquet_path(path, {});
   if (!table) return std::nullopt;

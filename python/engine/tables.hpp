@@ -1,4 +1,4 @@
-// Tables from Python, which the engine reads like files.
+// Python bindings for tabular inputs, such as data frames, which the engine reads like files.
 #pragma once
 
 #include <nanobind/nanobind.h>

@@ -1,4 +1,4 @@
-// See training.hpp. The work runs in a thread of its own, and callbacks run in the calling thread while it waits.
+// Implements training.hpp. Training runs on a separate thread, and Python callbacks run on the calling thread.
 #include "training.hpp"
 
 #include <optional>
@@ -24,7 +24,7 @@ using namespace nb::literals;
 
 using Callback = std::optional<nb::callable>;
 
-/// `on_epoch(record, epochs)` returns True to stop.
+/// Trains a model, and consumes `ratings`. The callback `on_epoch(record, epochs)` returns True to stop the training.
 Recommender train_ratings(Ratings& ratings, const concerto::Settings& settings, const Callback& on_epoch) {
   const Config config = make_config(settings);
   std::optional<Recommender> model;
@@ -53,7 +53,7 @@ nb::dict trial_dict(const SearchTrial& trial) {
   return told;
 }
 
-/// The settings that were found, all of them.
+/// Searches for hyperparameters, and returns the complete settings with the best values filled in.
 concerto::Settings tune_ratings(const Ratings& ratings, const concerto::Settings& settings, std::uint64_t epochs,
                                 double seconds, const std::string& metric, const Callback& on_trial) {
   const Config config = make_config(settings);

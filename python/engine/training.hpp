@@ -1,4 +1,4 @@
-// Training and tuning from Python.
+// Python bindings for training and hyperparameter tuning.
 #pragma once
 
 #include <nanobind/nanobind.h>
@@ -7,7 +7,7 @@
 
 namespace concerto::python {
 
-/// The keys are those of an epoch in the report of `concerto train`.
+/// Converts the record to a dict, with the keys that an epoch has in the report of `concerto train`.
 [[nodiscard]] nanobind::dict epoch_dict(const EpochRecord& record);
 
 void bind_training(nanobind::module_& module);
