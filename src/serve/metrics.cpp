@@ -1,4 +1,4 @@
-// The counters of a server, and the names under which Prometheus sees them.
+// Implements `ServerMetrics`, and defines the names and help texts of the server's Prometheus metrics.
 #include "serve/metrics.hpp"
 
 #include <algorithm>

@@ -1,4 +1,4 @@
-// What a server has done, in the text format of Prometheus.
+// Collects the request statistics of a server and writes them in the Prometheus text format.
 #pragma once
 
 #include <array>
@@ -14,10 +14,10 @@
 
 namespace concerto::serve {
 
-/// Thread-safe.
+/// The request counters and latency histograms of a server. Thread-safe.
 class ServerMetrics {
  public:
-  /// `path` is one of few, and outlives this.
+  /// Records a finished request. `path` must come from a small fixed set of strings that outlive this object.
   void count(std::string_view path, unsigned status, double seconds);
   void count_lists(std::size_t lists, std::size_t fallbacks);
   void write(PrometheusText& text, const SourceStatus& source, std::size_t in_flight, bool is_ready) const;
@@ -26,7 +26,7 @@ class ServerMetrics {
   static constexpr std::array kBounds = {0.0005, 0.001, 0.0025, 0.005, 0.01, 0.02, 0.03,
                                          0.05,   0.1,   0.25,   0.5,   1.0,  2.5,  10.0};
   struct Durations {
-    std::array<std::uint64_t, kBounds.size() + 1> counts{};  ///< up to each bound, from the one before
+    std::array<std::uint64_t, kBounds.size() + 1> counts{};  ///< The requests in each bucket, not cumulative.
     double sum = 0.0;
   };
 

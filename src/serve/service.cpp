@@ -1,4 +1,4 @@
-// See service.hpp.
+// Implements the routing, access control and scheduling of the requests of `concerto serve`.
 #include "serve/service.hpp"
 
 #include <algorithm>
@@ -31,15 +31,15 @@ namespace {
 using ServiceClock = std::chrono::steady_clock;
 
 constexpr unsigned kThreadsThatWait = 16;
-/// Of one client.
+/// The most pending requests that one client may have, per compute thread.
 constexpr std::size_t kInFlightOfThread = 256;
 constexpr std::size_t kRankedTogether = 64;
-/// Of the URL and the body of a small request.
+/// The largest combined size of the URL and the body for which a request counts as small.
 constexpr std::size_t kMostSmallBytes = std::size_t{16} << 10U;
 
 struct Route {
   std::string_view path;
-  std::optional<Privilege> privilege{};  ///< nothing: for anybody
+  std::optional<Privilege> privilege{};  ///< The required privilege, or nullopt for a public route.
   std::optional<Query::Kind> kind{};
   std::string_view methods = kind ? "GET, HEAD, POST" : "GET, HEAD";
 };
@@ -74,7 +74,7 @@ HttpResponse response_of(const Refusal& refusal) {
   return response;
 }
 
-/// For the audit log.
+/// Describes a query for the audit log by its first few ids and its consistency level.
 std::string words_for(const Query& query) {
   constexpr std::size_t kMostNamed = 8;
   std::vector<std::string_view> ids(query.users.begin(), query.users.end());
@@ -109,7 +109,7 @@ class Service final : public HttpHandler {
         return finish(*call, page_of(call->route->path));
       take_place(*call);
       const bool is_small = call->request.target.size() + call->request.body.size() <= kMostSmallBytes;
-      if (is_small && !call->route->kind) return write(call);  // It waits for nothing here.
+      if (is_small && !call->route->kind) return write(call);  // Queuing a write does not block this thread.
       if (is_small && in_flight_ == 1 && plain_time_.is_short() && !is_audited(*call))
         return call->request.defer([this, call] { answer_here_if_alone(call); });
       (is_small ? small_ : large_).workers.push(call->client, call);
@@ -123,13 +123,13 @@ class Service final : public HttpHandler {
     ServiceClock::time_point began = ServiceClock::now();
     Deadline deadline{};
     const Route* route = nullptr;
-    std::string client{};      ///< whose rate and turn it counts for
-    bool has_place = false;    ///< in `places_`
-    std::string audited_as{};  ///< an operator
-    std::string challenge{};   ///< of a denial
+    std::string client{};      ///< The token name or address, for rate limits and fair scheduling.
+    bool has_place = false;    ///< Whether the call is counted in `places_`.
+    std::string audited_as{};  ///< The name for the audit log if the client is an operator, or else empty.
+    std::string challenge{};   ///< The WWW-Authenticate header if access is denied.
     Query query{};
     bool is_parsed = false;
-    std::optional<Reading> reading{};  ///< Once it is set, the call is queued only to be computed.
+    std::optional<Reading> reading{};  ///< The data to answer from. Once it is set, only the computation remains.
 
     [[nodiscard]] std::string_view path() const {
       return std::string_view(request.target).substr(0, request.target.find('?'));
@@ -150,7 +150,7 @@ class Service final : public HttpHandler {
           workers(
               service.options_.threads, batch,
               {std::bind_front(&Service::drop_if_late, &service), std::bind_front(&Service::work, &service, this)}) {}
-    std::vector<Engine> engines;  ///< by worker
+    std::vector<Engine> engines;  ///< One for each thread of `workers`.
     Queue workers;
   };
 
@@ -163,7 +163,8 @@ class Service final : public HttpHandler {
     call.has_place = true;
   }
 
-  /// Finds its route, and throws where it may not go there.
+  /// Sets the route of the call. Throws Refusal for an unknown path, a wrong method, a missing privilege or an exceeded
+  /// rate limit.
   void admit(Call& call) {
     const HttpRequest& request = call.request;
     const bool is_of_user = call.path().starts_with(kUsersPrefix) && call.path().rfind('/') < kUsersPrefix.size();
@@ -187,7 +188,8 @@ class Service final : public HttpHandler {
     }
   }
 
-  /// Returns whose rate it counts for.
+  /// Checks that the client has the privilege, and returns the client's name for rate limiting. Throws Refusal
+  /// otherwise.
   std::string authorize(Call& call, Privilege privilege) {
     Admission admission = options_.gate.admit(call.request, privilege);
     if (admission.status != 200) {
@@ -202,7 +204,7 @@ class Service final : public HttpHandler {
     return std::move(admission.words);
   }
 
-  /// Clients must not fill the disk by the log.
+  /// Logs a warning at a limited rate, so that clients cannot fill the disk through the log.
   void warn(const std::string& line) {
     const std::scoped_lock lock(warning_);
     if (warnings_.admits("", ServiceClock::now())) options_.log.warn(line);
@@ -232,7 +234,7 @@ class Service final : public HttpHandler {
     return {200, fmt::format(R"({{"status":"{}"}})", is_stale ? "stale" : "ok") + '\n'};
   }
 
-  /// The reason is public, so it names no file.
+  /// Returns why the server is not ready, or nullopt if it is. Any client can see the reason, so it names no file.
   [[nodiscard]] std::optional<Refusal> why_not_ready(const SourceStatus& status) const {
     if (options_.is_draining != nullptr && *options_.is_draining)
       return Refusal(503, "draining", "the server is shutting down");
@@ -243,7 +245,8 @@ class Service final : public HttpHandler {
     return closed.empty() ? std::nullopt : std::optional(Refusal(503, "failing", closed));
   }
 
-  /// A write is recorded even if its client does not wait for the answer.
+  /// Ends a call that has timed out, or a read whose client has left, and returns whether the call has ended. A write
+  /// is recorded even if its client has left.
   bool drop_if_late(const SharedCall& call) {
     if (ServiceClock::now() >= call->deadline) {
       finish(*call, response_of({503, "busy", "the server is busy; the request timed out in the queue"}));
@@ -253,7 +256,8 @@ class Service final : public HttpHandler {
     return !call->respond;
   }
 
-  /// Waking a worker and being woken by it takes longer than a quick list. Under load, the workers take over again.
+  /// Answers a simple recommendation on the server's own thread if no other request is pending, because the handoff to
+  /// a pool and back would take longer than the ranking. All other requests go to the pools.
   void answer_here_if_alone(const SharedCall& call) {
     attempt(*call, [&] {
       if (in_flight_ > 1 || !is_plain_query(query_of(*call))) return small_.workers.push(call->client, call);
@@ -299,7 +303,8 @@ class Service final : public HttpHandler {
     return call.query;
   }
 
-  // The next two return whether the call can be computed now. Otherwise it is queued again later.
+  // `begin` gets the model view for a call, and `add_events` adds the users' recent events. Both return true if the
+  // call can be computed now. Otherwise the call is queued or rejected later, when the wait is over.
 
   bool begin(const SharedCall& call) {
     const Query& query = query_of(*call);
@@ -310,7 +315,7 @@ class Service final : public HttpHandler {
       options_.audit({"read", call->audited_as,
                       fmt::format("{} from {}: {}", call->route->path, call->request.client, words_for(query))});
     if (std::optional<Reading> reading = source_.at_once(query)) return add_events(call, *std::move(reading));
-    // A level that cannot be kept holds up no other.
+    // Separate queues keep a consistency level that is blocked from delaying the others.
     const ReadLevel::Kind kind = query.level.kind;
     (kind == ReadLevel::Kind::kEventual ? fetching_
      : kind == ReadLevel::Kind::kAt     ? loading_
@@ -364,7 +369,7 @@ class Service final : public HttpHandler {
                            });
   }
 
-  /// What `step` throws is the answer.
+  /// Runs `step`. If it throws, finishes the call with the matching error response.
   template <class Step>
   void attempt(Call& call, const Step& step) {
     try {
@@ -393,15 +398,15 @@ class Service final : public HttpHandler {
 
   Source& source_;
   ServiceOptions options_;
-  RateLimit rates_;  ///< of the server's thread
+  RateLimit rates_;  ///< Used only by the server's thread.
   std::mutex warning_;
   RateLimit warnings_{10};
   ServerMetrics metrics_;
   std::atomic<std::size_t> in_flight_{0};
   std::mutex placing_;
-  std::map<std::string, std::size_t> places_;  ///< requests in flight, by client
+  std::map<std::string, std::size_t> places_;  ///< The number of pending requests of each client.
   PlainListTime plain_time_;
-  Engine own_engine_;  ///< for the server's thread
+  Engine own_engine_;  ///< Used only by the server's thread.
   Lane small_;
   Lane large_;
   Queue::Handlers waiting_{std::bind_front(&Service::drop_if_late, this),

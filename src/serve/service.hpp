@@ -1,5 +1,5 @@
-// What `concerto serve` does with a request: who may ask, how often, and on which thread it is answered. A request that
-// has to wait for its level does so apart, and keeps no thread that computes.
+// The request handler of `concerto serve`. It authorizes and rate-limits requests, and chooses the thread that answers
+// each. A request that must wait for its consistency level waits on a separate pool, so it blocks no compute thread.
 #pragma once
 
 #include <atomic>
@@ -18,18 +18,19 @@
 namespace concerto::serve {
 
 struct ServiceOptions {
-  unsigned threads = 1;  ///< that compute small requests; as many again compute large ones
+  unsigned threads = 1;  ///< The size of each of the two compute pools, for small and for large requests.
   std::size_t most_list = 10'000;
-  unsigned rate = 10'000;  ///< requests a second, of each token or address; 0: any number
+  unsigned rate = 10'000;  ///< The most requests per second for each token or address, or 0 for no limit.
   std::chrono::milliseconds time_limit{10'000};
   Gate gate{};
   Log log{};
   AuditSink audit{};
-  const std::atomic<bool>* is_draining = nullptr;  ///< While it is set, the server answers but is not ready.
-  LiveEvents* events = nullptr;                    ///< Without it, the server only reads.
+  /// While the flag is set, the server answers requests but reports that it is not ready.
+  const std::atomic<bool>* is_draining = nullptr;
+  LiveEvents* events = nullptr;  ///< The event store, or null for a read-only server.
 };
 
-/// `source` and the tokens outlive it, and it outlives the requests that it was given.
+/// Creates the handler. `source` and the gate's tokens must outlive it, and it must outlive its pending requests.
 [[nodiscard]] std::unique_ptr<HttpHandler> make_service(Source& source, ServiceOptions options);
 
 }  // namespace concerto::serve

@@ -1,4 +1,4 @@
-// Translates a query into requests for lists, and the results into JSON.
+// Translates a query into list requests, and their results into JSON.
 #include "serve/answers/answers.hpp"
 
 #include <algorithm>
@@ -24,10 +24,10 @@ bool lists_items(const Query& query) {
   return query.kind == Query::Kind::kRecommend || query.kind == Query::Kind::kSimilar;
 }
 
-/// What a list or a user's scores are made of.
+/// Builds the response to one query that asks for lists, scores, explanations or histories.
 class Answerer {
  public:
-  /// Counts its recommendations in `counts`.
+  /// Resolves the ids of the query. Recommendation lists and fallbacks are later counted in `counts`.
   Answerer(const Question& question, Backend& backend, Answer& counts)
       : counts_(counts),
         query_(question.query),
@@ -50,7 +50,7 @@ class Answerer {
     }
   }
 
-  /// Returns the members of the answer. It makes the lists unless they have been set.
+  /// Returns the JSON members of the response. Computes `lists` first, unless the caller has already set it.
   [[nodiscard]] std::string members() {
     const auto check_time = [this] { require_time(deadline_); };
     try {
@@ -72,11 +72,11 @@ class Answerer {
     return fmt::format(R"("results":[{}]{})", results, warnings);
   }
 
-  std::vector<ListRequest> requests;  ///< by ask, like the next
+  std::vector<ListRequest> requests;  ///< This and `lists` have one element for each of `Query::asks`.
   std::vector<ItemList> lists;
 
  private:
-  /// The members of one result.
+  /// Returns the JSON members of the result for the subquery at index `place`.
   [[nodiscard]] std::string result(RowIndex place) {
     const Ask& ask = query_.asks[place];
     std::string text = fmt::format(R"("{}":{},)", noun(), ask.id ? id_text(*ask.id) : "null");
@@ -114,7 +114,7 @@ class Answerer {
     return rows;
   }
 
-  /// Only a batch has errors as members. A single query is refused.
+  /// Returns the JSON error member for one element of a batch. For a single query, throws the Refusal instead.
   [[nodiscard]] std::string error_for(Lack lack, const Ask& ask) const {
     if (!query_.is_batch) throw refusal_for(lack, ask);
     const Refusal refusal = refusal_for(lack, ask);
@@ -191,8 +191,8 @@ class Answerer {
   Deadline deadline_;
   Side side_;
   ListResolver resolver_;
-  std::vector<const ResolvedList*> resolved_;  ///< by ask
-  Subjects subjects_;                          ///< for scores
+  std::vector<const ResolvedList*> resolved_;  ///< One for each of `Query::asks`.
+  Subjects subjects_;                          ///< The users' factors, for queries that score given items.
   std::vector<std::vector<RowIndex>> absent_;
 };
 
@@ -221,7 +221,7 @@ std::string factors_member(const Reading& reading, Side side, const std::vector<
   return fmt::format(R"("{}s":[{}])", word, elements);
 }
 
-/// Returns an empty string for a query that needs an Answerer.
+/// Returns the JSON members for /model, /items and /factors, or an empty string for a query that needs an `Answerer`.
 std::string plain_members(const Query& query, const Reading& reading) {
   if (query.kind == Query::Kind::kModel) return model_members(reading);
   if (query.kind == Query::Kind::kItems)
@@ -232,7 +232,8 @@ std::string plain_members(const Query& query, const Reading& reading) {
                      reading.view->catalog().model().objective.mean);
 }
 
-/// If this fails, each answerer ranks alone and gets its own error.
+/// Ranks the lists of several answerers in one batch. If this fails, each answerer later ranks alone and gets its own
+/// error.
 void rank_for_all(const View& view, Side side, std::span<Answerer* const> answerers, Deadline deadline) try {
   std::vector<ListRequest> requests;
   for (const Answerer* one : answerers) requests.insert(requests.end(), one->requests.begin(), one->requests.end());

@@ -1,4 +1,4 @@
-// From a query and a reading to the JSON of its answer.
+// Computes the JSON response to a query from a view of the model.
 #pragma once
 
 #include <exception>
@@ -11,9 +11,9 @@ namespace concerto::serve {
 
 struct Answer {
   std::string body;
-  std::size_t lists = 0;       ///< of recommendations
-  std::size_t fallbacks = 0;   ///< among these
-  std::exception_ptr error{};  ///< It replaces the rest.
+  std::size_t lists = 0;       ///< The number of recommendation lists in the response.
+  std::size_t fallbacks = 0;   ///< How many of those lists fell back to popular items.
+  std::exception_ptr error{};  ///< If this is set, the other fields are meaningless.
 };
 
 struct Question {
@@ -22,11 +22,11 @@ struct Question {
   Deadline deadline;
 };
 
-/// Ranks the lists of all questions together. `backend` is this thread's. The error of an answer is a Refusal if a
-/// request that is no batch cannot be answered, or if its time is over.
+/// Returns one answer for each question, and ranks their lists together. `backend` must belong to the calling thread.
+/// An answer's `error` is a Refusal if its deadline has passed, or if it is a single query that cannot be answered.
 [[nodiscard]] std::vector<Answer> answer(std::span<const Question> questions, Backend& backend);
 
-/// "error":{"code":...,"message":...}
+/// Returns the JSON member `"error":{"code":...,"message":...}`.
 [[nodiscard]] std::string error_member(const std::string& code, const std::string& message);
 
 }  // namespace concerto::serve

@@ -1,4 +1,4 @@
-// See browsing.hpp.
+// Implements the responses of /model, /items, /history and /explain.
 #include "serve/answers/browsing.hpp"
 
 #include <numeric>
@@ -18,7 +18,7 @@
 namespace concerto::serve {
 namespace {
 
-/// Rows are in random order, so the first ones are a sample.
+/// Returns a JSON array of a few ids. Rows are stored in random order, so the first ones form a random sample.
 std::string example_ids(const IdMap& ids, const std::set<std::string>& erased) {
   constexpr std::size_t kExamples = 8;
   std::vector<std::string> examples;

@@ -1,4 +1,5 @@
-// The answers with which a person explores a model. Each function returns members of a JSON object.
+// Builds the responses for exploring a model: /model, /items, /history and /explain. Each function returns members of a
+// JSON object, without the braces.
 #pragma once
 
 #include "recommend/recent/recent.hpp"
@@ -7,20 +8,23 @@
 
 namespace concerto::serve {
 
-/// The size of the model, some of its ids, and the categories of the catalog.
+/// Returns the size of the model, some example ids, and the categories of the catalog.
 [[nodiscard]] std::string model_members(const Reading& reading);
-/// The item with this id, and the most popular ones whose titles have all words of `search`.
+/// Returns up to `top` items: first the one whose id is `search`, then the most popular ones whose titles contain all
+/// words of `search`.
 [[nodiscard]] std::string found_items(const Catalog& catalog, const std::string& search, std::uint32_t top);
-/// The stored events of a user, newest first, followed by what the model has. Empty if nothing is known of the user.
+/// Returns a user's events from the event store, newest first, followed by the interactions stored in the model.
+/// Returns an empty string if the user is unknown.
 [[nodiscard]] std::string history_members(const Reading& reading, const std::string& id, std::uint32_t top);
 
 /// Explains the scores of one user.
 class Reasons {
  public:
-  /// `history` has no row unless it replaces the stored `user`.
+  /// If `history` has a row, that row replaces the stored interactions of `user`.
   Reasons(const View& view, RowIndex user, const CompressedMatrix& history, const RecentUser& recent, Backend& backend);
 
-  /// Returns the interactions that speak most for an item, after a comma.
+  /// Returns the member "because", preceded by a comma. It lists the `top` interactions that contribute most to the
+  /// score of `item`.
   [[nodiscard]] std::string member_for(RowIndex item, std::uint32_t top, Deadline deadline) const;
 
  private:

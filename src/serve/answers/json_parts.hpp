@@ -1,4 +1,4 @@
-// The pieces of which answers are written.
+// Helpers for writing the JSON of responses.
 #pragma once
 
 #include <algorithm>
@@ -12,12 +12,12 @@
 
 namespace concerto::serve {
 
-/// With the fewest digits that give this float again.
+/// Formats a float with the fewest digits that round-trip, or as null if it is not finite.
 inline std::string number_text(float value) {
   return std::isfinite(value) ? fmt::format(FMT_COMPILE("{}"), value) : "null";
 }
 
-/// Most ids need no escaping.
+/// Quotes an id as a JSON string, with a fast path for the many ids that need no escaping.
 inline std::string id_text(const std::string& id) {
   const auto is_plain = [](char letter) { return letter >= ' ' && letter <= '~' && letter != '"' && letter != '\\'; };
   return std::ranges::all_of(id, is_plain) ? '"' + id + '"' : json_quote(id);
@@ -28,7 +28,8 @@ inline void add_element(std::string& list, const std::string& element) {
   list += element;
 }
 
-/// Returns the id of an item, and its title if it has one. `id` replaces the model's, and the item may then be kNoRow.
+/// Returns the JSON member "item", and "title" if the item has one. A non-null `id` replaces the model's id, and `item`
+/// may then be `kNoRow`.
 inline std::string item_members(const Catalog& catalog, RowIndex item, const std::string* id = nullptr) {
   std::string text = R"("item":)" + id_text(id != nullptr ? *id : catalog.ids(Side::kItems).text(item));
   if (item != kNoRow && !catalog.title(item).empty())

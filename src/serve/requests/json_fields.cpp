@@ -1,4 +1,4 @@
-// See json_fields.hpp.
+// Implements the parsing of query strings and JSON bodies.
 #include "serve/requests/json_fields.hpp"
 
 #include <charconv>
@@ -41,7 +41,7 @@ std::string percent_decoded(std::string_view text, char plus) {
 
 namespace {
 
-/// Calls `visit` with what stands between the marks, unless that is empty.
+/// Splits `text` at each `mark`, and calls `visit` for every nonempty part.
 template <class Visit>
 void for_each_part(std::string_view text, char mark, const Visit& visit) {
   for (std::size_t at = 0; at < text.size();) {
@@ -76,7 +76,7 @@ Json object_of_parameters(std::string_view parameters) {
   return object;
 }
 
-/// Deeper than any request is.
+/// Throws Refusal if the body is nested more deeply than any valid request.
 void require_shallow(std::string_view body) {
   constexpr int kDeepestRequest = 8;
   int depth = 0;

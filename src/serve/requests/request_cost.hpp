@@ -1,4 +1,4 @@
-// Estimates the work of a request, which decides on which thread it is answered.
+// Estimates the cost of a request, which decides the thread that answers it.
 #pragma once
 
 #include <algorithm>
@@ -11,7 +11,7 @@
 
 namespace concerto::serve {
 
-/// Such requests have threads of their own, so that no small one waits for them.
+/// Returns whether a query is expensive. Such queries run on a separate pool, so that they do not delay small ones.
 [[nodiscard]] inline bool is_large(const Query& query) {
   constexpr std::size_t kMostSmallAsks = 4;
   constexpr std::size_t kMostSmallIds = 1'000;
@@ -22,7 +22,8 @@ namespace concerto::serve {
   return query.kind >= Query::Kind::kAudience || query.asks.size() > kMostSmallAsks || ids > kMostSmallIds;
 }
 
-/// Whether this asks for one short list without filters. Levels other than eventual look at files.
+/// Returns whether a query asks for one short recommendation list without filters, at the level `eventual`. The other
+/// levels do not qualify, because they access files.
 [[nodiscard]] inline bool is_plain_query(const Query& query) {
   constexpr std::uint32_t kLongest = 100;
   if (query.kind != Query::Kind::kRecommend || query.level.kind != ReadLevel::Kind::kEventual || query.asks.size() != 1)
@@ -32,8 +33,8 @@ namespace concerto::serve {
          ask.caps.empty();
 }
 
-/// Whether a plain query is for a trained user of a model in memory. Nothing is read, solved or prepared for such a
-/// list, so the last ones predict its time.
+/// Returns whether the query satisfies `is_plain_query` and is for a trained user of an in-memory model. Such a list
+/// needs no I/O, fold-in or preparation, so the durations of recent ones predict its duration.
 [[nodiscard]] inline bool is_plain_list(const Query& query, const Reading& reading) {
   if (!is_plain_query(query)) return false;
   const Ask& ask = query.asks.front();
@@ -43,14 +44,15 @@ namespace concerto::serve {
          reading.live.user(*ask.id).is_empty();
 }
 
-/// A moving average of the time of plain lists. Thread-safe; one of two simultaneous samples may be lost.
+/// A moving average of the time to compute a list for which `is_plain_list` holds. Thread-safe, but one of two
+/// simultaneous samples may be lost.
 class PlainListTime {
  public:
-  /// The first list finds the processor's caches empty, so its time is not counted.
+  /// Adds a sample. The first one is ignored, because it was measured with cold CPU caches.
   void add(std::chrono::duration<double> time) {
     if (has_begun_.exchange(true)) seconds_ = 0.9 * seconds_ + 0.1 * time.count();
   }
-  /// Whether a list takes little longer than passing it to another thread and back.
+  /// Returns whether computing a list takes little longer than handing it to another thread and back.
   [[nodiscard]] bool is_short() const { return has_begun_ && seconds_ < kShortSeconds; }
 
  private:

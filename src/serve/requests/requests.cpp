@@ -1,4 +1,5 @@
-// Parameters of a URL become JSON, so that one reader knows the names.
+// Implements `parse_query`. URL parameters are converted to JSON first, so that one parser handles the URL and the
+// body.
 #include "serve/requests/requests.hpp"
 
 #include <algorithm>
@@ -37,7 +38,7 @@ ReadLevel level_of(const Json& json) {
   throw unfit("level must be strong, bounded=EPOCHS, eventual or at=VERSION, not " + shown(text));
 }
 
-/// Either list may be absent.
+/// Concatenates two id lists. Either may be null.
 Ids joined_ids(const Ids& first, const Ids& second) {
   if (!first || !second) return first ? first : second;
   std::vector<std::string> all = *first;
@@ -45,7 +46,7 @@ Ids joined_ids(const Ids& first, const Ids& second) {
   return std::make_shared<const std::vector<std::string>>(std::move(all));
 }
 
-/// Either list may be absent, and then allows all ids.
+/// Intersects two allow lists. A null list allows all ids.
 Ids common_ids(const Ids& first, const Ids& second) {
   if (!first || !second) return first ? first : second;
   const std::set<std::string_view> allowed(first->begin(), first->end());
@@ -54,7 +55,7 @@ Ids common_ids(const Ids& first, const Ids& second) {
   return std::make_shared<const std::vector<std::string>>(std::move(both));
 }
 
-/// Returns one value of `where` or `cap`, or an array of them, as texts after `prefix`.
+/// Converts a value of `where` or `cap`, or an array of such values, to strings that each start with `prefix`.
 std::vector<std::string> texts_of(const Json& values, const char* name, const std::string& prefix = "") {
   std::vector<std::string> texts;
   for (const Json& value : values.is_array() ? values : Json::array({values})) {
@@ -65,7 +66,8 @@ std::vector<std::string> texts_of(const Json& values, const char* name, const st
   return texts;
 }
 
-/// Reads texts such as "price<20", or an object such as {"genre": ["a", "b"], "price": {"<": 20}}.
+/// Parses a filter from strings such as "price<20", or from an object such as {"genre": ["a", "b"], "price": {"<":
+/// 20}}.
 ItemFilter filter_of(const Json& json) {
   constexpr std::size_t kMostValues = 1000;
   const auto require_few = [&](std::size_t count) {
@@ -125,7 +127,7 @@ void read_freshness(const Json& object, Query& query) {
   }
 }
 
-/// The first name is that of the ask's id.
+/// Returns the valid parameter names of a subquery of this kind. The first names the parameter that fills `Ask::id`.
 Names names_of_ask(Query::Kind kind) {
   switch (kind) {
     case Query::Kind::kSimilar:
@@ -151,7 +153,7 @@ class QueryReader {
  public:
   QueryReader(Query::Kind kind, std::size_t most_list) : query_{kind}, most_list_(most_list) {}
 
-  /// `restrictions` are those of the URL, which apply in addition.
+  /// Builds the query from `object`. `restrictions` holds the filters of the URL, which apply in addition.
   Query read(const Json& object, const Json& restrictions) && {
     const bool is_of_items = query_.side() == Side::kItems;
     const char* const many = is_of_items ? "items" : "users";
@@ -213,7 +215,8 @@ class QueryReader {
     return {id_of(*item, "history"), value->get<float>(), when};
   }
 
-  /// An object becomes long rows, and a list one cell. In a URL, the JSON is a string.
+  /// Parses the features of a new user. An object becomes one (feature, value) row per member, and an array becomes a
+  /// single cell. In a URL, the JSON arrives as a string.
   static std::shared_ptr<const FeatureTable> features_of(const Json& given) {
     if (given.is_string()) require_shallow(given.get<std::string>());
     const Json json = given.is_string() ? Json::parse(given.get<std::string>(), nullptr, false) : given;
@@ -226,7 +229,8 @@ class QueryReader {
       table->columns.emplace_back().add(0, json.dump(-1, ' ', false, Json::error_handler_t::replace));
       return table;
     }
-    table->columns = {{"(feature)"}, {"(value)"}};  // A model may have a column named "value".
+    // The parentheses avoid a clash, because a model may have a column named "value".
+    table->columns = {{"(feature)"}, {"(value)"}};
     for (const auto& [name, value] : json.items()) {
       if (value.is_object()) throw unfit("the feature " + shown(name) + " must be a string, a number or a list");
       table->columns[0].add(0, name);
@@ -259,7 +263,8 @@ class QueryReader {
     return query_.kind == Query::Kind::kScore || query_.kind == Query::Kind::kExplain;
   }
 
-  /// What `object` says, and else what `ask` does. Their exclusions add up.
+  /// Returns `ask` with the parameters of `object` applied on top. The exclusions, filters and caps of both are
+  /// combined. `more` lists further parameter names that `object` may have.
   [[nodiscard]] Ask ask_of(const Json& object, Ask ask, const Names& more) const {
     Names names = names_of_ask(query_.kind);
     names.insert(names.end(), more.begin(), more.end());
@@ -342,7 +347,8 @@ class QueryReader {
   }
 
   Query query_;
-  Ids allowed_by_url_;  // An element of a batch may replace the list of the body, but not this one.
+  // The allow list of the URL. An element of a batch may replace the allow list of the body, but not this one.
+  Ids allowed_by_url_;
   std::size_t most_list_;
   std::size_t asked_for_ = 0;
   std::size_t answered_ = 0;

@@ -1,5 +1,5 @@
-// From what a client has sent to a query. Pure. Whatever is wrong is a Refusal: 400 for what cannot be read, 422 for
-// what can and is not to be done.
+// Parses a read request into a `Query`, without side effects. Invalid input throws Refusal, with the status 400 for
+// malformed syntax and 422 for a well-formed request with invalid contents.
 #pragma once
 
 #include <cstddef>
@@ -10,18 +10,18 @@
 
 namespace concerto::serve {
 
-/// A request as a whole may ask for so many times the longest list.
+/// The total length of all lists in a request is limited to this multiple of `most_list`.
 inline constexpr std::size_t kListsOfRequest = 100;
-/// And so many times that may be in its answer.
+/// The total number of results in a response is limited to this multiple of `most_list`.
 inline constexpr std::size_t kListsOfAnswer = 20;
 
-/// `parameters`: what follows the "?" of the URL; `body`: JSON, or empty. Both have the same names, and the body wins,
-/// except that the exclusions, allow lists, filters and caps of both apply.
-/// `most_list`: the longest list, batch and `top`.
+/// Parses a query. `parameters` is the part of the URL after the "?", and `body` is JSON or empty. Both accept the same
+/// names, and the body takes precedence, except that the exclusions, allow lists, filters and caps of both apply.
+/// `most_list` limits the length of each list, the size of a batch, and `top`.
 [[nodiscard]] Query parse_query(Query::Kind kind, std::string_view parameters, std::string_view body,
                                 std::size_t most_list);
 
-/// As a request names it: "strong", "bounded=2", "eventual", "at=VERSION".
+/// Formats a level as it is written in a request: "strong", "bounded=2", "eventual" or "at=VERSION".
 [[nodiscard]] std::string to_string(const ReadLevel& level);
 
 }  // namespace concerto::serve

@@ -1,4 +1,4 @@
-// See write_requests.hpp.
+// Parses and validates the requests that record events, erase a user or merge two users.
 #include "serve/requests/write_requests.hpp"
 
 #include <fmt/format.h>
@@ -11,7 +11,8 @@
 namespace concerto::serve {
 namespace {
 
-/// A text that the database rejects would hold up all writes behind it.
+/// Returns `text` if the database can store it, and throws Refusal otherwise. A string that the database rejected would
+/// block all writes queued behind it.
 std::string storable(std::string text, const char* name) {
   constexpr std::size_t kLongestText = 512;
   const auto json = [&text](Json::error_handler_t for_invalid) { return Json(text).dump(-1, ' ', false, for_invalid); };
@@ -110,7 +111,7 @@ WriteRequest parse_interactions(std::string_view parameters, std::string_view bo
   const std::string key = member(object, "key") != nullptr ? storable(id_of(object["key"], "key"), "key") : "";
   for (const Json& json : *batch) {
     try {
-      // Events without a time are a microsecond apart, so that their order counts as it does in `recent`.
+      // Events without a time are set a microsecond apart, so that they keep their order, as in the parameter `recent`.
       StoredEvent& event = events.emplace_back(checked_event(json, catalog, values, now + std::ssize(events)));
       if (event.key.empty() && !key.empty()) event.key = fmt::format("{}\x1f{}", key, events.size());
     } catch (const Refusal& refusal) {
@@ -140,7 +141,7 @@ WriteRequest parse_merge(std::string_view parameters, std::string_view body, con
   if (!view->with_histories().seen && row_of_stored(view->catalog(), Side::kUsers, visitor) != kNoRow)
     throw unfit(
         "the model does not store the visitor's interactions, so they would be lost; train with output.keep_seen");
-  // The files of the model are read now, and not while the store is locked.
+  // Read the model's files now, rather than later while the store is locked.
   return {{{}, visitor, Merge{user, {}, interactions_beyond_events(view->with_histories(), visitor)}}};
 }
 

@@ -1,4 +1,5 @@
-// Who asks waits on its own thread; answers, and the ends of channels, come on the network's.
+// Implements `ChannelLinks`. `ask` blocks the calling thread, while responses and disconnections arrive on the
+// network's thread.
 #include "serve/sources/channel_links.hpp"
 
 #include <algorithm>

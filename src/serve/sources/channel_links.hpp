@@ -1,4 +1,4 @@
-// A reader's channels to the ranks of a job.
+// The network connections from a reader, such as `concerto serve`, to the workers of a running job.
 #pragma once
 
 #include <condition_variable>
@@ -28,9 +28,10 @@ class ChannelLinks final : public ReaderLinks {
   ChannelLinks(const ChannelLinks&) = delete;
   ChannelLinks& operator=(const ChannelLinks&) = delete;
 
-  /// Begins to connect to those that it has no channel to, and drops all others. Never waits.
+  /// Sets the workers to stay connected to. Starts the missing connections and closes those to other workers. Does not
+  /// block.
   void follow(const std::vector<Door>& doors);
-  /// Why one of them was last not reached; empty: none.
+  /// Returns the error of a worker whose last connection attempt failed, or an empty string if there is none.
   [[nodiscard]] std::string trouble();
 
   [[nodiscard]] std::vector<Rank> ranks() override;
@@ -54,7 +55,7 @@ class ChannelLinks final : public ReaderLinks {
   std::mutex mutex_;
   std::condition_variable changed_;
   std::map<Rank, Link> links_;
-  std::map<std::uint64_t, Awaited> awaited_;  ///< by the question's id
+  std::map<std::uint64_t, Awaited> awaited_;  ///< The pending requests, by request id.
   std::uint64_t last_id_ = 0;
   std::unique_ptr<Network> network_;
 };

@@ -1,4 +1,4 @@
-// See job_layout.hpp.
+// Implements `JobLayout`, which maps the rows of a running job to blocks and fetch units.
 #include "serve/sources/job_layout.hpp"
 
 #include <algorithm>

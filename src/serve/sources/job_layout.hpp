@@ -1,4 +1,5 @@
-// A job's description, made ready for looking rows up. The items of a block are fetched in *units*, one answer each.
+// An index over a job's description that maps each row to its block. The items of a block are split into *units*, each
+// of which is fetched with one request.
 #pragma once
 
 #include <array>
@@ -15,25 +16,26 @@
 namespace concerto::serve {
 
 struct FetchedUser {
-  FactorTable factors;  ///< one row
+  FactorTable factors;  ///< A matrix with one row.
   BlockStamp stamp;
   std::chrono::steady_clock::time_point fetched;
 };
 
-/// Thread-safe.
+/// The partitioning of a job's factor matrices, together with its catalog and a cache of user factors. Thread-safe.
 struct JobLayout {
   struct Unit {
     std::uint32_t block = 0;
     std::vector<RowIndex> rows{};
   };
 
-  /// `cache_bytes` are for users. The errors of Catalog; Error{kOutOfMemory} where the items would not fit.
+  /// `cache_bytes` limits the cache of user factors. Throws Error{kOutOfMemory} if the item factors would not fit in
+  /// memory, and passes on the errors of `Catalog`.
   JobLayout(std::uint64_t its_digest, JobDescription description, std::uint64_t cache_bytes, const ListRules& rules,
             const Log& log);
 
   [[nodiscard]] std::uint32_t block_of_user(RowIndex user) const noexcept { return holder_of(Side::kUsers, user); }
   [[nodiscard]] std::size_t unit_of_item(RowIndex item) const noexcept { return holder_of(Side::kItems, item); }
-  /// Of one answer.
+  /// Returns the most rows that fit in one response of a worker.
   [[nodiscard]] std::size_t most_rows() const noexcept;
 
   std::uint64_t digest;
@@ -48,7 +50,8 @@ struct JobLayout {
   [[nodiscard]] std::uint32_t holder_of(Side side, RowIndex row) const noexcept;
   void add_units(std::uint32_t block, const BlockRows& rows);
 
-  /// By Side: where a run of rows begins, and whose it is; ascending.
+  /// For each `Side`, the sorted ranges of rows as pairs of the first row and the block (users) or unit (items) that
+  /// holds the range.
   std::array<std::vector<std::pair<RowIndex, std::uint32_t>>, 2> runs_;
 };
 

@@ -1,4 +1,5 @@
-// One thread follows the store, another keeps the items fresh for `eventual`.
+// Implements the source for a running job. One thread watches the job's key-value store, and another keeps the item
+// factors fresh for reads at the level `eventual`.
 #include "serve/sources/job_source.hpp"
 
 #include <algorithm>
@@ -26,16 +27,18 @@ namespace {
 using JobClock = std::chrono::steady_clock;
 
 constexpr std::chrono::milliseconds kFollowEvery{250};
-/// With etcd a reader is trusted for as long as it can write its key anew.
+/// With etcd, the workers trust a reader only as long as it keeps renewing its leased key.
 constexpr std::chrono::milliseconds kRegisterEvery{2'000};
 constexpr std::chrono::milliseconds kRegistrationLife{7'000};
-/// A hand-over of blocks is over sooner; a loss is not, and clients are told to come again.
+/// How long a failed read is retried. This outlasts a handover of blocks, but not the recovery from a lost worker, in
+/// which case the client is told to retry.
 constexpr std::chrono::milliseconds kRetryReadFor{500};
 constexpr std::chrono::milliseconds kRetryReadAfter{20};
-/// So long `eventual` outlasts a job that does not answer.
+/// How long the server keeps serving `eventual` reads while the job's store does not respond.
 constexpr std::chrono::seconds kJobSilence{60};
 
-/// With etcd: its own authority, for a drawn number.
+/// Creates credentials with a new certificate authority and a random reader number, for use with etcd. Sets
+/// `fingerprint` to that of the authority.
 Credentials own_credentials(const std::string& job, std::string& fingerprint) {
   const JobAuthority authority(job);
   std::random_device draw;
@@ -134,7 +137,7 @@ class JobSource final : public Source {
         throw Refusal(404, "unknown_version", "the checkpoint was trained on different data than the job");
       return view_of_snapshot(found, facts->catalog);
     };
-    // A view keeps its catalog alive, so no other catalog can have this address.
+    // A cached view keeps its catalog alive, so the address identifies the catalog uniquely.
     const std::string key = fmt::format("{} {}", entry->name, fmt::ptr(facts->catalog.get()));
     return {named_.find_or_load(key, deadline, load), entry->name};
   }
@@ -149,7 +152,8 @@ class JobSource final : public Source {
     return {};
   }
 
-  /// Connects to the members that listen.
+  /// Checks that this reader is not revoked, renews its registration if due, and connects to the workers that accept
+  /// readers.
   [[nodiscard]] Result<void> look_at_store() {
     Store& store = client_->store();
     const auto revoked = store.get(revocation_key(self_));
@@ -183,7 +187,7 @@ class JobSource final : public Source {
       roster_ = *std::move(roster);
   }
 
-  /// Waits a little for news of the members.
+  /// Updates `roster_` from the store, waiting up to `kFollowEvery` for a new membership view.
   [[nodiscard]] Result<void> follow_rosters() {
     if (!watch_) {
       const auto listing = client_->store().list(run_keys::kRosters);
@@ -233,7 +237,8 @@ class JobSource final : public Source {
           options_.replica.log.info("loaded the job's item factors at " + replica_.status().version);
         fine = JobClock::now();
         has_told = false;
-      } catch (const Error& error) {  // of the options or the machine: asking again would only cost the ranks
+        // The options or this machine are at fault, so a retry would only burden the workers.
+      } catch (const Error& error) {
         return options_.on_end(error);
       } catch (const std::exception& error) {
         trouble = links_.trouble().empty() ? error.what() : links_.trouble();
@@ -243,7 +248,7 @@ class JobSource final : public Source {
       failed_refreshes_ += trouble.empty() ? 0 : 1;
       trouble_ = trouble;
       lock.unlock();
-      // Ranks spend at most half their time on one reader.
+      // Wait at least as long as the refresh took, so that workers spend at most half their time on one reader.
       keep_looking(
           std::max<JobClock::duration>(trouble.empty() ? options_.refresh : kFollowEvery, JobClock::now() - began),
           stop);
@@ -257,7 +262,7 @@ class JobSource final : public Source {
       if (stop.stop_requested()) return;
       try {
         replica_.look(JobClock::now() + kSurveyEvery);
-      } catch (const std::exception&) {  // the refresh that follows says what is wrong
+      } catch (const std::exception&) {  // The next refresh reports the problem.
         return;
       }
     }
@@ -270,14 +275,14 @@ class JobSource final : public Source {
 
   JobSourceOptions options_;
   std::unique_ptr<JobClient> client_;
-  std::string fingerprint_;  ///< with etcd
+  std::string fingerprint_;  ///< The fingerprint of this reader's own authority. Empty unless the store is etcd.
   std::shared_ptr<Keyring> keyring_;
   Identity self_;
   ChannelLinks links_;
   Replica replica_;
   NamedViews named_;
-  std::atomic<bool> is_failing_{false};  ///< then a request is refused at its first attempt
-  Roster roster_;                        ///< these three are the following thread's
+  std::atomic<bool> is_failing_{false};  ///< While this is set, a failed read is not retried.
+  Roster roster_;                        ///< This and the next two members are used only by the thread `following_`.
   std::unique_ptr<StoreWatch> watch_;
   JobClock::time_point register_at_;
   mutable std::mutex mutex_;

@@ -1,4 +1,5 @@
-// A running job as a source: a replica of it (replica.hpp) that follows its members, and its snapshots.
+// A `Source` that serves a running job, from a replica of its factors (replica.hpp) or from its checkpoints. It tracks
+// the job's membership to know which workers to read from.
 #pragma once
 
 #include <chrono>
@@ -16,15 +17,16 @@ namespace concerto::serve {
 
 struct JobSourceOptions {
   ReplicaOptions replica{};
-  std::chrono::milliseconds refresh{1'000};  ///< between two fetches of the items that have changed
-  std::string snapshots{};                   ///< their folder here; empty: as the job names it
-  /// From a thread of the source; the first call counts. Training is over; or with an error, this reader is revoked,
-  /// the job is lost, or its model does not suit the rules or the memory.
+  std::chrono::milliseconds refresh{1'000};  ///< The interval between fetches of the changed item factors.
+  std::string snapshots{};  ///< The checkpoint directory on this machine, or empty to use the job's path.
+  /// Called on a thread of the source when serving must end. Only the first call counts. The argument is nullopt if
+  /// training has finished. It is an error if this reader was revoked, the job was lost, or its model conflicts with
+  /// the list rules or does not fit in memory.
   std::function<void(std::optional<Error>)> on_end{};
 };
 
-/// Returns once the ranks have been asked to listen; requests are refused until they have answered. The errors of
-/// JobClient's calls.
+/// Registers as a reader of the job, which asks the workers to listen, and returns without waiting for them. Requests
+/// are rejected until the workers have responded. Throws Error if the registration fails.
 [[nodiscard]] std::unique_ptr<Source> make_job_source(std::unique_ptr<JobClient> client, JobSourceOptions options);
 
 }  // namespace concerto::serve

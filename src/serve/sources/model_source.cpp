@@ -1,4 +1,5 @@
-// One thread loads; `strong` and `bounded` look at the directory themselves, and wait for it where that has changed.
+// Implements the source for a model directory. A background thread loads new models. Reads at the levels `strong` and
+// `bounded` check the directory themselves, and wait for that thread if the model has changed.
 #include "serve/sources/model_source.hpp"
 
 #include <condition_variable>
@@ -29,10 +30,10 @@ namespace concerto::serve {
 namespace {
 
 constexpr std::chrono::seconds kLookEvery{1};
-constexpr std::chrono::seconds kLookAtS3Every{5};  // S3 charges for each request
+constexpr std::chrono::seconds kLookAtS3Every{5};  // S3 charges for each request.
 constexpr std::chrono::seconds kRetryLoadAfter{10};
 
-/// Which model a path means, without reading it.
+/// Identifies the model that a path resolves to, without reading the model.
 struct ModelPlace {
   std::filesystem::path folder;
   FileIdentity manifest;
@@ -42,17 +43,19 @@ struct ModelPlace {
 ModelPlace place_of_model(const std::filesystem::path& path) {
   const storage::ListingCache listings;
   const std::filesystem::path folder = model_folder(path);
-  storage::forget_listings();  // A listing may round the time otherwise than the object's own header.
+  storage::forget_listings();  // A listing may round the modification time differently from the object's header.
   return {folder, storage::identity_in(folder, "manifest.json")};
 }
 
-/// The pointers that decide which model a path on S3 means all lie in one folder, so one listing shows any change.
+/// Returns the folder with the pointer files that determine which model an S3 path resolves to. They are all in this
+/// one folder, so a single listing reveals any change.
 std::filesystem::path folder_of_pointers(const std::filesystem::path& path) {
   const ModelReference named = split_reference(path);
   return named.version.empty() || named.version == "current" ? named.directory : model_folder(path);
 }
 
-/// Returns an empty string if the folder cannot be listed.
+/// Returns the names and modification times of the folder's files as one string, or an empty string if the folder
+/// cannot be listed.
 std::string stamp_of_pointers(const std::filesystem::path& folder) {
   std::string stamp;
   storage::ignoring_errors([&] {
@@ -66,12 +69,12 @@ struct LoadedModel {
   ModelPlace place;
   std::string version;
   std::shared_ptr<const View> view;
-  std::uint64_t rules = 0;  ///< how often the rules had been reloaded
+  std::uint64_t rules = 0;  ///< The number of rule reloads that `view` reflects.
   std::optional<std::int64_t> trained_at{};
   std::shared_ptr<const View> without_rules{};
 };
 
-/// Models of the first format do not say when they were trained.
+/// Returns the training time in seconds since 1970, or nullopt for models in format 1, which do not record it.
 std::optional<std::int64_t> time_of_training(const Model& model) {
   std::tm time{};
   std::istringstream text(concerto::time_of_training(model.trained_json));
@@ -96,7 +99,7 @@ class ModelSource final : public Source {
     lock.unlock();
     if (query.level.kind == ReadLevel::Kind::kEventual) return reading;
     const bool is_current = query.level.kind == ReadLevel::Kind::kAt && query.level.version == reading.version;
-    if (!is_current && storage::is_remote(options_.model)) return std::nullopt;  // this thread must not wait for S3
+    if (!is_current && storage::is_remote(options_.model)) return std::nullopt;  // This thread must not wait for S3.
     if (query.level.kind != ReadLevel::Kind::kAt) {
       return is_at(place) ? std::optional(Reading{reading.view, reading.version}) : std::nullopt;
     }
@@ -163,7 +166,7 @@ class ModelSource final : public Source {
     }
   }
 
-  /// Who serves MODEL@VERSION serves no other.
+  /// Locates a version of the model, or throws Refusal. A server started with MODEL@VERSION has no other versions.
   [[nodiscard]] ModelPlace place_of_version(const std::string& name) const {
     const storage::ListingCache listings;
     if (has_versions(options_.model) && std::ranges::count(version_names(options_.model), name) > 0) {
@@ -173,7 +176,8 @@ class ModelSource final : public Source {
                   fmt::format("version {} does not exist on this server or has been removed", name));
   }
 
-  /// Once its files are open it is one model; until then it may be replaced, or removed.
+  /// Loads the model at `path`. The model may be replaced or removed until its files are open, so this retries until it
+  /// has opened the files of a single version.
   [[nodiscard]] LoadedModel load(const std::filesystem::path& path, std::uint64_t cache_bytes) {
     for (;;) {
       const ModelPlace place = place_of_model(path);
@@ -206,7 +210,8 @@ class ModelSource final : public Source {
     std::swap(current_, changed);
   }
 
-  /// For when the latest model cannot be loaded.
+  /// Applies the reloaded rules to the served model when the latest model cannot be loaded. `trouble` is the load
+  /// error.
   void apply_rules_to_current(const std::string& trouble) {
     try {
       take_rules();
@@ -242,7 +247,7 @@ class ModelSource final : public Source {
     is_unreadable_ = is_unreadable;
   }
 
-  /// Why the model that is served is not the one at the path; empty: it is.
+  /// Loads the latest model and rules if they have changed. Returns why that failed, or an empty string on success.
   [[nodiscard]] std::string catch_up() {
     const std::string stamp = pointers_.empty() ? "" : stamp_of_pointers(pointers_);
     const bool is_unchanged = !stamp.empty() && stamp == settled_stamp_;
@@ -297,13 +302,15 @@ class ModelSource final : public Source {
   CacheCounts counts_;
   NamedViews named_;
   std::atomic<std::uint64_t> rules_ = 0;
-  std::filesystem::path pointers_;    ///< Empty for a local model.
-  std::optional<ModelPlace> failed_;  ///< these five are the loading thread's
-  std::string settled_stamp_;         ///< The pointers as they were when they last named the served model.
+  std::filesystem::path pointers_;  ///< The result of `folder_of_pointers`, or empty for a local model.
+  /// The last model that failed to load. This and the next four members are used only by the loading thread.
+  std::optional<ModelPlace> failed_;
+  std::string settled_stamp_;  ///< The result of `stamp_of_pointers` when the path last resolved to the served model.
   std::uint64_t tried_rules_ = 0;
   Clock::time_point retry_at_;
   bool was_encrypted_ = false;
-  mutable std::mutex mutex_;  // held to change what follows, and by other threads to read it
+  // Guards the members below. The loading thread may read those that only it changes without the lock.
+  mutable std::mutex mutex_;
   std::condition_variable_any changed_;
   LoadedModel current_;
   Clock::time_point looked_ = Clock::now();

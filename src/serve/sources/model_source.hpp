@@ -1,5 +1,5 @@
-// A model directory as a source. It is looked at each second; a model that takes its place is loaded beside the one
-// that is served, and requests that have begun end with the old one.
+// A `Source` that serves a model directory and polls it for changes. A new model is loaded while the old one is still
+// served, and requests that have already started finish with the old one.
 #pragma once
 
 #include <cstdint>
@@ -13,14 +13,14 @@
 namespace concerto::serve {
 
 struct ModelSourceOptions {
-  std::filesystem::path model;    ///< MODEL or MODEL@VERSION
-  std::uint64_t cache_bytes = 0;  ///< as at view_of_model
+  std::filesystem::path model;    ///< A path of the form MODEL or MODEL@VERSION.
+  std::uint64_t cache_bytes = 0;  ///< The memory limit for factors, or 0 for no limit. See `view_of_model`.
   ListRules rules{};
   Log log{};
   AuditSink audit{};
 };
 
-/// Returns with the first model loaded. The errors of view_of_model and model_folder.
+/// Loads the model and returns the source. Throws the errors of `view_of_model` and `model_folder`.
 [[nodiscard]] std::unique_ptr<Source> make_model_source(ModelSourceOptions options);
 
 }  // namespace concerto::serve

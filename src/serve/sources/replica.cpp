@@ -1,4 +1,5 @@
-// A copy never changes: a survey or a fetch makes the next one, which shares all that has stayed.
+// Implements `Replica`. A published `Copy` is immutable. Each survey or fetch creates a new one, which shares the
+// unchanged factors with its predecessor.
 #include "serve/sources/replica.hpp"
 
 #include <algorithm>
@@ -17,7 +18,7 @@ namespace {
 
 using ReadClock = std::chrono::steady_clock;
 
-/// A rank that is frozen holds readers up for so long.
+/// These timeouts limit how long an unresponsive worker can delay a reader.
 constexpr std::chrono::milliseconds kSurveyLimit{1'000};
 constexpr std::chrono::milliseconds kFetchLimit{4'000};
 constexpr std::chrono::milliseconds kEventualLimit{250};
@@ -35,7 +36,7 @@ Refusal no_owner() {
 }
 
 std::uint32_t epochs_behind(const BlockStamp& held, const BlockStamp& newest) {
-  if (held.start < newest.start) return newest.epoch + 1;  // the run was rolled back
+  if (held.start < newest.start) return newest.epoch + 1;  // The run was rolled back.
   return held.is_before(newest) ? newest.epoch - std::min(newest.epoch, held.epoch) : 0;
 }
 
@@ -45,7 +46,8 @@ bool keeps_level(const BlockStamp& held, const BlockStamp& newest, const ReadLev
          epochs_behind(held, newest) <= level.max_lag;
 }
 
-/// Nothing where it is not an answer with these rows, of that state or a later one.
+/// Decodes the factors in a response. Returns nullopt unless it has `rows` rows of the block `least.block`, at the
+/// version `least.stamp` or a later one.
 std::optional<FactorTable> rows_of_answer(const ReadAnswer& answer, const JobLayout& layout, std::size_t rows,
                                           const OwnedBlock& least) {
   FactorTable table(layout.catalog->shape(rows));
@@ -73,27 +75,27 @@ void sort_and_drop_repeats(std::vector<Row>& rows) {
 }  // namespace
 
 struct Replica::Copy {
-  /// The newest state that an owner has named of a block.
+  /// The owner of a block, and the newest version of the block that any owner has reported.
   struct Claim {
     Rank rank = kNoRank;
     BlockStamp stamp{};
-    std::uint64_t survey = 0;  ///< that last confirmed it
+    std::uint64_t survey = 0;  ///< The number of the last survey that confirmed this claim.
   };
   struct Held {
     std::shared_ptr<const Segment> segment;
     BlockStamp stamp;
   };
   std::shared_ptr<const JobLayout> layout;
-  std::vector<Claim> claims{};  ///< by block
-  std::vector<Held> items{};    ///< by unit
+  std::vector<Claim> claims{};  ///< One for each block.
+  std::vector<Held> items{};    ///< One for each unit of the layout.
   std::uint64_t survey = 0;
-  ReadClock::time_point heard{};  ///< when the last survey began in which every block had an owner
+  ReadClock::time_point heard{};  ///< The start of the last survey in which every block had an owner.
 
   [[nodiscard]] const Claim& claim_of_unit(std::size_t unit) const { return claims[layout->units[unit].block]; }
   [[nodiscard]] bool has_owner(std::uint32_t block) const { return claims[block].survey == survey; }
 };
 
-/// The rows that a query reads.
+/// The users and the item units that a query reads.
 struct Replica::Needs {
   Needs(const Query& query, const JobLayout& layout) {
     const auto add_user = [&](const std::string& id) {
@@ -125,7 +127,7 @@ struct Replica::Needs {
 
 struct Replica::UserRows {
   std::map<RowIndex, FetchedUser> held;
-  std::vector<RowIndex> wanted;  ///< not held, or too old
+  std::vector<RowIndex> wanted;  ///< The users to fetch, because they are not cached or are too stale.
 };
 
 class Replica::CopyView final : public View {
@@ -213,7 +215,7 @@ void Replica::survey(Deadline deadline) {
   for (std::size_t k = 0; k < answers.size(); ++k) {
     if (start == 0 || start_of(answers[k]) != start || answers[k].layout != next.layout->digest) continue;
     for (const auto& [block, stamp] : answers[k].blocks) {
-      // Who names an earlier state than another has is no longer the owner, and will learn so.
+      // A worker that reports an older version than the known one has lost the block and does not know it yet.
       if (block < next.claims.size() && !stamp.is_before(next.claims[block].stamp))
         next.claims[block] = {questions[k].rank, stamp, number};
     }
@@ -305,7 +307,7 @@ void Replica::fetch_users(const Copy& copy, UserRows& users, Deadline deadline) 
   for (const RowIndex user : users.wanted) by_block[layout.block_of_user(user)].push_back(user);
   std::vector<RankQuestion> all;
   for (const auto& [block, rows] : by_block) {
-    if (!copy.has_owner(block)) continue;  // who was silent a moment ago is not waited for
+    if (!copy.has_owner(block)) continue;  // Do not wait for an owner that missed the last survey.
     for (std::size_t k = 0; k < rows.size(); ++k) {
       if (k % layout.most_rows() == 0)
         all.push_back({copy.claims[block].rank, {ReadQuestion::Kind::kRows, layout.digest, block}});

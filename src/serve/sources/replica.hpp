@@ -1,13 +1,16 @@
-// A reader's copy of a running job: all items, and the users that were asked for last. It has no thread or socket.
+// A reader's copy of the factors of a running job: all items, and the most recently requested users. It owns no threads
+// or sockets.
 //
-// A *survey* asks every rank which blocks it owns, in which states. What a request is promised is held against one that
-// began after the request came, which all requests that waited for it share:
+// A *survey* asks every worker which blocks it owns, and at which versions. The levels `strong` and `bounded` are
+// checked against a survey that started after the request arrived. Requests that wait at the same time share one
+// survey.
 //
-//   strong      no row is of an earlier state than its owner has named; those that are, are fetched
-//   bounded=N   no row is more than N epochs behind that
-//   eventual    items as they are here; a user too, unless a newer one is known and can be had at once
+//   strong      No row is older than the version that its owner reported. Older rows are fetched again.
+//   bounded=N   No row is more than N epochs behind that version.
+//   eventual    Items are served from the local copy. So is a cached user, unless a newer version is known and
+//               can be fetched quickly.
 //
-// Ranks give stable states only (cluster/reads), so no loss of one rank takes back what was answered.
+// Workers hand out only stable versions (see cluster/reads), so the loss of one worker never rolls back served factors.
 #pragma once
 
 #include <atomic>
@@ -30,53 +33,57 @@ struct RankQuestion {
   ReadQuestion question{};
 };
 
-/// Thread-safe.
+/// The interface through which a `Replica` sends requests to the workers. Implementations are thread-safe.
 class ReaderLinks {
  public:
   virtual ~ReaderLinks() = default;
-  /// That can be asked now.
+  /// Returns the workers that are currently connected.
   [[nodiscard]] virtual std::vector<Rank> ranks() = 0;
-  /// All at once; answers in their order. What has none by then is not served.
+  /// Sends all questions at once and returns the answers in the same order. An answer that does not arrive by the
+  /// deadline has `is_served` set to false.
   [[nodiscard]] virtual std::vector<ReadAnswer> ask(std::vector<RankQuestion> questions, Deadline deadline) = 0;
 };
 
 struct ReplicaOptions {
-  std::uint64_t cache_bytes = 0;               ///< for users
-  std::chrono::milliseconds user_life{1'000};  ///< a user that is younger is good for `eventual`, whatever is known
+  std::uint64_t cache_bytes = 0;  ///< The size of the cache of user factors.
+  /// For this long after a user was fetched, `eventual` reads use it even if a newer version is known.
+  std::chrono::milliseconds user_life{1'000};
   ListRules rules{};
   Log log{};
 };
 
-/// What stays the same for as long as a run's tables are cut alike.
+/// The data that stays constant as long as the job's factor matrices are partitioned in the same way.
 struct JobLayout;
 
-/// Thread-safe. What cannot be had at its level now is Refusal{503}; the errors of parse_description and Catalog.
+/// Serves reads from a local copy of a job's factors. Thread-safe. Throws Refusal with the status 503 if the factors
+/// are currently unavailable at the requested level, and passes on the errors of `parse_description` and `Catalog`.
 class Replica {
  public:
-  /// `links` outlive it.
+  /// `links` must outlive this object.
   Replica(ReaderLinks& links, ReplicaOptions options);
   ~Replica();
   Replica(const Replica&) = delete;
   Replica& operator=(const Replica&) = delete;
 
-  /// For `eventual`, where no rank needs to be asked.
+  /// Returns a reading if the level is `eventual` and no worker needs to be contacted, and nullopt otherwise.
   [[nodiscard]] std::optional<Reading> at_once(const Query& query);
-  /// One attempt; not for kAt.
+  /// Makes one attempt to get a reading at the query's level, which must not be `kAt`.
   [[nodiscard]] Reading read(const Query& query, Deadline deadline);
-  /// Fetches the items that have changed, as far as their owners answer. Throws where one does not.
+  /// Fetches the item factors that have changed. If some owner does not respond, keeps what has arrived and throws.
   void refresh(Deadline deadline);
-  /// A survey alone: `eventual` learns how far it lags, and who the owners are.
+  /// Runs a survey without fetching factors, which updates the known owners and the staleness that `eventual` reads
+  /// report.
   void look(Deadline deadline);
 
-  /// The next survey reads the files of the rules again, and all items are then fetched again.
+  /// Makes the next survey reload the files of the list rules. All item factors are then fetched again.
   void reload_rules() noexcept { are_rules_stale_ = true; }
 
   struct Facts {
     std::shared_ptr<const Catalog> catalog;
-    std::string snapshots;  ///< as in JobDescription, like the next
+    std::string snapshots;  ///< The job's checkpoint directory. This and `data` are copied from `JobDescription`.
     std::string data;
   };
-  /// Nothing until it holds all items.
+  /// Returns the job's catalog and checkpoint details, or nullopt until all item factors have been fetched.
   [[nodiscard]] std::optional<Facts> facts() const;
   [[nodiscard]] SourceStatus status() const;
 
@@ -87,11 +94,11 @@ class Replica {
   class CopyView;
 
   [[nodiscard]] std::shared_ptr<const Copy> ready() const;
-  /// A copy whose survey began after this call did, with the items that `query` needs at its level.
+  /// Returns a copy that is based on a survey started after this call, and whose items satisfy the level of `query`.
   [[nodiscard]] std::shared_ptr<const Copy> catch_up(const Query& query, Deadline deadline);
   void survey(Deadline deadline);
   [[nodiscard]] std::shared_ptr<const JobLayout> fetch_layout(Rank rank, std::uint64_t layout);
-  /// False where some were not to be had.
+  /// Fetches these units of item factors into `copy`. Returns false if some could not be fetched.
   [[nodiscard]] bool fetch_units(Copy& copy, std::span<const std::size_t> units, Deadline deadline);
   [[nodiscard]] UserRows cached_users(const Copy& copy, const Needs& needs, const ReadLevel& level) const;
   void fetch_users(const Copy& copy, UserRows& users, Deadline deadline);
@@ -100,15 +107,15 @@ class Replica {
   ReaderLinks& links_;
   ReplicaOptions options_;
   CacheCounts counts_;
-  std::atomic<std::uint64_t> surveys_{0};  ///< that have begun
+  std::atomic<std::uint64_t> surveys_{0};  ///< The number of surveys started.
   std::atomic<std::uint64_t> loads_{0};
   std::atomic<bool> are_rules_stale_{false};
-  std::timed_mutex working_;            // held to survey and to fetch items
-  std::shared_ptr<const Copy> newest_;  ///< may lack items
+  std::timed_mutex working_;            // Held during a survey and while items are fetched.
+  std::shared_ptr<const Copy> newest_;  ///< The latest copy, which may still lack some items.
   std::optional<Deadline> retry_rules_at_;
   mutable std::mutex mutex_;
   std::string rules_trouble_;
-  std::shared_ptr<const Copy> ready_;  ///< the newest that has all
+  std::shared_ptr<const Copy> ready_;  ///< The latest copy that has all items.
 };
 
 }  // namespace concerto::serve

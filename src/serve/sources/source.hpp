@@ -1,4 +1,4 @@
-// Where views come from, each at the level that its request names.
+// The interface that provides each request with a view of the model at the requested consistency level.
 #pragma once
 
 #include <atomic>
@@ -18,15 +18,15 @@
 namespace concerto::serve {
 
 struct SourceStatus {
-  std::string version;      ///< that `eventual` gets; empty: none yet
-  std::string trouble;      ///< why newer ones may not come; empty: nothing is wrong
-  std::uint64_t loads = 0;  ///< of models, or of blocks of a job
+  std::string version;      ///< The version that `eventual` reads get, or empty if there is none yet.
+  std::string trouble;      ///< Why newer versions cannot be loaded, or empty if all is well.
+  std::uint64_t loads = 0;  ///< The number of models loaded, or of item units fetched from a job.
   std::uint64_t failed_loads = 0;
   std::uint64_t cache_hits = 0;
   std::uint64_t cache_misses = 0;
-  bool is_unreadable = false;                ///< Requests fail, because the files of the served model are damaged.
-  std::optional<std::int64_t> trained_at{};  ///< of a model, in seconds since 1970
-  std::optional<std::uint32_t> epoch{};      ///< of a job
+  bool is_unreadable = false;                ///< Whether requests fail because the served model's files are damaged.
+  std::optional<std::int64_t> trained_at{};  ///< When a saved model was trained, in seconds since 1970.
+  std::optional<std::uint32_t> epoch{};      ///< For a running job, the epoch of the oldest item factors.
   double overlap = 1.0;
 };
 
@@ -34,22 +34,24 @@ struct SourceStatus {
   return {503, "starting", "the server is starting and has no model yet"};
 }
 
-/// Thread-safe. Both ways to a reading throw Refusal, and the Errors of files.
+/// A saved model or a running job to serve from. Thread-safe. `at_once` and `awaited` throw Refusal, or Error if a file
+/// cannot be read.
 class Source {
  public:
   virtual ~Source() = default;
-  /// Nothing where that takes waiting, for a disk or another process.
+  /// Returns a reading for the query, or nullopt if that would require waiting for storage or another process.
   [[nodiscard]] virtual std::optional<Reading> at_once(const Query& query) = 0;
   [[nodiscard]] virtual Reading awaited(const Query& query, Deadline deadline) = 0;
   [[nodiscard]] virtual SourceStatus status() const = 0;
-  /// Reads the files of the ListRules again, in the background.
+  /// Reloads the files of the `ListRules` in the background.
   virtual void reload_rules() = 0;
 };
 
-/// Answers in the place of a source while that is being loaded.
+/// Stands in for a source that is still being loaded. It rejects reads until `set` is called, and then forwards all
+/// calls.
 class PendingSource final : public Source {
  public:
-  /// Once.
+  /// Installs the loaded source. Call it only once.
   void set(std::unique_ptr<Source> source) {
     source_ = std::move(source);
     is_set_ = true;
@@ -74,10 +76,10 @@ class PendingSource final : public Source {
   std::atomic<bool> is_set_ = false;
 };
 
-/// The few versions that were last asked for by name. Thread-safe.
+/// A small LRU cache of the versions that clients requested with the level `at=VERSION`. Thread-safe.
 class NamedViews {
  public:
-  /// Null where it is not held.
+  /// Returns the cached view, or null if there is none.
   [[nodiscard]] std::shared_ptr<const View> find(const std::string& key) {
     const std::scoped_lock lock(mutex_);
     for (auto at = views_.begin(); at != views_.end(); ++at) {
@@ -88,7 +90,8 @@ class NamedViews {
     return nullptr;
   }
 
-  /// One is loaded at a time.
+  /// Returns the cached view, or else calls `load` and caches the result. Only one load runs at a time. Throws Refusal
+  /// if another load is still running at the deadline.
   [[nodiscard]] std::shared_ptr<const View> find_or_load(const std::string& key, Deadline deadline,
                                                          const std::function<std::shared_ptr<const View>()>& load) {
     if (auto view = find(key)) return view;

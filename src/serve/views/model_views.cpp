@@ -1,4 +1,4 @@
-// See model_views.hpp.
+// Implements the in-memory view, the paged view, and the view that applies list rules to either.
 #include "serve/views/model_views.hpp"
 
 #include <algorithm>
@@ -24,7 +24,8 @@ std::vector<RowIndex> rows_in(RowRange range) {
   return rows;
 }
 
-/// Few requests need the values of the seen items, so these are read when one does.
+/// The base class of the views of saved factors. Few requests need the values of the users' stored interactions, so
+/// these are loaded on first use.
 class FileView : public View {
  public:
   /// `files` may be null.
@@ -79,7 +80,8 @@ class WholeView final : public FileView {
   Segment items_;
 };
 
-/// Lists go through all items in turn, so a cache of the last used would never have the next one: the first are kept.
+/// A view of a model that does not fit in the cache. Every list scans all items in order, so an LRU cache of items
+/// would always miss. The first segments of items are therefore kept in memory permanently.
 class PagedView final : public FileView {
  public:
   PagedView(std::shared_ptr<const Catalog> catalog, std::shared_ptr<const ModelReader> files, std::uint64_t cache_bytes,
@@ -88,17 +90,19 @@ class PagedView final : public FileView {
         reader_(*files_),
         counts_(counts),
         hot_(cache_bytes / 4, FactorTable::bytes(catalog_->shape(1)) + 2 * kAlignmentBytes) {
-    constexpr std::uint64_t kSegmentBytes = std::uint64_t{2} << 20U;  // stay in the processor's cache once verified
+    // Small enough to stay in the CPU cache after the checksum pass.
+    constexpr std::uint64_t kSegmentBytes = std::uint64_t{2} << 20U;
     const RowIndex piece = reader_.piece_rows(Side::kItems);
     const std::uint64_t pieces = std::min(kSegmentBytes, cache_bytes / 16) / FactorTable::bytes(catalog_->shape(piece));
     segment_rows_ = piece * std::max<std::uint64_t>(pieces, 1);
     const std::uint64_t room = cache_bytes / 4 * 3 / Segment::bytes(catalog_->shape(segment_rows_));
-    // What is damaged must show now, while the model before it is still served.
+    // Read everything once, so that damage is detected now, while the previous model is still served.
     for (std::uint64_t s = 0; s < count_of(Side::kItems, segment_rows_); ++s) {
       auto segment = read_segment(s);
       if (s < room) held_.push_back(std::move(segment));
     }
-    constexpr std::uint64_t kMostCheckedBytes = std::uint64_t{128} << 20U;  // The empty row cache leaves room for them.
+    // The row cache is still empty, so its memory is free for this check.
+    constexpr std::uint64_t kMostCheckedBytes = std::uint64_t{128} << 20U;
     const RowIndex users = reader_.piece_rows(Side::kUsers);
     const std::uint64_t step =
         users * std::max<std::uint64_t>(
@@ -109,7 +113,7 @@ class PagedView final : public FileView {
 
   [[nodiscard]] FactorTable factors(Side side, std::span<const RowIndex> rows) const override {
     FactorTable table(catalog_->shape(rows.size()));
-    std::map<RowIndex, std::vector<RowIndex>> missing;  // places, by piece
+    std::map<RowIndex, std::vector<RowIndex>> missing;  // The indices into `rows` that must be read, by file piece.
     for (RowIndex place = 0; place < table.rows(); ++place) {
       const RowIndex row = rows[place];
       if (side == Side::kItems && row / segment_rows_ < held_.size()) {
@@ -140,7 +144,8 @@ class PagedView final : public FileView {
     for (std::uint64_t s = held_.size(); s < count_of(Side::kItems, segment_rows_); ++s) visit(*read_segment(s));
   }
 
-  /// The last rows show a truncated file. Other damage is known once a request has met it.
+  /// Reads the last rows of each matrix, which detects a truncated file. Other damage is detected only after a request
+  /// has run into it.
   void check_files(bool only_failed) const override {
     for (const Side side : {Side::kUsers, Side::kItems}) {
       const RowIndex piece = reader_.piece_rows(side);
@@ -182,7 +187,7 @@ class PagedView final : public FileView {
   std::uint64_t segment_rows_ = 1;
   std::vector<std::unique_ptr<const Segment>> held_;
   mutable RowCache<FactorTable> hot_;
-  mutable std::mutex mutex_;  // guards the next
+  mutable std::mutex mutex_;  // Guards `failed_`.
   mutable std::optional<std::pair<Side, RowRange>> failed_;
 };
 
@@ -218,7 +223,8 @@ class RuledView final : public View {
   Catalog catalog_;
 };
 
-/// A model of format 1 has one checksum for each table.
+/// Throws if the smallest readable piece of a factor matrix exceeds the cache. A model in format 1 has a single
+/// checksum for each matrix, so it cannot be read in smaller pieces.
 void require_small_pieces(const ModelReader& reader, std::uint64_t cache_bytes) {
   constexpr RowIndex kUsualPiece = 1024;
   for (const Side side : {Side::kUsers, Side::kItems}) {

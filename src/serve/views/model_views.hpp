@@ -1,4 +1,5 @@
-// Views of what lies on a disk: a model in memory, a model that is larger than that, a snapshot.
+// Creates views of saved factors: a model that fits in memory, a model that is paged in from its files, or a
+// checkpoint.
 #pragma once
 
 #include <cstdint>
@@ -12,19 +13,22 @@
 
 namespace concerto::serve {
 
-/// Reads and verifies all factors. Where they take more than `cache_bytes` (0: no limit), three quarters of those hold
-/// items, and the rest the rows that were asked for last; all else is read from the files when it is needed.
-/// `counts` outlives the view. It is ready for all requests, but lists all items until it is given to `with_rules`.
-/// Error{kOutOfMemory}, and those of ModelReader and Catalog.
+/// Reads and verifies all factors of a model. If they need more than `cache_bytes` (0 means no limit), three quarters
+/// of that memory hold a fixed subset of the items, the rest caches recently requested rows, and all other rows are
+/// read from the files on demand.
+///
+/// `counts` must outlive the view. The view can answer all requests, but excludes no items until it is passed to
+/// `with_rules`. Throws Error{kOutOfMemory}, and the errors of `ModelReader` and `Catalog`.
 [[nodiscard]] std::shared_ptr<const View> view_of_model(const std::shared_ptr<const ModelReader>& files,
                                                         std::uint64_t cache_bytes, CacheCounts& counts,
                                                         const ListRules& rules, const Log& log);
 
-/// Applies the rules to a view of a model, and shares all else with it. `before` is as in Catalog::apply.
+/// Returns a view that applies the list rules and shares everything else with `model`. `before` is an earlier catalog
+/// of the same model and rules, or null. Large files that have not changed since `before` are not read again.
 [[nodiscard]] std::shared_ptr<const View> with_rules(std::shared_ptr<const View> model, const ListRules& rules,
                                                      const Log& log, const Catalog* before);
 
-/// In memory. The errors of load_snapshot; Error{kOutOfMemory}.
+/// Loads the factors of a checkpoint into memory. Throws Error{kOutOfMemory}, and the errors of `load_snapshot`.
 [[nodiscard]] std::shared_ptr<const View> view_of_snapshot(const Snapshot& snapshot,
                                                            std::shared_ptr<const Catalog> catalog);
 

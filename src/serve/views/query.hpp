@@ -1,4 +1,4 @@
-// What a client wants to know, and why it may get no answer.
+// The parsed form of a read request, and the exception that rejects a request.
 #pragma once
 
 #include <chrono>
@@ -16,7 +16,7 @@ namespace concerto::serve {
 
 using Deadline = std::chrono::steady_clock::time_point;
 
-/// Ends one request, with this status of HTTP. 429 and 503 mean: try again in a second.
+/// Rejects one request with an HTTP status. The statuses 429 and 503 tell the client to retry after a second.
 class Refusal : public std::runtime_error {
  public:
   Refusal(unsigned status, std::string code, const std::string& message)
@@ -29,7 +29,7 @@ class Refusal : public std::runtime_error {
   std::string code_;
 };
 
-/// Refusal where it is over.
+/// Throws Refusal if the deadline has passed.
 inline void require_time(Deadline deadline) {
   if (std::chrono::steady_clock::now() < deadline) return;
   throw Refusal(504, "time_limit", "the request exceeded the time limit; send a smaller request or raise --time-limit");
@@ -38,18 +38,18 @@ inline void require_time(Deadline deadline) {
 struct ReadLevel {
   enum class Kind : std::uint8_t { kStrong, kBounded, kEventual, kAt };
   Kind kind = Kind::kEventual;
-  std::uint32_t max_lag = 0;  ///< kBounded, in epochs
-  std::string version{};      ///< kAt
+  std::uint32_t max_lag = 0;  ///< For `kBounded`, the largest allowed staleness in epochs.
+  std::string version{};      ///< For `kAt`, the name of the version.
   friend bool operator==(const ReadLevel&, const ReadLevel&) = default;
 };
 
-/// One list, or one user's scores.
+/// A subquery for one list, or for the scores of one user. A batch has several.
 struct Ask : ListQuery {
-  Ids items{};  ///< to be scored
+  Ids items{};  ///< The items to score.
 };
 
 struct Query {
-  /// The kinds from kAudience on may read much of the model.
+  /// The endpoint. `kAudience` and all later kinds may read a large part of the model.
   enum class Kind : std::uint8_t {
     kRecommend,
     kSimilar,
@@ -65,13 +65,13 @@ struct Query {
   ReadLevel level{};
   bool is_batch = false;
   std::vector<Ask> asks{};
-  std::vector<std::string> users{};  ///< kFactors, like the next
+  std::vector<std::string> users{};  ///< This and `items` are the ids whose factors `kFactors` returns.
   std::vector<std::string> items{};
-  std::string search{};  ///< kItems
+  std::string search{};  ///< The search text for `kItems`.
   std::optional<WriteToken> after{};
-  std::optional<double> max_staleness{};  ///< of the stored events, in seconds
+  std::optional<double> max_staleness{};  ///< The largest allowed staleness of the stored events, in seconds.
 
-  /// What the ids of the asks are.
+  /// Returns whether the ids of `asks` refer to users or to items.
   [[nodiscard]] Side side() const noexcept {
     return kind == Kind::kSimilar || kind == Kind::kAudience ? Side::kItems : Side::kUsers;
   }

@@ -1,4 +1,4 @@
-// The rows that were asked for last, up to so many bytes.
+// An LRU cache of factor rows with a memory limit.
 #pragma once
 
 #include <atomic>
@@ -12,17 +12,17 @@
 
 namespace concerto::serve {
 
-/// For the metrics; of all caches of a source.
+/// The hits and misses of all caches of a source, for the metrics.
 struct CacheCounts {
   std::atomic<std::uint64_t> hits{0};
   std::atomic<std::uint64_t> misses{0};
 };
 
-/// Thread-safe.
+/// Caches one `Row` for each user or item. Thread-safe.
 template <class Row>
 class RowCache {
  public:
-  /// `row_bytes`: what a Row has beyond its own size.
+  /// `bytes` is the memory limit. `row_bytes` is the heap memory of one `Row`, in addition to `sizeof(Row)`.
   RowCache(std::uint64_t bytes, std::uint64_t row_bytes) : rows_(bytes), row_bytes_(row_bytes) {}
 
   [[nodiscard]] std::optional<Row> find(Side side, RowIndex row) { return rows_.find({side, row}); }

@@ -1,4 +1,4 @@
-// The factors that one request is answered from. Nothing in a view changes, so no answer mixes two models.
+// The view of a model from which a request is answered. A view is immutable, so no response mixes two models.
 #pragma once
 
 #include <cstdint>
@@ -17,42 +17,43 @@
 
 namespace concerto::serve {
 
-/// Thread-safe. What reads files may throw their Error.
+/// The factors and the catalog of one model version. Thread-safe. Methods that read files may throw Error.
 class View : public FactorSource {
  public:
   using FactorSource::FactorSource;
 
-  /// Every item is in one.
+  /// Calls `visit` for each segment of item factors. Every item is in exactly one segment.
   virtual void for_each_segment(const std::function<void(const Segment&)>& visit) const = 0;
 
-  /// Throws the Error that requests would meet if the files that are read on demand have been damaged.
-  /// With `only_failed`, it only repeats the last read that failed, if there is one.
+  /// Checks the files that are read on demand. If they are damaged, throws the Error that a request would get. With
+  /// `only_failed`, it only repeats the last read that failed, if there is one.
   virtual void check_files(bool /*only_failed*/) const {}
 
   void for_each_part(const std::function<void(const Candidates&)>& visit) const final { for_each_segment(visit); }
   [[nodiscard]] std::unique_ptr<const Candidates> part_of(std::vector<RowIndex> items, FactorTable table) const final {
     return std::make_unique<const Segment>(std::move(items), std::move(table), catalog());
   }
-  /// The time limit of a request is checked between batches. Approximate lists share fewer reads, so they need more.
+  /// Returns the number of lists to rank together. A request's time limit is checked between batches. Approximate lists
+  /// share fewer memory reads, so they need larger batches.
   [[nodiscard]] std::size_t batch_size() const noexcept final { return overlap < 1.0 ? 1024 : 256; }
 
   [[nodiscard]] bool copies(std::size_t /*items*/) const noexcept override { return false; }
 
-  /// Whether all factors are in memory, with their screens.
+  /// Returns whether all factors are in memory, along with the 8-bit copies that preselect candidate items.
   [[nodiscard]] virtual bool is_prepared() const noexcept { return false; }
 
-  // The first call of each of these makes its result.
+  // The next three functions compute their result on first use and cache it.
 
-  /// It remembers the factors of the latest histories.
+  /// Returns the function that folds in one user. That function caches the factors of recent histories.
   [[nodiscard]] virtual const FoldIn& fold_in(Backend& backend) const;
-  /// Of the trained items, without the cold ones.
+  /// Returns the Gram matrix of the trained item factors, excluding cold items.
   [[nodiscard]] virtual const std::vector<double>& gram(Backend& backend) const;
-  /// Returns `hidden_items_of` for this model, which is at `position`.
+  /// Returns `hidden_items_of(events)` for this model, which has learned the event store up to `position`.
   [[nodiscard]] SharedItems hidden_by(const std::shared_ptr<const OlderEvents>& events, EventPosition position) const;
 
-  double overlap = 1.0;  ///< of approximate and exact lists, on sampled users
+  double overlap = 1.0;  ///< The fraction of the exact lists that the search finds, measured on sampled users.
   EventMark mark;
-  std::optional<EventValues> event_values;  ///< A running job has none.
+  std::optional<EventValues> event_values;  ///< Converts stored events to interaction values. Unset for a running job.
 
  private:
   mutable std::mutex preparing_;
@@ -63,12 +64,14 @@ class View : public FactorSource {
   mutable std::map<std::weak_ptr<const OlderEvents>, SharedItems, std::owner_less<>> hidden_;
 };
 
-/// A view, and how current it is.
+/// The data from which a request is answered: a view, its version and staleness, and the users' recent events.
 struct Reading {
   std::shared_ptr<const View> view;
   std::string version;
-  std::uint32_t lag = 0;  ///< behind the newest that is known here: epochs of a job; else 1 if there is a newer model
-  double age_seconds = 0.0;  ///< since that was last looked for
+  /// The staleness relative to the newest known version. For a job, it is in epochs. For a saved model, it is 1 if a
+  /// newer model exists.
+  std::uint32_t lag = 0;
+  double age_seconds = 0.0;  ///< The time since the last check for a newer version.
   LiveUsers live{};
 };
 

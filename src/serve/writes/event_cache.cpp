@@ -1,4 +1,4 @@
-// See event_cache.hpp.
+// Implements the cache of the users' latest events.
 #include "serve/writes/event_cache.hpp"
 
 #include <algorithm>
@@ -9,10 +9,11 @@ namespace concerto::serve {
 namespace {
 
 constexpr std::size_t kLatestEvents = 200;
-/// Moving events to OlderEvents copies that, so it is done for many at once.
+/// The number of events that may accumulate beyond `kLatestEvents`. Adding to `OlderEvents` copies it, so events are
+/// moved there in batches.
 constexpr std::size_t kUsualSlack = 50;
 
-/// Includes the overhead of the allocator.
+/// Estimates the heap memory of a string, including the allocator's overhead.
 std::size_t bytes_of_text(const std::string& text) {
   constexpr std::size_t kInPlace = 15;
   return text.capacity() > kInPlace ? text.capacity() + 24 : 0;
@@ -60,7 +61,7 @@ EventCache::Pin EventCache::pin(const std::string& user) {
 }
 
 void EventCache::want(const Pin& entry, EventPosition model) {
-  if (entry->is_fetched_now) return;  // A read that this fetch does not satisfy asks again.
+  if (entry->is_fetched_now) return;  // If the running fetch does not satisfy a read, that read asks again.
   if (entry->wanted == kNoModel) wanted_.push_back(entry);
   entry->wanted = std::min(entry->wanted, model);
 }
@@ -158,7 +159,7 @@ void EventCache::weigh(Entry& entry) {
 }
 
 void EventCache::evict() {
-  // An entry that is held counts as used, so that a large batch is not examined again and again.
+  // A pinned entry counts as recently used, so that the entries of a large batch are not examined repeatedly.
   for (std::size_t held = 0; bytes_ > most_bytes_ && held < std::min<std::size_t>(entries_.size(), 8);) {
     if (entries_.back().use_count() > 1) {
       entries_.splice(entries_.begin(), entries_, std::prev(entries_.end()));

@@ -1,7 +1,7 @@
-// The latest events of the users who were asked for last, within a limit of memory. It is a part of the Ledger.
+// An LRU cache of the latest events of recently requested users, with a memory limit. It is a part of the `Ledger`.
 //
-// An entry is fetched as the store was at the ledger's position. From the start of that fetch on, it gets all later
-// changes from the ledger. So a complete entry is exactly as fresh as the ledger.
+// An entry is fetched as of the ledger's position in the event store. From the start of that fetch, the ledger applies
+// all later changes to it. A complete entry is therefore exactly as fresh as the ledger.
 #pragma once
 
 #include <deque>
@@ -15,12 +15,13 @@
 
 namespace concerto::serve {
 
-/// The events of one user. Its size hardly depends on their number.
+/// The events of one user. The latest are kept individually and the older ones are summarized, which bounds the size.
 class UserEvents {
  public:
-  /// Events may come in any order, as long as `settle` follows.
+  /// Adds an event. Events may be added in any order, as long as `settle` is called afterwards.
   void add(StoredEvent event) { latest_.push_back(std::move(event)); }
-  /// Sorts the events. If there are over `slack` too many, it moves the earlier ones to `older`.
+  /// Sorts the events by position. If their number exceeds the limit by more than `slack`, moves the earliest ones to
+  /// `older`.
   void settle(std::size_t slack);
 
   [[nodiscard]] const std::vector<StoredEvent>& latest() const noexcept { return latest_; }
@@ -41,38 +42,39 @@ class EventCache {
     std::string user;
     UserEvents events{};
     std::optional<Erasure> erasure{};
-    EventPosition after = kNoModel;  ///< It is complete for the models at this position or a later one.
-    EventPosition pruned = 0;        ///< It may lack the events up to here.
+    /// The entry has all events after this position, so it is complete for models at or past it.
+    EventPosition after = kNoModel;
+    EventPosition pruned = 0;  ///< The store had pruned the events up to this position, so the entry may lack them.
     EventPosition wanted = kNoModel;
     bool is_fetched_now = false;
     std::size_t bytes = 0;
   };
-  /// An entry is not evicted while somebody else holds it.
+  /// A reference to an entry. The entry is not evicted while a `Pin` exists outside the cache.
   using Pin = std::shared_ptr<Entry>;
 
   struct Fetch {
     std::vector<std::string> users{};
-    EventPosition after = kNoModel;  ///< This and the next are the arguments of EventStore::read_users.
+    EventPosition after = kNoModel;  ///< This and `last` are the arguments of `EventStore::read_users`.
     EventPlace last{};
-    // The driver sets these if it succeeds.
+    // The results. The code that performs the fetch sets them on success.
     std::optional<EventState> state{};
     std::unordered_map<std::string, UserEvents> events{};
   };
 
   explicit EventCache(std::size_t most_bytes) : most_bytes_(most_bytes) {}
 
-  /// Returns the entry of a user, which is empty if it is new.
+  /// Returns the entry of a user, creating an empty one if necessary.
   [[nodiscard]] Pin pin(const std::string& user);
-  /// Has an entry fetched for a model at this position.
+  /// Schedules a fetch of the events that a model at the position `model` lacks for this entry.
   void want(const Pin& entry, EventPosition model);
   [[nodiscard]] bool wants_fetch() const noexcept { return !wanted_.empty(); }
-  /// One fetch runs at a time.
+  /// Starts a fetch of scheduled entries, up to the position `head`. Only one fetch may run at a time.
   [[nodiscard]] Fetch begin_fetch(const EventPlace& head);
-  /// Returns false if some entries stay incomplete, because the store has erased their users after `fetch.last`, or has
-  /// lost that place.
+  /// Stores the results of a fetch. Returns false if some entries stay incomplete, because the fetch failed, the store
+  /// erased their users after `fetch.last`, or the store lost the commits up to `fetch.last`.
   bool finish_fetch(Fetch fetch);
 
-  /// Applies what follows the position `known`.
+  /// Applies the erasures and events that were committed after the position `known` to the cached entries.
   void take(EventPosition known, const std::map<std::string, Erasure>& erasures, std::vector<StoredEvent> events);
   /// Makes all entries incomplete, including those of a running fetch.
   void clear();
@@ -87,7 +89,7 @@ class EventCache {
 
   std::size_t most_bytes_;
   std::size_t bytes_ = 0;
-  std::list<Pin> entries_;  // The one that was used last comes first.
+  std::list<Pin> entries_;  // Ordered from most to least recently used.
   std::unordered_map<std::string_view, std::list<Pin>::iterator> by_user_;
   std::deque<Pin> wanted_;
   std::vector<Pin> fetched_now_;

@@ -1,4 +1,4 @@
-// See gathering.hpp.
+// Implements the collection of stored events for a query.
 #include "serve/writes/gathering.hpp"
 
 #include <algorithm>
@@ -8,8 +8,8 @@
 namespace concerto::serve {
 namespace {
 
-/// A time that is over a year old comes from an unset clock or from the replay of a log, and says nothing about a
-/// visit.
+/// Returns when an event happened, in seconds, for the detection of visits. A timestamp from over a year before the
+/// event was received comes from an unset clock or a replayed log, so the time of receipt is used instead.
 std::int64_t time_of_activity(const StoredEvent& event) {
   constexpr std::int64_t kYear = std::int64_t{365} * 86'400;
   const std::int64_t time = event.time / 1'000'000;
@@ -52,7 +52,8 @@ Gathering::Gathering(const Query& query, Reading& reading) : query_(query), read
 }
 
 void Gathering::pin_users(Ledger& ledger, Ledger::Need& need) {
-  wants_events_ = need.is_strict() || query_.level.kind != ReadLevel::Kind::kAt;  // Merges always count.
+  // Users are pinned even if their events are not wanted, because merges always apply.
+  wants_events_ = need.is_strict() || query_.level.kind != ReadLevel::Kind::kAt;
   for (User& user : users_) need.users.push_back(user.entry = ledger.pin(user.stored));
 }
 
@@ -64,7 +65,7 @@ bool Gathering::take_from(const Ledger& ledger, const EventPlace& model, std::in
   live.hidden_by = [view = reading_.view.get(), position = position_](const auto& events) {
     return view->hidden_by(events, position);
   };
-  // An update gives ratings their full weight, so they need no more.
+  // A model update gives explicit ratings their full weight, so they need no extra weight during a visit.
   const bool has_visits = reading_.view->catalog().model().objective.is_implicit();
   bool is_complete = true;
   for (User& user : users_) {
@@ -73,7 +74,7 @@ bool Gathering::take_from(const Ledger& ledger, const EventPlace& model, std::in
     if (erasure && erasure->hides_user_at(position_)) live.erased.insert(user.given);
     is_complete = is_complete && entry->after <= position_;
     if (!wants_events_ || entry->after > position_ || entry->events.latest().empty()) continue;
-    // The store still has earlier events if it has lost the erasure.
+    // If the store has lost the erasure, it still has the events from before it, which must be skipped.
     const bool is_erased_again = erasure && entry->events.latest().front().position <= erasure->position;
     live.users[user.given] =
         live_user(entry->events, is_erased_again ? std::max(position_, erasure->position) : position_,
@@ -98,7 +99,8 @@ Ledger::Verdict Gathering::scan(EventStore& store) {
   for (const User& user : users_) {
     if (reading_.live.user(user.given).older && state.common == head_.position) state = scan_history(store, user);
   }
-  if (state.common < head_.position) return Ledger::Verdict::kUnavailable;  // The ledger has yet to notice a failover.
+  // The database had a failover that the ledger has not noticed yet.
+  if (state.common < head_.position) return Ledger::Verdict::kUnavailable;
   return position_ > 0 && position_ < state.pruned ? Ledger::Verdict::kPruned : Ledger::Verdict::kDone;
 }
 

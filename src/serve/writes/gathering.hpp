@@ -1,4 +1,4 @@
-// Collects what a query needs of an event store, from a ledger or from the database.
+// Collects the stored events that a query needs, from the ledger's cache or directly from the database.
 #pragma once
 
 #include "data/event_store/event_store.hpp"
@@ -8,25 +8,27 @@
 
 namespace concerto::serve {
 
-/// A visit ends after so many seconds without an event.
+/// A user's visit (session) ends after this many seconds without an event.
 inline constexpr std::int64_t kIdleSeconds = 1'800;
 inline constexpr std::int64_t kLongestVisitSeconds = 86'400;
 
-/// Returns the events that a model at `position` lacks. With the time `now`, those of the current visit precede them.
+/// Returns a user's events that a model at `position` has not learned. If `now` is given, they are preceded by the
+/// already learned events of the user's current visit.
 [[nodiscard]] LiveUser live_user(const UserEvents& events, EventPosition position, std::optional<std::int64_t> now);
 
-/// The users of one query. Its functions change only `reading.live`.
+/// Collects the events and erasures of the users in one query. Of the reading, it modifies only `live`.
 class Gathering {
  public:
   Gathering(const Query& query, Reading& reading);
 
-  /// Adds the users to `need`, so that the ledger has their events.
+  /// Pins the cache entries of the query's users and adds them to `need`, so that the ledger fetches their events.
   void pin_users(Ledger& ledger, Ledger::Need& need);
-  /// Returns false if the ledger lacks the events of some user.
+  /// Copies the users' events and erasures from the ledger. Returns false if the ledger lacks the events of some user.
   bool take_from(const Ledger& ledger, const EventPlace& model, std::int64_t now);
-  /// Whether the query needs more than a cache has. These are audiences, and the histories of very active users.
+  /// Returns whether the query needs events that the cache does not hold. This applies to audiences, and to the
+  /// histories of very active users.
   [[nodiscard]] bool needs_scan() const;
-  /// Completes `take_from`. Throws the errors of the store.
+  /// Reads from the database what `take_from` could not provide. Throws the errors of the store.
   [[nodiscard]] Ledger::Verdict scan(EventStore& store);
 
  private:
@@ -43,7 +45,7 @@ class Gathering {
   Reading& reading_;
   std::vector<User> users_;
   bool wants_events_ = false;
-  EventPosition position_ = 0;  // of the model
+  EventPosition position_ = 0;  // The position up to which the model has learned the event store.
   EventPlace head_;
 };
 

@@ -1,4 +1,4 @@
-// See ledger.hpp.
+// Implements the state machine that orders a server's reads and writes of the event store.
 #include "serve/writes/ledger.hpp"
 
 #include <algorithm>
@@ -112,7 +112,8 @@ Ledger::Round Ledger::begin(double now) {
   return round;
 }
 
-/// Forgets the history that the database has lost, except that erased users stay erased and are erased again.
+/// Adopts the store's state after the database has lost commits. Users whose erasure was lost stay hidden, and their
+/// erasure is queued again.
 void Ledger::take_loss(const EventState& state, double now) {
   ++losses_;
   models_.clear();
@@ -121,7 +122,7 @@ void Ledger::take_loss(const EventState& state, double now) {
   const EventState before = std::exchange(state_, state);
   for (const auto& [user, erasure] : before.erasures) {
     const auto kept = state.erasures.find(user);
-    // An erasure that awaits its repetition has the position after which it was lost.
+    // An erasure that is queued for repetition holds the position after which it was lost.
     if (kept != state.erasures.end() && kept->second.position >= std::min(erasure.position, state.common + 1)) continue;
     const EventPosition lost_after = std::min(erasure.position, state.common);
     state_.erasures[user] = {lost_after};
@@ -163,14 +164,15 @@ std::vector<Ledger::Outcome> Ledger::finish(Round round) {
   for (std::size_t k = 0; round.counts && k < round.writes.size(); ++k, queue_.pop_front()) {
     const EventWrite& write = *round.writes[k];
     queued_events_ -= size_of_write(write);
-    // Only the news make the ledger hide an erased user, and repeat the erasure if it is lost.
+    // An erasure succeeds only if the round also read it back. Only then does the ledger hide the user, and repeat the
+    // erasure if it is lost.
     const Verdict verdict = write.erased_user.empty() || round.news ? Verdict::kDone : Verdict::kUnavailable;
     if (waiting_.erase(write.sequence) > 0) outcomes.push_back({write.sequence, verdict, (*round.counts)[k]});
   }
   can_read_ = round.news.has_value();
   has_failed_ = !round.news || !round.counts;
   if (!round.writes.empty() || !can_read_) write_failed_at_ = round.counts || !can_read_ ? kAnyTime : round.began;
-  if (has_failed_) {  // Eventual writes have been promised, so they stay.
+  if (has_failed_) {  // Strong writes fail. Eventual writes were already acknowledged, so they stay queued.
     std::erase_if(queue_, [&](const Queued& one) {
       if (one.is_strong) queued_events_ -= size_of_write(*one.write);
       if (one.is_strong && waiting_.erase(one.write->sequence) > 0)

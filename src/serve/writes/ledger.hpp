@@ -1,8 +1,9 @@
-// The state machine between a server's requests and its event store. It has no clock, thread or connection.
+// The state machine between a server's requests and its event store. It owns no clock, thread or connection. A driver,
+// `LiveEvents`, performs the I/O.
 //
-// Work proceeds in rounds, one at a time. A round commits all queued writes together, and then reads what any server
-// has committed since the last round. A read that must be fresh waits for a round that began late enough. Beside the
-// rounds, fetches bring the earlier events of the users who are not in the cache.
+// Work proceeds in rounds, one at a time. A round commits the queued writes together, and then reads what any server
+// has committed since the last round. A read that must be fresh waits for a round that began late enough. Concurrently
+// with the rounds, fetches load the earlier events of users who are not in the cache.
 #pragma once
 
 #include <cstdint>
@@ -15,20 +16,20 @@
 
 namespace concerto::serve {
 
-/// Times are in seconds.
+/// Queues the writes to the event store, and decides when each read is fresh enough. All times are in seconds.
 class Ledger {
  public:
   static constexpr double kAnyTime = -std::numeric_limits<double>::infinity();
   static constexpr std::size_t kMostQueuedEvents = 100'000;
-  /// A read that is not strict waits so long for the events of its users.
+  /// How long a read without a freshness requirement waits for the events of its users.
   static constexpr double kFetchWait = 1.0;
-  /// Names a write or a read that waits. That of a write is its sequence number.
+  /// Identifies a waiting read or write. The ticket of a write is its sequence number.
   using Ticket = std::uint64_t;
   using Fetch = EventCache::Fetch;
 
   struct Need {
-    EventPlace model{};       ///< The read needs the events that this model lacks.
-    double since = kAnyTime;  ///< It must see all that was committed by this time.
+    EventPlace model{};       ///< The model's position in the store. The read needs the events after it.
+    double since = kAnyTime;  ///< The read must see everything that was committed by this time.
     std::optional<WriteToken> write{};
     std::vector<EventCache::Pin> users{};
 
@@ -38,24 +39,26 @@ class Ledger {
   struct Outcome {
     Ticket ticket = 0;
     Verdict verdict = Verdict::kDone;
-    std::size_t count = 0;  ///< as from EventStore::append
+    std::size_t count = 0;  ///< For a write, the count that `EventStore::append` returned.
   };
   struct Round {
     double began = 0.0;
     std::vector<std::shared_ptr<const EventWrite>> writes{};
-    EventPlace known{};  ///< This and the next are the arguments of EventStore::follow.
+    EventPlace known{};  ///< This and `models` are the arguments of `EventStore::follow`.
     std::vector<EventPlace> models{};
-    // The driver sets these as far as it succeeds.
+    // The results of the commit and of the read. The driver sets each one if that operation succeeds.
     std::optional<std::vector<std::size_t>> counts{};
     std::optional<EventNews> news{};
   };
 
   explicit Ledger(std::size_t cache_bytes) : cache_(cache_bytes) {}
 
-  /// Queues a write, unless the queue is full. A strong one has a deadline, and gets an outcome.
+  /// Queues a write, or returns nullopt if the queue is full. Only a strong write has a deadline and later gets an
+  /// `Outcome`.
   [[nodiscard]] std::optional<Ticket> submit(EventWrite write, std::optional<double> deadline);
   [[nodiscard]] EventCache::Pin pin(const std::string& user) { return cache_.pin(user); }
-  /// Returns nothing if the read must wait. After kDone, its incomplete entries count as having no events.
+  /// Decides whether a read can proceed, and schedules the fetches it needs. Returns nullopt if it must wait. After
+  /// `kDone`, users with incomplete cache entries are treated as having no events.
   [[nodiscard]] std::optional<Verdict> judge(const Need& need);
   [[nodiscard]] Ticket await(Need need, double deadline);
 
@@ -63,27 +66,29 @@ class Ledger {
   [[nodiscard]] double next_round() const;
   [[nodiscard]] Round begin(double now);
   [[nodiscard]] std::vector<Outcome> finish(Round round);
-  /// These may be called during a round.
+  /// A fetch may start and finish while a round is running.
   [[nodiscard]] bool wants_fetch() const noexcept { return cache_.wants_fetch() && fetch_round_ == 0; }
   [[nodiscard]] Fetch begin_fetch(double now);
   [[nodiscard]] std::vector<Outcome> finish_fetch(Fetch fetch);
   [[nodiscard]] std::vector<Outcome> expire(double now);
 
-  /// Returns the position up to which a model has learned the history that the store has now.
+  /// Returns the position up to which a model has learned the store's current history. It is lower than the model's own
+  /// position if the database has lost commits.
   [[nodiscard]] EventPosition position_of(const EventPlace& model) const;
-  /// Returns the latest erasure of a user. Merges count only if the user's `entry` is given.
+  /// Returns the latest erasure of a user. Merges are considered only if the user's cache `entry` is given.
   [[nodiscard]] std::optional<Erasure> erasure_of(const std::string& user, const EventCache::Entry* entry) const;
-  /// Whether a read needs no events, or may do without those that the store does not deliver.
+  /// Returns whether a read may proceed if the store does not deliver events, because it has no freshness requirement
+  /// or its model is known to lack none.
   [[nodiscard]] bool may_lack_events(const Need& need) const;
-  /// It has all erasures except merges.
+  /// Returns the last known state of the store. It includes all erasures except merges.
   [[nodiscard]] const EventState& state() const noexcept { return state_; }
   [[nodiscard]] std::size_t cached_bytes() const noexcept { return cache_.bytes(); }
   [[nodiscard]] std::size_t queued_events() const noexcept { return queued_events_; }
   [[nodiscard]] double fresh_at() const noexcept { return fresh_at_; }
   [[nodiscard]] bool can_read() const noexcept { return can_read_ && !is_stalled_; }
-  /// Whether the last round has failed, or the last write has failed lately although the store can be read.
+  /// Returns whether the last round failed, or the last write failed recently although the store can be read.
   [[nodiscard]] bool is_down() const noexcept;
-  /// Returns how often the database has turned out to have lost commits.
+  /// Returns the number of times that the database was found to have lost commits.
   [[nodiscard]] std::uint64_t losses() const noexcept { return losses_; }
 
  private:
@@ -93,14 +98,14 @@ class Ledger {
   };
   struct Waiting {
     double deadline;
-    std::optional<Need> need{};  // A write has none.
+    std::optional<Need> need{};  // Unset for a write.
   };
 
   Ticket enqueue(EventWrite write, bool is_strong);
   [[nodiscard]] std::optional<Verdict> judge_token(const WriteToken& token) const;
   void take_loss(const EventState& state, double now);
   void take_news(Round& round);
-  /// Ends the waiting reads that can be judged. If the store `has_failed`, it ends the others too.
+  /// Appends an outcome for each waiting read that can be decided. With `has_failed`, it also ends all other reads.
   void judge_waiting(bool has_failed, std::vector<Outcome>& outcomes);
 
   Ticket last_ticket_ = 0;
@@ -111,19 +116,22 @@ class Ledger {
   EventState state_;
   EventCache cache_;
   std::map<EventPlace, EventPosition> models_;
-  std::set<EventPlace> new_models_;  // whose positions the next round finds
-  EventPosition newest_model_ = 1;   // A new store is at 1.
-  EventPosition quiet_head_ = 0;     // The head at `quiet_at_`, when the newest model last lacked nothing.
+  std::set<EventPlace> new_models_;  // The models whose positions the next round looks up.
+  EventPosition newest_model_ = 1;   // The highest position of any model. A new store starts at 1.
+  // The store's head at `quiet_at_`, the last time at which the newest model lacked no events.
+  EventPosition quiet_head_ = 0;
   double quiet_at_ = kAnyTime;
   double fresh_at_ = kAnyTime;
   double last_round_ = kAnyTime;
-  std::uint64_t rounds_ = 0;       // that have begun
-  std::uint64_t fetch_round_ = 0;  // Fetches wait until this round has ended, because one has seen a later erasure.
+  std::uint64_t rounds_ = 0;  // The number of rounds started.
+  // If nonzero, fetches wait until the round with this number has ended, because a fetch saw an erasure or a loss that
+  // the ledger had not seen yet.
+  std::uint64_t fetch_round_ = 0;
   std::optional<double> fetch_began_;
   double write_failed_at_ = kAnyTime;
   bool can_read_ = true;
-  bool has_failed_ = false;  // the last round
-  bool is_stalled_ = false;  // the running fetch
+  bool has_failed_ = false;  // Whether the last round failed.
+  bool is_stalled_ = false;  // Whether the running fetch has taken longer than `kFetchWait`.
   std::uint64_t losses_ = 0;
 };
 

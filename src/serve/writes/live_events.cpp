@@ -1,5 +1,5 @@
-// Rounds, fetches and scans each have a thread and a connection, so that no read delays a write. A fourth thread
-// enforces the deadlines, because the others may hang in a call.
+// Implements `LiveEvents`. Rounds, fetches and scans each have their own thread and connection, so that no read delays
+// a write. A fourth thread enforces the deadlines, because the others may hang in a database call.
 #include "serve/writes/live_events.hpp"
 
 #include <algorithm>
@@ -44,7 +44,8 @@ std::function<void()> notice_of(LiveEvents::Done done, Verdict verdict, bool is_
   return [tell = std::move(done), refusal = refusal_of_verdict(verdict, is_write)] { tell(&refusal, ""); };
 }
 
-/// Returns the second error, or an empty string. The first attempt may find a connection that broke while it was idle.
+/// Calls `read`, and retries once, because the first attempt may find a connection that broke while idle. Returns the
+/// second error, or an empty string on success.
 std::string try_twice(const std::function<void()>& read) {
   for (bool is_last = false;; is_last = true) {
     try {
@@ -64,7 +65,7 @@ std::string perform_round(EventStore& store, const std::string& writer, Ledger::
   try {
     round.counts = round.writes.empty() ? std::vector<std::size_t>() : store.append(writer, round.writes, clock);
   } catch (const std::exception& error) {
-    trouble = error.what();  // A full database can still be read.
+    trouble = error.what();  // Continue, because a full database can still be read.
   }
   try {
     const bool may_be_idle = round.writes.empty() && round.models.empty();
@@ -155,7 +156,7 @@ void LiveEvents::wake_threads() {
 }
 
 void LiveEvents::run_rounds(const std::stop_token& stop) {
-  std::set<std::string> troubles;  // of the current outage
+  std::set<std::string> troubles;  // The errors already logged during the current outage.
   for (std::unique_lock lock(mutex_); !stop.stop_requested();) {
     if (const double due = ledger_.next_round(); due > seconds_now()) {
       round_due_ = due;

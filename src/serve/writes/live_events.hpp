@@ -1,4 +1,4 @@
-// Drives a Ledger with threads and a real store.
+// Connects a server to its event store. It runs the rounds and fetches of a `Ledger` on background threads.
 #pragma once
 
 #include <condition_variable>
@@ -11,39 +11,46 @@
 
 namespace concerto::serve {
 
-/// These do the work of a round and of a fetch, and return the first error, or an empty string.
+/// These perform the database calls of a round and of a fetch. They return an error message, or an empty string on
+/// success.
 [[nodiscard]] std::string perform_round(EventStore& store, const std::string& writer, Ledger::Round& round,
                                         const EventStore::Clock& clock);
 [[nodiscard]] std::string perform_fetch(EventStore& store, Ledger::Fetch& fetch);
 
-/// Thread-safe. Functions that are passed in may be called on any thread, and must not throw or wait.
+/// Records events in the event store, and supplies reads with the users' recent events. Thread-safe. Callbacks may run
+/// on any thread, and must not throw or block.
 class LiveEvents {
  public:
-  /// Gets a refusal, or else null and the body of the response.
+  /// The completion callback. It gets a refusal on failure, or null and the response body on success.
   using Done = std::function<void(const Refusal* refusal, const std::string& body)>;
 
-  /// Connects, and creates the store if there is none. Throws the errors of EventStore.
+  /// Connects to the store, and creates it if it does not exist. Throws the errors of `EventStore`.
   LiveEvents(const std::string& address, const SharedKey& key, std::size_t cache_bytes, Log log);
 
-  /// Reads the erasures, and starts to follow the store. It comes before all other calls.
+  /// Reads the erasures and starts the background threads. `first` is the initial model. Call it before all other
+  /// methods.
   void start(const View& first);
-  /// Has the next round find the served model's position, which the metrics need even if nobody reads.
+  /// Makes the next round look up the served model's position in the store, which the metrics need even if there are no
+  /// reads.
   void follow(const View& served);
-  /// Waits until the queue is empty, and stops. Throws Error{kIo} if the store fails for longer than `patience`.
+  /// Waits until all queued writes are committed, and stops the threads. Throws Error{kIo} if the queue makes no
+  /// progress for `patience`.
   void flush(std::chrono::milliseconds patience);
 
-  /// `model` is the one for which the request was parsed. Throws Refusal if the queue is full.
+  /// Queues a write, and calls `done` with the response. `model` identifies the model for which the request was parsed.
+  /// Throws Refusal if the queue is full.
   void write(WriteRequest request, const EventMark& model, Deadline deadline, Done done);
-  /// Fills `reading.live` for a query that arrived at `began`. Returns false if that takes waiting, and calls `done`
-  /// later.
+  /// Fills `reading.live` for a query that arrived at `began`. Returns true if that is done. Returns false if it
+  /// requires waiting, and then calls `done` later.
   [[nodiscard]] bool complete(const Query& query, Reading& reading, Deadline began, Deadline deadline, Done done);
 
   [[nodiscard]] bool is_stale() const;
-  /// `served` is null while the model is being loaded.
+  /// Adds the metrics of the event store to `text`. `served` is null while the model is being loaded.
   void add_metrics(PrometheusText& text, const View* served) const;
 
  private:
-  /// It is called with the lock, and what it returns is called without.
+  /// Handles the outcome of a ticket. It is called with the lock held, and the function it returns is called without
+  /// it.
   using Waiter = std::function<std::function<void()>(const Ledger::Outcome&)>;
   struct Read {
     Gathering gathering;
@@ -59,7 +66,7 @@ class LiveEvents {
   void run_fetches(const std::stop_token& stop);
   void deliver(const std::vector<Ledger::Outcome>& outcomes, std::unique_lock<std::mutex>& lock);
   void wake_threads();
-  /// Returns whether the read needs a scan too.
+  /// Copies the events of a read from the ledger. Returns whether the read also needs a database scan.
   [[nodiscard]] bool gather(Read& read);
   void scan(const std::vector<SharedRead>& reads, unsigned worker);
 
@@ -71,10 +78,10 @@ class LiveEvents {
   mutable std::mutex mutex_;
   std::condition_variable_any round_wanted_;
   std::condition_variable_any fetch_wanted_;
-  double round_due_ = Ledger::kAnyTime;  // until which the thread of the rounds sleeps
+  double round_due_ = Ledger::kAnyTime;  // The time until which the thread `rounds_` sleeps.
   Ledger ledger_;
   std::map<Ledger::Ticket, Waiter> waiters_;
-  double fetch_failed_at_ = Ledger::kAnyTime;  // unless a later one has succeeded
+  double fetch_failed_at_ = Ledger::kAnyTime;  // When the last fetch failed, or `kAnyTime` if it succeeded.
   struct {
     std::uint64_t events = 0;
     std::uint64_t duplicates = 0;
