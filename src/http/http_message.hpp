@@ -1,4 +1,4 @@
-// Requests and responses of HTTP/1.1, as far as the service looks at them.
+// The parts of HTTP/1.1 requests and responses that the request handlers use.
 #pragma once
 
 #include <cstdint>
@@ -12,17 +12,17 @@ namespace concerto::serve {
 
 struct HttpRequest {
   std::string method;
-  std::string target;  ///< path and query
-  std::string host{};  ///< in lower case and without the port; empty only with HTTP/1.0
+  std::string target;  ///< The path and the query string.
+  std::string host{};  ///< In lower case and without the port. It may be empty, as with HTTP/1.0.
   std::string authorization{};
   std::string body{};
   bool keeps_alive = true;
-  std::string client{};          ///< its address, without the port
-  bool is_cross_origin = false;  ///< A browser sent it for a page of another site.
-  /// Returns whether the client has closed the connection. It may be called by one thread at a time, until the
-  /// response.
+  std::string client{};          ///< The client's IP address, without the port.
+  bool is_cross_origin = false;  ///< Whether a browser sent the request from a page of another origin.
+  /// Returns whether the client has closed the connection. It may be called by one thread at a time, and only before
+  /// the response is sent.
   std::function<bool()> is_abandoned = [] { return false; };
-  /// Runs a function on the server's thread, after the requests that have already arrived were handed over.
+  /// Schedules a function on the server's thread, to run after the requests that have already arrived are dispatched.
   std::function<void(std::function<void()>)> defer = [](const std::function<void()>& step) { step(); };
 };
 
@@ -33,14 +33,14 @@ struct HttpResponse {
   std::vector<std::pair<std::string, std::string>> headers{};
 };
 
-/// What is wrong before there is a request.
+/// A protocol error that prevents a request from being parsed, such as a malformed header or a timeout.
 struct HttpProblem {
   unsigned status = 400;
   std::string code;
   std::string message;
 };
 
-/// "Example.org:80" becomes "example.org".
+/// Returns the host in lower case and without the port. For example, "Example.org:80" becomes "example.org".
 [[nodiscard]] std::string host_name(std::string_view host);
 
 }  // namespace concerto::serve

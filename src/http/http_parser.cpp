@@ -1,4 +1,4 @@
-// By Boost.Beast.
+// Implements the HTTP parser with Boost.Beast.
 #include "http/http_parser.hpp"
 
 #include <algorithm>
@@ -32,7 +32,7 @@ std::string lower_case(std::string text) {
   return text;
 }
 
-/// The elements of all headers of that name, in lower case.
+/// Returns the comma-separated elements of all headers with this name, in lower case.
 std::vector<std::string> codings_of(const http::fields& fields, http::field name) {
   std::vector<std::string> codings;
   for (auto [at, end] = fields.equal_range(name); at != end; ++at) {
@@ -45,14 +45,14 @@ std::vector<std::string> codings_of(const http::fields& fields, http::field name
   return codings;
 }
 
-/// Where the host begins in a target such as "http://host/path", or 0 in other targets.
+/// Returns the offset of the host in an absolute target such as "http://host/path", or 0 for other targets.
 std::size_t start_of_host(std::string_view target) {
   const std::string scheme = lower_case(std::string(target.substr(0, target.find(':'))));
   const bool is_absolute = (scheme == "http" || scheme == "https") && target.substr(scheme.size()).starts_with("://");
   return is_absolute ? scheme.size() + 3 : 0;
 }
 
-/// Applies RFC 9112, sections 3.2 and 6, where Beast does not.
+/// Checks the rules of RFC 9112, sections 3.2 and 6, that Beast does not enforce.
 std::optional<HttpProblem> problem_of_header(const http::request_parser<http::string_body>& parser) {
   const auto bad = [](const char* why) {
     return HttpProblem{400, "bad_http", std::string("the request is not valid HTTP/1.1: ") + why};
@@ -110,7 +110,8 @@ struct HttpParser::State {
     return {400, "bad_http", "the request is not valid HTTP/1.1: " + error.message()};
   }
 
-  /// Beast adds the trailer to the header, which RFC 9110 forbids, so the header is read before the body.
+  /// Copies the header fields into `request`. This happens before the body is parsed, because Beast merges trailer
+  /// fields into the header, which RFC 9110 forbids.
   void read_header() {
     const auto& message = parser->get();
     std::string target = owned_text(message.target());

@@ -1,4 +1,4 @@
-// The bytes of one connection to requests, and responses to bytes. No sockets.
+// Parses the bytes of an HTTP connection into requests, and serializes responses. It performs no I/O.
 #pragma once
 
 #include <cstddef>
@@ -25,9 +25,9 @@ class HttpParser {
   HttpParser& operator=(const HttpParser&) = delete;
 
   void feed(std::string_view bytes);
-  /// Nothing follows a problem.
+  /// Parses the bytes fed so far, up to the end of the next request. Do not call it again after an `HttpProblem`.
   [[nodiscard]] Step next();
-  /// Has any byte of another request come?
+  /// Returns whether any byte of the next request has arrived.
   [[nodiscard]] bool has_begun() const noexcept;
 
  private:
@@ -35,7 +35,7 @@ class HttpParser {
   std::unique_ptr<State> state_;
 };
 
-/// `has_body` is false in answer to HEAD.
+/// Serializes a response. Pass false for `has_body` in response to a HEAD request.
 [[nodiscard]] std::string format_response(const HttpResponse& response, bool keeps_alive, bool has_body);
 
 }  // namespace concerto::serve

@@ -1,4 +1,5 @@
-// On Asio and OpenSSL. A connection has one request at a time; its timer runs whenever it is the client's turn.
+// Implements the HTTP server with Asio and OpenSSL. A connection handles one request at a time, and has a timeout
+// whenever the server is waiting for the client.
 #include "http/http_server.hpp"
 
 #include <algorithm>
@@ -33,31 +34,33 @@ namespace {
 namespace asio = boost::asio;
 using tcp = asio::ip::tcp;
 using SocketError = boost::system::error_code;
-/// One type for all, so that Asio's templates are compiled once.
+/// The completion handler of all reads and writes. Using one type means that Asio's templates are instantiated once.
 using Transferred = std::function<void(const SocketError&, std::size_t)>;
 
-/// A connection that is closed while bytes are coming is reset, and its client may lose the answer.
+/// How long input is drained before closing. Closing while bytes still arrive resets the connection, and the client may
+/// then lose the response.
 constexpr std::chrono::milliseconds kLinger{1'000};
-/// Of a stop: a request that was on its way is still answered.
+/// The grace period of idle connections at shutdown, so that a request that is already in transit is still answered.
 constexpr std::chrono::milliseconds kLastCall{250};
-/// Of all answers that their clients have not taken yet.
+/// The limit on the total size of the responses that clients have not read yet.
 constexpr std::size_t kMostUnsentBytes = std::size_t{128} << 20U;
 
 class Session;
 using Sessions = std::list<std::weak_ptr<Session>>;
 
-/// What the connections of a server share.
+/// The state that all connections of a server share.
 struct Hall {
   HttpOptions options;
   std::shared_ptr<asio::ssl::context> tls{};
   HttpHandler* handler = nullptr;
   bool is_ending = false;
   std::size_t unsent_bytes = 0;
-  // Each is in one list, the longest there first.
-  Sessions strangers{};  ///< it is their turn, and they have never sent a whole request
-  Sessions waiting{};    ///< it is their turn
+  // Each open connection is in exactly one of these lists, which are ordered by the time of insertion.
+  Sessions strangers{};  ///< Connections that have not yet sent a complete request.
+  Sessions waiting{};    ///< Connections that wait for their client to read a response or send another request.
   Sessions served{};
-  asio::io_context io{1};  // last: what it still holds at its end is in the lists
+  // Declared last and so destroyed first, because its pending handlers own the sessions in the lists above.
+  asio::io_context io{1};
 };
 
 class Session : public std::enable_shared_from_this<Session> {
@@ -96,7 +99,8 @@ class Session : public std::enable_shared_from_this<Session> {
  private:
   void move_to(Sessions& list) { list.splice(list.end(), *std::exchange(list_, &list), place_); }
 
-  /// Setting the timer takes a system call, so it is left alone when the deadline only becomes later.
+  /// Sets the deadline to `time` from now. Setting the timer takes a system call, so it is not reset if the deadline
+  /// only moves later.
   void allow(std::chrono::milliseconds time) {
     const auto now = std::chrono::steady_clock::now();
     deadline_ = now + time;
@@ -145,7 +149,7 @@ class Session : public std::enable_shared_from_this<Session> {
     deadline_.reset();
     move_to(hall_.served);
     request.client = client_;
-    request.is_abandoned = [this] { return has_client_left(); };  // `respond` keeps the session and its socket.
+    request.is_abandoned = [this] { return has_client_left(); };  // `respond` keeps the session and its socket alive.
     request.defer = [&io = hall_.io](std::function<void()> step) { asio::post(io, std::move(step)); };
     auto respond = [self = shared_from_this(), keeps_alive = request.keeps_alive, has_body = request.method != "HEAD",
                     work = std::make_shared<Work>(hall_.io.get_executor())](HttpResponse response) {
@@ -157,8 +161,9 @@ class Session : public std::enable_shared_from_this<Session> {
     hall_.handler->handle(std::move(request), std::move(respond));
   }
 
-  /// A client that has only finished sending still awaits its response. Without TLS, the first byte of that response
-  /// tells the two apart, because a closed socket on this machine rejects it at once.
+  /// Returns whether the client has closed the connection. A client that has only shut down its sending side still
+  /// awaits the response. Without TLS, sending the first byte of the response early tells the two cases apart, because
+  /// a closed socket on this machine rejects it at once.
   bool has_client_left() {
     pollfd state{socket_.native_handle(), POLLRDHUP, 0};
     if (::poll(&state, 1, 0) <= 0) return false;
@@ -191,7 +196,7 @@ class Session : public std::enable_shared_from_this<Session> {
     write_from(std::exchange(sent_early_, 0), then);
   }
 
-  /// At the cost of those who have left their answers longest.
+  /// Closes the connections with the oldest unread responses until `bytes` more fit under `kMostUnsentBytes`.
   void make_room(std::size_t bytes) {
     for (auto at = hall_.waiting.begin(); at != hall_.waiting.end() && hall_.unsent_bytes + bytes > kMostUnsentBytes;) {
       const std::shared_ptr<Session> other = (at++)->lock();
@@ -212,7 +217,7 @@ class Session : public std::enable_shared_from_this<Session> {
     socket_.async_write_some(rest, std::move(done));
   }
 
-  /// Sends close_notify, without waiting for the client's.
+  /// Sends the TLS close_notify alert without waiting for the client's, and then calls `then`.
   void end_tls(void (*then)(Session&)) {
     allow(kLinger);
     if (!tls_) return then(*this);
@@ -242,11 +247,12 @@ class Session : public std::enable_shared_from_this<Session> {
   std::shared_ptr<asio::ssl::context> context_;
   std::optional<asio::ssl::stream<tcp::socket&>> tls_;
   asio::steady_timer timer_;
-  std::optional<std::chrono::steady_clock::time_point> deadline_;  ///< A request that is being answered has none.
-  std::uint64_t turn_ = 0;  ///< of the timer: one that has run out cannot be cancelled
+  std::optional<std::chrono::steady_clock::time_point> deadline_;  ///< Unset while a request is being handled.
+  /// Counts timer settings to recognize stale ones, because an expired timer cannot be cancelled.
+  std::uint64_t turn_ = 0;
   HttpParser parser_;
   std::string client_;
-  Sessions* list_ = nullptr;  ///< null: it is closed
+  Sessions* list_ = nullptr;  ///< The list that holds this session, or null once it is closed.
   Sessions::iterator place_;
   bool is_reading_ = false;
   std::array<char, std::size_t{16} << 10U> buffer_{};
@@ -311,7 +317,8 @@ asio::ssl::context tls_of(const HttpOptions& options) {
   return tls;
 }
 
-/// As many of those that are wanted as the limit of open files, raised if it can be, has room for.
+/// Raises the limit of open files if needed and possible, and returns how many of the `wanted` connections fit under
+/// it.
 std::size_t room_for_connections(std::size_t wanted) {
   constexpr rlim_t kOtherFiles = 128;
   rlimit limit{};
@@ -400,16 +407,17 @@ class HttpServer::Impl {
       if (!error && make_room()) std::make_shared<Session>(hall_, std::move(socket))->start();
       if (hall_.is_ending) return;
       if (!error) return accept();
-      pause_.expires_after(std::chrono::milliseconds(20));  // descriptors have run out, for one
+      pause_.expires_after(std::chrono::milliseconds(20));  // For example, file descriptors may have run out.
       pause_.async_wait([this](const SocketError&) { accept(); });
     });
   }
 
-  /// Silent clients go first. False where all connections are being served.
+  /// Closes a connection if the limit is reached, preferring clients that have never sent a request. Returns false if
+  /// all connections have a request in progress.
   bool make_room() {
     if (hall_.strangers.size() + hall_.waiting.size() + hall_.served.size() < hall_.options.most_connections)
       return true;
-    // Not the few newest, though: their first request may be on its way.
+    // Spare such clients if there are only a few, because their first request may be in transit.
     const bool has_strangers = hall_.strangers.size() > hall_.options.most_connections / 8 || hall_.waiting.empty();
     const Sessions& list = has_strangers ? hall_.strangers : hall_.waiting;
     if (list.empty()) return false;
@@ -421,7 +429,7 @@ class HttpServer::Impl {
     hall_.is_ending = true;
     SocketError error;
     acceptor_.non_blocking(true, error);
-    while (!error) {  // those that the system has accepted already
+    while (!error) {  // Take over the connections that the kernel has already accepted.
       tcp::socket socket = acceptor_.accept(error);
       if (!error && make_room()) std::make_shared<Session>(hall_, std::move(socket))->start();
     }

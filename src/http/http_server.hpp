@@ -1,4 +1,4 @@
-// Connections of HTTP clients, with or without TLS, on one thread that waits for none of them.
+// An HTTP server with optional TLS. One thread handles all connections with non-blocking I/O.
 #pragma once
 
 #include <chrono>
@@ -17,21 +17,22 @@
 namespace concerto::serve {
 
 struct HttpOptions {
-  std::string address = "127.0.0.1:8080";  ///< "HOST:PORT"; port 0: any
-  std::string certificate{};               ///< PEM files; empty: no TLS
+  std::string address = "127.0.0.1:8080";  ///< "HOST:PORT". Port 0 picks a free port.
+  std::string certificate{};               ///< This and `private_key` are PEM files. Both are empty to disable TLS.
   std::string private_key{};
-  bool may_leave_machine = false;  ///< else an address that is no loopback is refused
+  bool may_leave_machine = false;  ///< Whether `address` may be other than a loopback address.
   std::size_t most_body_bytes = std::size_t{1} << 20U;
-  std::size_t most_connections = 1024;               ///< for one more, the one that has waited longest is closed
-  std::chrono::milliseconds transfer_limit{10'000};  ///< to send a request, or to take a response
-  std::chrono::milliseconds idle_limit{75'000};      ///< between two requests
-  std::string option_prefix = "--";                  ///< of the options that errors name
+  std::size_t most_connections = 1024;  ///< At this limit, a new connection replaces the one that has waited longest.
+  /// The time a client has to send a request or to receive a response.
+  std::chrono::milliseconds transfer_limit{10'000};
+  std::chrono::milliseconds idle_limit{75'000};  ///< The longest idle time between two requests.
+  std::string option_prefix = "--";              ///< The prefix of the option names in error messages.
 };
 
-/// On the server's thread; neither may wait.
+/// Handles the requests of an `HttpServer`. Both methods are called on the server's thread and must not block.
 class HttpHandler {
  public:
-  /// Exactly once, from any thread.
+  /// Sends the response. It must be called exactly once, from any thread.
   using Respond = std::function<void(HttpResponse)>;
   virtual ~HttpHandler() = default;
   virtual void handle(HttpRequest request, Respond respond) = 0;
@@ -40,21 +41,21 @@ class HttpHandler {
 
 class HttpServer {
  public:
-  /// Takes the port; connections wait until run(). Error{kBadInput, kIo} naming the option.
+  /// Binds the port. Connections wait until `run` is called. Throws Error{kBadInput, kIo}, naming the option at fault.
   explicit HttpServer(const HttpOptions& options);
   ~HttpServer();
   HttpServer(const HttpServer&) = delete;
   HttpServer& operator=(const HttpServer&) = delete;
 
-  /// "http://127.0.0.1:8080", with the port that was really taken.
+  /// Returns a URL such as "http://127.0.0.1:8080", with the port that was actually bound.
   [[nodiscard]] std::string url() const;
   [[nodiscard]] bool is_loopback() const;
-  /// Reads the certificate and its key again if their files have changed, or if `is_forced`. New connections then use
-  /// them. If they cannot be read, this warns and keeps the old ones. For one thread at a time.
+  /// Reloads the certificate and its key if their files have changed, or if `is_forced` is set. New connections then
+  /// use them. If they cannot be read, logs a warning and keeps the old ones. Only one thread may call this at a time.
   void reload_certificate(bool is_forced, const Log& log);
-  /// In seconds since 1970; nothing without TLS. Thread-safe.
+  /// Returns when the certificate expires, in seconds since 1970, or nullopt without TLS. Thread-safe.
   [[nodiscard]] std::optional<std::int64_t> certificate_expiry() const;
-  /// Until `stop`, and then until the requests that have begun are answered.
+  /// Serves requests until `stop` is requested, and then returns once the requests in progress are answered.
   void run(HttpHandler& handler, const std::stop_token& stop);
 
  private:

@@ -1,4 +1,4 @@
-// Escapes the values of labels.
+// Escapes label values for the Prometheus text format.
 #include "http/prometheus_text.hpp"
 
 #include <algorithm>
@@ -10,7 +10,7 @@ namespace concerto::serve {
 void PrometheusText::add_label_value(std::string_view value) {
   std::string valid;
   if (std::ranges::any_of(value, [](unsigned char byte) { return byte > 127; })) {
-    // Prometheus rejects the whole scrape for one byte that is not UTF-8.
+    // Replace invalid UTF-8, because a single invalid byte makes Prometheus reject the whole scrape.
     const std::string quoted = nlohmann::json(value).dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
     value = valid = nlohmann::json::parse(quoted).get<std::string>();
   }

@@ -18,7 +18,8 @@ class PrometheusText {
  public:
   using Labels = std::initializer_list<std::pair<std::string_view, std::string_view>>;
 
-  /// Begins the metric concerto_NAME. Without a `type`, it is a counter if the name ends in _total, and else a gauge.
+  /// Starts the metric family concerto_NAME. Without a `type`, it is a counter if the name ends in _total, and a gauge
+  /// otherwise.
   PrometheusText& family(std::string_view name, std::string_view help, std::string_view type = {}) {
     name_ = name;
     if (type.empty()) type = name.ends_with("_total") ? "counter" : "gauge";
@@ -26,7 +27,7 @@ class PrometheusText {
     return *this;
   }
 
-  /// Adds a series to the last family. `suffix` is for the parts of a histogram.
+  /// Adds a sample to the current family. `suffix` is appended to the name, such as "_bucket" for a histogram.
   template <class Number>
   void add(Number number, Labels labels = {}, std::string_view suffix = {}) {
     text_.append("concerto_").append(name_).append(suffix);

@@ -1,4 +1,4 @@
-// A thread that does a chore at regular intervals.
+// Helpers for background threads that run a task at regular intervals.
 #pragma once
 
 #include <chrono>

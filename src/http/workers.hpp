@@ -1,4 +1,4 @@
-// Threads that take the requests of clients in turn.
+// A thread pool that schedules the requests of different clients round-robin.
 #pragma once
 
 #include <algorithm>
@@ -16,18 +16,19 @@
 
 namespace concerto::serve {
 
-/// Each client's requests are taken in order, until clients give up waiting. The oldest requests would then all be
-/// answered too late, so the newest come first for a while. Thread-safe. What waits at its end is done first.
+/// Runs each client's jobs in FIFO order. When jobs start to be dropped as late, the oldest ones would all be answered
+/// too late, so the order switches to newest first for a while. Thread-safe. The destructor finishes the queued jobs.
 template <class Job>
 class Workers {
  public:
-  /// Neither may throw.
+  /// The callbacks of the pool. Neither may throw.
   struct Handlers {
-    std::function<bool(const Job&)> drop_if_late;  ///< Ends a job whose answer nobody awaits, and says so.
+    /// Ends a job whose result is no longer awaited, and returns whether it did.
+    std::function<bool(const Job&)> drop_if_late;
     std::function<void(std::vector<Job>, unsigned worker)> work;
   };
 
-  /// A thread takes up to `batch` waiting jobs at once.
+  /// Starts `count` threads. Each takes up to `batch` waiting jobs at once.
   Workers(unsigned count, std::size_t batch, Handlers handlers)
       : handlers_(std::move(handlers)), batch_(batch), idle_(count) {
     for (unsigned worker = 0; worker < count; ++worker) {

@@ -1,4 +1,4 @@
-// Host names and bearer tokens (RFC 6750).
+// Checks the Host header and the bearer token (RFC 6750) of a request.
 #include "http/access/gate.hpp"
 
 #include <algorithm>
@@ -10,7 +10,8 @@
 namespace concerto::serve {
 namespace {
 
-/// A page of any site can make its own name lead to 127.0.0.1, but a browser then sends that name.
+/// Returns whether a Host header names this machine. The check defeats DNS rebinding: any site can point its own name
+/// at 127.0.0.1, but the browser then sends that name as the host.
 bool is_name_of_loopback(std::string_view name) {
   const bool is_number = name.starts_with("127.") && name.find_first_not_of("0123456789.") == std::string_view::npos;
   return name.empty() || is_number || name == "[::1]" || name == "localhost";
@@ -65,7 +66,7 @@ void Gate::add_metrics(PrometheusText& text) const {
   if (const auto expiry = server != nullptr ? server->certificate_expiry() : std::nullopt)
     text.family("certificate_expiry_timestamp_seconds", "Time at which the TLS certificate expires.").add(*expiry);
   if (tokens == nullptr) return;
-  std::map<std::pair<std::string, Role>, std::int64_t> expiries;  // A file that was edited may repeat a name.
+  std::map<std::pair<std::string, Role>, std::int64_t> expiries;  // A hand-edited file may repeat a name.
   for (const Token& token : tokens->tokens()) {
     std::int64_t& latest = expiries[{token.name, token.role}];
     latest = std::max(latest, token.expires_s);

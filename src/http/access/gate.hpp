@@ -1,4 +1,4 @@
-// Decides who may make a request, for `concerto serve` and for the metrics of a job.
+// Authorizes HTTP requests, both for `concerto serve` and for the metrics endpoint of a job.
 #pragma once
 
 #include <string>
@@ -14,23 +14,24 @@
 namespace concerto::serve {
 
 struct Admission {
-  unsigned status = 200;    ///< 401 or 403 for a denial
-  std::string words{};      ///< the reason for a denial, or else the name of the client
-  std::string challenge{};  ///< the header WWW-Authenticate of a denial, if it has one
+  unsigned status = 200;    ///< 200 if access is granted, or else 401 or 403.
+  std::string words{};      ///< The name of the client if access is granted, or else the reason for the denial.
+  std::string challenge{};  ///< The WWW-Authenticate header of a denial, or empty.
   Role role = Role::kOperator;
 };
 
-/// Thread-safe. The server and the tokens must outlive it.
+/// The access policy of a server. Thread-safe. The server and the tokens must outlive it.
 struct Gate {
   const HttpServer* server = nullptr;
-  const TokenFile* tokens = nullptr;  ///< Without tokens, every client is an operator.
-  /// Names besides those of loopback, as host_name returns them. If there are tokens but no names, any name is allowed.
+  const TokenFile* tokens = nullptr;  ///< If this is null, every client has the operator role.
+  /// The allowed host names besides the loopback names, in the form that `host_name` returns. If the list is empty and
+  /// there are tokens, any name is allowed.
   std::vector<std::string> allowed_hosts{};
 
   [[nodiscard]] Admission admit(const HttpRequest& request, Privilege privilege) const;
-  /// Why no client can have this privilege now, or an empty string if some can.
+  /// Returns why no client can currently get this privilege, or an empty string if some client can.
   [[nodiscard]] std::string why_closed(Privilege privilege) const;
-  /// Adds the times at which the tokens and the certificate expire.
+  /// Adds the expiry times of the tokens and of the certificate to the metrics.
   void add_metrics(PrometheusText& text) const;
 };
 

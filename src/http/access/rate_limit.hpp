@@ -1,4 +1,5 @@
-// How often each client may ask: the generic cell rate algorithm (ITU-T I.371), with a burst of one second. Pure.
+// Limits the request rate of each client with the generic cell rate algorithm (ITU-T I.371), allowing a burst of one
+// second. The caller supplies the time.
 #pragma once
 
 #include <algorithm>
@@ -12,7 +13,7 @@ class RateLimit {
  public:
   using Time = std::chrono::steady_clock::time_point;
 
-  /// Requests a second; 0: any number.
+  /// `rate` is in requests per second, and 0 means no limit.
   explicit RateLimit(unsigned rate) : interval_(rate == 0 ? Time::duration::zero() : Time::duration(kBurst) / rate) {}
 
   [[nodiscard]] bool admits(const std::string& client, Time now) {
@@ -31,7 +32,8 @@ class RateLimit {
   static constexpr std::chrono::seconds kBurst{1};
   Time::duration interval_;
   Time forget_at_;
-  std::unordered_map<std::string, Time> due_;  ///< when each would be done at the rate
+  /// For each client, when its past requests would be finished at the allowed rate.
+  std::unordered_map<std::string, Time> due_;
 };
 
 }  // namespace concerto::serve

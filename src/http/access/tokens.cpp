@@ -1,4 +1,4 @@
-// Digests are compared, so the time of a comparison tells nothing of a token.
+// Implements token files. Lookups compare digests, so their timing reveals nothing about a secret token.
 #include "http/access/tokens.hpp"
 
 #include <algorithm>

@@ -1,6 +1,8 @@
-// Bearer tokens of `concerto serve`. Their file has no secret, only a line for each:
+// The bearer tokens of `concerto serve`. The token file holds only digests and no secrets, with one line per token:
 //
-//   NAME ROLE EXPIRES SHA-256      seconds since 1970; hexadecimal digits. Empty lines and those after # do not count.
+//   NAME ROLE EXPIRES SHA-256
+//
+// EXPIRES is in seconds since 1970, and SHA-256 is hexadecimal. Empty lines and lines that start with # are ignored.
 #pragma once
 
 #include <cstdint>
@@ -18,34 +20,34 @@
 namespace concerto::serve {
 
 struct Token {
-  std::string name;  ///< as is_job_name has it
+  std::string name;  ///< The client's name. It must satisfy `is_job_name`.
   Role role = Role::kReader;
   std::int64_t expires_s = 0;
   std::string digest;
   friend bool operator==(const Token&, const Token&) = default;
 };
 
-/// 256 bits that nobody can guess, as one word.
+/// Generates a new secret token from 256 random bits, as a string without spaces.
 [[nodiscard]] std::string draw_token();
 [[nodiscard]] std::string digest_of_token(std::string_view secret);
 
 [[nodiscard]] std::string format_tokens(const std::vector<Token>& tokens);
-/// Error{kBadInput} naming `where` and the line.
+/// Parses the contents of a token file. Throws Error{kBadInput}, naming `where` and the line, if a line is invalid.
 [[nodiscard]] std::vector<Token> parse_tokens(std::string_view text, const std::string& where);
-/// Also where it is missing, or all users may write it.
+/// Reads a token file. Throws Error{kBadInput} if it is missing, writable by all users, or invalid.
 [[nodiscard]] std::vector<Token> read_tokens(const std::filesystem::path& file);
 
-/// The token in the value of a header Authorization, or nothing if its scheme is not Bearer.
+/// Returns the token in the value of an Authorization header, or nullopt if the scheme is not Bearer.
 [[nodiscard]] std::optional<std::string_view> bearer_token(std::string_view authorization);
 
-/// What a file says now. Thread-safe.
+/// The tokens of a file, which can be reloaded while the server runs. Thread-safe.
 class TokenFile {
  public:
-  /// The errors of read_tokens.
+  /// Reads the file. Throws the errors of `read_tokens`.
   TokenFile(std::filesystem::path file, Log log, AuditSink audit);
-  /// Reads it anew. While that fails no token is good.
+  /// Reads the file again. If that fails, all tokens are rejected until a later reload succeeds.
   void reload();
-  /// Of the value of a header Authorization; expired ones too.
+  /// Looks up the token in the value of an Authorization header. Expired tokens are returned too.
   [[nodiscard]] std::optional<Token> find(std::string_view authorization) const;
   [[nodiscard]] std::vector<Token> tokens() const;
 
@@ -57,7 +59,7 @@ class TokenFile {
   AuditSink audit_;
   std::string trouble_;
   mutable std::mutex mutex_;
-  std::vector<Token> tokens_;  ///< by digest
+  std::vector<Token> tokens_;  ///< Sorted by digest.
 };
 
 }  // namespace concerto::serve
