@@ -1,4 +1,4 @@
-// Folds reports and membership views into a state, a learning curve and timelines.
+// Aggregates progress reports and membership views into a state, a learning curve and timelines.
 #include "monitor/job_history.hpp"
 
 #include <algorithm>
@@ -8,12 +8,13 @@ namespace concerto::monitor {
 namespace {
 
 constexpr std::size_t kMostCurvePoints = 600;
-constexpr std::size_t kMostTimelinePoints = 6'000;  // of all workers together
+constexpr std::size_t kMostTimelinePoints = 6'000;  // The total for all workers.
 constexpr std::size_t kMostFormerWorkers = 64;
 constexpr std::size_t kMostEvents = 500;
 constexpr std::size_t kSamplesAwaited = 8;
 
-/// Keeps the last element, and the first in each of `parts` equal parts of the range of `position`.
+/// Downsamples `all`. Divides the range of `position` into `parts` equal intervals, and keeps the first element of each
+/// as well as the very last element.
 template <class Container, class Position>
 void thin_out(Container& all, std::size_t parts, const Position& position) {
   const double first = position(*all.begin());
@@ -41,7 +42,7 @@ void compare_workers(JobState& state) {
   }
   if (paces.size() < 2) return;
   std::ranges::sort(paces);
-  const std::size_t middle = (paces.size() - 2) / 2;  // among the others
+  const std::size_t middle = (paces.size() - 2) / 2;  // The median's index once one worker is left out.
   for (std::size_t k = 0; k < state.workers.size(); ++k) {
     const double pace = state.workers[k].progress.pace;
     if (pace > 0.0) state.workers[k].slowdown = pace / paces[pace > paces[middle] ? middle : middle + 1];
@@ -82,8 +83,8 @@ void JobHistory::take(WorkerProgress progress) {
   if (known != workers_.end() &&
       (known->second.incarnation > life.second || (is_known && known->second.time >= progress.time)))
     return;
-  // The view that has this worker may still be on its way, but the run's state must not come from one that was
-  // replaced.
+  // Accept the run's progress only from a current member, because that of a replaced worker is outdated. The first
+  // report is an exception, because the view that includes its worker may not have arrived yet.
   const bool may_be_first = !roster_ || !run_ || is_member(life);
   if (progress.run && may_be_first) take_run(*std::move(progress.run), progress.time);
   if (progress.sketch) take_sketch(life, *progress.sketch);
@@ -105,7 +106,7 @@ void JobHistory::take_run(RunProgress run, double time) {
     run.epoch_seconds = run_->epoch_seconds;
     run.epoch_time = run_->epoch_time;
   }
-  curve_.erase(curve_.upper_bound(run.epoch), curve_.end());  // after a rollback
+  curve_.erase(curve_.upper_bound(run.epoch), curve_.end());  // Drop the epochs that a rollback has undone.
   for (const EpochPoint& point : std::exchange(run.points, {})) take(point);
   if (!run.level.empty() && (levels_.empty() || levels_.back().second != run.level))
     append_bounded(levels_, {time, run.level});
@@ -115,7 +116,7 @@ void JobHistory::take_run(RunProgress run, double time) {
 
 void JobHistory::take_sketch(const Life& life, const ReplicaSketch& sketch) {
   if (!roster_) return;
-  // The numbers start again after a rollback.
+  // Sample numbers restart after a rollback, so drop this worker's samples with higher numbers.
   std::erase_if(sketches_, [&](const auto& one) { return one.first > sketch.sample && one.second.contains(life); });
   std::map<Life, ReplicaSketch>& of_sample = sketches_[sketch.sample];
   of_sample[life] = sketch;

@@ -1,4 +1,5 @@
-// What is known about a run, from its workers' reports and its membership views. It has no clock, thread or store.
+// Aggregates the workers' progress reports and the membership views into the state and history of a run. It owns no
+// clock, thread or store connection.
 #pragma once
 
 #include <cstdint>
@@ -16,8 +17,8 @@
 namespace concerto::monitor {
 
 struct WorkerState {
-  WorkerProgress progress;         ///< without `run` and `sketch`
-  std::optional<double> slowdown;  ///< its pace divided by the median of the other workers'
+  WorkerProgress progress;         ///< The latest report, without `run` and `sketch`.
+  std::optional<double> slowdown;  ///< The worker's pace divided by the median pace of the other workers.
   std::uint32_t restarts = 0;
 };
 
@@ -26,15 +27,15 @@ struct JobState {
   std::string job;
   std::string stage;
   std::size_t members = 0;
-  std::vector<WorkerState> workers{};     ///< the members that have reported, by rank
-  std::optional<std::size_t> slowest{};   ///< a position in `workers`
-  std::optional<RunProgress> run{};       ///< without points
-  std::optional<EpochPoint> evaluated{};  ///< the newest
+  std::vector<WorkerState> workers{};     ///< The members that have reported, ordered by rank.
+  std::optional<std::size_t> slowest{};   ///< The index of the slowest worker in `workers`.
+  std::optional<RunProgress> run{};       ///< The progress of the whole run, without `points`.
+  std::optional<EpochPoint> evaluated{};  ///< The latest evaluated epoch.
   std::optional<double> consistency{};
   std::map<RosterChange, std::uint32_t> changes{};
 
   [[nodiscard]] std::optional<double> interactions_per_second() const;
-  /// Unless training stops early.
+  /// Estimates the remaining training time, assuming that training does not stop early.
   [[nodiscard]] std::optional<double> seconds_left() const;
 };
 
@@ -45,20 +46,21 @@ struct TimelinePoint {
 };
 
 struct JobEvent {
-  std::optional<double> time;  ///< nothing if it happened before this history began
+  std::optional<double> time;  ///< Unset if the event happened before monitoring began.
   RosterChange change = RosterChange::kFounded;
   std::string description;
 };
 
-/// Its memory is bounded, because it drops points as a run grows longer.
+/// The learning curve, worker timelines and membership changes of a run. Its memory is bounded, because it drops points
+/// as the run grows longer.
 class JobHistory {
  public:
   using Life = std::pair<Rank, Incarnation>;
 
-  /// `stage` holds until there is a membership view. Without any, the run is that of one process.
+  /// `stage` is reported until the first membership view arrives. A single-process run never has a view.
   JobHistory(std::string job, std::string stage) : job_(std::move(job)), stage_(std::move(stage)) {}
 
-  /// Views must come in order, and may be repeated.
+  /// Adds a membership view. Views must arrive in order, and repeated ones are ignored.
   void take(const Roster& roster, std::optional<double> time);
   void take(WorkerProgress progress);
   void take(const EpochPoint& point);
@@ -67,7 +69,7 @@ class JobHistory {
   [[nodiscard]] JobState state() const;
   [[nodiscard]] const std::map<std::uint32_t, EpochPoint>& curve() const noexcept { return curve_; }
   [[nodiscard]] const std::map<Life, std::vector<TimelinePoint>>& timelines() const noexcept { return timelines_; }
-  /// When each consistency level was first reported.
+  /// Returns each change of the consistency level, with the time at which it was first reported.
   [[nodiscard]] const std::deque<std::pair<double, std::string>>& levels() const noexcept { return levels_; }
   [[nodiscard]] const std::deque<JobEvent>& events() const noexcept { return events_; }
 
@@ -81,10 +83,12 @@ class JobHistory {
   std::string stage_;
   std::optional<Roster> roster_;
   std::map<Rank, WorkerProgress> workers_;
-  std::map<Rank, std::pair<std::uint32_t, bool>> restarts_;  ///< and whether the worker is lost now
+  /// Each worker's restart count, and whether it is currently lost.
+  std::map<Rank, std::pair<std::uint32_t, bool>> restarts_;
   std::map<RosterChange, std::uint32_t> changes_;
   std::optional<RunProgress> run_;
-  std::map<std::uint64_t, std::map<Life, ReplicaSketch>> sketches_;  ///< of the last few samples
+  /// The sketches of the last few samples, by sample number.
+  std::map<std::uint64_t, std::map<Life, ReplicaSketch>> sketches_;
   std::optional<double> consistency_;
   std::map<std::uint32_t, EpochPoint> curve_;
   std::map<Life, std::vector<TimelinePoint>> timelines_;

@@ -1,4 +1,4 @@
-// Names and help texts of a job's metrics.
+// Defines the names and help texts of a job's Prometheus metrics.
 #include "monitor/job_metrics.hpp"
 
 #include <algorithm>

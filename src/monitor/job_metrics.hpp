@@ -1,4 +1,4 @@
-// The state of a run as metrics for Prometheus. docs/monitoring.md lists them.
+// Exports the state of a run as Prometheus metrics. docs/monitoring.md lists them.
 #pragma once
 
 #include "http/prometheus_text.hpp"
@@ -6,7 +6,7 @@
 
 namespace concerto::monitor {
 
-/// `now` is in seconds since 1970. A value that is not known yet has no series.
+/// Adds the metrics to `text`, omitting values that are not known yet. `now` is in seconds since 1970.
 void write_metrics(const JobState& state, double now, serve::PrometheusText& text);
 
 }  // namespace concerto::monitor

@@ -1,4 +1,4 @@
-// A run's state and history as JSON.
+// Serializes the state and history of a run as JSON.
 #include "monitor/job_page.hpp"
 
 #include <algorithm>

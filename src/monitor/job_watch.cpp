@@ -1,4 +1,5 @@
-// A listing and then a watch for each kind of key, and both again after a failure.
+// Implements `JobWatch`. For each key prefix, a thread lists the keys and then watches them, and starts over after a
+// failure.
 #include "monitor/job_watch.hpp"
 
 #include <chrono>
@@ -38,7 +39,7 @@ void JobWatch::take(const StoreEntry& entry, bool is_news) {
   }
 }
 
-/// Returns true once it is stopped, and false after a failure.
+/// Lists and then watches the keys with this prefix. Returns true when a stop is requested, and false after a failure.
 bool JobWatch::follow_keys(Store& store, std::string_view prefix, const std::stop_token& stop) {
   const Result<Store::Listing> listing = store.list(prefix);
   if (!listing) return false;

@@ -1,4 +1,4 @@
-// A JobHistory for several threads, which can follow a job's store.
+// A thread-safe wrapper of `JobHistory` that can keep itself up to date from a job's key-value store.
 #pragma once
 
 #include <mutex>
@@ -17,16 +17,18 @@ class JobWatch {
  public:
   JobWatch(std::string job, std::string stage) : history_(std::move(job), std::move(stage)) {}
 
-  /// Calls `use` with the history, while no other thread has it.
+  /// Calls `use` with the history while holding the lock, and returns its result.
   template <class Use>
   auto with(const Use& use) {
     const std::scoped_lock lock(mutex_);
     return use(history_);
   }
 
-  /// From now on, two threads read what the workers write to `store`, which must outlive this. Call it once.
+  /// Starts two threads that watch `store` for membership views and progress reports. `store` must outlive this object.
+  /// Call it only once.
   void follow(Store& store);
-  /// Reads the reports that may not have arrived yet. Does nothing if the store does not answer.
+  /// Reads the current views and reports directly, in case the watches lag behind. Gives up if the store does not
+  /// respond.
   void catch_up(Store& store);
 
  private:

@@ -1,4 +1,4 @@
-// Every answer comes from memory, so a scrape never waits for the store or for a worker.
+// Implements `MetricsServer`. All responses come from memory, so a scrape never waits for the store or for a worker.
 #include "monitor/metrics_server.hpp"
 
 #include <optional>
@@ -49,7 +49,7 @@ class MetricsServer::Impl final : public serve::HttpHandler {
     if (!options.tokens.empty()) gate_.tokens = &tokens_.emplace(options.tokens, log_, AuditSink());
   }
 
-  /// Only a `watch` gives a page.
+  /// Starts the server threads. The progress page is served only if `watch` is not null.
   void serve(JobWatch* watch, std::function<void(serve::PrometheusText&)> write) {
     watch_ = watch;
     write_ = std::move(write);
@@ -58,7 +58,7 @@ class MetricsServer::Impl final : public serve::HttpHandler {
     serving_ = std::jthread([this](const std::stop_token& stop) {
       try {
         server_.run(*this, stop);
-      } catch (const std::exception& error) {  // Training matters more.
+      } catch (const std::exception& error) {  // A failure here must not stop the training.
         log_.warn(fmt::format("metrics are no longer served: {}", error.what()));
       }
     });

@@ -1,4 +1,5 @@
-// Serves a run's /metrics, and on loopback its live page, for the launcher and for training in one process.
+// Serves the /metrics endpoint of a run and, on a loopback address, its live progress page. Both the launcher and
+// single-process training use it.
 #pragma once
 
 #include <functional>
@@ -13,7 +14,7 @@
 namespace concerto::monitor {
 
 struct MetricsOptions {
-  std::string listen;  ///< "HOST:PORT", or a port of 127.0.0.1; empty: nothing is served
+  std::string listen;  ///< "HOST:PORT", or just a port on 127.0.0.1. Empty disables the server.
   std::string certificate;
   std::string private_key;
   std::string tokens;
@@ -34,15 +35,16 @@ struct MetricsOptions {
 
 class MetricsServer {
  public:
-  /// Takes the port; connections wait until serve(). Throws Error{kIo} if the port is taken, and otherwise kBadInput.
+  /// Binds the port. Connections wait until `serve` is called. Throws Error{kIo} if the port cannot be bound, and
+  /// Error{kBadInput} for invalid options.
   MetricsServer(const MetricsOptions& options, Log log);
   ~MetricsServer();
   MetricsServer(const MetricsServer&) = delete;
   MetricsServer& operator=(const MetricsServer&) = delete;
 
-  /// Logs the address, and answers on a thread of its own. `watch` must outlive this. Call it once.
+  /// Logs the address and starts serving on a background thread. `watch` must outlive this object. Call it only once.
   void serve(JobWatch& watch);
-  /// The same for other metrics, without a page.
+  /// Starts serving the metrics that `write` produces on a background thread, without a progress page.
   void serve(std::function<void(serve::PrometheusText&)> write);
 
  private:

@@ -1,4 +1,5 @@
-// Progress as MessagePack arrays without names, because etcd keeps every version of a key until it is compacted.
+// Encodes progress reports as MessagePack arrays without field names. They must be small, because etcd keeps every
+// version of a key until it is compacted.
 #include "monitor/progress.hpp"
 
 #include <chrono>
@@ -51,7 +52,7 @@ Record record_of(T& value) {
   return record;
 }
 
-/// Fields that a later version appends are ignored.
+/// Decodes `record` into `value`. Extra trailing fields, which a later version may add, are ignored.
 template <class T>
 void read_record(const Record& record, T& value) {
   if constexpr (kHasFields<T>) {
@@ -80,7 +81,7 @@ std::string encode_progress(const WorkerProgress& progress) {
 }
 
 std::optional<WorkerProgress> parse_progress(std::string_view text) {
-  constexpr std::size_t kMostBytes = 8'192;  // The parser recurses once for each level of nesting.
+  constexpr std::size_t kMostBytes = 8'192;  // Bounds the recursion of the parser on deeply nested input.
   if (text.size() > kMostBytes) return std::nullopt;
   try {
     WorkerProgress progress;

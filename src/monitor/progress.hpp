@@ -1,4 +1,5 @@
-// What each worker tells about its progress. In a job, it writes this to the store. Times are in seconds since 1970.
+// The progress report of a worker, which it writes to the store in a distributed job. Points in time are in seconds
+// since 1970.
 #pragma once
 
 #include <cstdint>
@@ -16,27 +17,29 @@ namespace concerto::monitor {
 
 using NamedValues = std::vector<std::pair<std::string, double>>;
 
-/// An epoch that was evaluated.
+/// The loss and the metrics of an evaluated epoch.
 struct EpochPoint {
   std::uint32_t epoch = 0;
   std::optional<double> loss{};
   NamedValues test{};
   NamedValues validation{};
-  bool is_sampled = false;  ///< whether the ranking metrics of `test` are of a sample of the users
+  bool is_sampled = false;  ///< Whether the ranking metrics in `test` come from a sample of the users.
   bool operator==(const EpochPoint&) const = default;
 };
 
-/// The run as a whole, which only the first worker reports.
+/// The progress of the run as a whole, which only the coordinator reports.
 struct RunProgress {
-  std::uint32_t epoch = 0;  ///< the last complete one
+  std::uint32_t epoch = 0;  ///< The last complete epoch.
   std::uint32_t epochs = 0;
   std::uint64_t interactions = 0;
-  double epoch_seconds = 0.0;    ///< of the last few epochs, with their evaluation; 0: unknown
-  double epoch_time = 0.0;       ///< of the last epoch's end, or of the start of training
-  double checkpoint_time = 0.0;  ///< likewise; 0: the run writes no checkpoints
-  std::string level{};           ///< empty for one process
+  double epoch_seconds = 0.0;  ///< The mean duration of recent epochs, with evaluation, or 0 if unknown.
+  double epoch_time = 0.0;     ///< When the last epoch ended, or else when training began.
+  /// When the last checkpoint was written, or else when training began. It is 0 if the run writes no checkpoints.
+  double checkpoint_time = 0.0;
+  std::string level{};  ///< The consistency level, or empty for a single process.
   bool is_synchronous = true;
-  std::vector<EpochPoint> points{};  ///< some of those since the last report, and always the newest
+  /// Some of the epochs evaluated since the last report, always including the latest.
+  std::vector<EpochPoint> points{};
   bool operator==(const RunProgress&) const = default;
 };
 
@@ -47,7 +50,7 @@ struct WorkerProgress {
   double time = 0.0;
   double compute_seconds = 0.0;
   double waiting_seconds = 0.0;
-  double pace = 0.0;  ///< recent compute time for a unit of work, which is the same on all workers; 0: unknown
+  double pace = 0.0;  ///< Recent compute seconds per unit of work, or 0 if unknown. All workers use the same unit.
   std::uint32_t staleness = 0;
   std::uint64_t bytes_sent = 0;
   std::uint64_t resident_bytes = 0;
@@ -61,7 +64,7 @@ inline constexpr std::string_view kProgressName = "/progress";
 [[nodiscard]] std::string progress_key(Rank rank);
 
 [[nodiscard]] std::string encode_progress(const WorkerProgress& progress);
-/// Returns nothing for other text.
+/// Decodes the output of `encode_progress`. Returns nullopt for invalid input.
 [[nodiscard]] std::optional<WorkerProgress> parse_progress(std::string_view text);
 
 [[nodiscard]] double seconds_since_1970() noexcept;

@@ -1,4 +1,5 @@
-// Each value goes to one bucket with one sign, drawn from a generator that the sample's number seeds.
+// Implements the count sketch. Each value is added to a random bucket with a random sign. The generator is seeded with
+// the sample's number, so all workers make the same choices.
 #include "monitor/replica_sketch.hpp"
 
 #include <algorithm>

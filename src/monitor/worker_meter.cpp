@@ -1,4 +1,4 @@
-// Rates are averages over a short window, so that they follow a worker that slows down.
+// Implements `WorkerMeter`. Rates are averaged over a short window, so that they react when a worker slows down.
 #include "monitor/worker_meter.hpp"
 
 #include <algorithm>
@@ -65,7 +65,7 @@ void WorkerMeter::sampled(const ReplicaSketch& sketch) {
 void WorkerMeter::finished_epoch(EpochPoint point, std::uint32_t last_epoch) {
   const std::scoped_lock lock(mutex_);
   const Clock::time_point now = Clock::now();
-  if (point.epoch <= run_.epoch) {  // after a rollback
+  if (point.epoch <= run_.epoch) {  // The run was rolled back.
     epoch_ends_.clear();
     std::erase_if(run_.points, [&](const EpochPoint& other) { return other.epoch >= point.epoch; });
   }

@@ -1,4 +1,4 @@
-// Collects a worker's measurements from the threads that train, and reports them from a thread of its own.
+// Collects a worker's measurements from the training threads, so that a separate thread can report them.
 #pragma once
 
 #include <chrono>
@@ -15,26 +15,27 @@
 
 namespace concerto::monitor {
 
-/// Thread-safe. Only report_until waits.
+/// Accumulates the progress report of one worker. Thread-safe. Only `report_until` blocks.
 class WorkerMeter {
  public:
-  /// Training begins now.
+  /// Takes the current time as the start of training.
   WorkerMeter(std::uint32_t epochs, std::uint64_t interactions);
 
-  /// A step has ended that computed for `seconds`. The rest of the time since the last step counts as waiting.
+  /// Records a step that computed for `seconds`. The rest of the time since the previous step counts as waiting.
   void computed(double seconds);
-  /// A pass over this worker's rows has ended, and `work` is its size in a unit that all workers share.
+  /// Records the end of a pass over this worker's rows. `work` is its size, in a unit that all workers share.
   void passed(double work);
   void sent(std::uint64_t bytes);
   void read_with_staleness(std::uint32_t sweeps);
   void sampled(const ReplicaSketch& sketch);
-  /// `last_epoch` replaces the planned number of epochs, unless it is 0.
+  /// Records the end of an epoch. A nonzero `last_epoch` replaces the planned number of epochs.
   void finished_epoch(EpochPoint point, std::uint32_t last_epoch = 0);
 
-  /// Always has `run`. The points of epochs are given out once, except for the newest.
+  /// Returns the current report, in which `run` is always set. Each evaluated epoch appears in only one report, except
+  /// that the latest one is repeated.
   [[nodiscard]] WorkerProgress take();
-  /// Calls `report` after each pass, epoch or sample, and otherwise every few seconds. The calls are at least
-  /// `shortest_pause` apart, and up to two seconds in a run that has lasted for minutes.
+  /// Until `stop` is requested, calls `report` after each pass, epoch or sample, and otherwise every few seconds. The
+  /// calls are at least `shortest_pause` apart. That minimum grows with the age of the run, up to two seconds.
   void report_until(const std::stop_token& stop, std::chrono::milliseconds shortest_pause,
                     const std::function<void()>& report);
 
@@ -49,8 +50,10 @@ class WorkerMeter {
   RunProgress run_;
   std::optional<Clock::time_point> last_step_;
   double work_ = 0.0;
-  std::deque<std::pair<double, double>> passes_{{0.0, 0.0}};            ///< compute time and work up to the last few
-  std::deque<std::pair<std::uint32_t, Clock::time_point>> epoch_ends_;  ///< of the last few
+  /// The cumulative compute time and work at the ends of the last few passes.
+  std::deque<std::pair<double, double>> passes_{{0.0, 0.0}};
+  /// The numbers and end times of the last few epochs.
+  std::deque<std::pair<std::uint32_t, Clock::time_point>> epoch_ends_;
   Clock::time_point began_ = Clock::now();
 };
 

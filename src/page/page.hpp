@@ -1,4 +1,4 @@
-// Puts data into an HTML page. This folder also has the style and the script that all pages share.
+// Embeds JSON data in an HTML template. This folder also has the style sheet and the script that all pages share.
 #pragma once
 
 #include <string>
@@ -6,7 +6,8 @@
 
 namespace concerto {
 
-/// Replaces {{data}}, which is in a script element, so that no text in the JSON can end that element.
+/// Replaces {{data}} in the template by `json`. The slot is inside a script element, so each "<" is escaped to keep the
+/// JSON from closing that element.
 [[nodiscard]] inline std::string page_with_data(std::string_view skeleton, std::string_view json) {
   constexpr std::string_view kSlot = "{{data}}";
   const std::size_t slot = skeleton.find(kSlot);

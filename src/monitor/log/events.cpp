@@ -1,4 +1,4 @@
-// Events as JSON. Bytes that are not UTF-8, as in some file names, are replaced.
+// Implements the text and JSON log formats. In JSON, invalid UTF-8, as in some file names, is replaced.
 #include "monitor/log/events.hpp"
 
 #include <algorithm>
