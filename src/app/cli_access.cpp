@@ -1,4 +1,4 @@
-// The commands by which models and jobs are reached, and kept from those who may not.
+// The options and help texts of the commands for serving, job control and security: job, serve, token, audit and key.
 #include "app/cli_options.hpp"
 
 namespace concerto::cli {

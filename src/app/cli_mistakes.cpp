@@ -18,7 +18,7 @@ namespace {
 
 struct OptionSynonym {
   std::string_view given;
-  std::string_view option;  ///< It is suggested only if the command has it.
+  std::string_view option;  ///< The option to suggest, provided that the command has it.
   std::string_view value;
 };
 
@@ -55,7 +55,8 @@ std::string command_hint(const std::string& word, const std::vector<std::string>
   return meant.empty() ? fmt::format("; the commands are {}", fmt::join(known, ", ")) : question(meant);
 }
 
-/// In a command with --set, `name` may also stand for a key. The help of a flag for a key ends with that key.
+/// Returns a suggestion for the unknown option `name`, or an empty string. If the command has --set, `name` may also
+/// mean a configuration key. The flag for such a key is found by its help text, which ends with the key.
 std::string option_hint(const CLI::App& command, const std::string& name, const std::vector<std::string>& known) {
   for (const OptionSynonym& one : kOptionSynonyms) {
     if (one.given != name || command.get_option_no_throw(std::string(one.option)) == nullptr) continue;

@@ -1,4 +1,4 @@
-// Explains a command line that names a command or an option that does not exist.
+// Builds the error message for a command line with an unknown command or option.
 #pragma once
 
 #include <string>
@@ -8,8 +8,8 @@
 
 namespace concerto::cli {
 
-/// Returns a message with the unknown word and what it may have meant, or an empty string if all words are known. CLI11
-/// itself may report another problem first, such as a missing argument.
+/// Returns a message that names the unknown command or option and suggests a correction, or an empty string if all are
+/// known. This check is separate because CLI11 may report another problem first, such as a missing argument.
 [[nodiscard]] std::string unknown_word(const CLI::App& program, const std::vector<std::string>& words);
 
 }  // namespace concerto::cli

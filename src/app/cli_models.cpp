@@ -6,7 +6,8 @@
 namespace concerto::cli {
 namespace {
 
-/// Commas are left to the command, which knows the ids that have some.
+/// Adds an option for a list of ids. The command splits it at commas later, because only it knows which ids contain
+/// one.
 CLI::Option* add_ids(CLI::App& command, const char* name, std::vector<std::string>& ids, const char* side) {
   const std::string help =
       fmt::format("{} ids separated by commas, or all. Repeat the option for ids that contain commas", side);
@@ -34,7 +35,7 @@ void add_list_output(CLI::App& command, ListArguments& list) {
       ->type_name("FILE");
 }
 
-/// Adds the options that `recommend` and `similar` share. `ids` says what gets the fallback.
+/// Adds the options that `recommend` and `similar` share. `ids` is "users" or "items", for the help of --fallback.
 void add_item_lists(CLI::App& command, ItemListArguments& arguments, const char* ids) {
   add_list_options(command, arguments);
   command

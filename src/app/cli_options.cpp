@@ -1,4 +1,4 @@
-// See cli_options.hpp.
+// Defines the validators and options that several commands share.
 #include "app/cli_options.hpp"
 
 #include <array>

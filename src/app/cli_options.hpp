@@ -19,15 +19,16 @@ inline constexpr std::uint64_t kMost64 = std::numeric_limits<std::uint64_t>::max
 inline constexpr const char* kModelHelp = "Model directory, or MODEL@VERSION";
 inline constexpr const char* kMinValueHelp = "Drop interactions with a value below this number";
 
-/// Digits alone: CLI11 wraps a negative number around and prints limits of types.
+/// Returns a validator for an unsigned integer in this range. CLI11's own check would wrap negative numbers around, and
+/// print the limits of the C++ type.
 [[nodiscard]] CLI::Validator whole(std::uint64_t lowest, std::uint64_t highest);
-/// A number for which `holds` is true; `limits` says the same in words.
+/// Returns a validator for a finite number for which `holds` is true. `limits` describes that condition in errors.
 [[nodiscard]] CLI::Validator real(bool (*holds)(double), const char* limits);
 [[nodiscard]] CLI::Validator any_number();
 
-/// How text files are laid out, where that is not found by itself.
+/// Adds the options that describe the layout of input files, for cases in which it is not detected automatically.
 void add_layout(CLI::App& command, const char* format_option, DataConfig& files);
-/// The same options as flags for the keys of the table [data].
+/// Adds the options for the layout of input files as flags that set configuration keys in the section [data].
 void add_layout(CLI::App& command, std::vector<config::KeyFlag>& flags);
 /// Adds an option that sets a configuration key.
 CLI::Option* add_key_flag(CLI::App& command, const char* flag, const char* key, const std::string& help,
@@ -37,14 +38,15 @@ void add_threads(CLI::App& command, ComputeConfig& compute);
 void add_backend(CLI::App& command, ComputeConfig& compute);
 void add_min_count(CLI::App& command, std::uint32_t& count);
 void add_catalog(CLI::App& command, CatalogArguments& catalog);
-/// Adds all ListOptions but the overlap, which similar items lack.
+/// Adds the options for all of `ListOptions` except --overlap, which does not apply to similar items.
 void add_list_options(CLI::App& command, ListOptions& options);
 void add_overlap(CLI::App& command, double& overlap);
-/// --events takes either weights or a store. This renames it to --event-store where it has a store.
+/// Rewrites --events to --event-store if its value looks like an event store. --events accepts either that or event
+/// weights.
 [[nodiscard]] std::vector<std::string> with_event_store_named(std::vector<std::string> words);
 void add_strict(CLI::App& command, bool& is_strict);
 
-// cli_training.cpp
+// These are defined in cli_training.cpp.
 void add_inspect(CLI::App& program, InspectArguments& arguments);
 void add_prepare(CLI::App& program, PrepareArguments& arguments);
 void add_synth(CLI::App& program, SynthArguments& arguments);
@@ -56,7 +58,7 @@ void add_doctor(CLI::App& program, DoctorArguments& arguments);
 void add_bench(CLI::App& program, BenchArguments& arguments);
 void add_bench_page(CLI::App& program, BenchPageArguments& arguments);
 
-// cli_models.cpp
+// These are defined in cli_models.cpp.
 void add_recommend(CLI::App& program, RecommendArguments& arguments);
 void add_similar(CLI::App& program, SimilarArguments& arguments);
 void add_audience(CLI::App& program, AudienceArguments& arguments);
@@ -68,7 +70,7 @@ void add_cold_rows_command(CLI::App& program, AddArguments& arguments);
 void add_update(CLI::App& program, UpdateArguments& arguments);
 void add_versions(CLI::App& program, VersionsArguments& arguments);
 
-// cli_access.cpp
+// These are defined in cli_access.cpp.
 void add_job(CLI::App& program, JobArguments& arguments);
 void add_serve(CLI::App& program, ServeArguments& arguments);
 void add_token(CLI::App& program, TokenArguments& arguments);

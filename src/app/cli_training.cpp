@@ -17,7 +17,7 @@ constexpr const char* kSplitByHelp =
 
 constexpr const char* kMaxValueHelp = "Drop interactions with a value above this number";
 
-/// Replaces a size with a unit by its bytes. Returns what is wrong with `text`, if anything.
+/// Replaces a size such as "1GiB" by its number of bytes. Returns an error message, or an empty string on success.
 std::string size_to_bytes(std::string& text) {
   if (whole(0, kMost64)(text).empty()) return {};
   const std::optional<std::uint64_t> bytes = bytes_of_size(text);

@@ -1,4 +1,4 @@
-// `concerto serve`, `token`, `audit` and `key`: what they are given. Each throws Error when it cannot do its job.
+// The arguments and entry points of `concerto serve`, `token`, `audit` and `key`. Each command throws Error on failure.
 #pragma once
 
 #include <cstdint>
@@ -12,7 +12,7 @@
 namespace concerto {
 
 struct ServeArguments {
-  std::string source;  ///< a model, or the name of a job
+  std::string source;  ///< The path of a model, or the name of a job.
   JobPlace job;
   std::string listen = "127.0.0.1:8080";
   std::string certificate;
@@ -20,14 +20,16 @@ struct ServeArguments {
   std::string tokens;
   std::vector<std::string> allowed_hosts;
   std::string audit_log;
-  std::string exclude;  ///< as in RecommendArguments, like the next five
+  std::string exclude;  ///< This and the next five fields mean the same as in `RecommendArguments`.
   std::string items_file;
   std::string exclude_items_file;
   std::uint32_t min_count = 1;
   bool include_seen = false;
   DataConfig files = as_in_training();
   ComputeConfig compute;
-  std::string cache;  ///< "1GiB"; empty: a whole model, or that much for a job's users
+  /// The memory for factors, such as "1GiB". If it is empty, a model is loaded completely, and a job's user factors get
+  /// 1 GiB.
+  std::string cache;
   std::string snapshots;
   std::string refresh = "1s";
   std::string most_body = "1MiB";
@@ -35,7 +37,7 @@ struct ServeArguments {
   std::uint32_t most_connections = 1'024;
   std::uint32_t rate = 10'000;
   std::string time_limit = "10s";
-  std::string drain_delay;  ///< empty: none
+  std::string drain_delay;  ///< How long to keep serving after SIGTERM. Empty means no delay.
   CatalogArguments catalog;
   double overlap = 1.0;
   std::string event_store;
@@ -50,7 +52,7 @@ struct TokenArguments {
   std::string name;
   std::string role = "reader";
   std::string expires = "90 days";
-  std::string out;  ///< new: a file for the token; empty: it is printed
+  std::string out;  ///< For the action new, the file to write the token to, or empty to print it.
 };
 void run_token(const TokenArguments& arguments, Console& console);
 
@@ -64,10 +66,10 @@ void run_audit(const AuditArguments& arguments, Console& console);
 struct KeyArguments {
   std::string action;
   std::vector<std::string> paths;
-  std::string to;  ///< change: the source of the new key
+  std::string to;  ///< For the action change, where to read the new key from.
 };
 void run_key(const KeyArguments& arguments, Console& console);
-/// Of a folder of stored files.
+/// Logs a warning if a model, prepared or checkpoint directory contains unencrypted files.
 void warn_of_plain_files(const std::string& folder, const Log& log);
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// `concerto audit verify LOG`: is every record as it was written, and is none missing?
+// `concerto audit verify LOG`: checks that no record of an audit log was changed or removed.
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
@@ -16,7 +16,8 @@ void require_audit_file(const std::string& path, const char* what) {
   throw Error(ErrorCode::kBadInput, "no such file: " + path, what);
 }
 
-/// Of a report; or of the output of `job status --json` or `serve`, whose last line has it.
+/// Reads the audit log's signed head from a run's report, or from the last line of the output of `job status --json` or
+/// `serve`.
 AuditHead head_in_report(const std::string& path) {
   require_audit_file(path, "--report");
   const std::string text = read_file(path);

@@ -1,4 +1,4 @@
-// Publishing for the commands that compute a model from a stored one.
+// Handles write conflicts for the commands that derive a new model from a saved one.
 #pragma once
 
 #include <functional>
@@ -10,8 +10,9 @@
 
 namespace concerto {
 
-/// Calls `derive_and_save` again whenever another writer has replaced `source` meanwhile. Each such conflict means that
-/// another writer has succeeded. A named version is not read again, because it would still lack that writer's change.
+/// Calls `derive_and_save`, and repeats it if another writer replaced `source` in the meantime. Each such conflict
+/// means that another writer made progress. If `source` names a specific version, there is no retry, because that
+/// version would still lack the other writer's change.
 inline void repeat_while_superseded(const std::string& source, const Log& log,
                                     const std::function<void()>& derive_and_save) {
   constexpr int kMostAttempts = 100;

@@ -1,4 +1,5 @@
-// `concerto explain MODEL --user A --item B`: which of a user's entries speak for an item, and how much.
+// `concerto explain MODEL --user A --item B`: shows how much each of a user's interactions contributes to an item's
+// score.
 #include <algorithm>
 #include <filesystem>
 #include <span>
@@ -30,7 +31,7 @@
 namespace concerto {
 namespace {
 
-/// Where the user's entries are: as said, or where the model was trained on them.
+/// Returns the file with the user's interactions: `given` if it is not empty, and otherwise the model's training data.
 std::string history_of(const Model& model, const std::string& given) {
   if (!given.empty()) {
     require_data(given, "--history");
@@ -51,7 +52,7 @@ std::string history_of(const Model& model, const std::string& given) {
 
 struct UserEntries {
   std::vector<RowIndex> items;
-  std::vector<float> values;  // empty: each is 1
+  std::vector<float> values;  // Empty if all values are 1.
   std::vector<WeightedItem> counts{};
 };
 

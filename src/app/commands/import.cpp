@@ -1,4 +1,4 @@
-// `concerto import FACTORS --out MODEL`: a model from factors in the formats npy, text and parquet of `concerto
+// `concerto import FACTORS --out MODEL`: builds a model from factors in the npy, text or parquet format of `concerto
 // export`.
 #include <algorithm>
 #include <charconv>
@@ -70,7 +70,8 @@ void add_imported_row(ImportedMatrix& matrix, std::string_view id, std::span<con
   end_imported_row(matrix, numbers.size(), place);
 }
 
-/// Reads a text file in any encoding and compression. `add` gets the result, a line, and the line's number from 1.
+/// Reads a text file in any encoding and compression, and calls `add(result, line, number)` for each line. Lines are
+/// numbered from 1.
 template <class Result, class Add>
 Result read_imported(const std::filesystem::path& file, data::Delimiter delimiter, const Add& add) {
   data::TextInput input(file, "");
@@ -109,7 +110,7 @@ ImportedMatrix read_npy_matrix(const std::filesystem::path& file) {
   return {std::move(matrix.values), matrix.columns};
 }
 
-/// The files of the users or the items.
+/// The imported factors and biases of either the users or the items.
 struct ImportedSide {
   ImportedSide() = default;
   ImportedSide(const std::filesystem::path& folder, const std::string& noun, bool is_text) {
@@ -144,7 +145,8 @@ struct ImportedFactors {
   ImportedSide users;
   ImportedSide items;
   std::optional<double> mean;
-  bool may_have_lost_mean = false;  // Another program wrote the table, and such programs drop its metadata.
+  // Set if another program wrote the Parquet file, which may have dropped the metadata with the mean.
+  bool may_have_lost_mean = false;
 };
 
 double imported_mean(std::string_view text, const std::filesystem::path& file) {

@@ -1,4 +1,4 @@
-// `concerto key new|show|change`: keys at rest, and what is encrypted with them.
+// `concerto key new|show|change`: creates, identifies and rotates the keys for encryption at rest.
 #include <algorithm>
 #include <deque>
 #include <filesystem>
@@ -24,7 +24,8 @@
 namespace concerto {
 namespace {
 
-/// Of models, their versions, snapshots and prepared data; not what is hidden, which is on its way in or out.
+/// Lists the data files of the models, versions, checkpoints or prepared data under a folder. Skips pointer files, and
+/// hidden files, which are being written or deleted.
 std::vector<std::filesystem::path> stored_files_under(const std::string& folder) {
   if (!storage::is_folder(folder)) {
     throw Error(ErrorCode::kBadInput, "not a directory; pass a model, a prepared directory or a checkpoint directory",
@@ -87,10 +88,11 @@ void show_keys(const std::string& path, Console& console) {
   for (const auto& [keys, count] : counts) console.out << fmt::format("{}: {} {}\n", path, files_in_words(count), keys);
 }
 
-/// Holds directories, and throws if a run uses one of them.
+/// Locks directories for its lifetime, and throws if a training run is using one of them.
 class UnusedDirectories {
  public:
-  /// `path` may be one checkpoint of several, or a version of a model, so the directories above it count too.
+  /// Locks `path` and the directories in it. It may be one checkpoint or one version of a model, so the enclosing
+  /// checkpoint or model directory is locked too.
   void add(const std::filesystem::path& path) {
     const std::filesystem::path directory = std::filesystem::canonical(path);
     const std::filesystem::path parent = directory.parent_path();
@@ -102,7 +104,7 @@ class UnusedDirectories {
   }
 
  private:
-  /// From the top, because a run adds and removes what is inside its directories.
+  /// Locks a tree from the top down, because a run adds and removes entries inside its directories.
   void add_tree(const std::filesystem::path& directory) {
     const bool has_checkpoints = !list_snapshots(directory).empty();
     hold(directory, has_checkpoints);

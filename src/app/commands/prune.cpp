@@ -21,11 +21,12 @@
 namespace concerto {
 namespace {
 
-/// What all versions of the models say about pruning.
+/// How far the versions of the models have learned the event store, and how they interpret events.
 struct Learners {
-  EventPosition position = EventStore::kEnd;  ///< the lowest of any version
-  std::string oldest;                         ///< that version
-  std::vector<EventValues> values;            ///< of each distinct setting, first that of a current version
+  EventPosition position = EventStore::kEnd;  ///< The lowest position that any version has learned.
+  std::string oldest;                         ///< The version at that position.
+  /// One for each distinct way to value events. The first belongs to a current version.
+  std::vector<EventValues> values;
 };
 
 Learners learners_of(EventStore& store, const std::vector<std::string>& models) {
@@ -54,7 +55,7 @@ Learners learners_of(EventStore& store, const std::vector<std::string>& models) 
     for (const std::string& name : version_names(model)) {
       try {
         add(fmt::format("{}@{}", model, name));
-      } catch (const Error&) {  // It may have been removed meanwhile.
+      } catch (const Error&) {  // The version may have been removed in the meantime.
         if (std::ranges::count(version_names(model), name) > 0) throw;
       }
     }
@@ -62,7 +63,7 @@ Learners learners_of(EventStore& store, const std::vector<std::string>& models) 
   return learners;
 }
 
-/// The file of --out.
+/// Writes the pruned events to the CSV file that --out names.
 class PrunedCsv {
  public:
   PrunedCsv(const std::string& path, const EventValues& values) : file_(checked(path)), values_(values) {}

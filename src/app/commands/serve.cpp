@@ -1,5 +1,5 @@
-// `concerto serve MODEL | JOB`: lists, scores and factors over HTTP. What is wrong with the options is said before a
-// model is loaded.
+// `concerto serve MODEL | JOB`: serves recommendations, scores and factors over HTTP. Invalid options are reported
+// before the model is loaded.
 #include <algorithm>
 #include <array>
 #include <atomic>
@@ -55,7 +55,8 @@ serve::HttpOptions http_options_of(const ServeArguments& arguments) {
           .transfer_limit = parse_wait(arguments.time_limit, "--time-limit")};
 }
 
-/// A path that is there is a model, unless options say where a job is.
+/// Returns whether the source is a running job rather than a model. An existing path is taken as a model, unless the
+/// options specify how to reach a job.
 bool is_of_job(const ServeArguments& arguments) {
   if (arguments.job.is_given()) return true;
   if (arguments.source.empty())
@@ -71,7 +72,7 @@ bool is_of_job(const ServeArguments& arguments) {
               arguments.source);
 }
 
-/// The job's owner reads as a reader like any other.
+/// Connects to the job. Even the job's owner connects with only the reader role.
 std::unique_ptr<JobClient> reach_as_reader(const ServeArguments& arguments) {
   const JobPlace& place = arguments.job;
   if (!place.rendezvous.empty() || !place.access_file.empty())
@@ -80,7 +81,7 @@ std::unique_ptr<JobClient> reach_as_reader(const ServeArguments& arguments) {
       grant_access(find_control_file(arguments.source, place.control_file), Role::kReader, kAuthorityLife));
 }
 
-/// The first reason for a server to end by itself. Thread-safe.
+/// Signals that the server should shut down, and keeps the error of the first such request, if any. Thread-safe.
 class ServerEnd {
  public:
   void request(std::optional<Error> error) {
@@ -130,7 +131,8 @@ std::unique_ptr<serve::Source> source_of(const ServeArguments& arguments, unsign
       {{cache > 0 ? cache : kCacheOfUsers, refresh, rules, log}, refresh, arguments.snapshots, on_end});
 }
 
-/// Notices when the lists of items have been rewritten, and have then been left alone for one look.
+/// Detects changes to the item list files and the catalog. A change is reported once the files are the same in two
+/// consecutive polls.
 class ListWatch {
  public:
   explicit ListWatch(const ServeArguments& arguments) : arguments_(arguments), loaded_(look()), last_(loaded_) {}
@@ -215,7 +217,8 @@ void run_serve(const ServeArguments& arguments, Console& console) {
                                                     audit,
                                                     &is_draining,
                                                     live ? &*live : nullptr});
-  // Probes are answered while the model loads. If that fails, the thread is stopped with this function.
+  // Start serving now, so that health probes are answered while the model loads. If loading fails, the thread's
+  // destructor stops the server.
   std::jthread serving([&](const std::stop_token& stop) {
     try {
       server.run(*service, stop);

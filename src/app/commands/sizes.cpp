@@ -1,4 +1,4 @@
-// See sizes.hpp.
+// Parses byte sizes with decimal and binary units.
 #include "app/commands/sizes.hpp"
 
 #include <array>

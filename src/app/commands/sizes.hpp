@@ -1,4 +1,4 @@
-// Sizes in bytes on the command line.
+// Parses byte sizes on the command line.
 #pragma once
 
 #include <cstdint>
@@ -7,7 +7,7 @@
 
 namespace concerto {
 
-/// Returns the bytes of a positive size such as "4096", "500MB" or "1.5 GiB", and nothing for any other text.
+/// Converts a positive size such as "4096", "500MB" or "1.5 GiB" to bytes. Returns nullopt for any other text.
 [[nodiscard]] std::optional<std::uint64_t> bytes_of_size(const std::string& text);
 
 }  // namespace concerto

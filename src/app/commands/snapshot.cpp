@@ -1,4 +1,5 @@
-// `concerto snapshot list|show|verify|rollback`. All but the last may look at a folder while a run writes there.
+// Implements `concerto checkpoint list|show|verify|rollback`. All actions except rollback are safe while a run writes
+// to the directory.
 #include "app/commands/snapshot.hpp"
 
 #include <algorithm>
@@ -31,11 +32,11 @@ namespace {
 
 struct SeenSnapshot {
   SnapshotEntry entry;
-  std::optional<Snapshot> snapshot{};  ///< nothing where the manifest or a length is wrong
+  std::optional<Snapshot> snapshot{};  ///< Unset if the manifest is invalid or a file has the wrong length.
   std::string damage{};
 };
 
-/// The named one, or all.
+/// Returns the checkpoint that the arguments name, or all checkpoints if they name none.
 std::vector<SnapshotEntry> chosen_snapshots(const SnapshotArguments& arguments) {
   const std::filesystem::path folder = arguments.folder;
   if (!storage::is_folder(folder)) {
@@ -51,7 +52,8 @@ std::vector<SnapshotEntry> chosen_snapshots(const SnapshotArguments& arguments) 
   return {find_snapshot(folder, arguments.name)};
 }
 
-/// With a pool every byte is verified. What a run removes meanwhile is left out.
+/// Reads the manifests of the selected checkpoints. If `pool` is not null, also verifies all their data. Checkpoints
+/// that a run deletes in the meantime are skipped.
 std::vector<SeenSnapshot> look_at_snapshots(const SnapshotArguments& arguments, ThreadPool* pool) {
   std::vector<SeenSnapshot> all;
   for (const SnapshotEntry& entry : chosen_snapshots(arguments)) {
@@ -60,7 +62,7 @@ std::vector<SeenSnapshot> look_at_snapshots(const SnapshotArguments& arguments, 
       seen.snapshot = read_snapshot(entry.path);
       if (pool != nullptr) load_snapshot(*seen.snapshot, {}, *pool);
     } catch (const Error& error) {
-      if (error.code() == ErrorCode::kBadInput) throw;  // its key is missing
+      if (error.code() == ErrorCode::kBadInput) throw;  // The encryption key is missing.
       std::error_code unknown;
       if (storage::is_remote(entry.path) ? !storage::is_present(entry.path)
                                          : !std::filesystem::exists(entry.path, unknown) && !unknown)
@@ -87,7 +89,7 @@ std::string snapshot_members(const SeenSnapshot& seen) {
   return text;
 }
 
-/// The first that is neither damaged nor set aside, or null.
+/// Returns the checkpoint that --resume would use, which is the first that is neither corrupt nor set aside, or null.
 const SeenSnapshot* resumed_snapshot(const std::vector<SeenSnapshot>& all) {
   const auto found =
       std::ranges::find_if(all, [](const SeenSnapshot& one) { return one.damage.empty() && !one.entry.is_set_aside; });
@@ -119,7 +121,7 @@ void print_snapshot_table(std::ostream& out, const std::vector<SeenSnapshot>& al
   }
 }
 
-/// With their writers, by rows.
+/// Returns the blocks of one matrix in row order, each with the worker that wrote it.
 std::vector<std::pair<Rank, SnapshotBlock>> snapshot_blocks(const Snapshot& snapshot, const SnapshotTable& table) {
   std::vector<std::pair<Rank, SnapshotBlock>> blocks;
   for (const StoredPart& part : snapshot.parts) {

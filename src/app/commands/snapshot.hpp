@@ -1,4 +1,5 @@
-// `concerto snapshot list|show|verify|rollback`: what they are given. Each returns the exit status or throws Error.
+// The arguments and entry points of `concerto checkpoint list|show|verify|rollback`. Each action returns the exit
+// status or throws Error.
 #pragma once
 
 #include <string>
@@ -9,14 +10,14 @@ namespace concerto {
 
 struct SnapshotArguments {
   std::string folder;
-  std::string name;  ///< of a snapshot, or its number
+  std::string name;  ///< The name or number of a checkpoint.
   bool is_json = false;
-  std::string audit_log{};  ///< rollback
+  std::string audit_log{};  ///< The audit log in which a rollback is recorded, or empty.
 };
 [[nodiscard]] int run_snapshot_list(const SnapshotArguments& arguments, Console& console);
-/// Without a name: the one that `list` marks.
+/// Describes the named checkpoint, or by default the one that --resume would use.
 [[nodiscard]] int run_snapshot_show(const SnapshotArguments& arguments, Console& console);
-/// Without a name: all. 2 where one is damaged.
+/// Verifies the named checkpoint, or by default all of them. Returns 2 if one is corrupt.
 [[nodiscard]] int run_snapshot_verify(const SnapshotArguments& arguments, Console& console);
 [[nodiscard]] int run_snapshot_rollback(const SnapshotArguments& arguments, Console& console);
 

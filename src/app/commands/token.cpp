@@ -1,4 +1,4 @@
-// `concerto token new|list|revoke`: the file by which `concerto serve --tokens` knows its clients.
+// `concerto token new|list|revoke`: manages the token file with which `concerto serve --tokens` authenticates clients.
 #include <algorithm>
 #include <ctime>
 #include <filesystem>
@@ -69,7 +69,7 @@ void add_token(const TokenArguments& arguments, Console& console) {
     throw;
   }
   if (!arguments.out.empty() || (console.out << secret << std::endl)) return;
-  tokens.pop_back();  // Nobody has received it.
+  tokens.pop_back();  // Printing the token failed, so remove it again.
   write_tokens(arguments.file, tokens, console.log);
 }
 

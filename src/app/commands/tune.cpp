@@ -1,5 +1,5 @@
-// `concerto tune DATA|CONFIG`: looks for better settings on a part of the training data, and writes them as a
-// configuration. The test part is never looked at.
+// `concerto tune DATA|CONFIG`: searches for better hyperparameters on a validation set, and writes them as a
+// configuration file. The test set is never used.
 #include <algorithm>
 #include <array>
 #include <chrono>
@@ -58,7 +58,7 @@ SearchBudget parse_budget(const std::string& text) {
   return budget;
 }
 
-/// Where the results go, beside the configuration where nothing else is said.
+/// The paths of the two output files: the tuned configuration and the HTML report.
 struct Targets {
   std::string config;
   std::string page;
@@ -71,7 +71,8 @@ bool has_contents(const std::string& file) {
   return entry.kind == storage::Kind::kFile && entry.size > 0;
 }
 
-/// A default name replaces only the output of an earlier search, and --out replaces only a configuration.
+/// Throws if an output would overwrite an unrelated file. A default path may replace only the output of an earlier
+/// search, and --out may replace only a configuration.
 void require_replaceable(const Targets& targets, const TuneArguments& arguments) {
   const auto refuse = [](const std::string& file, const char* option) {
     throw Error(
@@ -118,7 +119,7 @@ Targets targets_of(const TuneArguments& arguments, const Config& config, const s
   return targets;
 }
 
-/// The table of trials, a line each as they end.
+/// Prints the table of trials, one line as each trial finishes.
 class TrialTable {
  public:
   TrialTable(std::ostream& out, const tune::Space& space, const std::string& metric) : out_(out), space_(space) {
@@ -140,7 +141,7 @@ class TrialTable {
   std::size_t count_ = 0;
 };
 
-/// The settings as `train` takes them.
+/// Returns the tuned configuration as a TOML file for `concerto train`.
 std::string tuned_toml(const Config& config, const Metric& metric, double score) {
   return fmt::format("{}{} {:.5g} on the validation set.\n\n{}", kFirstWords, metric.name, score,
                      without_passwords(config_to_toml(config)));
@@ -152,10 +153,10 @@ void run_tune(const TuneArguments& arguments, Console& console) {
   StopSignals signals(console.err);
   const Clock::time_point begin = Clock::now();
   const SearchBudget budget = parse_budget(arguments.budget);
-  SharedKey key;  // held for what is read
+  SharedKey key;  // Holds the encryption key while data is read, because a pipe or a prompt supplies it only once.
   config::RunConfig given = config::load_run_config(arguments.settings, ConfigUse::kAny, kind_of_values_keeping(key));
   if (!given.note.empty()) console.log.info(given.note);
-  std::string& model = given.config.output.model;  // for the configuration that is written
+  std::string& model = given.config.output.model;  // This path goes into the tuned configuration.
   const bool is_model_named = !model.empty();
   if (!is_model_named) model = stem_of_data(arguments.out.empty() ? given.config.data.train : arguments.out) + ".model";
   if (!key) key = AtRestKey::read(given.config.security.at_rest_key);
@@ -190,7 +191,8 @@ void run_tune(const TuneArguments& arguments, Console& console) {
   const tune::Trial& best = outcome.trials[outcome.best];
   const tune::Space& whole = search.whole_space();
   Config tuned = whole.at(best.point);
-  if (Dataset::is_prepared(config.data.train)) tuned.data = given.config.data;  // The directory supplies the rest.
+  // The prepared directory supplies the other data settings.
+  if (Dataset::is_prepared(config.data.train)) tuned.data = given.config.data;
   write_file(targets.config, tuned_toml(tuned, metric, best.score));
   tune::PageFacts facts;
   facts.title = given.file.empty() ? config.data.train : given.file;

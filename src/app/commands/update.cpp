@@ -15,7 +15,8 @@
 namespace concerto {
 namespace {
 
-/// Returns the ids that the options name, including those that the model has only as seen.
+/// Returns the ids to remove according to the options. This includes ids without factors, which the model may still
+/// store in its seen interactions.
 std::vector<std::string> ids_to_remove(const Model& model, Side side, const UpdateArguments& arguments,
                                        const Log& log) {
   const auto& [words, file] = side == Side::kUsers ? arguments.remove_users : arguments.remove_items;
@@ -54,7 +55,7 @@ void run_update(const UpdateArguments& arguments, Console& console) {
   ModelTarget target(arguments.out, arguments.tag, true);
   target.keeps_seen = true;
   ComputeConfig compute = arguments.compute;
-  compute.backend = "cpu";  // Only the update itself may start a GPU.
+  compute.backend = "cpu";  // Opening the model must not initialize a GPU. Only the update may.
   const bool replaces_input = arguments.tag.empty() && is_same_place(arguments.model, arguments.out);
   bool is_written = false;
   repeat_while_superseded(arguments.model, console.log, [&] {

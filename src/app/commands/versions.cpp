@@ -1,4 +1,4 @@
-// `concerto versions MODEL [list|diff|use|back|remove]`: the named versions in a model directory.
+// `concerto versions MODEL [list|diff|use|back|remove]`: manages the named versions in a model directory.
 #include "concerto/model/versions.hpp"
 
 #include <algorithm>
@@ -41,7 +41,8 @@ const VersionsAction* versions_action(std::string_view word) {
   return found == kVersionsActions.end() ? nullptr : found;
 }
 
-/// The action may stand first, as that of `concerto snapshot` does, and a version may be named as MODEL@NAME.
+/// Normalizes and validates the arguments. The action may come before MODEL, as in `concerto checkpoint`, and a version
+/// may be written as MODEL@NAME.
 VersionsArguments settled_versions_arguments(VersionsArguments arguments) {
   const bool is_action_first =
       versions_action(arguments.model) != nullptr && versions_action(arguments.action) == nullptr;
@@ -66,7 +67,7 @@ VersionsArguments settled_versions_arguments(VersionsArguments arguments) {
   return arguments;
 }
 
-/// What is whole is listed before what is damaged becomes an error.
+/// Prints the list of versions first, and then throws Error{kCorrupt} if anything is damaged.
 void show_versions(const VersionsArguments& arguments, Console& console) {
   const VersionList list = list_versions(arguments.model);
   if (arguments.is_json) {
@@ -92,7 +93,7 @@ void show_difference(const VersionsArguments& arguments, Console& console) {
   }
 }
 
-/// Returns what was done, in words.
+/// Performs the action use, back or remove, and returns a message that describes the result.
 std::string change_versions(const VersionsArguments& arguments) {
   if (arguments.action == "back") return use_earlier_version(arguments.model) + " is the current version again";
   if (arguments.action == "use") {

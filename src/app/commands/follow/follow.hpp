@@ -5,8 +5,8 @@
 
 namespace concerto {
 
-/// Follows, or performs the step that `arguments.follow` names. `words` are the program's arguments. Returns the exit
-/// status.
+/// Runs the follow loop or, in a child process, the single step that `arguments.follow.step` names. `words` are the
+/// program's command-line arguments. Returns the exit status.
 [[nodiscard]] int run_follow(const TrainArguments& arguments, const std::vector<std::string>& words, Console& console);
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// Decides when the steps of `train --follow` run, and reports how they went.
+// Schedules the steps of `train --follow`, and reports their outcomes.
 #include <atomic>
 #include <chrono>
 #include <iterator>
@@ -54,7 +54,8 @@ class Follower {
     if (!launcher_.empty() && launcher_.back() != "--") launcher_.emplace_back("--");
   }
 
-  /// Returns the status of the last step that failed, if it runs once or cannot train a first model, and otherwise 0.
+  /// Runs the steps until a stop is requested, or once each with `--follow once`. Returns the status of the last failed
+  /// step if it ran once or could not train a first model, and 0 otherwise.
   int run(const SharedKey& key) {
     is_active_ = true;
     const DataConfig& data = plan_.config.data;
@@ -107,7 +108,7 @@ class Follower {
     std::optional<double> began{};
   };
 
-  /// Records how `work` ends, and returns its status.
+  /// Runs `work`, records its outcome for the metrics, and returns its exit status.
   int attempt(const std::string& step, const std::function<int()>& work) {
     std::unique_lock lock(mutex_);
     records_[step].began = unix_now();
@@ -148,7 +149,7 @@ class Follower {
     return attempt(step, [&] { return run_process(step); });
   }
 
-  /// Skips a step whose inputs look as they did before its last success.
+  /// Runs a step, unless the fingerprint of its inputs, which `look` computes, is the same as before its last success.
   void perform_if_changed(const std::string& step, const std::function<std::string(const std::string&)>& look) {
     attempt(step, [&] {
       const std::string inputs = look(json_object(read_manifest(plan_.model()), "/trained"));
@@ -158,7 +159,8 @@ class Follower {
     });
   }
 
-  /// New products come first, so that their first events find their features.
+  /// Adds new items, learns new events and removes old versions. Items come first, so that their features are known
+  /// when their first events are learned.
   void refresh() {
     if (const std::string& catalog = plan_.config.data.item_features; !catalog.empty()) {
       perform_if_changed("add", [&](const std::string& trained) {
@@ -187,7 +189,8 @@ class Follower {
     }
   }
 
-  /// A rejected candidate waits for the next retraining. After an error, it is tried again sooner.
+  /// If retraining is due, tests a candidate model, and retrains if it passes. After a rejection, the next attempt is
+  /// at the next scheduled time. After an error, it is retried with exponential backoff.
   void retrain_if_due() {
     constexpr double kLongestPause = 3600.0;
     const double began = unix_now();
@@ -197,7 +200,7 @@ class Follower {
       tested_data_ = stamp_of_files(plan_.config.data.train);
       return run_process("test");
     });
-    // The test after the first training only sets the standard for later ones.
+    // The test right after the first training only sets the baseline for later tests, so no retraining follows it.
     if (verdict == 0 && !std::exchange(has_trained_, false)) verdict = perform("train");
     if (verdict != 0) tested_data_ = accepted;
     if (verdict != 0 && verdict != kRejected) {
@@ -236,11 +239,11 @@ class Follower {
   std::atomic<int> last_failure_ = 0;
   mutable std::mutex mutex_;
   std::map<std::string, Record> records_;
-  // These two belong to the thread that updates, and the rest to the one that retrains.
+  // The next two members belong to the updating thread, and those after them to the retraining thread.
   std::optional<EventStore> store_;
   std::map<std::string, std::string> inputs_;
   bool has_trained_ = false;
-  std::string tested_data_;  // the stamp of the data that last passed the test
+  std::string tested_data_;  // The fingerprint of the data that last passed the test.
   double retrain_due_ = 0.0;
   double retry_pause_ = 0.0;
   double expiry_due_ = 0.0;

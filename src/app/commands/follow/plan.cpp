@@ -1,4 +1,4 @@
-// See plan.hpp.
+// Validates the options of `train --follow`, and computes the retraining schedule.
 #include "app/commands/follow/plan.hpp"
 
 #include <ctime>
@@ -28,7 +28,8 @@ std::optional<double> duration_if_given(const std::string& text, const char* opt
   return text.empty() ? std::nullopt : std::optional(parse_duration(text, option));
 }
 
-/// It comes first, because the option may have taken the name of the data for its value.
+/// Parses the value of --follow. It is checked before the other options, because --follow may have consumed the data
+/// file's name as its value.
 std::optional<double> interval_of(const std::string& text) {
   return text == "once" ? std::nullopt
                         : std::optional(duration_or(text, "must be an interval such as 1m, or once", "--follow"));

@@ -1,4 +1,4 @@
-// What a follower is asked to do, and where it keeps its files.
+// The validated options of `train --follow`, and the locations of its files.
 #pragma once
 
 #include <optional>
@@ -8,22 +8,22 @@
 
 namespace concerto {
 
-/// Times are in seconds.
+/// The schedule and the retention limits of a follower. Durations are in seconds.
 struct FollowPlan {
-  /// Throws Error{kBadInput} for options that do not fit.
+  /// Throws Error{kBadInput} for invalid or conflicting options.
   explicit FollowPlan(const TrainArguments& arguments);
 
   [[nodiscard]] const std::string& model() const noexcept { return config.output.model; }
   [[nodiscard]] std::string candidate() const { return folder + "/candidate"; }
   [[nodiscard]] bool retrains() const noexcept { return retrain_every || retrain_at; }
-  /// Returns when the retraining after one at `last` is due.
+  /// Returns when the next retraining is due if the previous one began at `last`. Both are in seconds since 1970.
   [[nodiscard]] double retraining_after(double last) const;
 
-  std::optional<double> interval;  ///< Without it, each step runs once.
-  Config config;                   ///< It names the archive of the events.
+  std::optional<double> interval;  ///< The time between updates. If it is unset, each step runs once.
+  Config config;  ///< The training configuration. With an event store, `data.event_archive` is always set.
   std::string folder;
   std::optional<double> retrain_every;
-  std::optional<int> retrain_at;  ///< in minutes after the local midnight
+  std::optional<int> retrain_at;  ///< The daily retraining time, in minutes after local midnight.
   std::uint32_t kept_versions = 0;
   std::optional<double> kept_events;
   std::optional<double> kept_visitors;

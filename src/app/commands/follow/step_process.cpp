@@ -1,4 +1,4 @@
-// See step_process.hpp.
+// Implements the child processes and the file lock of `train --follow` with Linux system calls.
 #include "app/commands/follow/step_process.hpp"
 
 #include <cerrno>
@@ -28,16 +28,16 @@ int run_step_process(std::vector<std::string> command, const std::stop_token& st
     sigset_t none;
     sigemptyset(&none);
     ::pthread_sigmask(SIG_SETMASK, &none, nullptr);
-    ::setsid();  // Ctrl-C reaches only the follower.
+    ::setsid();  // In a new session, the child does not receive Ctrl-C.
     ::prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (::getppid() == parent) ::execvp(words[0], words.data());
     ::_exit(kNotRun);
   }
   siginfo_t end{};
-  {  // The child keeps its number until it is reaped, so no other process can be killed.
+  {  // The child's pid stays reserved until it is reaped below, so the callback cannot kill an unrelated process.
     const std::stop_callback kill(stop, [child] {
       ::kill(-child, SIGKILL);
-      ::kill(child, SIGKILL);  // It may not have its own group yet.
+      ::kill(child, SIGKILL);  // The child may not have its own process group yet.
     });
     while (::waitid(P_PID, child, &end, WEXITED | WNOWAIT) != 0 && errno == EINTR) {
     }

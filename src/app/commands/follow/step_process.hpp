@@ -1,4 +1,4 @@
-// What a follower needs of the operating system.
+// The child processes and the file lock of `train --follow`.
 #pragma once
 
 #include <filesystem>
@@ -8,20 +8,20 @@
 
 namespace concerto {
 
-/// Runs a command, and returns its exit status, or 128 plus the signal that ended it. It is killed on `stop`, and with
-/// the calling thread. Throws Error{kIo} if it cannot be started.
+/// Runs a command and returns its exit status, or 128 plus the number of the signal that ended it. The command is
+/// killed if `stop` is requested or the calling thread exits. Throws Error{kIo} if it cannot be started.
 [[nodiscard]] int run_step_process(std::vector<std::string> command, const std::stop_token& stop);
 
-/// A lock that its holder keeps until it ends.
+/// An exclusive file lock that is held until the object is destroyed or the process exits.
 class FollowLock {
  public:
-  /// Creates the file and its directory. Throws Error{kIo}.
+  /// Creates the lock file and its directory, without locking it. Throws Error{kIo} on failure.
   explicit FollowLock(const std::filesystem::path& file);
   ~FollowLock();
   FollowLock(const FollowLock&) = delete;
   FollowLock& operator=(const FollowLock&) = delete;
 
-  /// It always succeeds on a file system without locks.
+  /// Tries to take the lock without blocking. Always succeeds on a file system that does not support locks.
   [[nodiscard]] bool try_lock() const;
 
  private:

@@ -1,4 +1,4 @@
-// See steps.hpp.
+// Implements the steps of `train --follow`: add, update, test, train, expire and remove.
 #include "app/commands/follow/steps.hpp"
 
 #include <algorithm>
@@ -34,7 +34,7 @@ bool data_has_times(const DataConfig& data) {
   return !recognize(data.train, read_options(data, {.use_values = false, .need_values = false})).columns.time.empty();
 }
 
-/// Returns the settings of the test that the user has left out.
+/// Returns overrides with a default test split and default publishing conditions, for those that the user has not set.
 std::vector<std::string> default_gate(const TrainArguments& arguments, const FollowPlan& plan) {
   SharedKey key;
   const Config config =
@@ -53,7 +53,8 @@ std::vector<std::string> default_gate(const TrainArguments& arguments, const Fol
   conditions.emplace_back(!ranks       ? "rmse < popularity"
                           : is_by_time ? "ndcg@20 > recent_popularity"
                                        : "ndcg@20 > popularity");
-  // A model of a scrambled export can still match the bestsellers.
+  // A model trained on scrambled data can still match the popularity baseline, so also require half of the previous
+  // candidate's score.
   if (const auto usual =
           is_model(plan.candidate()) ? json_number(read_manifest(plan.candidate()), "/metrics/ndcg@20") : std::nullopt)
     conditions.push_back(fmt::format("ndcg@20 > {:.4f}", *usual / 2));
@@ -80,18 +81,21 @@ int run_training(TrainArguments arguments, const FollowPlan& plan, Console& cons
       if (tested != stamp_of_files(data.train))
         throw Error(ErrorCode::kIo, "the data has changed since its test began, so it must be tested again",
                     data.train);
-      // This also holds without an earlier candidate, and if the export is rewritten while it is read.
+      // Unlike the test, this check also works without an earlier candidate, and if the data is rewritten while it is
+      // read.
       settings.emplace_back(R"(output.publish_if=["entries >= 0.9 * previous"])");
     }
   }
   if (!data.event_archive.empty()) settings.push_back(text_override("data.event_archive", data.event_archive));
   std::ranges::copy(settings, std::back_inserter(arguments.settings.overrides));
   arguments.metrics = {};
-  console.is_quiet = console.is_quiet || !events::is_json();  // The long summary gives advice for single runs.
+  // Suppress the long summary, whose advice is meant for single runs.
+  console.is_quiet = console.is_quiet || !events::is_json();
   return run_train(arguments, console);
 }
 
-/// Returns the users whom only the events have brought, who were never the target of a merge, and who are idle.
+/// Returns the users to expire: those who are not in the training or validation data (`customers`), were never the
+/// target of a merge, and have no recent events.
 std::vector<std::string> idle_visitors(const Model& model, const std::vector<IdMap>& customers,
                                        const FollowPlan& plan) {
   std::vector<bool> stays(model.user_ids.size());
@@ -154,7 +158,8 @@ int run_follow_step(const TrainArguments& arguments, const FollowPlan& plan, Con
     update.skips_if_unchanged = true;
     run_update(update, console);
   } else {
-    // After a bad export, customers would be taken for visitors.
+    // Expire visitors only if the data has passed its test. With incomplete data, real customers would be mistaken for
+    // visitors.
     const bool trusts_data = !plan.retrains() || arguments.follow.tested_data == stamp_of_files(data.train);
     if (plan.kept_visitors && trusts_data) expire_visitors(plan, tag, console.log);
     std::vector<std::string> models{plan.model()};
@@ -171,7 +176,7 @@ void remove_old_versions(const FollowPlan& plan, const Log& log) {
   model::History kept;
   std::uint32_t trained = 0;
   for (const std::string& name : model::read_history(plan.model())) {
-    // Without retraining, a trained version would never be replaced, and would keep all events from being pruned.
+    // Trained versions are kept only with retraining. Otherwise one would stay forever and block the pruning of events.
     const bool is_trained = plan.retrains() && (name.starts_with("train-") || name == "untagged");
     if ((is_trained && ++trained <= plan.kept_versions) || kept.size() < plan.kept_versions) kept.push_back(name);
   }

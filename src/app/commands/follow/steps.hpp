@@ -1,4 +1,4 @@
-// The steps of a follower. Each is safe to kill, and to repeat.
+// The steps that `train --follow` performs. Each is safe to kill and to repeat.
 #pragma once
 
 #include <array>
@@ -8,16 +8,17 @@
 
 namespace concerto {
 
-/// The name of a step also begins the names of the versions that it writes.
+/// The names of the steps. A step's name is also the prefix of the versions that it writes.
 inline constexpr std::array<std::string_view, 6> kFollowSteps{"add", "update", "test", "train", "expire", "remove"};
 
-/// Returns a text that changes whenever a file, or any file of a directory, is written.
+/// Returns a fingerprint that changes whenever the file, or any file in the directory, is written.
 [[nodiscard]] std::string stamp_of_files(const std::string& path);
 
 /// Performs `arguments.follow.step`, and returns the exit status.
 [[nodiscard]] int run_follow_step(const TrainArguments& arguments, const FollowPlan& plan, Console& console);
 
-/// Removes the follower's versions, except for the latest ones that were current and the latest trained ones.
+/// Removes old versions that the follower wrote. Keeps the versions that were current most recently, and the most
+/// recently retrained ones.
 void remove_old_versions(const FollowPlan& plan, const Log& log);
 
 }  // namespace concerto
