@@ -237,8 +237,7 @@ class JobSource final : public Source {
           options_.replica.log.info("loaded the job's item factors at " + replica_.status().version);
         fine = JobClock::now();
         has_told = false;
-        // The options or this machine are at fault, so a retry would only burden the workers.
-      } catch (const Error& error) {
+      } catch (const Error& error) {  // The cause is local, so a retry would only burden the workers.
         return options_.on_end(error);
       } catch (const std::exception& error) {
         trouble = links_.trouble().empty() ? error.what() : links_.trouble();
