@@ -1,4 +1,4 @@
-// See critical_path.hpp.
+// Records the processor time between synchronizations and computes the critical path (see critical_path.hpp).
 #include "cluster/exchange/critical_path.hpp"
 
 #include <algorithm>

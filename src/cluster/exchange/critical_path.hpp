@@ -17,7 +17,7 @@ struct PathInterval {
   std::uint64_t phase = 0;
 };
 
-/// Ends an interval of this process. All workers must call this and the next function at the same points.
+/// Ends the current interval of this process. All workers must call this function and `enter_phase` at the same points.
 void note_synchronization();
 void enter_phase(JobPhase phase);
 [[nodiscard]] std::vector<PathInterval> own_intervals();
@@ -28,7 +28,7 @@ struct CriticalPath {
   std::vector<ByPhase> workers;  ///< The processor time of each worker.
 };
 
-/// `all` has the intervals of one worker after the other, and equally many of each.
+/// Computes the critical path. `all` concatenates the intervals of all workers, which must each have the same number.
 [[nodiscard]] CriticalPath critical_path_of(std::span<const PathInterval> all, std::size_t workers);
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// Lists of plain values, of any length at each rank, become one.
+// An all-gather that concatenates lists of trivially copyable values, whose lengths may differ between workers.
 #pragma once
 
 #include <algorithm>
@@ -11,7 +11,8 @@
 
 namespace concerto {
 
-/// What all ranks give, in their order; the same on each. Two exchanges. Error{kIo} as of RankSteps.
+/// Returns the lists of all workers, concatenated in the order of the membership view. The result is the same on every
+/// worker. Takes up to two exchanges, and throws Error{kIo} if one fails.
 template <class T>
 [[nodiscard]] std::vector<T> gather_joined(RankSteps& steps, const std::vector<T>& mine) {
   static_assert(std::is_trivially_copyable_v<T>);

@@ -1,4 +1,4 @@
-// One small value of every rank, brought to all. The errors of RankSteps.
+// Collectives that share small values among all workers. They throw Error{kIo} if an exchange fails (see `RankSteps`).
 #pragma once
 
 #include <algorithm>
@@ -15,7 +15,7 @@
 
 namespace concerto {
 
-/// By place.
+/// Gathers one value from every worker, in the order of the membership view.
 template <class Value>
 [[nodiscard]] std::vector<Value> values_of_ranks(RankSteps& steps, const Value& mine) {
   static_assert(std::is_trivially_copyable_v<Value>);
@@ -26,7 +26,7 @@ template <class Value>
   return values;
 }
 
-/// What each rank gives, of any length, by place.
+/// Gathers one message from every worker, in the order of the membership view. Lengths may differ.
 [[nodiscard]] inline std::vector<std::string> gather_messages(RankSteps& steps, std::span<const std::byte> mine) {
   std::vector<std::uint64_t> lengths(steps.ranks(), mine.size());
   std::vector<GatherBlock> blocks(steps.ranks());
@@ -43,7 +43,7 @@ template <class Value>
   return messages;
 }
 
-/// All get the vector or string that the member at `root` has.
+/// Broadcasts a vector or string from the member at position `root` to all members.
 void broadcast_list(RankSteps& steps, Rank root, auto& list) {
   std::uint64_t size = list.size();
   steps.broadcast(root, std::as_writable_bytes(std::span(&size, 1)));

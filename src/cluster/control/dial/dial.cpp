@@ -1,4 +1,5 @@
-// A setting in words, and a change as bytes: its numbers, then reason and request, each after its length.
+// Describes a `DialSetting` in text, and serializes a `DialChange`. The encoding has the numeric fields first, followed
+// by the reason and the request name, each prefixed with its length.
 #include "concerto/node/dial.hpp"
 
 #include <cmath>

@@ -1,5 +1,5 @@
-// Of a period that ends with a skip, a block does the first sweep, which may have to wait for strong ones, and the
-// last.
+// Implements the history of level changes (see dial_history.hpp). If a period ends with a skip, a lagging block still
+// runs the period's first sweep, which may have to wait for earlier strong sweeps, and its last sweep.
 #include "concerto/node/dial_history.hpp"
 
 #include <algorithm>

@@ -1,4 +1,4 @@
-// Gaps between steps and lengths of sweeps, booked on changes (see dial_meter.hpp).
+// Attributes the gaps between steps and the durations of sweeps to level changes (see dial_meter.hpp).
 #include "cluster/control/dial/dial_meter.hpp"
 
 #include <utility>
@@ -12,7 +12,8 @@ void add_sweeps(const SweepTimes& more, SweepTimes& sum) {
   sum.blocked_seconds += more.blocked_seconds;
 }
 
-/// An epoch is a sweep of every rank in the mean, so it is rates that are averaged.
+/// Averages the workers' sweep rates rather than their sweep times, because an epoch is complete when the workers have
+/// done one sweep on average.
 std::optional<SweepSpeed> mean_sweep_speed(std::span<const DialMeasure> by_rank, SweepTimes DialMeasure::*side) {
   double ranks = 0.0;
   double rates = 0.0;
@@ -37,7 +38,7 @@ void DialMeter::step_begins(SweepClock sweep, Moment at) {
   }
   if (!now_.step_ended || is_reached()) now_.sweep_began = at;
   for (; is_reached(); now_.ordered.pop_front()) {
-    if (!now_.step_ended && sweep > 1) continue;  // a newcomer is told of changes that are long past
+    if (!now_.step_ended && sweep > 1) continue;  // A joining worker also learns of changes that are long past.
     DialMeasure& measure = measures_[now_.holds.emplace(now_.ordered.front().roster)];
     measure.cost_seconds = std::exchange(now_.stood_still, 0.0);
     for (const SweepTimes& one : std::exchange(now_.recent, {})) add_sweeps(one, measure.before);

@@ -1,5 +1,5 @@
-// What each change of the dial costs and brings. Every rank measures its own steps, so the figures depend on no single
-// rank's life. No clock: the caller says when something happened.
+// Measures the cost and the benefit of each change of the consistency level. Every worker measures its own steps, so
+// the results survive the loss of any single worker. The meter has no clock, and the caller passes in all times.
 #pragma once
 
 #include <cstdint>
@@ -14,7 +14,7 @@
 
 namespace concerto {
 
-/// So many sweeps before a change and after it are compared, unless another change is nearer.
+/// The number of sweeps that are compared before and after a change. Fewer are used if another change is closer.
 inline constexpr std::uint32_t kSweepsOfEffect = 8;
 
 struct SweepTimes {
@@ -23,26 +23,27 @@ struct SweepTimes {
   double blocked_seconds = 0.0;
 };
 
-/// Of one change on one rank; it may travel as its bytes.
+/// One worker's measurements of one change. The struct is sent to other workers as raw bytes.
 struct DialMeasure {
-  double cost_seconds = -1.0;  ///< negative: the rank did not work before and after it
+  /// The idle time that the change caused. Negative if the worker did not train both before and after the change.
+  double cost_seconds = -1.0;
   SweepTimes before;
   SweepTimes after;
 };
 
 class DialMeter {
  public:
-  /// Both rise during a training.
+  /// The elapsed time and the time spent blocked. Both only increase until the next `restart()`.
   struct Moment {
     double seconds = 0.0;
     double blocked_seconds = 0.0;
   };
 
-  /// Sweeps count from 1 again, as after a rollback. What was measured stays.
+  /// Restarts the sweep count at 1, as after a rollback. Completed measurements are kept.
   void restart() { now_ = {}; }
-  /// The roster of that epoch orders a change from `sweep` on.
+  /// Records that the membership view with epoch `roster` orders a change that takes effect at `sweep`.
   void ordered(std::uint32_t roster, SweepClock sweep) { now_.ordered.push_back({roster, sweep}); }
-  /// The next step waits for the ranks to agree on a change.
+  /// Records that the next step is waiting for the workers to agree on a change.
   void held_up() noexcept { now_.is_held_up = true; }
   void step_begins(SweepClock sweep, Moment at);
   void step_ends(bool ends_sweep, Moment at);
@@ -55,12 +56,12 @@ class DialMeter {
     SweepClock sweep = 0;
   };
   struct Training {
-    std::deque<Order> ordered;           ///< and not reached yet
-    std::optional<std::uint32_t> holds;  ///< the roster of the last change that was measured
-    std::deque<SweepTimes> recent;       ///< single sweeps since then
+    std::deque<Order> ordered;           ///< The changes whose first sweep has not been reached yet.
+    std::optional<std::uint32_t> holds;  ///< The epoch of the membership view that ordered the last measured change.
+    std::deque<SweepTimes> recent;  ///< The times of the most recent sweeps since that change, one element per sweep.
     Moment sweep_began;
     std::optional<double> step_ended;
-    double stood_still = 0.0;  ///< for the next change
+    double stood_still = 0.0;  ///< The idle seconds that will be charged to the next change.
     bool is_held_up = false;
   };
 
@@ -68,7 +69,7 @@ class DialMeter {
   std::map<std::uint32_t, DialMeasure> measures_;
 };
 
-/// Fills in cost and effect from the measures of all ranks.
+/// Fills in the cost and the effect of a change from the measurements of all workers.
 void add_measures(std::span<const DialMeasure> by_rank, DialChangeFacts& facts);
 
 }  // namespace concerto

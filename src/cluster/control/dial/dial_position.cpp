@@ -1,4 +1,4 @@
-// Words to settings (see dial_position.hpp).
+// Converts configurations and operators' requests to level settings (see dial_position.hpp).
 #include "cluster/control/dial/dial_position.hpp"
 
 #include <algorithm>
@@ -22,7 +22,8 @@ TableLevel configured_level(const ReplicationConfig& run, const TableReplication
           is_same ? run.max_lag : table.max_lag};
 }
 
-/// Why a table's own level has no effect yet; empty where it has.
+/// Returns a remark that explains why a relaxed level has no effect while the other matrix is strong. Returns an empty
+/// string unless exactly one matrix is strong.
 std::string half_strong_remark(const DialSetting& setting) {
   const auto [users, items] = setting.levels;
   if ((users.level == Level::kStrong) == (items.level == Level::kStrong)) return {};
@@ -81,7 +82,7 @@ std::optional<LevelRequest> parse_level_request(std::string_view words) {
   const std::string_view last = words.substr(words.rfind(' ') + 1);
   std::uint32_t lag = 0;
   if (std::from_chars(last.begin(), last.end(), lag).ec == std::errc{} && lag <= kHighestMaxLag) request.max_lag = lag;
-  if (encode_level_request(request) != words) return std::nullopt;  // each request has one spelling
+  if (encode_level_request(request) != words) return std::nullopt;  // Each request has only one spelling.
   return request;
 }
 
@@ -104,7 +105,7 @@ std::variant<DialWish, std::string> judge_level_request(std::string_view words, 
     TableLevel& level = setting.levels[static_cast<std::size_t>(side)];
     if (request->table.value_or(side) == side) level = {*request->level, request->max_lag.value_or(level.max_lag)};
   }
-  // To take the dial from the automatic choice is a change, wherever it stands.
+  // Overriding automatic selection counts as a change, even if the levels stay the same.
   if (setting == position.setting && (position.is_held || !is_automatic)) {
     return fmt::format("{}level is already {}{}", run_keys::kIsSoAlready, describe(setting),
                        half_strong_remark(setting));

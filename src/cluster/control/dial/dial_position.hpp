@@ -1,5 +1,5 @@
-// Where a run's dial stands, by its configuration and its rosters, and what an operator's request makes of it. Pure;
-// the ranks and `concerto job` share it.
+// Derives a run's current consistency levels from its configuration and membership views, and works out what an
+// operator's request would change. These are pure functions, shared by the workers and `concerto job`.
 #pragma once
 
 #include <cstdint>
@@ -16,40 +16,44 @@
 
 namespace concerto {
 
-/// As in a configuration.
+/// The largest `max_lag` that a request may set. The configuration has the same limit.
 inline constexpr std::uint32_t kHighestMaxLag = 1'000'000;
 
-/// With which a run of that configuration begins.
+/// Returns the setting with which a run of this configuration starts.
 [[nodiscard]] DialSetting first_setting(const ReplicationConfig& config);
 
-/// Returns what control = "auto" means with deadlines, which is eventual unless the user has asked for a bound.
+/// Returns the setting for control = "auto" in a run with deadlines, which is eventual unless the user has asked for a
+/// bound.
 [[nodiscard]] DialSetting automatic_setting(const Config& config);
 [[nodiscard]] bool is_relaxed(const DialSetting& setting);
-/// Whether any of these membership views has ordered a relaxed level.
+/// Returns whether any of these membership views has ordered a level other than strong.
 [[nodiscard]] bool was_relaxed(std::span<const Roster> history);
 
 struct DialPosition {
   DialSetting setting;
-  bool is_held = false;  ///< an operator has chosen it, and not given the dial back
+  /// Whether an operator has chosen the setting and has not re-enabled automatic selection since.
+  bool is_held = false;
 
-  /// The change that the roster orders, if any. A rollback changes nothing.
+  /// Applies and returns the change that `roster` orders, if any. A rollback leaves the setting unchanged.
   std::optional<DialChange> follow(const Roster& roster);
 };
 
 struct LevelRequest {
-  std::optional<Level> level{};            ///< nothing: the run is to choose again
-  std::optional<Side> table{};             ///< nothing: both
-  std::optional<std::uint32_t> max_lag{};  ///< nothing: as it is
+  std::optional<Level> level{};            ///< The new level, or nullopt to re-enable automatic selection.
+  std::optional<Side> table{};             ///< The matrix to change, or nullopt for both.
+  std::optional<std::uint32_t> max_lag{};  ///< The new `max_lag`, or nullopt to keep the current one.
   friend bool operator==(const LevelRequest&, const LevelRequest&) = default;
 };
 
-/// OperatorRequest::level, such as "bounded items 3" or "auto both -", and back; nothing for other words.
+/// Formats a request as the text of `OperatorRequest::level`, such as "bounded items 3" or "auto both -", and parses
+/// this text. Parsing returns nullopt for any other text.
 [[nodiscard]] std::string encode_level_request(const LevelRequest& request);
 [[nodiscard]] std::optional<LevelRequest> parse_level_request(std::string_view words);
 
-/// The wish that those words are, without the request's name; or, where nothing is to change, the answer as of
-/// run_keys::answer. `is_automatic`: the run's control is "auto". A run without a predictor passes `automatic`, whose
-/// levels a request for "auto" restores.
+/// Interprets the text of an operator's level request. Returns the change to make, with `DialWish::request` left empty.
+/// If nothing is to change, returns the reply to store under `run_keys::answer` instead. `is_automatic` tells whether
+/// the run has control = "auto". A run that does not predict the best level passes `automatic`, whose levels a request
+/// for "auto" restores.
 [[nodiscard]] std::variant<DialWish, std::string> judge_level_request(std::string_view words,
                                                                       const DialPosition& position, bool is_automatic,
                                                                       const std::optional<DialSetting>& automatic = {});

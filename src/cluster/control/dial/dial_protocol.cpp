@@ -1,4 +1,4 @@
-// Holds, the proposal, and what a roster does to both (see dial_protocol.hpp).
+// Implements the protocol by which workers agree on a level change (see dial_protocol.hpp).
 #include "concerto/node/dial_protocol.hpp"
 
 #include <algorithm>
@@ -61,7 +61,8 @@ void DialProtocol::received(Rank peer, const DialMessage& message, const DialCon
   poll(context);
 }
 
-/// A release is answered as well: it may be all that a member hears who was silent.
+/// Carries out and answers the coordinator's directive. A release is answered too, because it may be the only message
+/// that a previously unresponsive member receives.
 void DialProtocol::obey(const DialContext& context) {
   if (directive_.roster != roster_ || members_.empty() || is_coordinator()) return;
   SweepClock sweep = 0;
@@ -88,7 +89,7 @@ void DialProtocol::wish(DialWish wish, const DialContext& context) {
 }
 
 void DialProtocol::poll(const DialContext& context) {
-  // Whoever has heard of a later roster waits for it.
+  // If this worker has heard of a later membership view, it waits for that view.
   if (wishes_.empty() || members_.empty() || stage_ == Stage::kProposed || directive_.roster > roster_) return;
   const bool is_ending = !is_training_ || context.node.phase() != RunPhase::kTraining;
   if (is_ending || !is_coordinator()) {
@@ -97,7 +98,7 @@ void DialProtocol::poll(const DialContext& context) {
   }
   const std::size_t needed = members_.size() - (planted(DialBug::kProposeBeforeAll) ? 1 : 0);
   const bool may_ask = stage_ == Stage::kIdle || (stage_ == Stage::kSuspended && holds_.size() >= needed);
-  // Before it is in place a newcomer does not know how far the run is.
+  // A joining worker does not know how far the run has progressed until it has its blocks.
   if (may_ask && context.node.is_in_place()) ask(context);
   if (stage_ != Stage::kGathering) return;
   if (holds_.size() >= needed) {

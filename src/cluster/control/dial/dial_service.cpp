@@ -1,4 +1,4 @@
-// Between the driver and the dial's protocol (see dial_service.hpp).
+// Connects the asynchronous driver to the level change protocol (see dial_service.hpp).
 #include "cluster/control/dial/dial_service.hpp"
 
 #include <cstddef>
@@ -66,7 +66,8 @@ class DialOverMesh final : public DialService {
   void poll(ServiceHost& host) override {
     if (host.node().is_held_up()) meter_.held_up();
     if (protocol_.has_wish()) return act(host, [this](const DialContext& context) { protocol_.poll(context); });
-    // One at a time: a request for one table leaves the other as the change before has made it.
+    // Serve one request at a time, because a request for one matrix must keep the level that the previous change gave
+    // the other matrix.
     const std::optional<OperatorRequest>& request = requests_.waiting();
     if (is_first_ && request && request->name != served_) serve(host, *request);
   }
@@ -108,7 +109,7 @@ class DialOverMesh final : public DialService {
       if (refusal.is_too_late) {
         requests_.answer(refusal.wish.request, "training will end before a new level can take effect");
       } else {
-        served_.clear();  // it stays in the store, for whoever coordinates
+        served_.clear();  // The request stays in the store for the current coordinator to serve.
       }
     }
   }
@@ -120,7 +121,7 @@ class DialOverMesh final : public DialService {
   bool is_first_ = false;
   DialPosition position_;
   LevelRequests requests_;
-  std::string served_;  ///< the name of the last request that was taken up
+  std::string served_;  ///< The name of the last request that this worker began to serve.
   DialMeter& meter_;
   DialProtocol protocol_;
 };

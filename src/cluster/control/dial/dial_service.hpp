@@ -1,5 +1,5 @@
-// The dial at work (node/dial_protocol.hpp): it takes the wishes of operators and of the automatic choice, has the
-// ranks agree on them, and measures each change.
+// The service that changes consistency levels during a run. It takes requests from operators and from automatic level
+// selection, makes the workers agree on them (node/dial_protocol.hpp), and measures each change.
 #pragma once
 
 #include <functional>
@@ -17,28 +17,30 @@
 
 namespace concerto {
 
-/// The requests of `concerto job level`.
+/// Gives access to the requests from `concerto job level`.
 struct LevelRequests {
-  /// The oldest that none of the rosters which were told has granted. Cheap.
+  /// Returns the oldest request that was not granted by any membership view passed to the service so far. It is cheap
+  /// to call.
   std::function<const std::optional<OperatorRequest>&()> waiting;
-  /// As Group::answer.
+  /// Replies to a request, like `Group::answer`.
   std::function<void(std::string name, std::string words)> answer;
 };
 
 class DialService : public RunService {
  public:
-  /// Of the automatic choice. False: not now, for this rank does not coordinate, the ranks are agreeing on another
-  /// change, or an operator holds the dial or asks for it.
+  /// Starts a change that automatic level selection has requested. Returns false if this worker is not the coordinator,
+  /// if another change is in progress, or if an operator has fixed the level or has a request pending.
   [[nodiscard]] virtual bool wish(ServiceHost& host, DialWish wish) = 0;
   [[nodiscard]] virtual const DialPosition& position() const = 0;
 };
 
-/// `start`: where the dial stands before the first roster of this training. `meter` outlives the service.
+/// Creates the service. `start` is the state before the first membership view of this training. `meter` must outlive
+/// the service.
 [[nodiscard]] std::unique_ptr<DialService> make_dial_service(const ServiceSetup& setup, const DialPosition& start,
                                                              LevelRequests requests, DialMeter& meter);
 
-/// Of a whole run, rollbacks included; by all its members. One exchange, and none where nothing has changed. Error{kIo}
-/// as of RankSteps.
+/// Gathers the measurements of all level changes in the run, including those before a rollback. All members must call
+/// this. It takes one exchange, or none if the level never changed. Throws Error{kIo} if the exchange fails.
 [[nodiscard]] DialFacts gather_dial_facts(RankSteps& steps, const DialOrigin& origin, std::span<const Roster> history,
                                           const DialMeter& meter);
 

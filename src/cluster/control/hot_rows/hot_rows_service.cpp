@@ -1,4 +1,4 @@
-// Counts lags at the start of every step (see hot_rows_service.hpp).
+// Records the staleness of hot and other blocks at the start of every step (see hot_rows_service.hpp).
 #include "cluster/control/hot_rows/hot_rows_service.hpp"
 
 #include <algorithm>

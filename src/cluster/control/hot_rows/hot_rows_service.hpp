@@ -1,4 +1,4 @@
-// Hot rows as a run is configured, and the lags that steps see of them.
+// Reads the configuration of hot (popular) rows, and measures how stale these rows are when steps read them.
 #pragma once
 
 #include <array>
@@ -8,10 +8,11 @@
 
 namespace concerto {
 
-/// For plan_blocks().
+/// Returns the hot row settings of both matrices, as `plan_blocks()` expects them.
 [[nodiscard]] std::array<HotRows, 2> hot_rows_of(const ReplicationConfig& config);
 
-/// Fills ReplicationFacts::hot_rows. It has no messages, and does nothing where no row is hot.
+/// Creates the service that fills in `ReplicationFacts::hot_rows`. It sends no messages during training, and does
+/// nothing if no row is hot.
 [[nodiscard]] std::unique_ptr<RunService> make_hot_rows_service(const ServiceSetup& setup);
 
 }  // namespace concerto

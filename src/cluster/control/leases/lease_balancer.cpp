@@ -1,4 +1,4 @@
-// From reports to rounds, and from rounds to moves (see lease_balancer.hpp).
+// Collects speed reports into rounds, and decides from these rounds which blocks to move (see lease_balancer.hpp).
 #include "concerto/node/lease_balancer.hpp"
 
 #include <algorithm>
@@ -17,20 +17,21 @@
 namespace concerto {
 namespace {
 
-/// A move has to pay in so many rounds in a row, of one table or half of each.
+/// A move must pay off in this many consecutive rounds of one matrix, or in half as many rounds of both matrices.
 constexpr std::size_t kLastingRounds = 6;
 constexpr double kLastingGain = 0.1;
 constexpr double kEstimatedGain = 0.3;
-/// Soon after the first order, which knew least.
+/// Lower thresholds that apply soon after the first rebalancing, which was based on the least information.
 constexpr std::size_t kCorrectingRounds = 2;
 constexpr double kCorrectingGain = 0.04;
-/// Among many ranks one that recovers shortens a pass by little. It gets work if it is busy for less of it than this.
+/// With many workers, giving work back to a recovered straggler barely shortens a pass. A worker therefore also gets
+/// work if it is busy for less than this fraction of a pass.
 constexpr double kIdleBelow = 0.6;
 constexpr double kTimingNoise = 0.02;
-/// After n orders the balancer rests for the square of n over this, in seconds.
+/// After n rebalancings, the balancer pauses for (n / `kOrdersToRestASecond`)^2 seconds.
 constexpr double kOrdersToRestASecond = 16.0;
 
-/// By rank, over the first `count` rounds.
+/// Returns each worker's median slowness over the first `count` elements of `rounds`.
 std::vector<double> median_slowness(const std::deque<std::vector<double>>& rounds, std::size_t count) {
   std::vector<double> medians(rounds.front().size());
   std::vector<double> values(count);
@@ -42,7 +43,7 @@ std::vector<double> median_slowness(const std::deque<std::vector<double>>& round
   return medians;
 }
 
-/// Of finishing times: does a rank that was mostly idle get much more to do?
+/// Returns whether a mostly idle worker gets much more work, given the finishing times before and after a move.
 bool employs_idle_rank(std::span<const double> before, std::span<const double> after) {
   const double longest = std::ranges::max(before);
   for (Rank r = 0; r < before.size(); ++r) {
@@ -82,7 +83,7 @@ void LeaseBalancer::restart(const Membership& record) {
   const std::size_t ranks = record.members.size();
   record_ = record.epoch;
   rounds_ = 0;
-  // A rank that has never been measured counts as fast, so that it gets work and is.
+  // A worker that has never been measured counts as fast, so that it gets work and can be measured.
   last_known_.resize(ranks);
   for (Rank r = 0; r < ranks; ++r) last_known_[r] = record.has(r) ? std::max(1.0, last_known_[r]) : 0.0;
   for (Table& table : tables_) {
@@ -106,7 +107,7 @@ std::optional<LeaseProposal> LeaseBalancer::received(const Membership& record, R
   auto round = close_round(table, reported);
   if (!round) return std::nullopt;
   if (report.is_estimate) {
-    // Blocks differ, and only a rank that is clearly slower is a reason.
+    // Estimates are rough because blocks differ in cost, so act only if some worker is clearly slower.
     if (std::ranges::max(*round) * (1 - kEstimatedGain) < 1.0) return std::nullopt;
     return proposal({plan(tables_[0], {*round}, {1, kEstimatedGain}), plan(tables_[1], {*round}, {1, kEstimatedGain})});
   }
@@ -134,7 +135,7 @@ std::optional<LeaseBalancer::Plan> LeaseBalancer::plan(const Table& table, const
                                                        Hysteresis needed) const {
   if (planted(BalancerBug::kNoHysteresis)) needed.rounds = 1;
   if (table.blocks.empty() || rounds.size() < needed.rounds) return std::nullopt;
-  // The block that a rank keeps is of the table that is cut finer.
+  // Each worker keeps at least one block of the matrix that has more blocks.
   const Table& finer = tables_[tables_[1].blocks.size() > tables_[0].blocks.size() ? 1 : 0];
   const bool keeps_one = &table == &finer && !planted(BalancerBug::kTakeLastBlock);
   Slowness slowness = median_slowness(rounds, needed.rounds);

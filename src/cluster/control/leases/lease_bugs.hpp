@@ -1,4 +1,5 @@
-// Faults that the simulation can plant in the balancer. Those of leases and turns themselves are the replicator's.
+// Deliberate bugs that the simulation can plant in the load balancer. Bugs in the handling of leases and write turns
+// are defined with the replicator.
 #pragma once
 
 #include <cstdint>
@@ -7,8 +8,8 @@ namespace concerto {
 
 enum class BalancerBug : std::uint8_t {
   kNone,
-  kNoHysteresis,   ///< one slow round moves blocks
-  kTakeLastBlock,  ///< a very slow rank is left without work, and is never measured again
+  kNoHysteresis,   ///< A single slow round moves blocks.
+  kTakeLastBlock,  ///< A very slow worker is left without work, and is never measured again.
 };
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// Speed reports and lease orders as bytes.
+// Encodes and parses speed reports and lease orders (see lease_messages.hpp).
 #include "concerto/node/lease_messages.hpp"
 
 #include <cmath>
@@ -20,7 +20,7 @@ std::optional<SpeedReport> parse_speed_report(std::span<const std::byte> bytes) 
   std::uint8_t table = 0;
   std::uint8_t is_estimate = 0;
   in.read(report.record, table, report.seconds, is_estimate);
-  // Within these bounds no quotient of two times overflows.
+  // Within these bounds, the quotient of two times cannot overflow.
   const bool is_time = report.seconds > 1e-12 && report.seconds < 1e12;
   if (!in.ok() || !in.rest().empty() || table > 1 || is_estimate > 1 || !is_time) return std::nullopt;
   report.table = static_cast<Side>(table);

@@ -1,4 +1,4 @@
-// Reports of speed go to the coordinator, and its balancer's proposals to the store.
+// Sends each worker's speed reports to the coordinator, which proposes the balancer's block moves as membership views.
 #include "cluster/control/leases/lease_service.hpp"
 
 #include <cstddef>
@@ -65,7 +65,7 @@ class LeaseService final : public RunService {
   SpeedMeter meter_;
   LeaseBalancer balancer_;
   std::uint32_t epochs_before_;
-  std::uint32_t roster_ = 0;  ///< the epoch of the newest
+  std::uint32_t roster_ = 0;  ///< The epoch of the newest membership view.
   LeaseFacts facts_;
 };
 

@@ -1,4 +1,4 @@
-// The balancer of leases beside a node (placement = "leased").
+// The service that runs the load balancer alongside an asynchronous node (placement = "leased").
 #pragma once
 
 #include <memory>

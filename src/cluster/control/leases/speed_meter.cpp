@@ -1,4 +1,4 @@
-// How long a rank takes for its blocks (see lease_balancer.hpp).
+// Measures how long a worker takes to process its blocks (see lease_balancer.hpp).
 #include <algorithm>
 #include <cstddef>
 #include <optional>
@@ -10,9 +10,9 @@
 namespace concerto {
 namespace {
 
-/// Shorter times say more of the scheduler than of the rank: passes are added up until they have taken so long.
+/// Shorter times mostly reflect the operating system's scheduler, so passes are accumulated until they take this long.
 constexpr double kShortestTimedSeconds = 0.01;
-/// An estimate rests on so many steps and this part of a pass, or on the whole.
+/// The initial estimate needs this many steps and `kShareOfEstimate` of a pass, or else a whole pass.
 constexpr std::size_t kStepsOfEstimate = 3;
 constexpr double kShareOfEstimate = 0.15;
 constexpr int kManyWorkers = 8;
@@ -28,15 +28,16 @@ std::optional<SpeedReport> SpeedMeter::step_done(const Membership& record, Sweep
       tables_[static_cast<std::size_t>(work_.blocks[b].table)].whole += static_cast<double>(work_.weights[b]);
     }
     is_estimating_ = record.epoch == 1;
-    // Deadlines absorb a passing delay, so a worker must be slow for a whole sweep. Among many, one often is by chance.
+    // Deadlines absorb a brief delay, so a worker must be slow for a whole sweep. With many workers, one of them is
+    // often slow for a sweep by chance, so two sweeps are observed.
     watched_sweeps_ = std::ssize(record.members) - std::ranges::count(record.members, 0U) < kManyWorkers ? 1 : 2;
-    if (record.epoch > 1) return std::nullopt;  // the step may have begun with other blocks
+    if (record.epoch > 1) return std::nullopt;  // The step may have begun under the previous assignment of blocks.
   }
   const ReplicatedBlock& first = work_.blocks[blocks.front()];
   Table& table = tables_[static_cast<std::size_t>(first.table)];
   if (table.whole == 0.0) return std::nullopt;
   if (table.sweep != sweep && !has_deadlines_) table.pass = {};
-  // A worker that misses deadlines completes no pass, so a part of one has to show its speed.
+  // A worker that misses deadlines never completes a pass, so its speed is measured on a partial pass.
   const bool was_cut_off = std::exchange(table.sweep, sweep) != sweep && table.pass.work > 0.0;
   double work = 0.0;
   for (const BlockId b : blocks) work += static_cast<double>(work_.weights[b]);
@@ -45,7 +46,7 @@ std::optional<SpeedReport> SpeedMeter::step_done(const Membership& record, Sweep
   const Side owned = first.has_many_writers ? Side::kUsers : first.table;
   first_seconds_ += seconds;
   if (const auto cost = estimate(table, seconds / work)) {
-    // All estimates must be for the same matrix, wherever the deadlines have sent this worker.
+    // All estimates must be for the same matrix, whichever one the deadlines have made this worker work on.
     const double items = tables_[static_cast<std::size_t>(Side::kItems)].whole;
     if (has_deadlines_ && items > 0.0) return SpeedReport{record_, Side::kItems, *cost * items, true};
     return SpeedReport{record_, owned, *cost * table.whole, true};
@@ -68,7 +69,7 @@ std::optional<double> SpeedMeter::estimate(const Table& table, double cost) {
                                      : table.pass.work >= table.whole || (is_long_enough && has_seen_enough);
   if (!is_due) return std::nullopt;
   is_estimating_ = false;
-  // The median: the first step finds cold caches.
+  // Use the median, because the first step runs with cold caches.
   std::ranges::sort(first_costs_);
   const double median = first_costs_[(first_costs_.size() - 1) / 2];
   return is_long_enough && median > 0.0 ? std::optional(median) : std::nullopt;

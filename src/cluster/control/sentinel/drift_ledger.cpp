@@ -1,4 +1,4 @@
-// Path lengths between versions (see drift_ledger.hpp).
+// Bounds the drift of a replica by summing the distances between consecutive versions (see drift_ledger.hpp).
 #include "concerto/node/drift_ledger.hpp"
 
 #include <algorithm>
@@ -30,9 +30,9 @@ void DriftLedger::forget_up_to(const Version& version) {
 }
 
 CopyDrift DriftLedger::of_copy(const Version& held, const DriftLimits& limits, double now) const {
-  constexpr double kFarthest = 1e9;  // stands for what is not finite
+  constexpr double kFarthest = 1e9;  // Replaces a drift that is infinite or NaN.
   CopyDrift copy{.is_known = held >= base_};
-  if (held.term == 0) return copy;  // there is no copy yet
+  if (held.term == 0) return copy;  // The replica does not exist yet.
   double path = 0.0;
   for (const Move& move : moves_) {
     if (move.version <= held) continue;

@@ -1,4 +1,4 @@
-// Drawing the fixed sample, and judging copies by it.
+// Draws the fixed sample and compares replicas on it (see fixed_sample.hpp).
 #include "cluster/control/sentinel/fixed_sample.hpp"
 
 #include <algorithm>
@@ -21,7 +21,7 @@ constexpr std::uint32_t kFixedSampleChunks = 8;
 constexpr std::size_t kFixedSampleUsers = 16;
 constexpr std::size_t kFixedSampleItems = 32;
 
-/// The `most` rows with the highest counts, ascending.
+/// Returns up to `most` rows with the highest counts, sorted by row index.
 std::vector<RowIndex> most_counted(const std::map<RowIndex, EntryIndex>& counts, std::size_t most) {
   std::vector<std::pair<RowIndex, EntryIndex>> ranked(counts.begin(), counts.end());
   std::ranges::stable_sort(ranked, std::greater{}, [](const auto& counted) { return counted.second; });

@@ -1,5 +1,5 @@
-// The few training entries, and their rows, by which a watcher compares the ranks' copies while a run goes on.
-// Arithmetic alone; who sends what when is the sampler's (services/sentinel_sampler.hpp).
+// A small, fixed sample of training interactions and their factor rows, with which the watcher compares the workers'
+// replicas during a run. This file has only the arithmetic. The messages are handled in sentinel_sampler.hpp.
 #pragma once
 
 #include <cstddef>
@@ -14,12 +14,13 @@
 
 namespace concerto {
 
-/// Values of it are those of its items' rows, then of its users': factors, then the bias where there are biases.
+/// The sampled rows and interactions. An array of values for the sample holds the item rows followed by the user rows.
+/// Each row has the factors, followed by the bias if the model has biases.
 struct FixedSample {
   struct Entry {
-    std::size_t user = 0;  ///< places in `users` and `items`
+    std::size_t user = 0;  ///< An index into `users`. Likewise, `item` is an index into `items`.
     std::size_t item = 0;
-    double target = 0.0;  ///< the value less the mean; 1 of implicit feedback
+    double target = 0.0;  ///< The rating minus the mean rating, or 1 for implicit feedback.
   };
   std::vector<RowIndex> items;
   std::vector<RowIndex> users;
@@ -29,32 +30,36 @@ struct FixedSample {
 
   [[nodiscard]] std::size_t row_values() const noexcept { return factors + (has_biases ? 1 : 0); }
   [[nodiscard]] std::size_t rows() const noexcept { return items.size() + users.size(); }
-  /// The mean squared error.
+  /// Returns the mean squared error of the sampled interactions under the given row values.
   [[nodiscard]] double loss(std::span<const float> values) const;
 };
 
-/// At most 16 users, the most active of 8 chunks drawn by the seed, and the 32 items that most of them have: few rows
-/// with many entries. The same on all ranks. Reads these chunks: Error{kCorrupt} where they are damaged.
+/// Draws a sample that has few rows but many interactions. It takes up to 16 of the most active users in 8 chunks
+/// chosen by the seed, and the 32 items that are most common among these users. The result is the same on all workers.
+/// Reads these chunks, and throws Error{kCorrupt} if they are damaged.
 [[nodiscard]] FixedSample draw_fixed_sample(const Dataset& data, const TrainOptions& options);
 
 struct Divergence {
-  double index = 1.0;     ///< of consistency (consistency_index.hpp), with equal weights
-  double loss = 0.0;      ///< with the owners' rows
-  double loss_gap = 0.0;  ///< by which share the highest of any rank's is above it
-  Rank farthest = 0;      ///< the rank that agrees least
-  Rank worst = 0;         ///< and the one with the highest loss
+  double index = 1.0;     ///< The consistency index (consistency_index.hpp), with equal weights.
+  double loss = 0.0;      ///< The loss of the sample with the owners' rows.
+  double loss_gap = 0.0;  ///< The largest fraction by which the loss with one worker's replicas exceeds `loss`.
+  Rank farthest = 0;      ///< The worker whose replicas agree least with the owners' rows.
+  Rank worst = 0;         ///< The worker whose replicas give the highest loss.
 };
 
-/// `copies`: the sample's values by rank, none of a rank that is no member. `owners`: by row. Only the first
-/// `shared_rows` have copies that are read.
+/// Compares the workers' replicas of the sample with the owners' rows. `copies` has the sample's values for each rank
+/// number, and is empty for non-members. `owners` has the owner of each row. Only the first `shared_rows` rows have
+/// replicas that steps read.
 [[nodiscard]] Divergence compare_copies(const FixedSample& sample, std::span<const std::vector<float>> copies,
                                         std::span<const Rank> owners, std::size_t shared_rows);
 
-/// Has a version been on its way for longer than on a sound network? For a quarter of T.
+/// Returns whether a version has been in transit for longer than a healthy network would take. The threshold is a
+/// quarter of `within_ms`.
 [[nodiscard]] bool is_overdue(double late_seconds, const SentinelConfig& limits) noexcept;
 
-/// Of kNone unless a threshold is passed while a version is overdue: in the first sweeps each one in flight makes
-/// copies differ widely, and arrives before any synchronization could.
+/// Returns an alarm if a threshold is exceeded while a version is overdue, and cause `kNone` otherwise. A version must
+/// be overdue because, in the first sweeps, every version in flight makes the replicas differ widely, yet arrives
+/// sooner than a synchronization could finish.
 [[nodiscard]] DriftAlarm alarm_for(const Divergence& divergence, double late_seconds, const SentinelConfig& limits);
 
 }  // namespace concerto

@@ -1,4 +1,5 @@
-// Permits: what an owner knows of its blocks' copies, and what a reader makes of its answers.
+// Implements the sentinel's permits (see sentinel.hpp). Owners track the drift of their blocks' replicas, and readers
+// turn the owners' answers into permits.
 #include "concerto/node/sentinel.hpp"
 
 #include <algorithm>
@@ -12,10 +13,10 @@
 namespace concerto {
 namespace {
 
-// Shares of T.
-constexpr double kPermitShare = 0.95;  // the rest is for the rates of clocks
+// Fractions of the time limit T (`within_seconds`).
+constexpr double kPermitShare = 0.95;  // The remainder allows for differing clock rates.
 constexpr double kRenewalShare = 0.45;
-constexpr double kAlarmShare = 0.5;  // the rest is for mending
+constexpr double kAlarmShare = 0.5;  // The remainder leaves time to repair the drift.
 constexpr double kBriefShare = 0.1;
 
 constexpr double kSlowestClock = 0.99;
@@ -37,7 +38,8 @@ Sentinel::Sentinel(const SentinelOptions& options, std::span<const ReplicatedBlo
 
 void Sentinel::membership(const Membership& record) {
   if (record.epoch <= record_ || record.places.empty() || !record.has(options_.self)) return;
-  // Some rank may have its turn. That is over when it has answered under the new record.
+  // Another worker may still be taking its turn. The turn is over once that worker has answered under the new
+  // `Membership`, so the current permit is discarded.
   if (is_synchronizing() && directive_.synchronization.alarm.cause == AlarmCause::kRoundTrip) vouched_at_ = kNever;
   if (is_synchronizing() && planted(SentinelBug::kStayStopped)) directive_record_ = record.epoch;
   record_ = record.epoch;
@@ -60,7 +62,7 @@ void Sentinel::membership(const Membership& record) {
 void Sentinel::moved(BlockId block, const Version& version, double distance, double norm, double now) {
   if (!blocks_[block].is_read_by_all) return;
   ledgers_[block].moved(version, distance, norm, now);
-  // The copies may have it before the next survey.
+  // The replicas may receive this version before the next `survey()` sees its drift.
   if (!peers_.empty() && std::isfinite(distance / norm)) measures_.peak = std::max(measures_.peak, distance / norm);
 }
 
@@ -106,7 +108,7 @@ void Sentinel::poll(const AsynchronousNode& node, double now, SentinelEffects& o
   renew_permit(replicator, now);
   if (node.phase() == RunPhase::kTraining) ask(now, out);
   obey(node, now, out);
-  // The end of a run is a synchronization of its own.
+  // Start no new synchronization after training, because the end of a run makes all replicas equal anyway.
   if (watcher_ == options_.self && (is_synchronizing() || node.phase() == RunPhase::kTraining)) watch(now, out);
 }
 
@@ -147,7 +149,7 @@ void Sentinel::survey(const Replicator& replicator, double now) {
   if (!planted(SentinelBug::kNoAlarm)) raise(worst);
 }
 
-/// A question waits until its answer is worth a permit.
+/// Answers the peer's pending question, but not before the answer would give it a usable permit.
 void Sentinel::answer(Rank peer, const Replicator& replicator, double now, SentinelEffects& out) {
   Reader& reader = readers_[peer];
   if (!reader.is_waiting || reader.record != record_) return;
@@ -175,7 +177,8 @@ void Sentinel::take_answer(Rank peer, const PermitAnswer& answer, double now) {
   ++owner.vain_answers;
 }
 
-/// No owner takes a block without fencing this rank, so one that the record does not name shows in the term.
+/// Returns whether the replicator's block owners match those of the current `Membership`. A new owner always fences
+/// this worker before it takes a block, so an unexpected owner shows up as a different term.
 bool Sentinel::has_owners_of_record(const Replicator& replicator) const noexcept {
   for (BlockId b = 0; b < blocks_.size(); ++b) {
     if (blocks_[b].is_read_by_all && (replicator.term(b) != terms_[b] || replicator.is_taking_over(b))) return false;
@@ -220,7 +223,7 @@ void Sentinel::ask(double now, SentinelEffects& out) {
 
 bool Sentinel::allows_steps(double now) const noexcept {
   if (!options_.is_enforced || members_.size() == 1) return true;
-  // The watcher of a record that is still to come may have stopped all.
+  // The watcher of a `Membership` that this worker has not seen yet may have stopped all workers.
   if (directive_record_ > record_) return false;
   if (is_synchronizing()) return has_turn();
   return now - vouched_at_ < kPermitShare * options_.limits.within_seconds;

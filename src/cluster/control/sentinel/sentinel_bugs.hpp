@@ -1,4 +1,4 @@
-// Mistakes that one could make in the sentinel. The simulation plants each, and must find it.
+// Deliberate bugs in the sentinel. The simulation plants each of them and must detect it.
 #pragma once
 
 #include <cstdint>

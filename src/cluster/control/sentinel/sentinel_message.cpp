@@ -1,4 +1,5 @@
-// The bytes of sentinels' messages: the kind, the record, and the fields in their order.
+// Encodes and parses the sentinel's messages. A message consists of its kind, the `Membership` epoch, and the fields of
+// its body in order.
 #include "concerto/node/sentinel_message.hpp"
 
 #include <cmath>

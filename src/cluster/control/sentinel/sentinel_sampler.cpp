@@ -1,4 +1,4 @@
-// Asking for copies of the fixed sample, and answering (see sentinel_sampler.hpp).
+// Requests the workers' replicas of the fixed sample, and answers such requests (see sentinel_sampler.hpp).
 #include "cluster/control/sentinel/sentinel_sampler.hpp"
 
 #include <algorithm>

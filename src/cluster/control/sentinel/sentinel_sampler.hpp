@@ -1,5 +1,5 @@
-// The watcher's samples: it asks all members for their copies of the fixed sample, and compares them with the owners'.
-// A sample of which a part is lost is given up; no promise rests on it.
+// Lets the watcher ask all members for their replicas of the fixed sample, and compare them with the owners' rows. If a
+// reply is lost, that sample is abandoned. The drift guarantee does not depend on the samples.
 #pragma once
 
 #include <cstddef>
@@ -17,16 +17,17 @@ namespace concerto {
 
 class SentinelSampler {
  public:
-  /// Errors as of draw_fixed_sample().
+  /// Throws the errors of `draw_fixed_sample()`.
   explicit SentinelSampler(const ServiceSetup& setup);
 
-  /// Begins a sample every replication.sample_seconds; less often where that would be over 0.3 % of the run's bytes,
-  /// unless versions are overdue.
+  /// Starts a sample every `replication.sample_seconds`. Samples are taken less often if they would exceed 0.3 % of the
+  /// run's traffic, unless versions are overdue.
   void poll(const ServiceHost& host, const Sentinel& sentinel, double now, SentinelEffects& out);
-  /// Of the host's record. Raises the sentinel's alarm where a sample calls for it. False: it has the wrong length.
+  /// Handles a request or a reply, which must have been sent under the host's current `Membership`. Raises the
+  /// sentinel's alarm if a completed sample calls for it. Returns false if the values have the wrong length.
   [[nodiscard]] bool received(const ServiceHost& host, Rank peer, const SampledCopies& copies, Sentinel& sentinel,
                               SentinelEffects& out);
-  /// At most 256, evenly spread.
+  /// Returns the results of at most 256 samples, spread evenly over the run.
   [[nodiscard]] const std::vector<SentinelFacts::Sample>& samples() const noexcept { return samples_; }
 
  private:
@@ -40,12 +41,12 @@ class SentinelSampler {
   std::vector<SampledRow> rows_;
   std::size_t shared_rows_ = 0;
 
-  // The last sample that was begun.
+  // The state of the most recently started sample.
   std::uint32_t number_ = 0;
   double begun_at_ = 0.0;
   std::uint64_t bytes_then_ = 0;
   std::uint64_t synchronizations_then_ = 0;
-  std::vector<std::vector<float>> copies_;  ///< by rank
+  std::vector<std::vector<float>> copies_;  ///< Indexed by rank number.
   std::size_t missing_ = 0;
   double late_seconds_ = 0.0;
 

@@ -1,4 +1,4 @@
-// Gives a sentinel its clock, its messages and the trainer's moves, and says what it does.
+// Supplies a `Sentinel` with the time, its messages and the trainer's block changes, and logs what it does.
 #include "cluster/control/sentinel/sentinel_service.hpp"
 
 #include <algorithm>
@@ -40,12 +40,12 @@ std::string reason_of_alarm(const DriftAlarm& alarm, const SentinelConfig& limit
   }
 }
 
-/// What happens again and again is said ever more rarely.
+/// Returns whether to log occurrence number `count` of an event. After the first 100, only powers of two are logged.
 bool is_worth_a_line(std::uint64_t count) {
   return count <= 100 || std::has_single_bit(count);
 }
 
-/// Of one rank, as it travels at the end.
+/// One worker's totals, which are exchanged at the end of the run.
 struct SentinelTotals {
   DriftMeasures measures;
   double stopped_seconds = 0.0;
@@ -66,12 +66,13 @@ void add_sentinel_totals(const std::vector<SentinelTotals>& of_ranks, SentinelFa
     facts.synchronization_count = std::max(facts.synchronization_count, rank.synchronizations);
     facts.bytes += rank.bytes;
   }
-  // Owners know how long copies were far, and readers how old the owners' word was when they stepped: two bounds.
+  // There are two upper bounds, so take the smaller. Owners know how long replicas exceeded the drift limit, and
+  // readers know how old the owners' confirmations were when a step began.
   facts.longest_ms = facts.is_enforced ? std::min(facts.longest_held_ms, unvouched_ms) : facts.longest_held_ms;
   if (facts.longest_ms <= facts.within_ms) facts.lasting_drift = lasting_permitted;
 }
 
-/// Each once, with the most that any rank has heard of it.
+/// Merges the synchronizations that the workers know of. Each appears once, with its duration if any worker knows it.
 std::vector<SentinelFacts::Forced> merge_synchronizations(const std::vector<Synchronization>& heard,
                                                           const SentinelConfig& limits) {
   std::map<double, Synchronization> by_time;
@@ -116,11 +117,12 @@ class RunningSentinel final : public SentinelService {
   void gather(RankSteps& steps, const Roster& roster, ReplicationFacts& facts) const override;
 
  private:
-  /// The host's seconds, but safe from whatever it learns later of when the run began.
+  /// Returns the seconds since training began. The service has its own steady clock, which is aligned with
+  /// `ServiceHost::seconds()` only once, so the time never jumps.
   [[nodiscard]] double now() const {
     return made_at_ + std::chrono::duration<double>(std::chrono::steady_clock::now() - made_).count();
   }
-  /// Under the host's record.
+  /// Returns the sentinel, after creating it if needed and updating it to the host's current `Membership`.
   Sentinel& current(const ServiceHost& host);
   void announce(const Synchronization& forced);
   void count_stop(const AsynchronousNode& node, double time);
@@ -133,12 +135,12 @@ class RunningSentinel final : public SentinelService {
   double made_at_ = 0.0;
   std::optional<Sentinel> sentinel_;
   std::optional<SentinelSampler> sampler_;
-  SentinelEffects effects_;  ///< until the next poll
+  SentinelEffects effects_;  ///< Effects that are buffered until the next `poll()`.
   std::vector<Rank> watchers_;
   std::uint64_t bytes_ = 0;
   double stopped_seconds_ = 0.0;
-  std::optional<double> stopped_at_;  ///< the last poll, if it found this rank stopped
-  double going_at_ = 0.0;             ///< the last that did not find it waiting for a permit
+  std::optional<double> stopped_at_;  ///< The time of the last poll, if that poll found this worker paused.
+  double going_at_ = 0.0;             ///< The time of the last poll that did not find this worker waiting for a permit.
   std::uint64_t long_stops_ = 0;
   bool is_in_long_stop_ = false;
   bool has_stepped_ = false;
@@ -150,7 +152,7 @@ Sentinel& RunningSentinel::current(const ServiceHost& host) {
     made_at_ = host.seconds() - now();
     const ReplicatorOptions& own = setup_.node.replicator;
     SentinelOptions options{self_, {limits_.max_drift, limits_.within_ms / 1000.0}, is_enforced_};
-    // No founder steps before it is connected with all, so the first permit needs no round trip.
+    // No initial worker runs a step before it is connected to all others, so the first permit needs no round trip.
     if (self_ < own.founders.size() && own.founders[self_] == own.incarnation) options.exact_at = made_at_;
     sentinel_.emplace(options, setup_.plan.blocks, own.ranks);
   }
@@ -238,7 +240,7 @@ void RunningSentinel::count_stop(const AsynchronousNode& node, double time) {
   if (stopped_at_) stopped_seconds_ += time - *stopped_at_;
   stopped_at_ = is_stopped ? std::optional(time) : std::nullopt;
   if (is_allowed) is_in_long_stop_ = false;
-  // Of a synchronization the watcher speaks.
+  // Pauses during a synchronization are not logged here, because the watcher logs the synchronization.
   if (!is_stopped || sentinel_->is_synchronizing()) going_at_ = time;
   if (time - going_at_ < kLongSeconds) return;
   if (std::exchange(is_in_long_stop_, true) || !is_worth_a_line(++long_stops_)) return;
@@ -259,7 +261,7 @@ void RunningSentinel::gather(RankSteps& steps, const Roster& /*roster*/, Replica
   if (all.synchronization_count > 0)
     all.synchronizations = merge_synchronizations(gather_joined(steps, heard), limits_);
   all.synchronization_count = std::max<std::uint64_t>(all.synchronization_count, all.synchronizations.size());
-  // The rank that writes the report is the last watcher.
+  // The worker that writes the report is the last watcher.
   if (sampler_) all.samples = sampler_->samples();
   all.watchers = watchers_;
   facts.sentinel = std::move(all);

@@ -1,4 +1,4 @@
-// Forced synchronizations: how the watcher leads through one, and how every rank follows.
+// Implements forced synchronizations (see sentinel.hpp). The watcher issues directives, and every worker follows them.
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
@@ -13,7 +13,7 @@
 namespace concerto {
 namespace {
 
-/// A rank that begins no step for so long has none to do, and gives its turn up.
+/// A worker that begins no step for this long has nothing to do, and gives up its turn.
 constexpr double kIdleTurnSeconds = 0.05;
 
 }  // namespace
@@ -37,7 +37,7 @@ void Sentinel::take_directive(std::uint64_t record, const SyncDirective& directi
   directive_ = directive;
   alarm_ = {};
   worked_at_ = now;
-  // Half a sweep, so that a rank that adds does not come back to blocks whose owners have merged its deltas.
+  // A turn lasts half a sweep, so that an SGD worker does not return to blocks whose owners have merged its deltas.
   const auto added_to = static_cast<std::size_t>(std::ranges::count(blocks_, true, &ReplicatedBlock::has_many_writers));
   turn_blocks_ = std::max<std::size_t>(1, (added_to > 0 ? added_to : own_.size()) / 2);
 
@@ -50,7 +50,7 @@ void Sentinel::take_directive(std::uint64_t record, const SyncDirective& directi
   }
 }
 
-/// Each directive gets one report.
+/// Follows the current directive, and reports to the watcher once per directive.
 void Sentinel::obey(const AsynchronousNode& node, double now, SentinelEffects& out) {
   if (directive_record_ > record_ || has_reported(options_.self)) return;
   if (node.is_working()) worked_at_ = now;
