@@ -1,5 +1,6 @@
-// A thread follows the group, and ends connecting or exchanges that a later roster has overtaken: an abort may block,
-// which the group's own threads must not.
+// Implements `Assembly` (see assembly.hpp). A separate thread watches the group, and cancels connection attempts and
+// exchanges that a later membership view has made obsolete. An abort may block, so the group's own threads cannot do
+// this.
 #include "cluster/membership/assembly.hpp"
 
 #include <algorithm>
@@ -30,7 +31,8 @@ bool ends_exchanges(const Roster& roster) {
          roster.change == RosterChange::kRolledBack || roster.is_first_start();
 }
 
-/// What all lives of `rank` have announced for earlier formations. What stays now goes the next time.
+/// Erases the keys that any incarnation of `rank` has published for earlier formations. Keys that remain after an error
+/// are erased the next time.
 void erase_formations_before(Store& store, Rank rank, std::uint32_t formed) {
   const std::string prefix = fmt::format("ranks/{}/{}", rank, kFormations);
   const auto listing = store.list(prefix);
@@ -59,7 +61,8 @@ class Assembly::Impl {
     const std::lock_guard lock(mutex_);
     roster_ = roster;
     is_judged_ = false;
-    // Whoever goes on with exchanges that this rank has ended needs a new formation, as the others do.
+    // If this worker has already aborted the communicator, further exchanges on it need a new formation, as they do on
+    // the other workers.
     if (connections_->communicator().failure()) was_handed_out_failed_ = true;
     return connections_->communicator();
   }
@@ -68,7 +71,7 @@ class Assembly::Impl {
     if (!connections_ || is_judged_) return false;
     const Communicator& communicator = connections_->communicator();
     const std::optional<CommFailure> failure = communicator.failure();
-    // One that was idle, as while levels but strong train, is not the cause of anything.
+    // A communicator that was idle, as during asynchronous training, cannot be the cause of a failure.
     if (!failure || communicator.counters().interrupted_operations == 0) return false;
     return failure->failure.kind != FailureKind::kAborted || was_handed_out_failed_ || why_overtaken().has_value();
   }
@@ -105,7 +108,7 @@ class Assembly::Impl {
     }
   }
 
-  /// Why exchanges of the present formation must end.
+  /// Returns the reason why the exchanges of the current formation must end, if there is one.
   [[nodiscard]] std::optional<std::string> why_overtaken() const {
     if (const auto end = group_->end()) return error_of(end->why, group_->setup().job.rank).message();
     const std::vector<Roster> later = group_->rosters_after(roster_.formed);
@@ -113,13 +116,13 @@ class Assembly::Impl {
     return ending == later.end() ? std::nullopt : std::optional(describe(*ending));
   }
 
-  /// Some member may never come to it.
+  /// Returns whether `roster` is obsolete, so that some member may never connect for it.
   [[nodiscard]] bool is_outdated(const Roster& roster) const {
     const Roster newest = group_->roster();
     return group_->end() || newest.formed > roster.formed || newest.stage == RunStage::kDone;
   }
 
-  /// With the mutex held.
+  /// Requires `mutex_` to be held.
   void end_what_is_overtaken() {
     if (!connections_) {
       if (is_outdated(roster_)) stop_.request_stop();
@@ -127,7 +130,7 @@ class Assembly::Impl {
     }
     const std::optional<std::string> why = why_overtaken();
     if (!why) return;
-    // What a rank that leaves has handed over may still be on its way.
+    // If this worker has left on request, the blocks that it handed over may still be in transit.
     if (const auto end = group_->end(); !end || end->kind != GroupEnd::Kind::kLeft) stop_.request_stop();
     connections_->communicator().abort(*why);
   }
@@ -156,7 +159,7 @@ class Assembly::Impl {
     was_handed_out_failed_ = false;
     require_current(roster);
     if (!roster.has(setup.job.rank, setup.job.incarnation)) {
-      (void)group_->await_next(roster);  // its end is on the way
+      (void)group_->await_next(roster);  // This throws once the end of the membership is known.
       throw Regroup();
     }
     std::unique_ptr<RankConnections> made = meet_members(roster);
@@ -166,7 +169,8 @@ class Assembly::Impl {
     connections_ = std::move(made);
   }
 
-  /// A first connection that fails ends the job, unless the cause is a worker that has died and is evicted soon.
+  /// Waits long enough for a dead worker to be evicted. A failure of the first connection ends the job, unless its
+  /// cause is such a worker.
   void await_eviction() const {
     const ClusterConfig& cluster = group_->setup().config.cluster;
     const std::chrono::milliseconds limit(std::uint64_t{cluster.dead_after_ms} + cluster.heartbeat_ms);
@@ -192,10 +196,10 @@ class Assembly::Impl {
   }
 
   Group* group_;
-  bool is_judged_ = false;              ///< the communicator's failure has had its verdict
-  bool was_handed_out_failed_ = false;  ///< the communicator had failed when it was last asked for
+  bool is_judged_ = false;              ///< Whether the communicator's failure was already passed to the group.
+  bool was_handed_out_failed_ = false;  ///< Whether the communicator had already failed when `of()` last returned it.
 
-  std::mutex mutex_;  // of what follows, which only the caller's thread replaces
+  std::mutex mutex_;  // Guards the next three fields, which only the caller's thread replaces.
   Roster roster_;
   std::stop_source stop_;
   std::unique_ptr<RankConnections> connections_;

@@ -1,4 +1,5 @@
-// The members of a roster, connected for collectives; connected anew for each roster that is formed.
+// Connects the members of a membership view for collectives. They reconnect for each new formation, which is a view
+// that changes `Roster::formed`.
 #pragma once
 
 #include <memory>
@@ -11,32 +12,36 @@
 
 namespace concerto {
 
-/// What members did together has come to nothing, and there is a newer roster to do it under.
+/// Thrown if the members' joint work was interrupted and must be repeated under a newer membership view.
 class Regroup : public std::runtime_error {
  public:
   Regroup() : std::runtime_error("the membership of the run has changed") {}
 };
 
-/// From one thread. Exchanges are aborted as soon as the group ends, or a later roster says kLost, kReconnected or
-/// kRolledBack, or the members change while they load the data. Those who exchange choose the moment for other changes.
+/// Owns the communicator of the current formation. Use it from one thread only. Exchanges are aborted as soon as this
+/// worker's membership ends, a later view is `kLost`, `kReconnected` or `kRolledBack`, or the members change while they
+/// load the data. For other changes, the callers choose when to reconnect.
 class Assembly {
  public:
-  /// `group` outlives this. Connects nobody yet.
+  /// `group` must outlive this object. No connection is made yet.
   explicit Assembly(Group& group);
   ~Assembly();
   Assembly(const Assembly&) = delete;
   Assembly& operator=(const Assembly&) = delete;
 
-  /// The communicator of `roster`, whose ranks are places in it and whose tags carry `roster.formed`. Ends one of an
-  /// earlier formation and waits for all members, unless it is there already. Throws Regroup where a later one is
-  /// formed meanwhile; the group's end; for the first roster the errors of RankConnections. Only there has the wait a
-  /// limit: later the group judges who does not come. What it returns lives until a call for another formation.
+  /// Returns the communicator of `roster`. Its ranks are positions in `roster`, and its tags carry `roster.formed`. If
+  /// it does not exist yet, closes that of the earlier formation and waits for all members. The communicator is valid
+  /// until a call for another formation.
+  ///
+  /// Throws `Regroup` if a later formation appears meanwhile, and the group's error if this worker's membership has
+  /// ended. For the first view, it also throws the errors of `RankConnections`. Only then does the wait have a time
+  /// limit. Later, the group's failure detection handles members that do not connect.
   Communicator& of(const Roster& roster);
-  /// Has an exchange failed, rather than some rank's own work?
+  /// Returns whether an exchange has failed, as opposed to some worker's own work.
   [[nodiscard]] bool has_failed() const;
-  /// Then: Group::await_verdict, with what the communicator has met.
+  /// Passes the communicator's failure to `Group::await_verdict`. Call this if `has_failed()` is true.
   void await_verdict();
-  /// Ends all exchanges, so that nobody waits for this rank, and none touches its buffers.
+  /// Aborts all exchanges, so that no worker waits for this one and no exchange touches its buffers.
   void dissolve();
 
  private:

@@ -1,4 +1,4 @@
-// Verdicts and their words.
+// Implements the verdicts of `FailureJudge` and their messages (see failure_judge.hpp).
 #include "concerto/node/failure_judge.hpp"
 
 #include <algorithm>
@@ -17,7 +17,8 @@ double seconds(Tick time) {
   return static_cast<double>(time.count()) / 1000.0;
 }
 
-/// Ranks that do not do the same thing, or bytes that are not what was sent: the communicator knows, nobody is dead.
+/// Returns whether the failure needs no further evidence. If workers run different operations or data is corrupted, the
+/// communicator knows the cause and no worker is dead.
 bool is_certain(const Failure& failure) {
   return failure.kind == FailureKind::kMismatch || failure.kind == FailureKind::kCorrupt;
 }
@@ -33,8 +34,8 @@ FailureJudge::FailureJudge(Rank self, Rank ranks, JudgeOptions options, Tick now
       echoed_(now),
       waiting_since_(now) {
   CONCERTO_CHECK(options_.hosts.empty() || options_.hosts.size() == ranks, "a machine for each rank");
-  if (ranks == 1) options_.store_silence = Tick{0};                      // it publishes nothing
-  if (options_.store_silence > Tick{0}) detector_.excuse_all(now, now);  // the store may be silent already
+  if (ranks == 1) options_.store_silence = Tick{0};                      // A sole worker publishes no heartbeats.
+  if (options_.store_silence > Tick{0}) detector_.excuse_all(now, now);  // The store may be unresponsive already.
   const std::vector<Rank> followed = followed_ranks(self, ranks);
   for (Rank rank = 0; rank < ranks; ++rank) {
     if (!options_.judges_others || std::ranges::find(followed, rank) == followed.end()) detector_.retire(rank);
@@ -78,11 +79,11 @@ void FailureJudge::not_reached(Rank peer, const std::string& address, const std:
   if (links_.empty()) return;
   links_[peer].address = address;
   if (!links_[peer].first_failed) links_[peer].first_failed = watched_;
-  // Most failures begin with the address.
+  // Most error messages begin with the address, which would be redundant.
   links_[peer].why = why.starts_with(address + ": ") ? why.substr(address.size() + 2) : why;
 }
 
-// ---- judgement ----
+// ---- verdicts ----
 
 std::string FailureJudge::name(Rank rank) const {
   return options_.hosts.empty() ? fmt::format("rank {}", rank)
@@ -96,7 +97,7 @@ void FailureJudge::abort(const std::string& reason, std::vector<Effect>& out) {
 bool FailureJudge::watch(Tick now, const Heartbeat& mine, const std::function<std::string()>& place,
                          std::vector<Effect>& out) {
   if (options_.store_silence > Tick{0} && now - watched_ > options_.limits.dead_after) {
-    // This rank itself has stood still.
+    // This worker itself has been suspended.
     echoed_ = waiting_since_ = now;
     detector_.excuse_all(watched_, now);
   }
@@ -131,7 +132,7 @@ std::optional<FailRun> FailureJudge::judge(Tick now, const std::function<std::st
         found->rank};
   }
   if (collective_) {
-    // Whoever stops a rank whose exchanges have failed mostly knows why.
+    // Wait less after a stop request, because a user who stops a worker with failed exchanges usually knows the cause.
     const Tick patience = is_hurried_ ? std::min(options_.blame_after, Tick{1'000}) : options_.blame_after;
     if (now - collective_->at >= patience) return blame_for_collective();
     return std::nullopt;
@@ -139,7 +140,8 @@ std::optional<FailRun> FailureJudge::judge(Tick now, const std::function<std::st
   return miss_connections(now);
 }
 
-/// Of a pair the higher rank connects. It knows what it met, so it speaks first.
+/// Returns a failure if a connection was not established in time. In each pair of workers, the higher rank connects. It
+/// knows the error, so its limit is slightly shorter and it reports first.
 std::optional<FailRun> FailureJudge::miss_connections(Tick now) const {
   if (missing_ == 0 || planted(NodeBug::kMissNobody)) return std::nullopt;
   const Tick limit = options_.connect_within;
@@ -154,7 +156,7 @@ std::optional<FailRun> FailureJudge::miss_connections(Tick now) const {
     const std::string why = connects_itself    ? "no incoming connection"
                             : link.why.empty() ? "the connection attempt is still pending"
                                                : link.why;
-    // Neither of both is known to be at fault.
+    // Neither worker is known to be at fault.
     return FailRun{{FailureKind::kUnreachable,
                     fmt::format("{} could not connect to {}{} within {:.1f} s: {}{}", name(std::max(peer, self_)),
                                 name(std::min(peer, self_)), address.empty() ? "" : " at " + address,

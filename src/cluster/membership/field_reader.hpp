@@ -8,12 +8,12 @@
 
 namespace concerto {
 
-/// After a field that is none, ok() stays false, and what is read means nothing.
+/// Reads fields one after another. After a malformed field, `ok()` stays false and the values read are meaningless.
 class FieldReader {
  public:
   explicit FieldReader(std::string_view bytes, char separator = ' ') : rest_(bytes), separator_(separator) {}
 
-  /// Up to the next separator, or the end.
+  /// Reads a number that extends to the next separator or to the end.
   template <class Number>
   Number number() {
     const std::string_view field = rest_.substr(0, rest_.find(separator_));
@@ -24,7 +24,7 @@ class FieldReader {
     return value;
   }
   bool flag() { return number<std::uint8_t>() != 0; }
-  /// A length, and so many bytes.
+  /// Reads a length, followed by that many bytes.
   std::string_view text() {
     const auto size = number<std::size_t>();
     const std::string_view field = rest_.substr(0, size);

@@ -1,4 +1,4 @@
-// Founding or joining a run, and what its Member is given of this rank's settings.
+// Creates or joins a run, and derives the options of the `Member` from this worker's settings (see group.hpp).
 #include "cluster/membership/group.hpp"
 
 #include <algorithm>
@@ -24,7 +24,7 @@
 namespace concerto {
 namespace {
 
-/// What a rank knows of a run when it begins to take part.
+/// What a worker knows about a run when it begins to take part.
 struct GroupOrigin {
   std::vector<RankFacts> founders;
   RunRecords records;
@@ -73,7 +73,7 @@ GroupOrigin found_run(const GroupSetup& setup) {
   if (setup.job.rank == 0 && !warning.empty()) setup.log.warn(warning);
   Roster first;
   for (Rank rank = 0; rank < founders.size(); ++rank) first.members.push_back({rank, founders[rank].incarnation});
-  // No second roster can be proposed before rank 0 has done its part under this one.
+  // Only rank 0 writes the first view, because no second view can be proposed before rank 0 has done its part under it.
   if (setup.job.rank == 0) {
     require_stored(write_once(store, run_keys::roster(1), encode_roster(first), meeting_deadline(setup)),
                    "creating the run");
@@ -81,7 +81,7 @@ GroupOrigin found_run(const GroupSetup& setup) {
   return {std::move(founders), RunRecords(std::move(first))};
 }
 
-/// Compares with the first initial worker whose backend differs.
+/// Logs a warning if some initial worker has a different kind of backend (CPU or GPU) than this joining worker.
 void compare_backend_of_joiner(const GroupSetup& setup, const std::vector<RankFacts>& founders) {
   const auto other = std::ranges::find(founders, !setup.facts.place.uses_gpu,
                                        [](const RankFacts& facts) { return facts.place.uses_gpu; });
@@ -163,7 +163,7 @@ MemberOptions member_options(const GroupSetup& setup, const MemberPlaces& places
   options.host = [&places](Rank rank) { return places.host(rank); };
   options.store = setup.meeting_place.store().description();
   if (setup.job.store.starts_with("embedded://")) {
-    // It ends with its launcher, and does not come back.
+    // The built-in store ends with its launcher, and does not come back.
     options.store = fmt::format("the first launcher (store {})", options.store);
     options.store_silence = std::max(options.limits.dead_after, store_patience(setup.job.world_size));
     options.has_own_store = setup.job.world_size == 1 && !setup.job.joins;
@@ -187,7 +187,7 @@ class Group::Impl {
   [[nodiscard]] std::optional<GroupEnd> end() const {
     return driver().ask([](const Member& member) { return member.end(); });
   }
-  /// Throws the end.
+  /// Waits until `is_so` holds or the run is done. Throws if this worker's membership has ended.
   void await(const std::function<bool(const Member&)>& is_so) const {
     driver().await(is_so);
     if (const auto ended = end()) throw error_of(ended->why, setup.job.rank);
@@ -195,7 +195,8 @@ class Group::Impl {
   [[nodiscard]] MemberDriver& driver() const noexcept { return *driver_; }
 
   GroupSetup setup;
-  Config given_config = setup.config;  ///< for the threads of the group, which run while the original is being settled
+  /// A copy of the configuration for the group's threads, which run while the original is still being changed.
+  Config given_config = setup.config;
   Rank capacity;
   std::string mark;
   MemberPlaces places;
@@ -211,7 +212,7 @@ class Group::Impl {
 
   std::vector<std::string> trusted_;
   std::optional<ReservedPort> port_;
-  std::unique_ptr<Network> network_;  ///< of its own, so that no beat waits behind factors
+  std::unique_ptr<Network> network_;  ///< A separate network, so that heartbeats never queue behind factors.
   std::unique_ptr<MemberDriver> driver_;
 };
 
@@ -264,7 +265,7 @@ bool Group::Impl::can_have_channels(const RankLinks& first, const RankLinks& now
   const bool spans_machines = !now.hosts.empty();
   if (capacity == 1 || !cluster.channel_reached_at.empty()) return false;
   if (spans_machines && (cluster.channel_port != 0 || is_loopback(first.addresses.front()))) return false;
-  // A port is spare only in a range that has room for joiners, and for other jobs that share it.
+  // A port counts as spare only if the range also has room for joining workers and for other jobs that share it.
   constexpr std::uint32_t kRoomForJobs = 4;
   const std::optional<PortRange> range = parse_port_range(cluster.ports);
   const Rank here = std::max(places.count_in(setup.facts.place.network), setup.job.local_size);
@@ -274,7 +275,8 @@ bool Group::Impl::can_have_channels(const RankLinks& first, const RankLinks& now
 std::unique_ptr<Mesh> Group::Impl::make_beat_mesh(const std::string& address, MeshEvents events) {
   const JobEnvironment& job = setup.job;
   std::optional<PortRange> range = parse_port_range(given_config.cluster.ports);
-  if (range) range->last = static_cast<std::uint16_t>(range->first + range->size() / 2);  // factors take the top
+  // The upper half is for factors.
+  if (range) range->last = static_cast<std::uint16_t>(range->first + range->size() / 2);
   MeshOptions options;
   options.self = {job.job, Role::kRank, job.rank, job.incarnation};
   options.size = capacity;
@@ -282,7 +284,7 @@ std::unique_ptr<Mesh> Group::Impl::make_beat_mesh(const std::string& address, Me
   options.prefix = "heartbeats";
   options.seed = job.rank;
   options.connect_limit = store_patience(job.world_size);
-  // A connection that was only reset is back before its end counts.
+  // Reconnect quickly, so that a connection that was only reset is back before it counts as closed.
   options.first_pause = Tick{20};
   options.longest_pause = DetectorTimes(detector_limits(given_config.cluster)).closed_for / 2;
   options.peers.emplace();
@@ -296,7 +298,8 @@ std::unique_ptr<Network> Group::Impl::make_network() const {
   return setup.meeting_place.make_network({.handshake = store_patience(job.world_size)});
 }
 
-/// Others may join meanwhile: this rank must suit the very roster that it adds itself to.
+/// Joins the run. Other workers may join meanwhile, so the compatibility check is repeated for the exact view that this
+/// worker adds itself to.
 void Group::Impl::join() const {
   while (!driver().ask([](const Member& member) { return member.has_joined() || member.is_over(); })) {
     const Roster newest = roster();
@@ -319,7 +322,7 @@ Roster last_start(const Group& group, const Roster& roster) {
 Error error_of(const FailRun& failure, Rank rank) {
   const bool is_refusal = failure.failure.kind == FailureKind::kRefused && failure.blamed != kNoRank;
   const ErrorCode code = is_refusal ? ErrorCode::kBadInput : ErrorCode::kIo;
-  // Of others, and of itself among them, the judge speaks by name.
+  // A message about this worker's own failure does not name the worker. All other messages already name their subject.
   const std::string where = failure.blamed == rank ? fmt::format("rank {}", rank) : "";
   return Error(failure.is_stopped ? ErrorCode::kCancelled : code, failure.failure.message, where)
       .because(failure.reason);
@@ -455,7 +458,7 @@ Roster Group::advance(const Roster& from, RunStage stage, const std::string& not
 Roster Group::await_next(const Roster& from) {
   impl_->await([&](const Member& member) { return member.roster().epoch > from.epoch; });
   const std::vector<Roster> later = rosters_after(from.epoch);
-  return later.empty() ? from : later.front();  // nothing follows kDone
+  return later.empty() ? from : later.front();  // A `kDone` view has no successor.
 }
 
 void Group::await_verdict(const Roster& from, const Failure& failure, const std::vector<Rank>& suspects) {

@@ -1,5 +1,5 @@
-// A rank's membership of a run, from the meeting to its end: who else is in it, whether this rank still is, and whether
-// the run goes on. Threads of its own keep it so, whatever the rank computes or waits for.
+// A worker's membership in a run, from the rendezvous to the end. It tracks who else is in the run, whether this worker
+// still is, and whether the run continues. Background threads keep this up to date while the worker computes or waits.
 #pragma once
 
 #include <chrono>
@@ -31,10 +31,11 @@
 
 namespace concerto {
 
-/// The error with which `rank` ends for that reason. If the blamed worker refused its input, the exit status is 2.
+/// Returns the error with which worker `rank` exits because of `failure`. If the blamed worker rejected its input, the
+/// exit status is 2.
 [[nodiscard]] Error error_of(const FailRun& failure, Rank rank);
 
-/// What is given outlives the group.
+/// The arguments of a `Group`. The referenced objects must outlive the group.
 struct GroupSetup {
   const JobEnvironment& job;
   const JobStore& meeting_place;
@@ -42,95 +43,100 @@ struct GroupSetup {
   const Log& log;
   RankFacts facts;
   std::stop_token stop;
-  /// On the first member, from a thread of the group: why the run cannot go back to that snapshot; empty: it can.
+  /// Returns the reason why the run cannot roll back to `snapshot`, or an empty string if it can. It is called on the
+  /// coordinator, from one of the group's threads.
   std::function<std::string(const std::string& snapshot)> refuse_rollback;
   /// See MemberOptions::least_workers.
   std::function<Rank(const std::string& note)> least_workers{};
   bool replaces_founder = false;  ///< See MemberOptions.
 };
 
-/// Who has asked ranks to listen, and who is revoked: the values under run_keys::kReaders and kRevoked, by
-/// name_in_keys.
+/// The clients that have asked to read the workers' factors, and the revoked identities. The maps hold the values under
+/// `run_keys::kReaders` and `run_keys::kRevoked`, keyed by `name_in_keys`.
 struct ReaderRoll {
-  std::map<std::string, std::string> readers;  ///< without the revoked
+  std::map<std::string, std::string> readers;  ///< Excludes the revoked readers.
   std::map<std::string, std::string> revoked;
   friend bool operator==(const ReaderRoll&, const ReaderRoll&) = default;
 };
 
-/// Thread-safe. What "throws the end" throws error_of(end()->why).
+/// This class is thread-safe. If this worker's membership has ended, the methods that wait for agreement throw
+/// `error_of(end()->why, rank)`.
 class Group {
  public:
-  /// Meets the others and founds the run, or joins it; returns as a member, or with kTooLate. The errors of meet().
+  /// Performs the rendezvous and creates the run, or joins a running one. On return, this worker is a member, or
+  /// `end()` is `kTooLate`. Throws the errors of `meet()`.
   explicit Group(GroupSetup setup);
   ~Group();
   Group(const Group&) = delete;
   Group& operator=(const Group&) = delete;
 
-  // -- what is so --
+  // -- queries --
   [[nodiscard]] const GroupSetup& setup() const noexcept;
-  /// The newest that is known here.
+  /// Returns the newest membership view that this worker knows.
   [[nodiscard]] Roster roster() const;
-  /// All with a higher epoch, in order and without a gap; also those before this rank joined.
+  /// Returns all views with a higher epoch, in order and without gaps, including those from before this worker joined.
   [[nodiscard]] std::vector<Roster> rosters_after(std::uint32_t epoch) const;
-  /// All ranks of the run, ever, are below it.
+  /// Returns the exclusive upper bound on all rank numbers that the run can ever have.
   [[nodiscard]] Rank capacity() const noexcept;
-  /// How its members are connected; addresses and hosts are by rank, up to capacity().
+  /// Returns how the members of `roster` are connected. Addresses and hosts are indexed by rank number, up to
+  /// `capacity()`.
   [[nodiscard]] RankLinks links(const Roster& roster) const;
-  /// For channels with members, those that join later too; it follows renewed certificates.
+  /// Creates a network for channels to the members, including those that join later. It picks up renewed certificates.
   [[nodiscard]] std::unique_ptr<Network> make_network() const;
-  /// Whether the members can reach each other at a port that the factors do not need.
+  /// Returns whether the members can reach each other on a port that is not needed for exchanging factors.
   [[nodiscard]] bool has_spare_ports() const noexcept;
-  /// The same on all ranks of this run, and on none of another.
+  /// Returns an identifier of the run, which is the same on all its workers and differs between runs.
   [[nodiscard]] const std::string& mark() const noexcept;
-  /// For this rank's nodes, which report their progress and judge nobody.
+  /// Returns the options for this worker's nodes, which report their progress but do not judge other workers.
   [[nodiscard]] JudgeOptions judge_options() const;
-  /// This rank's lease is about to run out: no step may begin. Cheap.
+  /// Returns whether this worker's lease is about to expire, so that no step may begin. It is cheap to call.
   [[nodiscard]] bool is_paused() const noexcept;
   [[nodiscard]] std::optional<GroupEnd> end() const;
   /// Returns when any worker of the job last made progress. It takes no lock.
   [[nodiscard]] std::chrono::steady_clock::time_point last_progress() const noexcept;
-  /// The oldest request for a level that waits. Nothing where a later roster than `followed` is known, which may have
-  /// changed what there is to do.
+  /// Returns the oldest pending level request. Returns nullopt if a membership view later than `followed` is known,
+  /// because that view may have changed what needs to be done.
   [[nodiscard]] std::optional<OperatorRequest> level_request(std::uint32_t followed) const;
-  /// Calls `wake`, which must not block but may ask what is so, when roster, pause, end or that request have changed;
-  /// never after what is returned has been destroyed.
+  /// Calls `wake` whenever the membership view, the pause state, `end()` or the level request changes, until the
+  /// returned handle is destroyed. `wake` must not block, but may call the query methods.
   [[nodiscard]] std::shared_ptr<void> on_change(std::function<void()> wake);
-  /// Likewise for one listener, which is told at once and of every change, and must not call the group.
+  /// Calls `follow` at once and whenever the readers change, until the returned handle is destroyed. There can be only
+  /// one such listener, and it must not call the group.
   [[nodiscard]] std::shared_ptr<void> on_readers(std::function<void(const ReaderRoll&)> follow);
 
-  // -- what this rank says; none waits but give_up() --
-  /// How far its node is, and `place` as it follows "rank 0 was" (empty: as before). Between nodes: a Heartbeat that
-  /// owes nothing.
+  // -- events from this worker, of which only `give_up()` blocks --
+  /// Reports the progress of this worker's node. `place` completes the phrase "while rank 0 was ...", or is empty to
+  /// keep the previous phrase. While no node is running, report a heartbeat whose `owes` is false.
   void report(const Heartbeat& heartbeat, std::string place);
-  /// A connection with that rank has ended: a hint.
+  /// Reports that a connection to `rank` has closed. This is only a hint of a failure.
   void lost_touch(Rank rank);
-  /// The link for factors with `peer` has carried nothing for `silence`, which is too long. Unless a call with another
-  /// life, or none, takes that back, the run loses one of the two.
+  /// Reports that the data link to `peer` has carried nothing for `silence`, which is too long. One of the two workers
+  /// will be evicted, unless the report is withdrawn by a call with another peer or with none.
   void miss_link(RankLife peer, Tick silence);
-  /// It is leaving, and has handed over: kLeft follows.
+  /// Reports that this leaving worker has handed over its blocks. A `kLeft` view follows.
   void depart();
-  /// Proposes an order (is_order()) as the successor of the roster of epoch `after`, once no verdict or request waits.
-  /// Nothing where that roster has a successor or an offer already, or is not of kTraining.
-  /// With `reconnects`, the workers connect again under that view, as they do after a join.
+  /// Proposes an order (see `is_order()`) as the successor of the view with epoch `after`, once no verdict or request
+  /// is pending. Does nothing if that view already has a successor or an offer, or is not in stage `kTraining`. With
+  /// `reconnects`, the workers reconnect under the new view, as they do after a join.
   void offer(std::uint32_t after, RosterChange change, std::string evidence, std::string order,
              bool reconnects = false);
-  /// Must be called when the configuration has been settled, which the data may do after the rendezvous.
+  /// Call this once the configuration is final. Settings that depend on the data may be chosen after the rendezvous.
   void take_settled_config();
-  /// To the level_request() of that name, as of run_keys::answer.
+  /// Replies to the `level_request()` called `name`. See `run_keys::answer` for the meaning of `words`.
   void answer(std::string name, std::string words);
-  /// Its own work has failed, which ends the run for all. Nothing where end() has a value.
+  /// Reports that this worker's own work has failed, which ends the run for all. Does nothing if `end()` has a value.
   void give_up(const FailRun& why);
 
-  // -- agreement; each waits, and throws the end --
-  /// Proposes `stage` as the successor of `from`, with `note` unless that is empty. Returns the successor, which is
-  /// another where somebody came first.
+  // -- agreement: each method blocks, and throws if this worker's membership ends --
+  /// Proposes a view with `stage` as the successor of `from`, with `note` unless that is empty. Returns the actual
+  /// successor, which differs if another proposal was written first.
   Roster advance(const Roster& from, RunStage stage, const std::string& note = {});
-  /// The successor of `from`, however long it takes.
+  /// Waits for the successor of `from` without a time limit, and returns it.
   Roster await_next(const Roster& from);
-  /// Collectives of `from` have failed, or could not be connected; `suspects` are ranks, not places in the roster.
-  /// Returns when a roster is formed later than `from`, or the run is done.
+  /// Reports that the collectives of `from` have failed or could not be connected. `suspects` are rank numbers, not
+  /// positions in the view. Returns when there is a later formation than that of `from`, or the run is done.
   void await_verdict(const Roster& from, const Failure& failure, const std::vector<Rank>& suspects);
-  /// Asks the store whether this rank is a member now: before what cannot be taken back.
+  /// Checks with the store that this worker is still a member. Call this before an irreversible action.
   void confirm();
 
  private:
@@ -138,7 +144,7 @@ class Group {
   std::unique_ptr<Impl> impl_;
 };
 
-/// The last roster up to `roster` in which all were given the state to begin with.
+/// Returns the last view up to `roster` in stage `kStarting`, in which all workers received their starting state.
 [[nodiscard]] Roster last_start(const Group& group, const Roster& roster);
 
 }  // namespace concerto

@@ -1,4 +1,5 @@
-// A member's dealings with the store: following the records, the lease, the next call, the end.
+// The part of `Member` that deals with the store. It follows the records, tracks the lease, chooses the next call, and
+// ends the membership.
 #include "concerto/node/member.hpp"
 
 #include <algorithm>
@@ -14,13 +15,14 @@
 namespace concerto {
 namespace {
 
-/// What a rank that has only its last word to write waits for the store.
+/// How long a worker waits for the store if only its final record (a failure or `kDone`) remains to be written.
 constexpr Tick kLastWordWithin{2'000};
-/// In larger runs the work of following grows with the ranks, and not with their square.
+/// In larger runs, each worker monitors only its neighbors, so that the total work is linear in the number of workers
+/// rather than quadratic.
 constexpr std::size_t kMostThatFollowAll = 16;
 constexpr std::size_t kObservers = 2;
 
-/// The members but `rank`, round the ring from the one after it.
+/// Returns all members except `rank` in ring order, starting with the one after `rank`.
 std::vector<RankLife> ring_after(const Roster& roster, Rank rank) {
   std::vector<RankLife> ring;
   ring.reserve(roster.members.size());
@@ -31,7 +33,7 @@ std::vector<RankLife> ring_after(const Roster& roster, Rank rank) {
   return ring;
 }
 
-/// Whom `rank` observes, and by whom it is observed, when it is a member.
+/// Returns the members that `rank` monitors or is monitored by, assuming that it is a member.
 std::vector<RankLife> neighbours_of(const Roster& roster, Rank rank) {
   std::vector<RankLife> ring = ring_after(roster, rank);
   if (ring.size() >= kMostThatFollowAll) ring.erase(ring.begin() + kObservers, ring.end() - kObservers);
@@ -82,7 +84,8 @@ void Member::absorb() {
   if (const auto& failure = records_.failure()) {
     FailRun why = failure->why;
     if (planted(NodeBug::kBlameTheTeller)) why.blamed = failure->author;
-    // A rank that blames itself speaks of itself; whoever blames another names it.
+    // A worker that blames itself does not name itself in its message, so add the name. A message that blames another
+    // worker already names that worker.
     if (why.blamed != kNoRank && why.blamed == failure->author && why.blamed != options_.self.rank) {
       why.failure.message = fmt::format("{} failed: {}", name(why.blamed), why.failure.message);
     }
@@ -122,7 +125,8 @@ void Member::enter(const Roster& next) {
   announce(next);
 }
 
-/// Where several die at once, the first member of a roster may be among them: the next one says what that one did not.
+/// Logs the change if this worker is the coordinator. If several workers die at once, the previous coordinator may be
+/// among them, so this also logs the losses that it did not.
 void Member::announce(const Roster& next) {
   if (next.change != RosterChange::kLost) {
     announced_ = next.epoch - 1;
@@ -143,20 +147,20 @@ void Member::announce(const Roster& next) {
 void Member::choose_peers() {
   std::vector<RankLife> followed = ring_after(roster(), options_.self.rank);
   if (followed.size() >= kMostThatFollowAll) {
-    // Those whom a suspect observes need another observer.
+    // The workers that a suspect monitors need another observer, so suspects do not count toward `kObservers`.
     auto end = followed.begin();
     for (std::size_t sound = 0; sound < kObservers && end != followed.end(); ++end) {
       if (!has_joined_ || accusers(*end).empty() || planted(NodeBug::kObserveNoFurther)) ++sound;
     }
-    // Its accusers too: a link that is cut must be seen from both ends.
+    // Also monitor the workers that suspect this one, because a broken link must be seen from both ends.
     const std::vector<Rank> mine = accusers(options_.self);
     const auto is_far = [&](RankLife life) { return life != unlinked_ && std::ranges::count(mine, life.rank) == 0; };
     followed.erase(std::remove_if(end, followed.end(), is_far), followed.end());
   }
-  // Founders leave the meeting as the store lets them.
+  // The initial workers finish the rendezvous only as fast as the store answers them, so they get a grace period.
   monitor_.follow(followed, roster().epoch == 1 ? options_.store_silence : Tick{0});
 
-  // A channel stays while its peer does: to close it would look like a death.
+  // A channel stays open while its peer is a member or an applicant, because closing it would look like a death.
   std::erase_if(channel_peers_, [&](RankLife life) {
     return !roster().has(life.rank, life.incarnation) && !has_life(records_.applicants(), life);
   });
@@ -183,7 +187,7 @@ void Member::pass_time(Tick now) {
 }
 
 void Member::renewed(Tick began, bool is_behind) {
-  // After a pause the watch may be far behind with suspicions too.
+  // After a pause, the watch may also be far behind on suspicions, so read the store first.
   if ((is_behind || is_paused_) && !planted(NodeBug::kResumeUnread)) {
     unread_renewal_ = began;
     must_read_ = true;
@@ -215,7 +219,7 @@ void Member::miss_store() {
     finish(survives_losses() ? GroupEnd::Kind::kCutOff : GroupEnd::Kind::kFailed, *failure_);
   }
   if (!survives_losses() && roster().stage == RunStage::kPublishing) {
-    // Nothing is left to agree on.
+    // Nothing is left to agree on, so the store is no longer needed.
     if (failure_ && !gave_up_at_) gave_up_at_ = monitor_.awake();
     return;
   }
@@ -259,7 +263,8 @@ void Member::decide() {
   std::optional<StoreCall> call = choose_call();
   miss_store();
   if (is_over() || is_calling_ || since(retry_at_) < Tick{0}) return;
-  // A watch can hang on a member of etcd that is cut off; who waits for another's word does not rely on it.
+  // A watch can hang on an etcd server that is cut off. A worker that waits for another worker's record therefore also
+  // polls.
   const bool is_waiting = collective_ || !has_joined_ || is_anybody_missed();
   if (must_read_ || (!call && is_waiting && since(read_at_) >= times().poll_every)) call = StoreCall{};
   next_call_ = std::move(call);
@@ -277,11 +282,12 @@ std::optional<StoreCall> Member::choose_call() {
     if (!next) call = update_suspicions();
     if (const auto& request = records_.request(); !next && !call && request && is_first()) call = serve(*request);
     if (!next && !call) call = answer_level_request();
-    if (!next && !call) next = offer_;  // last: orders may come one after another
+    if (!next && !call) next = offer_;  // Last, because a stream of orders could starve the rest.
   }
   if (!failure_) return next ? propose(*next) : call;
   std::string key = run_keys::failure_of(options_.self.rank, options_.self.incarnation);
-  // Written and void: a joiner's, which only withdraws its application.
+  // If the key exists and has not ended the run, this worker was not a member when it was written. A joining worker's
+  // failure only withdraws its application.
   if (records_.value(key) != nullptr) finish(GroupEnd::Kind::kCutOff, *failure_);
   return StoreCall{StoreCall::Kind::kCreate, std::move(key), encode_failure(*failure_)};
 }
@@ -363,7 +369,7 @@ Beat Member::beat() const {
 
 std::optional<Beat> Member::take_beat() {
   if (now_ < next_beat_ || is_over()) return std::nullopt;
-  next_beat_ = now_ + times().beat_every - times().tick_every / 2;  // the nearest tick, not the one after
+  next_beat_ = now_ + times().beat_every - times().tick_every / 2;  // Round to the nearest tick, not up.
   return beat();
 }
 

@@ -1,4 +1,5 @@
-// Changes of the roster that somebody asks for: the next stage, joining, leaving, going back to a snapshot, orders.
+// The part of `Member` that proposes requested changes of the membership view. These are stage changes, joins,
+// departures, rollbacks and orders.
 #include <algorithm>
 #include <chrono>
 #include <utility>
@@ -14,7 +15,8 @@
 namespace concerto {
 namespace {
 
-/// In units of `dead_after`: a member that is not heard because it is dead has been expelled by then.
+/// How long a joining worker waits to hear from all members, in units of `dead_after`. A dead member has been evicted
+/// by then.
 constexpr int kJoinPatience = 2;
 constexpr Tick kHandshakesWithin{5'000};
 
@@ -43,7 +45,7 @@ Roster Member::successor(RosterChange change, RankLife subject, std::string evid
   }
   if (change == RosterChange::kLost && count_staying(next) < std::max(options_.min_ranks, least_workers()) &&
       !planted(NodeBug::kLeaveAfterLoss)) {
-    for (RosterMember& member : next.members) member.is_leaving = false;  // they are needed after all
+    for (RosterMember& member : next.members) member.is_leaving = false;  // The leaving workers are needed after all.
   }
   return next;
 }
@@ -66,7 +68,8 @@ std::optional<Roster> Member::own_change() const {
   return std::nullopt;
 }
 
-/// A joiner adds itself, once it has heard the members: one that they cannot reach never disturbs them.
+/// A joining worker adds itself to the view, but only after it has received heartbeats from the members that it
+/// monitors. A worker that they cannot reach therefore never disturbs them.
 std::optional<StoreCall> Member::try_to_join() {
   const auto [rank, life] = options_.self;
   if (hurried_at_) {
@@ -83,7 +86,7 @@ std::optional<StoreCall> Member::try_to_join() {
   });
   const bool hears_all = unheard == monitor_.peers().end() || planted(NodeBug::kJoinUnheard);
   if (hears_all && !roster().index_of(rank)) {
-    entered_at_ = monitor_.awake();  // however long the run keeps it waiting
+    entered_at_ = monitor_.awake();  // Restart the timeout, because the run may keep this worker waiting for any time.
     if (std::optional<StoreCall> call = update_suspicions()) return call;
     const bool is_open = roster().stage == RunStage::kTraining ||
                          (options_.replaces_founder && roster().is_first_start()) || planted(NodeBug::kJoinAtAnyStage);
@@ -128,7 +131,7 @@ std::optional<StoreCall> Member::serve(const OperatorRequest& request) const {
   }
   if (request.name != checked_request_) return std::nullopt;
   if (!rollback_refusal_.empty()) return refuse(rollback_refusal_);
-  if (count_staying(roster()) < roster().members.size()) return std::nullopt;  // a hand-over ends first
+  if (count_staying(roster()) < roster().members.size()) return std::nullopt;  // Let the handover finish first.
   Roster next = successor(RosterChange::kRolledBack, {}, request.name);
   next.stage = RunStage::kStarting;
   next.snapshot = request.snapshot;

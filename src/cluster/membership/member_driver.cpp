@@ -1,4 +1,5 @@
-// No thread holds the mutex while it calls the store, the mesh, the log or a listener.
+// Implements the threads of `MemberDriver` (see member_driver.hpp). No thread holds the mutex while it calls the store,
+// the mesh, the log or the `on_change` listener.
 #include "cluster/membership/member_driver.hpp"
 
 #include <exception>
@@ -26,7 +27,7 @@ void send_beat(Mesh& mesh, const std::vector<RankLife>& peers, const Beat& beat)
   const std::string text = to_text(beat);
   const auto bytes = std::as_bytes(std::span(text));
   for (const RankLife& peer : peers) {
-    // One that is lost is followed by another.
+    // Errors are ignored, because another heartbeat follows soon.
     if (const auto connection = mesh.connection(peer.rank)) {
       (void)mesh.send(peer.rank, *connection, {kBeatMessage, beat.roster, {bytes.begin(), bytes.end()}});
     }
@@ -69,7 +70,7 @@ MemberDriver::~MemberDriver() {
   closing_.request_stop();
   store_.limit_calls(kCallsEndWithin);
   threads_.clear();
-  if (mesh_) mesh_->set_peers({});  // nothing that is queued is worth waiting for
+  if (mesh_) mesh_->set_peers({});  // Queued heartbeats are not worth waiting for.
   mesh_.reset();
   say_lines();
 }
@@ -83,7 +84,7 @@ void MemberDriver::tell(const std::function<void(Member&)>& event) {
   if (member_.beat().job_progress != progress) last_progress_ = now();
   const Outline outline{member_.roster().epoch, member_.is_paused(), member_.is_over(),
                         member_.level_to_set().value_or(OperatorRequest{}).name};
-  // Somebody may have seen a pause by the clock that the member has not.
+  // A caller of `is_paused()` may have seen a pause that the member never noticed, so report the resumption anyway.
   const Tick before = works_until_.exchange(member_.works_until());
   const bool has_resumed = before != member_.works_until() && now() >= before;
   if (std::exchange(outline_, outline) != outline || has_resumed) has_changed_ = has_news_ = true;
@@ -114,7 +115,7 @@ void MemberDriver::tell_records(const std::function<void(Member&)>& event) {
 
 void MemberDriver::tell_failure(const Failure& failure) {
   if (may_pass(failure)) return;
-  // A rank that was expelled is refused everything but to read that.
+  // The store rejects all calls of an evicted worker, except for reading the records that show its eviction.
   if (const auto listing = failure.kind == FailureKind::kRefused ? store_.list(run_keys::kAll) : failure) {
     tell_records([&](Member& member) { member.watched(listing.value()); });
   }
@@ -145,7 +146,8 @@ void MemberDriver::keep_time() {
     has_news_ = false;
     const bool has_changed = std::exchange(has_changed_, false);
     const std::optional<Beat> beat = std::exchange(has_new_link_, false) ? member_.beat() : member_.take_beat();
-    // The process may live long after its end, to keep an epoch: the others must not wait for that.
+    // The process may keep running long after its membership ends, to save an epoch. Close the channels, so that the
+    // other workers do not wait for that.
     const std::vector<RankLife> peers = member_.end() ? std::vector<RankLife>{} : member_.channel_peers();
     Mesh* const mesh = mesh_.get();
     lock.unlock();
@@ -210,7 +212,7 @@ Result<void> MemberDriver::renew() {
   Result<void> kept = lease_ == 0 ? Failure{FailureKind::kLost, {}} : success_of(store_.keep_alive(lease_));
   if (!kept) {
     if (kept.failure().kind != FailureKind::kLost) return kept;
-    // The end of a lease expels nobody: the rosters say whether this rank is still a member.
+    // An expired lease does not evict a worker. Only the membership views determine whether it is still a member.
     const auto granted = store_.grant_lease(times_.lease);
     if (!granted) return granted.failure();
     lease_ = granted.value();
@@ -239,7 +241,7 @@ Result<void> MemberDriver::watch() {
   while (rest_until(Tick{0})) {
     const auto batch = stream.value()->next(std::chrono::minutes(1));
     if (!batch) return batch.failure();
-    if (batch.value().is_reset) break;  // only a listing says of which revision it is
+    if (batch.value().is_reset) break;  // Start over, because only a listing tells its revision.
     tell_records([&](Member& member) {
       for (const StoreEvent& event : batch.value().events) member.watched(event);
     });
@@ -259,7 +261,7 @@ void MemberDriver::hear_peers() {
         fmt::format("rank {} is sending its heartbeats through the rendezvous store: {}", self_.rank, error.what()));
     tell([](Member& member) { member.has_channels(false); });
   }
-  // Founders mostly have their channels before they would ask.
+  // Initial workers delay the first poll, because their channels are usually connected by then.
   Tick next = ask([](const Member& member) { return member.has_joined(); }) ? times_.poll_every : Tick{0};
   while (rest_until(next)) {
     next = now() + times_.poll_every;

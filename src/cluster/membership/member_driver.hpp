@@ -1,5 +1,6 @@
-// The threads around a Member (node/member.hpp). Each waits for one thing, so that a store that hangs delays no beat,
-// and a slow write no renewal: the clock, calls, the lease, the watch, beats in the store, a snapshot's check.
+// Runs the threads that drive a `Member` (node/member.hpp). There is one thread each for the clock, store calls, the
+// lease, the watch, polling heartbeats in the store, and checking rollback requests. Each waits for only one thing, so
+// a hanging store delays no heartbeat, and a slow write delays no lease renewal.
 #pragma once
 
 #include <atomic>
@@ -21,21 +22,23 @@
 
 namespace concerto {
 
-/// Called from the driver's threads, which begin with start().
+/// Callbacks that are called from the driver's threads, which `start()` launches.
 struct MemberHooks {
-  /// Once: the mesh for beats, with no peers yet. Error where there can be none. Empty: the store serves.
+  /// Creates the mesh for heartbeats, with no peers yet. It is called once, and throws an `Error` if no mesh can be
+  /// created. If it is unset or throws, heartbeats go through the store.
   std::function<std::unique_ptr<Mesh>(MeshEvents)> make_mesh;
-  /// Before anybody can see the new records; it must not call the driver.
+  /// Receives new records before any other thread can see them. It must not call the driver.
   std::function<void(const RunRecords&)> on_records;
-  /// Roster, pause, end or the request for a level have changed.
+  /// Called when the membership view, the pause state, the end of the membership or the level request has changed.
   std::function<void()> on_change;
   std::function<std::string(const std::string& snapshot)> refuse_rollback;
 };
 
-/// Thread-safe. The last user of its store: it cuts calls short when it ends.
+/// This class is thread-safe. It must be the last user of its store, because its destructor shortens the store's
+/// timeouts.
 class MemberDriver {
  public:
-  /// `store` and `log` outlive this.
+  /// `store` and `log` must outlive this object.
   MemberDriver(Store& store, const Log& log, const MemberOptions& options, RunRecords records, std::stop_token stop);
   ~MemberDriver();
   MemberDriver(const MemberDriver&) = delete;
@@ -43,7 +46,7 @@ class MemberDriver {
   void start(MemberHooks hooks);
 
   void tell(const std::function<void(Member&)>& event);
-  /// The member gets this heartbeat, together with the activity of the process.
+  /// Passes `heartbeat` to the member, after adding the recent activity of the process to it.
   void report(const Heartbeat& heartbeat, std::string place);
   /// Returns when any worker of the job last made progress.
   [[nodiscard]] std::chrono::steady_clock::time_point last_progress() const noexcept {
@@ -54,26 +57,27 @@ class MemberDriver {
     const std::scoped_lock lock(mutex_);
     return question(member_);
   }
-  /// Until `is_so`, which depends on the records alone, or the member is over.
+  /// Blocks until `is_so` returns true or the member is over. `is_so` must depend only on the records.
   void await(const std::function<bool(const Member&)>& is_so);
-  /// By the clock, so that a rank that wakes knows it before any thread of the driver has run.
+  /// Returns whether the lease is about to expire. This reads the clock directly, so a worker that wakes from
+  /// suspension knows it before any of the driver's threads has run.
   [[nodiscard]] bool is_paused() const noexcept { return now() >= works_until_.load(); }
 
  private:
   using Clock = std::chrono::steady_clock;
-  /// What those who wait are woken for.
+  /// The part of the member's state whose changes wake waiting threads.
   struct Outline {
     std::uint32_t epoch = 0;
     bool is_paused = false;
     bool is_over = false;
-    std::string level_request;  ///< its name
+    std::string level_request;  ///< The name of the pending level request.
     friend bool operator==(const Outline&, const Outline&) = default;
   };
 
   [[nodiscard]] Tick now() const noexcept { return std::chrono::duration_cast<Tick>(Clock::now() - origin_); }
   void tell_records(const std::function<void(Member&)>& event);
   void tell_failure(const Failure& failure);
-  /// False where the driver's work is over.
+  /// Sleeps until `time`. Returns false if the driver is shutting down or the member is over.
   [[nodiscard]] bool rest_until(Tick time);
   [[nodiscard]] bool is_ending() const { return is_closing_ || member_.is_over(); }
 
@@ -102,13 +106,13 @@ class MemberDriver {
   std::atomic<Tick> last_progress_{Tick{0}};
   std::stop_source closing_;
 
-  mutable std::mutex mutex_;  // of what follows
+  mutable std::mutex mutex_;  // Guards the following fields.
   Member member_;
   Outline outline_;
   Heartbeat reported_;
-  bool has_changed_ = false;   ///< since on_change
-  bool has_news_ = false;      ///< for the clock's thread
-  bool has_new_link_ = false;  ///< which gets a beat at once
+  bool has_changed_ = false;   ///< Whether `on_change` must be called.
+  bool has_news_ = false;      ///< Whether the clock thread has work to do at once.
+  bool has_new_link_ = false;  ///< Whether a new connection needs a heartbeat at once.
   bool is_closing_ = false;
   std::unique_ptr<Mesh> mesh_;
   std::condition_variable changed_;

@@ -1,4 +1,5 @@
-// Founders' places come from their meeting, joiners' from their applications, which precede their rosters in the store.
+// Implements `MemberPlaces` (see member_places.hpp). The locations of initial workers come from the rendezvous. Those
+// of joining workers come from their applications, which are written to the store before the views that admit them.
 #include "cluster/membership/member_places.hpp"
 
 #include <algorithm>
@@ -30,7 +31,7 @@ const RankPlace& MemberPlaces::place_of(RankLife life, const RunRecords& records
   try {
     if (facts != nullptr) known->second = parse_facts(*facts).place;
   } catch (const Error& error) {
-    known->second.why = error.what();  // nobody trusts or reaches it
+    known->second.why = error.what();  // Without a location, the worker is neither trusted nor reachable.
   }
   return known->second;
 }
@@ -74,7 +75,8 @@ RankLinks MemberPlaces::links_with(const Roster& roster, Rank rank, const RankPl
   places.at(rank) = place;
   if (!roster.index_of(rank)) ranks.push_back(rank);
   RankLinks after = choose_links(places, ranks, config_);
-  // Collectives are connected anew for a joiner; the channels of replicas stay where they listen.
+  // Collectives reconnect for a joining worker, but the replication channels keep listening on their original
+  // addresses.
   const Rank first = roster.members.front().rank;
   if (config_.replication.is_asynchronous() && is_loopback(before.addresses[first]) && !after.hosts.empty()) {
     throw Error(

@@ -1,4 +1,4 @@
-// Where the lives of a run's ranks are, and so how the members of each roster are connected.
+// Tracks the network location of each incarnation in a run, and derives how the members of each view are connected.
 #pragma once
 
 #include <map>
@@ -15,33 +15,38 @@
 
 namespace concerto {
 
-/// Thread-safe.
+/// This class is thread-safe.
 class MemberPlaces {
  public:
-  /// `config` outlives this. All ranks are below `capacity`.
+  /// `config` must outlive this object. All rank numbers must be below `capacity`.
   MemberPlaces(const Config& config, const std::vector<RankFacts>& founders, Rank capacity);
 
-  /// Learns of those who have joined, or ask to. Returns the authorities of present members and applicants.
+  /// Records the locations of the workers that have joined or are asking to. Returns the certificate authorities of the
+  /// current members and applicants.
   std::vector<std::string> follow(const RunRecords& records);
-  /// Of a roster that was followed; the same on all ranks. Errors as choose_links, for the first roster alone.
+  /// Returns the links of a view that `follow()` has seen. The result is the same on all workers. Throws the errors of
+  /// `choose_links`, which can occur only for the first view.
   [[nodiscard]] RankLinks links(const Roster& roster) const;
-  /// The same if `rank` joined it from `place`. Error{kBadInput, kUnsupported} that names the setting where it cannot.
+  /// Returns the links that `roster` would have if `rank` joined it from `place`. If it cannot join from there, throws
+  /// Error{kBadInput} or Error{kUnsupported} with the name of the responsible setting.
   [[nodiscard]] RankLinks links_with(const Roster& roster, Rank rank, const RankPlace& place) const;
-  /// Of its latest life; empty where all are on one machine.
+  /// Returns the host of the latest incarnation of `rank`, or an empty string if all workers are on one machine.
   [[nodiscard]] std::string host(Rank rank) const;
-  /// How many ranks have been in that network (RankPlace).
+  /// Returns the number of ranks whose latest incarnation has this `RankPlace::network`.
   [[nodiscard]] Rank count_in(const std::string& network) const;
 
  private:
-  /// By rank. Those that are gone stay, so that nobody's address changes with a loss.
+  /// Returns the location of each rank as of the view `epoch`. Lost workers are kept, so that a loss changes no other
+  /// worker's address.
   [[nodiscard]] std::vector<RankPlace> places_at(std::uint32_t epoch) const;
   [[nodiscard]] const RankPlace& place_of(RankLife life, const RunRecords& records);
 
   const Config& config_;
   Rank capacity_;
-  mutable std::mutex mutex_;  // of what follows
+  mutable std::mutex mutex_;  // Guards the following fields.
   std::map<std::pair<Rank, Incarnation>, RankPlace> places_;
-  std::vector<std::pair<std::uint32_t, RankLife>> admitted_;  ///< by rising epoch
+  /// Each incarnation with the epoch in which it joined, sorted by epoch.
+  std::vector<std::pair<std::uint32_t, RankLife>> admitted_;
   std::uint32_t followed_ = 1;
 };
 

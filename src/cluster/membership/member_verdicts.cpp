@@ -1,4 +1,5 @@
-// From suspicions to verdicts: who is expelled, when ranks connect anew, and when the run cannot go on.
+// The part of `Member` that turns suspicions into verdicts. It decides who is evicted, when the workers reconnect, and
+// when the run cannot continue.
 #include <algorithm>
 #include <tuple>
 #include <utility>
@@ -14,15 +15,16 @@
 namespace concerto {
 namespace {
 
-/// In units of `dead_after`, from the suspicion on.
+/// How long a suspicion may go unconfirmed before the run fails, in units of `dead_after`.
 constexpr int kLoneObserverPatience = 5;
 constexpr std::uint32_t kMostReconnections = 3;
-/// So many may begin before anything was exchanged with it.
+/// A join counts as recent for this many epochs, because they may begin before any data is exchanged with the new
+/// worker.
 constexpr std::uint32_t kEpochsThatProveAJoiner = 2;
-/// For another's word on a failed collective.
+/// How long to wait for another worker to report the cause of a failed collective.
 constexpr Tick kExplainedWithin{1'000};
 
-/// "ranks 0, 1 and 3"
+/// Formats a list such as "ranks 0, 1 and 3".
 std::string observers_in_words(std::vector<Rank> ranks) {
   if (ranks.size() == 1) return fmt::format("rank {}", ranks.front());
   std::ranges::sort(ranks);
@@ -54,10 +56,11 @@ bool Member::is_anybody_missed() const {
          });
 }
 
-/// The next step towards keys that say what this rank suspects now. An earlier life of it may have left some.
+/// Returns the next store call that brings this worker's suspicion keys in line with its current suspicions. An earlier
+/// incarnation may have left some keys behind.
 std::optional<StoreCall> Member::update_suspicions() const {
   const RankLife self = options_.self;
-  // Of a stall the rank itself is a second observer.
+  // For a stall, the stalled worker itself can act as the second observer.
   const bool is_stalled = node_.owes && since(moved_at_) > times().stalled_after;
   const auto key_of = [&](RankLife life) { return run_keys::suspicion(self.rank, life.rank, life.incarnation); };
   for (const auto& [observer, suspect] : records_.accusations()) {
@@ -108,7 +111,7 @@ std::optional<Roster> Member::judge(const Peer& suspect) {
   }
 
   const Tick waited = since(suspect.suspected);
-  // Who misses several may be the one that is cut off, and leaves the others time to say so.
+  // A worker that hears nothing from several peers may itself be cut off, so it gives the others time to report that.
   const bool is_plain_cut = std::ranges::all_of(monitor_.peers(), [&](const Peer& peer) {
     return peer.life == life ? peer.silence >= times().suspect_after : peer.silence <= times().dead_after / 2;
   });
@@ -116,7 +119,7 @@ std::optional<Roster> Member::judge(const Peer& suspect) {
   if (waited < patience || planted(NodeBug::kAwaitSecondForever)) return std::nullopt;
   const Rank self = options_.self.rank;
   const bool is_mutual = std::ranges::count(accusers(options_.self), life.rank) > 0;
-  // A newcomer may hold nothing yet.
+  // Evict the worker that joined later, because it may not hold any state yet.
   if (is_mutual && std::pair(member_since(life.rank), life.rank) > std::pair(member_since(self), self)) {
     return expel(life, "unreachable", seen() + ", with the link down in both directions", took);
   }
@@ -142,12 +145,13 @@ void Member::note_accuser() {
   if (std::exchange(accuser_, only) != only) accused_at_ = monitor_.awake();
 }
 
-/// A link that is cut one way. The rank that is missed goes, unless the other misses more, or came later.
+/// Resolves a link that is broken in one direction only. This worker, the suspect, evicts itself, unless the accuser
+/// also suspects other members or joined later.
 std::optional<Roster> Member::answer_accuser() {
   const RankLife self = options_.self;
   const Peer* accuser = monitor_.peer(accuser_);
   if (accuser == nullptr || accuser->sign != Sign::kNone || planted(NodeBug::kIgnoreAccuser)) return std::nullopt;
-  // Without the store it could not take back what it has said.
+  // An accuser that has lost the store cannot withdraw its suspicion, so that time does not count.
   if (!accuser->last || accuser->last->is_paused) accused_at_ = monitor_.awake();
   const std::string* said = records_.value(run_keys::suspicion(accuser_, self.rank, self.incarnation));
   if (said == nullptr || since(accused_at_) < times().dead_after) return std::nullopt;
@@ -180,21 +184,22 @@ std::optional<Roster> Member::expel(RankLife life, const char* state, const std:
 
 std::optional<Roster> Member::judge_collective(const FailedCollective& failed) {
   const FailureKind kind = failed.failure.kind;
-  if (kind == FailureKind::kMismatch || kind == FailureKind::kCorrupt) {  // nobody is dead, and it would happen again
+  // No worker is dead, and a retry would fail again.
+  if (kind == FailureKind::kMismatch || kind == FailureKind::kCorrupt) {
     fail({failed.failure, failed.suspects.size() == 1 ? failed.suspects.front() : kNoRank});
     return std::nullopt;
   }
   const Tick waited = since(failed.at);
   if (!survives_losses()) {
     if (planted(NodeBug::kBlameFirstSuspect)) fail(blame_for(failed));
-    // Whoever stops a rank whose exchanges have failed mostly knows why.
+    // Wait less after a stop request, because a user who stops a worker with failed exchanges usually knows the cause.
     if (waited >= kExplainedWithin + (hurried_at_ ? Tick{0} : times().dead_after)) fail(blame_for(failed));
     return std::nullopt;
   }
   const bool all_answer = std::ranges::all_of(monitor_.peers(), [&](const Peer& peer) {
     return peer.heard > failed.at + times().poll_every && peer.last && !peer.last->is_paused;
   });
-  // Links that flap can keep somebody under suspicion for ever.
+  // A flapping link can keep some worker under suspicion forever, so the wait is limited.
   const bool is_clear = !is_anybody_missed() || waited > (kLoneObserverPatience + 1) * times().dead_after;
   if (waited < kExplainedWithin || !all_answer || !is_clear) return std::nullopt;
 

@@ -1,5 +1,5 @@
-// Changes of members, for log and report (see membership_log.hpp). Of each, the word of the rank counts that was the
-// first to go on.
+// Records membership changes for the log and the report (see membership_log.hpp). For each change, the report uses the
+// measurements of the worker that resumed first.
 #include "cluster/membership/membership_log.hpp"
 
 #include <algorithm>
@@ -16,7 +16,7 @@
 namespace concerto {
 namespace {
 
-// A rank may write only below its own number: details/RANK/resumptions/EPOCH.
+// A worker may write only under its own rank number, so the keys are details/RANK/resumptions/EPOCH.
 constexpr std::string_view kDetailsOfRanks = "details/";
 constexpr std::string_view kResumptions = "/resumptions/";
 
@@ -60,7 +60,7 @@ void MembershipLog::resumed(const Roster& roster, Resumption resumption) {
   for (const Roster& one : history) {
     const bool is_news = before < one.epoch && one.epoch <= told_ && one.epoch == one.formed;
     if (!is_news || !one.has(setup.job.rank, setup.job.incarnation)) continue;
-    // Of changes that were overtaken by the next, the blocks are counted with the last.
+    // If several changes happened before training resumed, the moved and lost blocks are counted with the last one.
     Resumption& own = own_[one.epoch] = one.epoch == told_ ? resumption : Resumption{.blocks = resumption.blocks};
     own.seconds = std::chrono::duration<double>(Clock::now() - heard_.lower_bound(one.epoch)->second).count();
     resumption.seconds = own.seconds;
@@ -75,7 +75,7 @@ void MembershipLog::resumed(const Roster& roster, Resumption resumption) {
   setup.log.info(fmt::format("training continues with {} worker{} after {:.2f} s; {} of {} blocks were moved", ranks,
                              ranks == 1 ? "" : "s", resumption.seconds, resumption.moved, resumption.blocks));
   if (roster.index_of(setup.job.rank) == 0 && resumption.recomputed + resumption.restored > 0) {
-    // Only sgd keeps replicas of users.
+    // Only SGD keeps replicas of users.
     const std::string remedy = setup.config.solver.kind == "sgd"
                                    ? fmt::format(
                                          "; to prevent this, set replication.replicas (currently {}) higher than the "

@@ -1,5 +1,5 @@
-// What each change of a run's members has cost: said in the log, and kept in the store for the report, whose writer may
-// not have been there at the time.
+// Records the cost of each membership change. The cost is logged, and also kept in the store, because the worker that
+// writes the report may have joined after the change.
 #pragma once
 
 #include <chrono>
@@ -17,19 +17,20 @@
 
 namespace concerto {
 
-/// Thread-safe.
+/// This class is thread-safe.
 class MembershipLog {
  public:
-  /// `group` outlives this.
+  /// `group` must outlive this object.
   explicit MembershipLog(Group& group);
   ~MembershipLog() { ending_.request_stop(); }
   MembershipLog(const MembershipLog&) = delete;
   MembershipLog& operator=(const MembershipLog&) = delete;
 
-  /// This rank's first step under `roster`, or a later one, begins. Does not block. A formation that it was told of
-  /// before, or the first, is passed over.
+  /// Records that this worker is beginning its first step under `roster` or a later view. Does nothing for the first
+  /// formation (`Roster::formed`), or for one that was recorded before. Does not block.
   void resumed(const Roster& roster, Resumption resumption);
-  /// Up to the newest roster. Asks the store where members have changed; if that is in vain, tells what this rank saw.
+  /// Returns the changes up to the newest membership view. If there were any, it reads their costs from the store. If
+  /// that fails, it reports what this worker observed.
   [[nodiscard]] MembershipFacts facts() const;
 
  private:
@@ -39,8 +40,9 @@ class MembershipLog {
 
   Group& group_;
   mutable std::mutex mutex_;
-  std::map<std::uint32_t, Clock::time_point> heard_;  ///< by the epoch that was the newest then
-  std::map<std::uint32_t, Resumption> own_;           ///< by epoch
+  /// When this worker learned of new views, keyed by the newest epoch at that time.
+  std::map<std::uint32_t, Clock::time_point> heard_;
+  std::map<std::uint32_t, Resumption> own_;  ///< This worker's own measurements, keyed by the epoch of the view.
   std::uint32_t told_ = 1;
   std::stop_source ending_;
   ComputeLane writing_;

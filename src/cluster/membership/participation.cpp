@@ -1,4 +1,4 @@
-// See participation.hpp.
+// Decides whether a failed stage is repeated or ends the job (see participation.hpp).
 #include "cluster/membership/participation.hpp"
 
 #include <exception>
@@ -47,7 +47,7 @@ void require_membership(Group& group, const Roster& roster) {
   const JobEnvironment& job = group.setup().job;
   if (const std::optional<GroupEnd> end = group.end()) throw error_of(end->why, job.rank);
   if (roster.has(job.rank, job.incarnation)) return;
-  group.await_next(roster);  // This throws the end, which is on its way.
+  group.await_next(roster);  // This throws once the end of the membership is known.
   throw Regroup();
 }
 

@@ -1,4 +1,4 @@
-// What happens when a stage of the job fails on this worker.
+// Handles the failure of a stage of the job on this worker.
 #pragma once
 
 #include <functional>
@@ -12,7 +12,8 @@ namespace concerto {
 /// Otherwise it ends the job and throws, and `has_lost_touch` says whether a worker or the store was lost.
 void attempt_stage(Group& group, Assembly& assembly, const std::function<void()>& stage, bool& has_lost_touch);
 
-/// Throws the end of the group, or Regroup, unless this worker is a member of `roster`.
+/// Returns only if this worker is a member of `roster`. Throws the group's error if the membership has ended, and
+/// `Regroup` otherwise.
 void require_membership(Group& group, const Roster& roster);
 
 }  // namespace concerto

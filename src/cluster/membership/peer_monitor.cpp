@@ -1,4 +1,4 @@
-// Counting silence.
+// Measures how long each peer has been silent, and derives suspicions from that (see peer_monitor.hpp).
 #include "concerto/node/peer_monitor.hpp"
 
 #include <chrono>
@@ -27,7 +27,7 @@ std::optional<Beat> parse_beat(std::string_view text) {
 
 void PeerMonitor::pass_time(Tick now) {
   Tick passed = now - std::exchange(now_, now);
-  // A tick that is late shows that beats may lie unread as well.
+  // A late tick shows that this worker could not run, so heartbeats may be waiting unread. Count only part of the time.
   if (!planted(NodeBug::kTrustStarvedClock)) passed = std::min(passed, 2 * times_.tick_every);
   awake_ += passed;
   for (Peer& peer : peers_) {
@@ -80,7 +80,8 @@ void PeerMonitor::polled(Rank rank, const std::optional<Beat>& beat, Revision re
   Peer* peer = find(rank);
   if (peer == nullptr || peer->has_channel) return;
   if (planted(NodeBug::kBlameRanksForStore)) peer->silence += awake_ - std::exchange(peer->polled, awake_);
-  // While the store was slow to answer this rank, it may have been as slow to take the other's beat.
+  // Limit the silence per poll. If the store was slow to answer, it may have been as slow to accept the peer's
+  // heartbeat.
   peer->silence += std::min(awake_ - std::exchange(peer->polled, awake_), times_.poll_every * 3 / 2);
   if (planted(NodeBug::kBelieveStoreAlone) && !beat && peer->last) peer->silence = times_.dead_after;
   if (!beat || revision <= peer->revision) return;
@@ -119,9 +120,9 @@ void PeerMonitor::excuse_stalls() {
 PeerMonitor::Sign PeerMonitor::sign_of(const Peer& peer, bool is_outnumbered) const {
   Tick limit = times_.suspect_after;
   if (!peer.has_channel) {
-    limit -= times_.poll_every;  // its last beat was read so much later than it was written
+    limit -= times_.poll_every;  // A polled heartbeat is read up to this long after it was written.
   } else if (is_outnumbered) {
-    limit += times_.confirm_within / 2;  // of a split the larger side speaks first, and stays
+    limit += times_.confirm_within / 2;  // In a network partition, the larger side acts first and survives.
   }
   if (peer.closed && awake_ - *peer.closed >= times_.closed_for) {
     if (peer.has_channel || peer.silence >= times_.dead_after / 2) return Sign::kClosed;

@@ -1,5 +1,6 @@
-// Rosters in words and in bytes. The bytes are numbers, each followed by a space, and texts after their lengths:
-// legible in a dump of the store, and with one spelling for each roster.
+// Describes and serializes membership views (see roster.hpp). The encoding consists of decimal numbers, each followed
+// by a space, and strings prefixed with their lengths. It is readable in a dump of the store, and each view has exactly
+// one encoding.
 #include "concerto/node/roster.hpp"
 
 #include <algorithm>
@@ -33,7 +34,7 @@ bool is_well_formed(const Roster& roster) {
          std::ranges::adjacent_find(members, std::greater_equal{}, &RosterMember::rank) == members.end();
 }
 
-/// A bare number would be read as an epoch.
+/// Prefixes a numeric name with "checkpoint", because a bare number would be mistaken for an epoch.
 std::string snapshot_in_words(const std::string& name) {
   return name.find_first_not_of("0123456789") == std::string::npos ? "checkpoint " + name : name;
 }

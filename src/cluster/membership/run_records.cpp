@@ -1,4 +1,4 @@
-// From keys to what they mean. Keys that are not known are kept, and mean nothing.
+// Interprets the store's keys for a run (see run_records.hpp). Unknown keys are kept but have no effect.
 #include "concerto/node/run_records.hpp"
 
 #include <algorithm>
@@ -14,13 +14,13 @@
 namespace concerto {
 namespace {
 
-/// Nothing unless exactly `rest` follows.
+/// Reads a rank and an incarnation. Returns nullopt unless they are followed by exactly `rest`.
 std::optional<RankLife> read_life(FieldReader fields, std::string_view rest = {}) {
   const RankLife life{fields.number<Rank>(), fields.number<Incarnation>()};
   return fields.ok() && fields.rest() == rest ? std::optional(life) : std::nullopt;
 }
 
-/// No fields where `text` begins otherwise.
+/// Returns a reader for the fields after `prefix`. The reader is empty if `text` does not start with `prefix`.
 FieldReader fields_after(std::string_view prefix, std::string_view text, char separator = '/') {
   return FieldReader(text.starts_with(prefix) ? text.substr(prefix.size()) : "", separator);
 }

@@ -1,4 +1,5 @@
-// Records travel as the course of a snapshot does (see asynchronous_epochs.hpp).
+// Implements `EpochHistory` (see asynchronous_epochs.hpp). Records are encoded like the training history in a
+// checkpoint.
 #include "cluster/metrics/asynchronous_epochs.hpp"
 
 #include <string>

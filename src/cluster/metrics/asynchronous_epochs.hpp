@@ -1,6 +1,6 @@
-// The records of epochs where ranks have no common end of one: those that the coordinator has made
-// (services/epoch_service.hpp), or the times of own sweeps. Any rank may come to write the report, so a newcomer is
-// told of those before it.
+// The epoch records of an asynchronous run, whose workers do not finish epochs together. They are either the records
+// that the coordinator has made (epoch_service.hpp), or the times of this worker's own sweeps. Any worker may end up
+// writing the report, so a joining worker receives the records from before it joined.
 #pragma once
 
 #include <algorithm>
@@ -17,39 +17,40 @@
 namespace concerto {
 
 [[nodiscard]] std::vector<std::byte> encode_records(std::span<const EpochRecord> records);
-/// Nothing for other bytes than those.
+/// Parses the output of `encode_records`. Returns nullopt if the bytes are malformed.
 [[nodiscard]] std::optional<std::vector<EpochRecord>> parse_records(std::span<const std::byte> bytes);
 
 class EpochHistory {
  public:
-  /// `earlier`: of a run that was resumed.
+  /// `earlier` holds the records from before the run was resumed.
   explicit EpochHistory(std::vector<EpochRecord> earlier = {}) : records_(std::move(earlier)) {}
 
-  /// This rank has finished its sweep of that epoch, from 1.
+  /// Records that this worker has finished its sweep of `epoch`, which counts from 1.
   const EpochRecord& add(std::uint32_t epoch, double seconds);
-  /// Those that are missing up to `epoch` have taken no time.
+  /// Appends records with a time of 0 for the missing epochs up to `epoch`.
   void extend_to(std::uint32_t epoch);
-  /// Takes the record if it is the next, or of an epoch that has no figures here.
+  /// Adopts `record` if it is for the next epoch, or if it adds metrics or a time to an epoch that has no metrics yet.
   void offer(EpochRecord record);
-  /// As far as no later one has figures.
+  /// Removes the trailing records after `epoch` that have no metrics.
   void drop_unmeasured_after(std::uint32_t epoch);
-  /// From epoch 1, without a gap.
+  /// Returns the records from epoch 1, without gaps.
   [[nodiscard]] const std::vector<EpochRecord>& records() const noexcept { return records_; }
 
-  /// For a newcomer: the first records, as many as fit into `most_bytes`.
+  /// Encodes the records for a joining worker. Later records are left out if they do not all fit into `most_bytes`.
   [[nodiscard]] std::vector<std::byte> encode(std::size_t most_bytes) const;
-  /// Takes those of another's that have no time here. False: they are no such bytes.
+  /// Calls `offer()` with each record that another worker has encoded. Returns false if the bytes are malformed.
   [[nodiscard]] bool merge(std::span<const std::byte> bytes);
 
-  // For snapshots that are taken while ranks train.
-  /// 0: none is taken.
+  // The remaining methods serve checkpoints that are taken while the workers keep training.
+  /// Sets the highest epoch that a checkpoint may be labeled with. With 0, no checkpoint is taken.
   void count_snapshots_up_to(std::uint32_t epoch) noexcept { last_of_snapshots_ = epoch; }
-  /// What one counts as whose blocks have all reached that epoch. Records may be some epochs behind for good.
+  /// Returns the epoch to label a checkpoint with if all its blocks have reached epoch `reached`. It can be lower,
+  /// because the records may lag a few epochs behind for the whole run.
   [[nodiscard]] std::uint32_t epoch_of_snapshot(std::uint32_t reached) const noexcept {
     return std::min(reached, last_of_snapshots_);
   }
   void score_by(const Metric& stop_metric) { stop_metric_ = stop_metric; }
-  /// With that epoch as the last and the best.
+  /// Returns the training history up to `epoch`, with that epoch as both the last and the best one.
   [[nodiscard]] TrainingCourse course_at(std::uint32_t epoch) const;
 
  private:

@@ -1,4 +1,4 @@
-// The changes of a run's level, with what each has cost and brought: for its report.
+// The report's data on a run's level changes, with the cost and the benefit of each.
 #pragma once
 
 #include <optional>
@@ -9,17 +9,17 @@
 
 namespace concerto {
 
-/// Over the sweeps next to a change, on one side of it, in the mean over ranks.
+/// The speed of the sweeps just before or just after a change, averaged over the workers.
 struct SweepSpeed {
   double epoch_seconds = 0.0;
-  double blocked_share = 0.0;  ///< of the time, in which the level did not allow the next step
+  double blocked_share = 0.0;  ///< The fraction of the time in which the level did not allow the next step.
 };
 
 struct DialChangeFacts {
   DialSetting from;
   DialChange change;
-  double cost_seconds = 0.0;           ///< that a rank stood still for it, in the mean
-  std::optional<SweepSpeed> before{};  ///< nothing: no rank that is left has done a whole sweep there
+  double cost_seconds = 0.0;           ///< The mean time that a worker was idle because of the change.
+  std::optional<SweepSpeed> before{};  ///< Empty if no remaining worker completed a sweep in that period.
   std::optional<SweepSpeed> after{};
 };
 

@@ -1,4 +1,4 @@
-// Which rows were hot, and how fresh steps found them.
+// The report's data on hot (popular) rows, and on how stale they were when steps read them.
 #pragma once
 
 #include <array>
@@ -6,7 +6,7 @@
 
 namespace concerto {
 
-/// In sweeps, over each block that a step of any rank read.
+/// Statistics of the staleness in sweeps, over every read of a block by a step of any worker.
 struct LagsSeen {
   std::uint64_t reads = 0;
   std::uint64_t sum = 0;
@@ -14,7 +14,7 @@ struct LagsSeen {
 };
 
 struct HotTableFacts {
-  std::uint64_t rows = 0;  ///< 0: the table has none
+  std::uint64_t rows = 0;  ///< The number of hot rows in the matrix, which may be 0.
   std::uint32_t blocks = 0;
   std::uint32_t max_lag = 0;
   double share_of_entries = 0.0;
@@ -22,7 +22,7 @@ struct HotTableFacts {
   LagsSeen others{};
 };
 
-/// By Side.
+/// Indexed by `Side`.
 using HotRowsFacts = std::array<HotTableFacts, 2>;
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// Levels to words and back.
+// Converts between consistency levels and their names.
 #include "cluster/metrics/level_words.hpp"
 
 #include <array>

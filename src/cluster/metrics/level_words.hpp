@@ -1,4 +1,4 @@
-// Levels as configurations, commands and reports spell them.
+// The names of the consistency levels, as used in configurations, commands and reports.
 #pragma once
 
 #include <optional>
@@ -9,10 +9,10 @@
 
 namespace concerto {
 
-/// "strong", "bounded", "eventual", and back; nothing for another word.
+/// Converts a level to "strong", "bounded" or "eventual", and back. Any other name gives nullopt.
 [[nodiscard]] std::string_view word_of_level(Level level) noexcept;
 [[nodiscard]] std::optional<Level> level_of_word(std::string_view word) noexcept;
-/// That word where it is true of both tables, else as describe().
+/// Returns the name of the level if both matrices have the same one, and `describe(setting)` otherwise.
 [[nodiscard]] std::string name_of_setting(const DialSetting& setting);
 
 }  // namespace concerto

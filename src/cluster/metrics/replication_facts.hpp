@@ -1,4 +1,4 @@
-// What a run of several ranks was like: filled in while it goes, written into its report.
+// Statistics of a distributed run, which are collected while it runs and written into its report.
 #pragma once
 
 #include <cstdint>
@@ -15,54 +15,63 @@
 
 namespace concerto {
 
-/// Of a run whose steps were paced ([emulation]).
+/// Statistics of a run whose steps were slowed to a set pace (the [emulation] section of the configuration).
 struct PacingFacts {
-  std::vector<double> errors;        ///< by rank: how late steps ended in the mean, as a share of their length
-  std::vector<double> held_seconds;  ///< by rank: in which steps waited beyond their work
+  /// For each worker, how late its steps ended on average, as a fraction of their intended length.
+  std::vector<double> errors;
+  std::vector<double> held_seconds;  ///< For each worker, the time that its steps waited after finishing their work.
 };
 
-/// What a run without collectives was like on all its ranks (propagation_delay.hpp, consistency_index.hpp).
+/// Statistics over all workers of an asynchronous run (see propagation_delay.hpp and consistency_index.hpp).
 struct ConsistencyMetrics {
-  std::vector<std::uint64_t> lags;      ///< blocks read at the start of steps, by their lag
-  std::vector<double> blocked_seconds;  ///< by rank: in which the next step was not allowed yet
-  std::vector<double> compute_seconds;  ///< by rank: in steps
-  std::vector<std::pair<std::string, std::uint64_t>> bytes_by_kind;  ///< sent as messages: "put", "delta", "status"
-  std::optional<double> propagation_p50_ms;  ///< publication to acknowledged installation, at each holder
+  std::vector<std::uint64_t> lags;      ///< A histogram of the staleness of the blocks that steps read at their start.
+  std::vector<double> blocked_seconds;  ///< For each worker, the time in which its next step was not allowed yet.
+  std::vector<double> compute_seconds;  ///< For each worker, the time spent in steps.
+  /// The bytes sent for each kind of message, such as "put", "delta" and "status".
+  std::vector<std::pair<std::string, std::uint64_t>> bytes_by_kind;
+  /// The median time from publishing a version until a replica holder acknowledges it.
+  std::optional<double> propagation_p50_ms;
   std::optional<double> propagation_p99_ms;
   std::uint64_t propagation_samples = 0;
-  std::vector<std::pair<double, double>> consistency_index;  ///< seconds since training began, C
-  std::optional<double> consistency_skew_ms;  ///< the largest from a marker's sending to a rank's copy, by their clocks
+  /// Pairs of the seconds since training began and the consistency index at that time.
+  std::vector<std::pair<double, double>> consistency_index;
+  /// The longest time from sending a sample's marker until a worker copied the sample, measured by the workers' own
+  /// clocks.
+  std::optional<double> consistency_skew_ms;
 };
 
-/// A run of several ranks, as the rank that writes the report saw it.
+/// A distributed run as seen by the worker that writes the report.
 struct ReplicationFacts {
-  std::string level = "strong";  ///< at the start
-  std::string collectives;       ///< "gloo", "channel", "nccl"
-  std::string schedule;          ///< "alternating", "summing", "rotating"
-  std::string collective;        ///< what moves how, and the cost of another way
+  std::string level = "strong";  ///< The consistency level at the start.
+  std::string collectives;       ///< The transport of the collectives: "gloo", "channel" or "nccl".
+  std::string schedule;          ///< "alternating", "summing", "rotating" or "asynchronous".
+  std::string collective;        ///< Describes what the workers exchange, and what an alternative would cost.
   std::uint32_t ranks = 1;
-  std::uint32_t rounds = 0;                 ///< steps of a rank in a sweep
-  double largest_load = 0.0;                ///< predicted work of a rank, as a multiple of the mean
-  std::uint64_t least_bytes_per_epoch = 0;  ///< that the schedule can send of rows, a rank, for equal shares
-  std::vector<std::uint64_t> bytes_sent;    ///< by this rank, in each epoch
-  std::uint64_t bytes_sent_at_end = 0;      ///< by this rank, of the result
-  double seconds = 0.0;                     ///< from the first step to the end
-  double compute_seconds = 0.0;             ///< of them spent computing
-  std::optional<PacingFacts> pacing;        ///< where steps were paced
+  std::uint32_t rounds = 0;   ///< The number of steps per worker and sweep.
+  double largest_load = 0.0;  ///< The largest predicted work of any worker, as a multiple of the mean.
+  /// The fewest bytes of rows that a worker could send per epoch with this schedule, if all shares were equal.
+  std::uint64_t least_bytes_per_epoch = 0;
+  std::vector<std::uint64_t> bytes_sent;  ///< The bytes that this worker sent in each epoch.
+  std::uint64_t bytes_sent_at_end = 0;    ///< The bytes that this worker sent to assemble the result.
+  double seconds = 0.0;                   ///< The time from the first step to the end.
+  double compute_seconds = 0.0;           ///< The part of `seconds` that was spent computing.
+  std::optional<PacingFacts> pacing;      ///< Set only if steps were paced.
 
-  /// Of an asynchronous run.
+  /// Set only for an asynchronous run.
   std::optional<ConsistencyMetrics> consistency;
 
-  std::vector<std::string> links_in_the_clear;  ///< between machines, by address: "10.0.0.1 - 10.0.0.2"
+  /// The unencrypted links between machines, such as "10.0.0.1 - 10.0.0.2".
+  std::vector<std::string> links_in_the_clear;
 
   DialFacts dial{};
   SentinelFacts sentinel{};
   std::optional<LeaseFacts> leases{};
-  std::optional<CriticalPath> critical_path;  ///< only for synchronous jobs whose workers never changed
+  std::optional<CriticalPath> critical_path;  ///< Set only for synchronous jobs whose workers never changed.
   HotRowsFacts hot_rows{};
   bool is_partitioned = false;
   Side partitioned_side = Side::kUsers;
-  std::uint64_t predicted_peak_bytes = 0;  ///< of this rank, when the job had its fewest workers
+  /// This worker's predicted peak memory at the time when the job had the fewest workers.
+  std::uint64_t predicted_peak_bytes = 0;
 };
 
 }  // namespace concerto

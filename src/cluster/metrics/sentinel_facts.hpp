@@ -1,4 +1,4 @@
-// How far copies were from their owners' and for how long, and what the sentinel did about it.
+// The report's data on how far and for how long replicas drifted, and on what the sentinel did about it.
 #pragma once
 
 #include <cstdint>
@@ -8,34 +8,36 @@
 
 namespace concerto {
 
-/// With the limits alone filled in, it is true of a run by collectives, whose steps read exact copies.
+/// With only the limits filled in, this describes a synchronous run, whose steps read exact replicas.
 struct SentinelFacts {
   struct Forced {
-    double seconds = 0.0;  ///< since training began
+    double seconds = 0.0;  ///< The time since training began.
     std::string reason;
-    std::optional<double> mended_ms;  ///< until all copies were equal; nothing: owners changed, or the run ended
+    /// The time until all replicas were equal. Empty if the block owners changed or the run ended first.
+    std::optional<double> mended_ms;
   };
   struct Sample {
     double seconds = 0.0;
     double consistency_index = 1.0;
-    double loss = 0.0;      ///< with the owners' rows
-    double loss_gap = 0.0;  ///< by which share the worst rank's is higher
+    double loss = 0.0;      ///< The loss of the sample with the owners' rows.
+    double loss_gap = 0.0;  ///< The fraction by which the worst worker's loss exceeds `loss`.
   };
 
   bool is_enforced = false;
-  double max_drift = 0.0;       ///< D
-  std::uint32_t within_ms = 0;  ///< T
+  double max_drift = 0.0;       ///< The drift limit.
+  std::uint32_t within_ms = 0;  ///< How long a replica may exceed `max_drift`.
 
-  double lasting_drift = 0.0;    ///< the largest that lasted T, of copies that steps could read
-  double longest_ms = 0.0;       ///< that such a copy had been beyond D
-  double peak_drift = 0.0;       ///< of any copy, however briefly
-  double longest_held_ms = 0.0;  ///< that any copy was beyond D, also at a rank that had stopped
+  double lasting_drift = 0.0;    ///< The largest drift that lasted `within_ms`, among replicas that steps could read.
+  double longest_ms = 0.0;       ///< The longest time that a replica which steps could read had exceeded `max_drift`.
+  double peak_drift = 0.0;       ///< The largest drift of any replica, however brief.
+  double longest_held_ms = 0.0;  ///< The longest time that any replica exceeded `max_drift`, even on a paused worker.
 
-  double stopped_seconds = 0.0;  ///< of the rank that was kept from stepping longest
-  std::uint64_t bytes = 0;       ///< of all ranks' messages
+  double stopped_seconds = 0.0;  ///< The total pause time of the worker that was paused longest.
+  std::uint64_t bytes = 0;       ///< The size of the sentinel messages of all workers.
   std::vector<std::uint32_t> watchers{};
   std::uint64_t synchronization_count = 0;
-  std::vector<Forced> synchronizations{};  ///< the first of them
+  /// The earliest synchronizations. In a long run, later ones are only counted.
+  std::vector<Forced> synchronizations{};
   std::vector<Sample> samples{};
 };
 

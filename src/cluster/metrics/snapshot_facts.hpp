@@ -1,4 +1,4 @@
-// What a run's report says of its snapshots.
+// The report's data on a run's checkpoints.
 #pragma once
 
 #include <cstdint>
@@ -8,11 +8,11 @@ namespace concerto {
 
 struct SnapshotFacts {
   std::uint64_t finished = 0;
-  std::uint64_t failed = 0;  ///< begun, and not finished
-  std::uint64_t bytes = 0;   ///< that this process wrote
-  double seconds = 0.0;      ///< that writing them took, beside training
-  std::string newest;        ///< name of the last one finished; empty: none
-  std::string resumed_from;  ///< empty: the run began at the beginning
+  std::uint64_t failed = 0;  ///< The number of checkpoints that were begun but not finished.
+  std::uint64_t bytes = 0;   ///< The bytes that this process wrote.
+  double seconds = 0.0;      ///< The time spent writing them, concurrently with training.
+  std::string newest;        ///< The name of the last finished checkpoint, or empty.
+  std::string resumed_from;  ///< The checkpoint that the run resumed from, or empty.
   std::uint32_t resumed_epoch = 0;
 };
 

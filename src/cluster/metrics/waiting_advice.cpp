@@ -1,4 +1,5 @@
-// A slow worker computes while the others wait. Behind a slow network, all workers wait and their cores are idle.
+// Tells a slow worker from a slow network (see waiting_advice.hpp). A slow worker computes while the others wait. With
+// a slow network, all workers wait and their cores are idle.
 #include "cluster/metrics/waiting_advice.hpp"
 
 #include <algorithm>
@@ -44,7 +45,8 @@ std::string waiting_advice(const Config& config, const monitor::JobState& state,
                        R"(to balance the load, set replication.control = "auto")",
                        busiest.progress.rank, 100 * (1 - typical));
   }
-  // Small transfers wait for the latency, and after a failure all workers wait until it is detected.
+  // Exclude two other causes of waiting. Small transfers are limited by latency, and after a failure all workers wait
+  // until it is detected.
   constexpr std::uint64_t kLeastBytesPerEpoch = 32 << 10;
   const bool is_network = job.has_network && job.processor_load < 0.5 && !state.changes.contains(RosterChange::kLost) &&
                           busiest.progress.bytes_sent >= kLeastBytesPerEpoch * state.run->epoch;

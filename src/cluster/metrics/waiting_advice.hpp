@@ -9,7 +9,7 @@
 
 namespace concerto {
 
-/// The times of a shorter training are mostly noise.
+/// No advice is given for shorter training times, because their measurements are mostly noise.
 inline constexpr double kShortestAdvisedSeconds = 2.0;
 
 struct JobCircumstances {
@@ -19,7 +19,8 @@ struct JobCircumstances {
   double processor_load = 0.0;    ///< The fraction of its share of the cores that the reporting worker used.
 };
 
-/// Returns one line, or nothing if the job is healthy or the setting is in use or would be rejected.
+/// Returns one line of advice. Returns an empty string if the job is healthy, or if the helpful setting is already in
+/// use or would be rejected.
 [[nodiscard]] std::string waiting_advice(const Config& config, const monitor::JobState& state,
                                          const JobCircumstances& job);
 

@@ -1,4 +1,4 @@
-// Jumps and swaps that relieve the rank which is done last (see makespan.hpp).
+// A local search that moves and swaps blocks to relieve the worker that finishes last (see makespan.hpp).
 #include "concerto/replication/makespan.hpp"
 
 #include <algorithm>
@@ -10,7 +10,7 @@
 namespace concerto {
 namespace {
 
-/// So near the time of a perfect division no move is worth its hand-over.
+/// Within this factor of a perfectly even division, no move is worth the cost of the handover.
 constexpr double kNearlyEven = 1.005;
 
 class MakespanSearch {
@@ -21,7 +21,8 @@ class MakespanSearch {
   [[nodiscard]] Rank last() const { return static_cast<Rank>(std::ranges::max_element(times_) - times_.begin()); }
   [[nodiscard]] double time(Rank rank) const { return times_[rank]; }
 
-  /// Gives a block to whoever would be done with it first, if that is sooner.
+  /// Moves one block of `from` to the worker that would then finish first, provided that it would finish before `from`
+  /// does now. Returns whether a block was moved.
   bool jump(Rank from) {
     for (std::size_t b = owners_.size(); b-- > 0;) {
       if (owners_[b] != from) continue;
@@ -39,7 +40,7 @@ class MakespanSearch {
     return false;
   }
 
-  /// The best exchange of a block for a lighter one.
+  /// Makes the best swap of a block of `from` for a lighter block. Returns false if no swap helps.
   bool exchange(Rank from) {
     std::optional<std::pair<std::size_t, std::size_t>> best;
     double soonest = times_[from];
@@ -85,7 +86,8 @@ std::vector<double> finishing_times(std::span<const double> weights, std::span<c
 std::vector<Rank> shorten_makespan(std::span<const double> weights, std::vector<Rank> owners,
                                    std::span<const double> slowness, bool keeps_one) {
   double speed = 0.0;
-  std::size_t exchanges = 0;  // each costs a rank's blocks times all
+  // Swaps are limited, because each search for one costs O(one worker's blocks * all blocks).
+  std::size_t exchanges = 0;
   for (const double of_rank : slowness) {
     if (of_rank == 0.0) continue;
     speed += 1.0 / of_rank;

@@ -1,4 +1,4 @@
-// See range_balancer.hpp.
+// Divides the user blocks into ranges in proportion to the workers' speeds (see range_balancer.hpp).
 #include "cluster/placement/range_balancer.hpp"
 
 #include <algorithm>
@@ -84,8 +84,8 @@ std::optional<std::vector<std::uint32_t>> RangeBalancer::decide(std::span<const 
                                                                 std::uint32_t epochs_left) {
   constexpr double kClearGain = 0.25;
   constexpr double kLeastGain = 0.1;
-  constexpr double kEpochsOfMove = 0.5;   // Workers read their interactions again,
-  constexpr double kSecondsOfMove = 0.1;  // and reconnect.
+  constexpr double kEpochsOfMove = 0.5;   // The cost of the workers reading their interactions again.
+  constexpr double kSecondsOfMove = 0.1;  // The cost of reconnecting.
   const std::vector<double> earlier = std::exchange(earlier_seconds_, {seconds.begin(), seconds.end()});
   std::vector<std::uint32_t> blocks = cut(speeds_of(seconds));
   double expected = gain(blocks, seconds);

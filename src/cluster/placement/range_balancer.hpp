@@ -16,17 +16,18 @@ namespace concerto {
 struct RangeOrder {
   std::vector<std::uint32_t> blocks;  ///< For each worker, the number of consecutive blocks that it gets.
   std::uint32_t epoch = 0;            ///< The last epoch before the move.
-  double seconds = 0.0;               ///< since training began
+  double seconds = 0.0;               ///< The time since training began.
 };
 
 [[nodiscard]] std::string encode_range_order(const RangeOrder& order);
 [[nodiscard]] RangeOrder parse_range_order(std::string_view bytes);
 
 struct RangeBalancerOptions {
-  std::vector<double> work;    ///< by block
-  std::vector<Rank> owners;    ///< by block
-  double largest_share = 1.0;  ///< of the work, for which a worker has memory
-  bool was_balanced = false;   ///< If the owners come from an earlier order, one slow epoch is not enough for another.
+  std::vector<double> work;    ///< The predicted work of each block.
+  std::vector<Rank> owners;    ///< The current owner of each block.
+  double largest_share = 1.0;  ///< The largest fraction of the work that fits into a worker's memory.
+  /// Whether the owners come from an earlier rebalancing. If so, a single slow epoch does not trigger another.
+  bool was_balanced = false;
 };
 
 class RangeBalancer {

@@ -27,7 +27,7 @@ std::vector<Rank> place_in_ranges(std::span<const double> work, const Lineup& li
   return owners;
 }
 
-/// Gives the blocks of departed workers to newcomers, one worker each, and returns the newcomers that remain.
+/// Gives all blocks of each departed worker to one joining worker, and returns the joining workers that are left over.
 Lineup inherit(const Lineup& departed, Lineup newcomers, std::vector<Rank>& owners) {
   for (const Rank rank : departed) {
     if (newcomers.empty()) break;
@@ -37,14 +37,15 @@ Lineup inherit(const Lineup& departed, Lineup newcomers, std::vector<Rank>& owne
   return newcomers;
 }
 
-/// `owners` are those of the first lineup. Adds to `moved` what each later one moves. With `keeps_ranges`, a worker
-/// that replaces another gets just its blocks, so that no other worker needs more memory meanwhile.
+/// Applies the later `lineups` to `owners`, which are the owners under the first one. Returns the final owners as
+/// positions in the last lineup, and adds to `moved` how many blocks each lineup moves. With `keeps_ranges`, a worker
+/// that replaces another gets exactly that worker's blocks, so that no other worker needs more memory meanwhile.
 std::vector<Rank> place_along(std::span<const PlacedBlock> blocks, std::vector<Rank> owners,
                               std::span<const Lineup> lineups, std::span<std::uint32_t> moved, bool keeps_ranges,
                               std::span<const RangeLeases> leases) {
   for (std::size_t k = 1; k < lineups.size(); ++k) {
     if (k < leases.size() && !leases[k].empty()) {
-      // The data of a refit may have another number of blocks than that for which the leases were made.
+      // The data of a refit may have a different number of blocks than the leases were made for, so scale the leases.
       const std::size_t total = std::reduce(leases[k].begin(), leases[k].end());
       std::size_t given = 0;
       std::size_t block = 0;

@@ -1,4 +1,4 @@
-// Mistakes that the simulation plants in changes of the dial and in the order of steps, to show that it finds them.
+// Deliberate bugs in level changes and step scheduling. The simulation plants them to show that it detects them.
 #pragma once
 
 #include <cstdint>
@@ -7,17 +7,17 @@ namespace concerto {
 
 enum class DialBug : std::uint8_t {
   kNone,
-  kProposeOwnHold,      ///< the coordinator's sweep, not the highest
-  kProposeBeforeAll,    ///< one answer is not waited for
-  kCountOldAnswer,      ///< of an attempt whose holds were released
-  kHoldPastRoster,      ///< another roster does not end a hold
-  kForgetLostHold,      ///< nothing is said again on a new connection
-  kAcceptLateWish,      ///< for a sweep that never comes
-  kReplayLaggards,      ///< nobody skips
-  kCountSkippedSweeps,  ///< as epochs
-  kCountWhileHeld,      ///< those that others skip before the change is known here
-  kLeaveStrongAtOnce,   ///< while others still read the sweep before
-  kHotAsAnyBlock,       ///< is read at its table's level
+  kProposeOwnHold,      ///< The coordinator proposes its own sweep instead of the highest one.
+  kProposeBeforeAll,    ///< The coordinator does not wait for the last answer.
+  kCountOldAnswer,      ///< An answer from an earlier attempt, whose holds were released, is counted.
+  kHoldPastRoster,      ///< An unrelated membership view does not end a hold.
+  kForgetLostHold,      ///< Messages are not repeated on a new connection.
+  kAcceptLateWish,      ///< A change is accepted for a sweep that the run never reaches.
+  kReplayLaggards,      ///< Lagging workers do not skip sweeps.
+  kCountSkippedSweeps,  ///< Skipped sweeps are counted as epochs.
+  kCountWhileHeld,      ///< Sweeps that other workers skip count as progress before this worker knows of the change.
+  kLeaveStrongAtOnce,   ///< The relaxed level applies while other workers still read the previous strong sweep.
+  kHotAsAnyBlock,       ///< A hot block is read at its matrix's level, without its own staleness limit.
 };
 
 }  // namespace concerto

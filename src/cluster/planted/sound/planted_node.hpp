@@ -1,4 +1,5 @@
-// The engine: no bug is planted. The simulation compiles src/node with a header of the same name.
+// The production version of `planted()`, which disables all deliberate bugs. The simulation compiles the state machines
+// with its own header of the same name.
 #pragma once
 
 #include "cluster/planted/node_bugs.hpp"
