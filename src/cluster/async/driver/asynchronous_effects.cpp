@@ -1,4 +1,5 @@
-// The loop gives its node an event, and performs the effects. No event begins among the effects of another.
+// Passes events to the `AsynchronousNode` and performs the resulting effects. An event never starts while the effects
+// of another are being performed.
 #include <span>
 #include <utility>
 #include <variant>

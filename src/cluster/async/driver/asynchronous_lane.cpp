@@ -1,4 +1,5 @@
-// What the loop has its thread of steps do, one thing at a time: steps, recoveries, and the side jobs of services.
+// Schedules work on the compute thread (the lane), one task at a time: steps, block recoveries, and the side jobs of
+// services.
 #include <algorithm>
 #include <chrono>
 #include <exception>
@@ -47,7 +48,8 @@ void AsynchronousLoop::feed_lane() {
 }
 
 void AsynchronousLoop::close_lane() {
-  // The results of a step that is under way are dropped, and until then the tables are not to be looked at.
+  // The results of a running step are discarded. The factor matrices must not be read before that, so side jobs are
+  // dropped too.
   if (is_lane_busy_ && !is_at_side_job_) side_jobs_.clear();
   for (SideJob& job : side_jobs_) on_lane(std::move(job.work));
   lane_->await_idle(std::chrono::milliseconds(100), [this] { members_.report(heartbeat(true), node_.place()); });
@@ -55,7 +57,8 @@ void AsynchronousLoop::close_lane() {
   lane_.reset();
 }
 
-/// Messages go on coming while a step hangs, and a step may take any time: only the lane's own clock tells them apart.
+/// Reports the compute thread's processor time as progress. Only this distinguishes a hung step from a slow one,
+/// because messages keep arriving either way, and a step may take arbitrarily long.
 Heartbeat AsynchronousLoop::heartbeat(bool owes) {
   const std::uint32_t epoch = node_.sweep() == 0 ? 0 : run_.epochs_before + node_.epoch_of(node_.sweep());
   return {run_.node.replicator.incarnation, epoch, 0, lane_ ? lane_->processor_us() : 0, owes};
@@ -115,7 +118,7 @@ void AsynchronousLoop::sweep_done(SweepClock sweep) {
   if (run_.on_sweep) run_.on_sweep(sweep, swept_at_ - began);
 }
 
-/// On the lane.
+/// Restores or recomputes the step's blocks. Runs on the compute thread.
 void AsynchronousLoop::recover(const BlockStep& step) {
   const auto snapshot =
       run_.last_snapshot ? run_.last_snapshot(plan_.rows_of(step.blocks, Side::kUsers)) : std::nullopt;

@@ -1,4 +1,5 @@
-// The loop's connections: what arrives goes to the node or a service, and what they say goes out.
+// The event loop's network code. It dispatches incoming messages to the node or a service, and sends their outgoing
+// messages.
 #include <algorithm>
 #include <memory>
 #include <utility>
@@ -45,7 +46,8 @@ MeshEvents AsynchronousLoop::mesh_events() {
       const bool was_member = outcome_.record.members[peer] == lives_[peer];
       connections_.erase(known);
       node_.disconnected(peer);
-      // Once all have settled, whoever learns of it first closes its connections.
+      // A disconnection is normal from the settling phase on, because the first worker to learn that all have settled
+      // closes its connections.
       if (was_member && node_.phase() < RunPhase::kSettling) members_.lost_touch(peer);
     });
   };
@@ -71,7 +73,7 @@ void AsynchronousLoop::receive(Rank peer, ConnectionNumber connection, const Mes
 }
 
 bool AsynchronousLoop::take(Rank peer, const Message& message) {
-  // Samples and snapshots are of blocks with their owners; while these change, none are taken.
+  // Samples and checkpoints depend on who owns each block, so their messages are ignored while ownership is changing.
   const bool is_timely = message.epoch == membership() && node_.is_in_place();
   switch (message.type) {
     case mesh_type::kReplica:
@@ -118,7 +120,8 @@ bool AsynchronousLoop::take_of_replicator(Rank peer, const Message& message) {
 
 bool AsynchronousLoop::send(Rank peer, Outgoing outgoing) {
   const auto connection = connections_.find(peer);
-  if (connection == connections_.end()) return true;  // the next one begins with all that the peer may not know
+  // The next connection starts by resending all that the peer may have missed.
+  if (connection == connections_.end()) return true;
   const auto sent = mesh_->send(peer, connection->second, std::move(outgoing));
   return sent || sent.failure().kind != FailureKind::kConflict;
 }
@@ -157,7 +160,7 @@ void AsynchronousLoop::send(const ReplicaEffect& effect, std::span<const Frontie
   if (!connections_.contains(effect.peer)) return;
   if (node_.is_full(effect.peer)) return node_.refused(effect.peer, message);
   auto frontier = frontiers.subspan(effect.frontier, has_frontier(message) ? run_.node.replicator.ranks : 0);
-  // Most ranks that there is room for never come.
+  // Trim unused trailing entries, because most of the possible rank numbers are never used.
   while (!frontier.empty() && frontier.back() == FrontierEntry{}) frontier = frontier.first(frontier.size() - 1);
   const std::uint64_t digest = message.carries_digest ? trainer_.digest(effect.block) : 0;
   Outgoing outgoing(mesh_type::kReplica, membership(), encode(message, frontier, digest));

@@ -1,5 +1,5 @@
-// The event loop behind drive_asynchronous(), for the sources that it consists of. Mesh, members and the lane, which is
-// the thread of steps, push events; all else happens on the node's thread.
+// The event loop behind `drive_asynchronous`, declared for the source files that implement it. The mesh, the membership
+// code and the compute thread (the lane) push events to a queue. Everything else happens on the node's thread.
 #pragma once
 
 #include <atomic>
@@ -29,7 +29,7 @@ namespace concerto {
 
 class AsynchronousLoop final : public ServiceHost {
  public:
-  /// All outlive this.
+  /// All arguments must outlive this object.
   AsynchronousLoop(AsynchronousTrainer& trainer, const BlockPlan& plan, const AsynchronousRun& run)
       : trainer_(trainer),
         plan_(plan),
@@ -39,7 +39,7 @@ class AsynchronousLoop final : public ServiceHost {
         node_(run.node, plan.blocks),
         links_(self_, run.first_message_within, run.link_silence) {}
 
-  /// Once; as drive_asynchronous().
+  /// Runs the loop as `drive_asynchronous` describes. Call it only once.
   AsynchronousOutcome run();
 
   [[nodiscard]] const AsynchronousNode& node() const override { return node_; }
@@ -56,7 +56,7 @@ class AsynchronousLoop final : public ServiceHost {
 
  private:
   using Clock = std::chrono::steady_clock;
-  /// As of between_steps().
+  /// The arguments of one call of `between_steps`.
   struct SideJob {
     std::function<void()> work;
     std::function<void()> done;
@@ -65,30 +65,31 @@ class AsynchronousLoop final : public ServiceHost {
   [[nodiscard]] Tick now() const { return std::chrono::duration_cast<Tick>(awake_); }
   [[nodiscard]] std::uint32_t membership() const { return static_cast<std::uint32_t>(outcome_.record.epoch); }
 
-  // asynchronous_effects.cpp
-  /// Gives the node an event and performs what comes of it. `received`: the message that the event is.
+  // Defined in asynchronous_effects.cpp.
+  /// Passes an event to the node and performs its effects, followed by any events that were deferred meanwhile.
+  /// `received` is the message that caused the event, if any.
   void tell(const std::function<void(AsynchronousEffects&)>& event, const ParsedReplicaMessage* received = nullptr);
-  /// Likewise, but what is deferred meanwhile stays so.
+  /// Passes one event to the node and performs its effects. Events that are deferred meanwhile stay queued.
   void perform_event(const std::function<void(AsynchronousEffects&)>& event, const ParsedReplicaMessage* received);
   void perform(const ReplicaEffect& effect, const ParsedReplicaMessage* received);
-  /// The block's state, which this rank has made.
+  /// Adds the block's current state, which this worker produced, to the version log if there is one.
   void log(BlockId block);
   void fail(const std::string& message, Rank blamed, ErrorReason reason = ErrorReason::kOther) {
     node_.judge().decide({{FailureKind::kAborted, message}, blamed, false, reason});
   }
 
-  // asynchronous_links.cpp
+  // Defined in asynchronous_links.cpp.
   [[nodiscard]] MeshEvents mesh_events();
-  /// Nullptr: none has messages of that type.
+  /// Returns the service that handles this message type, or null if there is none.
   [[nodiscard]] RunService* service_of(std::uint16_t type) const;
   void receive(Rank peer, ConnectionNumber connection, const Message& message);
-  /// False: it makes no sense.
+  /// Dispatches a message by its type. Returns false if the message is invalid.
   [[nodiscard]] bool take(Rank peer, const Message& message);
   [[nodiscard]] bool take_of_replicator(Rank peer, const Message& message);
   void send(const ReplicaEffect& effect, std::span<const FrontierEntry> frontiers);
-  /// False: the queue is full, and on_room follows.
+  /// Returns false if the peer's queue is full. `on_room` is called once it has room again.
   [[nodiscard]] bool send(Rank peer, Outgoing outgoing);
-  /// Where the queue is full it is lost.
+  /// Sends a message, or drops it if the peer's queue is full.
   void post(Rank peer, std::uint16_t type, std::vector<std::byte> payload);
   void send_gram_part(const BlockStep& step);
   void send_sign_of_life(Rank peer) { post(peer, mesh_type::kSignOfLife, outcome_.recovered.encode()); }
@@ -96,25 +97,27 @@ class AsynchronousLoop final : public ServiceHost {
     return [this](Rank peer, std::vector<std::byte> message) { post(peer, mesh_type::kSnapshot, std::move(message)); };
   }
 
-  // asynchronous_lane.cpp
+  // Defined in asynchronous_lane.cpp.
   [[nodiscard]] bool may_step() const;
-  /// At the end of each turn of the loop: the only place where steps become allowed.
+  /// Allows steps again if possible. Called at the end of each iteration of the loop, this is the only place that does
+  /// so.
   void resume_steps();
-  /// Gives an idle lane its next work.
+  /// Gives the compute thread its next task if it is idle.
   void feed_lane();
   void on_lane(std::function<void()> work);
-  /// From the lane: `publish` runs on the node's thread, as soon as this rank has its lease.
+  /// Schedules `publish` to run on the node's thread as soon as this worker holds its lease. Called on the compute
+  /// thread.
   void hand_in(std::function<void()> publish);
   void begin(const BlockStep& step);
   void step_done(const BlockStep& step, double seconds);
-  /// Waits for the lane.
+  /// Waits for the compute thread to finish, and destroys it.
   void close_lane();
   [[nodiscard]] Heartbeat heartbeat(bool owes);
   void sweep_done(SweepClock sweep);
   void recover(const BlockStep& step);
 
-  // asynchronous_driver.cpp
-  /// False: training is over.
+  // Defined in asynchronous_driver.cpp.
+  /// Applies membership changes. Returns false if training is over.
   [[nodiscard]] bool follow_members();
   void follow_record(const Membership& record);
   void answer_members();
@@ -122,7 +125,7 @@ class AsynchronousLoop final : public ServiceHost {
   void tick();
   void send_marker_if_due();
   [[nodiscard]] std::chrono::milliseconds longest_sleep() const;
-  /// That every block is in, less those that were skipped.
+  /// Returns the number of sweeps that all fully replicated blocks have completed, excluding skipped sweeps.
   [[nodiscard]] SweepClock complete_sweeps() const;
   void finish();
 
@@ -136,34 +139,36 @@ class AsynchronousLoop final : public ServiceHost {
   AsynchronousNode node_;
   LinkWatch links_;
   std::map<Rank, ConnectionNumber> connections_;
-  std::map<Rank, Incarnation> lives_;  ///< at their other ends
+  std::map<Rank, Incarnation> lives_;  ///< The incarnation of each connected peer.
   AsynchronousOutcome outcome_;
   AsynchronousMeter meter_{trainer_, plan_, run_, outcome_};
-  std::atomic<bool> has_news_{true};  ///< of the members
+  std::atomic<bool> has_news_{true};  ///< True if the membership may have changed.
   std::size_t peers_ = 0;
   bool owns_users_ = false;
   bool is_paused_ = false;
   bool is_stopping_ = false;
-  // The last record under which each was told.
+  // For each kind of notification, the number of the last membership record for which it was sent.
   std::uint64_t told_record_ = 0;
   std::uint64_t told_resumed_ = 0;
   std::uint64_t told_departure_ = 0;
   std::uint64_t told_lost_deltas_ = 0;
   Clock::time_point watched_ = Clock::now();
   Clock::time_point ticked_ = watched_;
-  Clock::duration awake_{0};  ///< the time in which a verdict on a silent rank could have come
+  /// The elapsed time in which this worker was not paused or suspended, and could have detected a silent peer.
+  Clock::duration awake_{0};
   std::uint64_t ticks_ = 0;
   SweepClock swept_ = 0;
   double swept_at_ = 0.0;
   bool is_performing_ = false;
-  std::deque<std::function<void(AsynchronousNode&, AsynchronousEffects&)>> deferred_;  ///< until that is over
-  bool are_steps_allowed_ = true;                                                      ///< as the node was told
-  bool is_briefing_ = false;       ///< services are being told what they must know before the next step
-  bool is_lane_busy_ = false;      ///< until what came of its work has been performed
-  std::deque<SideJob> side_jobs_;  ///< not begun
+  /// Events that wait until the current effects have been performed.
+  std::deque<std::function<void(AsynchronousNode&, AsynchronousEffects&)>> deferred_;
+  bool are_steps_allowed_ = true;  ///< The value last passed to the node's `allow_steps`.
+  bool is_briefing_ = false;       ///< True while services are being told what they must know before the next step.
+  bool is_lane_busy_ = false;      ///< True until the result of the compute thread's task has been processed.
+  std::deque<SideJob> side_jobs_;  ///< The side jobs that have not started.
   bool is_at_side_job_ = false;
-  std::optional<BlockStep> next_step_;  ///< that the node has begun, and the lane not yet
-  std::function<void()> unpublished_;   ///< as of hand_in()
+  std::optional<BlockStep> next_step_;  ///< A step that the node has begun but the compute thread has not.
+  std::function<void()> unpublished_;   ///< A callback of `hand_in` that waits for the lease.
   std::unique_ptr<Mesh> mesh_;
   std::optional<ComputeLane> lane_;
 };

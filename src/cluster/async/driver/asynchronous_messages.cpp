@@ -1,5 +1,5 @@
-// A run's message is a byte of flags, two phases, the record and the job's position.
-// A tally is rank, life and two counts, for each life.
+// A `RunMessage` is encoded as a byte of flags, two phases, the number of the membership record, and the job's
+// position. A `RecoveryTally` is encoded as the rank, the incarnation and two counts for each incarnation.
 #include "cluster/async/driver/asynchronous_messages.hpp"
 
 #include <algorithm>
@@ -10,7 +10,7 @@
 namespace concerto {
 namespace {
 
-/// In the order of their bits.
+/// The flags in the order of their bits.
 constexpr std::array kRunMessageFlags{&RunMessage::is_directive, &RunMessage::asks_for_end, &RunMessage::is_backed_up,
                                       &RunMessage::has_caught_up};
 

@@ -1,4 +1,4 @@
-// Counting and sampling (see asynchronous_meter.hpp).
+// See asynchronous_meter.hpp.
 #include "cluster/async/driver/asynchronous_meter.hpp"
 
 #include <algorithm>
@@ -48,7 +48,8 @@ void AsynchronousMeter::members_changed() {
 }
 
 void AsynchronousMeter::owners_changed() {
-  // What was never acknowledged would be much later: by a lost rank's next life, or when the block is back.
+  // Forget the unacknowledged versions. They could be acknowledged much later, by a lost worker's next incarnation or
+  // when the block returns, which would distort the delays.
   outcome_.propagation.add(propagation_.durations());
   propagation_ = PropagationDelay(plan_.blocks.size(), run_.node.replicator.ranks);
 }
@@ -79,7 +80,7 @@ void AsynchronousMeter::received(Rank peer, const ReplicaMessage& message) {
   propagation_.acknowledged(message.block, peer, message.version, Clock::now() - origin_);
 }
 
-/// Lags are by what replicas say, as the bound is.
+/// Computes staleness from the clocks of the replicas, as the staleness bound does.
 void AsynchronousMeter::step_begins(const AsynchronousNode& node, const BlockStep& step) {
   const SweepClock need = node.need(step);
   std::uint32_t largest = 0;
@@ -99,7 +100,8 @@ void AsynchronousMeter::step_begins(const AsynchronousNode& node, const BlockSte
   if (run_.watch.meter != nullptr) run_.watch.meter->read_with_staleness(largest);
 }
 
-/// A step of SGD covers a block of items for the users that this worker owns, so their share is its work.
+/// An SGD step covers a block of items for the users that this worker owns, so its work is scaled by the weight of
+/// these users.
 void AsynchronousMeter::step_ended(const BlockStep& step, double seconds) {
   outcome_.compute_seconds += seconds;
   monitor::WorkerMeter* const meter = run_.watch.meter;
@@ -128,7 +130,7 @@ void AsynchronousMeter::set_blocked(bool is_blocked) {
 std::optional<std::uint64_t> AsynchronousMeter::sample_if_due() {
   if (run_.sampling.rows.empty()) return std::nullopt;
   const double time = seconds();
-  constexpr double kMost = 1e15;  // far below what the number holds
+  constexpr double kMost = 1e15;  // Far below the range of the 64-bit sample number.
   const auto number = samples_.due(static_cast<std::uint64_t>(std::min(time / run_.sampling.every_seconds, kMost)));
   if (number) take_sample(*number, time, microseconds_since_1970());
   return number;

@@ -1,5 +1,5 @@
-// What the driver of an asynchronous node measures while it goes: lags, waiting, bytes, propagation delays, and samples
-// for the consistency index. It decides nothing. On the node's thread.
+// Collects the measurements of an asynchronous worker: staleness, waiting time, bytes sent, propagation delays, and
+// samples for the consistency index. It makes no decisions, and runs on the node's thread.
 #pragma once
 
 #include <chrono>
@@ -16,17 +16,18 @@ class AsynchronousMeter {
  public:
   using Clock = std::chrono::steady_clock;
 
-  /// All outlive this. Time begins here.
+  /// All arguments must outlive this object. Time is measured from construction.
   AsynchronousMeter(const AsynchronousTrainer& trainer, const BlockPlan& plan, const AsynchronousRun& run,
                     AsynchronousOutcome& outcome);
 
   [[nodiscard]] double seconds() const;
   [[nodiscard]] RunCounters counters() const;
-  /// `outcome.record` has other members. Samples begin anew: they are compared with the owners', at the end.
+  /// Call this when the members in `outcome.record` have changed. Discards the samples so far, because samples are
+  /// compared with those of the owners at the end.
   void members_changed();
-  /// `outcome.record` is another.
+  /// Call this whenever `outcome.record` has been replaced.
   void owners_changed();
-  /// This rank, the owner, has made a version.
+  /// Records that this worker has published a version of a block that it owns.
   void published(BlockId block, const Version& version);
   void sent(ReplicaMessageKind kind, std::size_t bytes);
   void sent(Rank peer, const ReplicaMessage& message, std::size_t bytes);
@@ -34,11 +35,12 @@ class AsynchronousMeter {
   void step_begins(const AsynchronousNode& node, const BlockStep& step);
   void step_ended(const BlockStep& step, double seconds);
   void set_blocked(bool is_blocked);
-  /// On the coordinator: takes the sample that is due, and returns its number for the others' markers.
+  /// Takes a sample if one is due, and returns its number for the marker messages to the other workers. Called on the
+  /// coordinator.
   [[nodiscard]] std::optional<std::uint64_t> sample_if_due();
-  /// False: no sample can have that number.
+  /// Takes the sample that a marker message requests. Returns false if the number is invalid.
   [[nodiscard]] bool sample_at_marker(std::uint64_t number);
-  /// Completes the outcome.
+  /// Writes the final measurements to the outcome.
   void finish();
 
  private:
@@ -53,7 +55,7 @@ class AsynchronousMeter {
   PropagationDelay propagation_;
   ConsistencySamples samples_;
   std::optional<double> blocked_since_;
-  double work_of_sweep_ = 0.0;  ///< so far
+  double work_of_sweep_ = 0.0;  ///< The work done so far in the current sweep.
   SweepClock passed_sweep_ = 0;
 };
 

@@ -1,5 +1,6 @@
-// What runs beside an asynchronous node: the dial, the measuring of epochs, the sentinel, the automatic choice, leases.
-// A service puts a state machine of src/node to work: the driver tells it what happens, and offers what it may do.
+// The interface of the services that run alongside an asynchronous node: level changes, epoch measurements, drift
+// bounds, automatic level selection and load balancing. Each service wraps a state machine. The driver notifies it of
+// events, and offers it the actions of `ServiceHost`.
 #pragma once
 
 #include <cstddef>
@@ -20,7 +21,7 @@ namespace concerto {
 class RankSteps;
 struct ReplicationFacts;
 
-/// What services are made of. All that is referred to outlives them.
+/// The inputs for constructing a service. Everything that is referenced must outlive the services.
 struct ServiceSetup {
   const Config& config;
   const Log& log;
@@ -28,70 +29,79 @@ struct ServiceSetup {
   const Dataset& data;
   const BlockPlan& plan;
   AsynchronousTrainer& trainer;
-  const AsynchronousOptions& node;  ///< with this rank, its life, and the levels at the start
-  std::uint32_t epochs_before = 0;  ///< sweep 1 is the epoch after these
+  const AsynchronousOptions& node;  ///< Includes this worker's rank, its incarnation and the initial levels.
+  std::uint32_t epochs_before = 0;  ///< The epochs completed before sweep 1.
 };
 
-/// This rank's, since it began to train.
+/// This worker's totals since it began to train.
 struct RunCounters {
-  double compute_seconds = 0.0;  ///< in steps
-  double blocked_seconds = 0.0;  ///< in which the level did not allow the next step; up to now
+  double compute_seconds = 0.0;  ///< The time spent in steps.
+  double blocked_seconds = 0.0;  ///< The time in which the level blocked the next step, including a current wait.
   std::uint64_t bytes_sent = 0;
-  double propagation_seconds = 0.0;  ///< summed over `propagations`: from a publication to a holder's acknowledgement
+  /// The sum of `propagations` delays, each from publishing a version to its acknowledgment by a replica's holder.
+  double propagation_seconds = 0.0;
   std::uint64_t propagations = 0;
 };
 
-/// The driver, as services see it. On the node's thread.
+/// The driver's interface for services. Must be used on the node's thread.
 class ServiceHost {
  public:
   virtual ~ServiceHost() = default;
   [[nodiscard]] virtual const AsynchronousNode& node() const = 0;
   [[nodiscard]] virtual const Membership& record() const = 0;
-  /// Since the run began to train, also on a rank that came later. Steady; it goes on while the process stands still.
+  /// Returns the time since the run began to train, even on a worker that joined later. The clock is monotonic, and
+  /// keeps running while the process is suspended.
   [[nodiscard]] virtual double seconds() const = 0;
   [[nodiscard]] virtual RunCounters counters() const = 0;
 
-  /// Gives the node an event and performs what comes of it: at once, or after the effects that are being performed.
+  /// Passes an event to the node and performs its effects. If other effects are being performed, the event is deferred
+  /// until they are done.
   virtual void act(std::function<void(AsynchronousNode&, AsynchronousEffects&)> event) = 0;
-  /// False: there is no connection, or its queue is full; reachable() follows. What is sent to this rank itself arrives
-  /// as a later event.
+  /// Sends a message. Returns false if there is no connection or its queue is full, in which case
+  /// `RunService::reachable` is called once that changes. A message to this worker itself arrives as a later event.
   virtual bool send(Rank peer, std::uint16_t type, std::vector<std::byte> payload) = 0;
-  /// Does `work` on the thread of steps, unpaced, before another step is prepared; then `done` here.
+  /// Runs `work` on the compute thread before the next step is prepared, and then runs `done` on the node's thread.
+  /// Emulated slowdowns (pacing) do not apply to `work`.
   virtual void between_steps(std::function<void()> work, std::function<void()> done) = 0;
-  /// What has poll() called soon; for any thread, also when the host is gone.
+  /// Returns a function that causes `RunService::poll` to be called soon. It may be called from any thread, even after
+  /// the host is destroyed.
   [[nodiscard]] virtual std::function<void()> waker() = 0;
-  /// Offers a successor of the roster of epoch `after`, and does not wait. Some successor follows: this or another.
+  /// Proposes a successor to membership view number `after`, without waiting. Some successor will follow, but it may
+  /// not be this one.
   virtual void propose(std::uint32_t after, RosterChange change, std::string evidence, std::string order) = 0;
 };
 
-/// All on the node's thread. The host is the same in all calls but gather().
+/// A service of an asynchronous run. All methods are called on the node's thread, and all that take a host get the same
+/// one.
 class RunService {
  public:
   virtual ~RunService() = default;
-  /// Of the messages that are its own (mesh_type).
+  /// Returns the type of this service's messages (see `mesh_type`).
   [[nodiscard]] virtual std::uint16_t message_type() const = 0;
-  /// False: it makes no sense, and the connection is cut.
+  /// Handles a message. Returns false if it is invalid, and the driver then cuts the connection.
   [[nodiscard]] virtual bool received(ServiceHost& host, Rank peer, std::span<const std::byte> payload) = 0;
-  /// There is a new connection, or room again: what was sent before may be lost.
+  /// Called when the peer has a new connection, or its queue has room again. Earlier messages may have been lost.
   virtual void reachable(ServiceHost& /*host*/, Rank /*peer*/) {}
-  /// Every roster of this training in order, also those before this rank joined. The host's record() is the newest
-  /// already, and no step begins until all rosters that are known have been told.
+  /// Called in order for every membership view of this training, including those from before this worker joined. The
+  /// host's `record()` is already the newest one. No step begins until all known views have been delivered.
   virtual void follow(ServiceHost& /*host*/, const Roster& /*roster*/) {}
 
-  /// Asked before every event of the node: no step begins while any service says no.
+  /// Called before every event of the node. No step begins while any service returns false.
   [[nodiscard]] virtual bool allows_steps(const ServiceHost& /*host*/) const { return true; }
   virtual void step_begins(ServiceHost& /*host*/, const BlockStep& /*step*/) {}
-  /// Its results are published, and the next step has not begun. `seconds`: paced, without the reading of entries.
+  /// Called after a step's results are published and before the next step begins. `seconds` includes emulated
+  /// slowdowns, and excludes the time to load interactions.
   virtual void step_done(ServiceHost& /*host*/, const BlockStep& /*step*/, double /*seconds*/) {}
-  /// The trainer has performed it.
+  /// Called after the trainer has performed an effect.
   virtual void performed(ServiceHost& /*host*/, const ReplicaEffect& /*effect*/) {}
-  /// After every event and at least every 20 ms, so it must be cheap.
+  /// Called after every event and at least every 20 ms, so it must be cheap.
   virtual void poll(ServiceHost& /*host*/) {}
-  /// The driver ends.
+  /// Called when the driver stops.
   virtual void finish(ServiceHost& /*host*/) {}
 
-  /// For the report, after training: on all members of `roster`, whose places are the ranks of `steps`, also on those
-  /// that never had a host; again after a loss. Error{kIo} as of RankSteps.
+  /// Collects data for the report after training. Called on all members of `roster`, even those that never had a host,
+  /// and again after a worker is lost. The ranks of `steps` are positions in `roster`. Throws Error{kIo} as `RankSteps`
+  /// does.
   virtual void gather(RankSteps& /*steps*/, const Roster& /*roster*/, ReplicationFacts& /*facts*/) const {}
 };
 

@@ -1,4 +1,4 @@
-// Candidates, the verdict, and how members put the best epoch together (see best_epoch.hpp).
+// Keeps the candidate copies, selects the best epoch, and assembles it from all members (see best_epoch.hpp).
 #include "cluster/async/epochs/best_epoch.hpp"
 
 #include <algorithm>
@@ -24,7 +24,7 @@ std::size_t bytes_of_runs(const EpochFactors::Rows& runs) {
   return bytes;
 }
 
-/// Adds to `to` those runs of the member at `root` that it lacks. `mine` is read there alone.
+/// Broadcasts the row runs of the member `root`, and adds those that `to` lacks. Only `root` reads `mine`.
 void broadcast_runs(RankSteps& steps, Rank root, const EpochFactors::Rows& mine, EpochFactors::Rows& to) {
   std::vector<std::byte> bytes;
   for (const auto& [first, run] : mine) {
@@ -39,7 +39,8 @@ void broadcast_runs(RankSteps& steps, Rank root, const EpochFactors::Rows& mine,
   }
 }
 
-/// The same for the rows that are `missing`, a run at a time.
+/// Broadcasts the row runs of the member `root` one at a time. Copies the rows that are in `missing` to `to`, and
+/// removes them from `missing`.
 void broadcast_own_runs(RankSteps& steps, Rank root, const EpochFactors::Rows& mine, OwnUsers& missing,
                         EpochFactors::Rows& to) {
   std::vector<RowIndex> firsts;
@@ -75,7 +76,8 @@ void BestEpoch::offer(std::uint32_t epoch, EpochFactors factors) {
 }
 
 void BestEpoch::judge(const EpochRecord& record) {
-  // While blocks change hands, epochs may be made of the same sums. That is no sign that training has stalled.
+  // While blocks change owners, consecutive epochs may be computed from the same sums. That does not mean that training
+  // has stalled.
   const bool repeats =
       record.loss == last_.loss && record.validation == last_.validation && record.eval_seconds == last_.eval_seconds;
   last_ = record;
@@ -87,7 +89,7 @@ void BestEpoch::judge(const EpochRecord& record) {
     epoch_ = record.epoch;
     score_ = score;
     unscored_ = 0;
-    // As the ledger chooses shares.
+    // Choose the copy as `EpochLedger` chooses shares: the first at or after this epoch, or else the newest.
     auto chosen = candidates_.lower_bound(epoch_);
     if (chosen == candidates_.end() && !candidates_.empty()) --chosen;
     if (chosen != candidates_.end()) {

@@ -1,5 +1,5 @@
-// Early stopping where the record of an epoch comes when training has gone on: a rank keeps a copy of what it has
-// measured until the record says whether that was the best.
+// Early stopping for asynchronous training, where an epoch's record arrives after training has moved on. Each worker
+// keeps a copy of the factors that it measured, until the record shows whether that epoch was the best.
 #pragma once
 
 #include <cstdint>
@@ -15,7 +15,7 @@ namespace concerto {
 
 class RankSteps;
 
-/// The users that a worker keeps of the best epoch if they are partitioned.
+/// The user rows of the best epoch that a worker keeps if the users are partitioned.
 struct OwnUsers {
   std::vector<RowRange> rows;
   std::size_t row_floats = 0;
@@ -25,20 +25,20 @@ class BestEpoch {
  public:
   BestEpoch(Metric metric, std::uint32_t stop_after) : metric_(std::move(metric)), stop_after_(stop_after) {}
 
-  /// A copy for that epoch, or more users of one. Of those that wait for their records three are kept, more while they
-  /// are small.
+  /// Adds a copy of the factors for an epoch, or more users to an existing copy. Up to three copies are kept while they
+  /// wait for their records, or more if they are small.
   void offer(std::uint32_t epoch, EpochFactors factors);
-  /// Each record once, in order.
+  /// Updates the best epoch from a record. Call this once for each record, in order.
   void judge(const EpochRecord& record);
 
-  /// 0: none yet.
+  /// Returns the best epoch, or 0 if there is none yet.
   [[nodiscard]] std::uint32_t epoch() const noexcept { return epoch_; }
   [[nodiscard]] bool has_waited_in_vain() const noexcept { return has_waited_in_vain_; }
 
-  /// Puts the best epoch into `course` with what this rank has of it, if anything.
+  /// Writes the best epoch and this worker's copy of its factors to `course`. Does nothing if this worker has no copy.
   void describe(AdoptedCourse& course) const;
-  /// The same on all members: the items of the copy nearest to it, and everybody's users or only the `own`. Error{kIo}
-  /// as of RankSteps.
+  /// Assembles the best epoch in `course`, and must be called by all members. The items come from the copy closest to
+  /// that epoch. Each worker gets all users, or only those in `own`. Throws Error{kIo} as `RankSteps` does.
   void gather(RankSteps& steps, AdoptedCourse& course, std::optional<OwnUsers> own = std::nullopt) const;
 
  private:
@@ -48,8 +48,8 @@ class BestEpoch {
   std::shared_ptr<const EpochFactors> best_;
   std::uint32_t epoch_ = 0;
   double score_ = 0.0;
-  std::uint32_t distance_ = 0;  ///< from it to the epoch of `best_`
-  std::uint32_t unscored_ = 0;  ///< So many epochs since then have had no score.
+  std::uint32_t distance_ = 0;  ///< The number of epochs between `epoch_` and the epoch of the copy `best_`.
+  std::uint32_t unscored_ = 0;  ///< The number of epochs since `epoch_` that had no score.
   EpochRecord last_;
   bool has_waited_in_vain_ = false;
 };

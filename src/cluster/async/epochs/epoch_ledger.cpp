@@ -1,4 +1,4 @@
-// Shares, when they are due, and how they are put together (see epoch_ledger.hpp).
+// Encodes measured shares, decides when they are due, and combines them into epochs (see epoch_ledger.hpp).
 #include "concerto/node/epoch_ledger.hpp"
 
 #include <algorithm>
@@ -37,7 +37,7 @@ std::optional<std::vector<MeasuredShare>> parse_shares(std::span<const std::byte
   return shares;
 }
 
-// ---- when ----
+// ---- When to measure a share ----
 
 ShareSchedule::ShareSchedule(std::span<const BlockId> users, const MeasuredEpochs& epochs) : epochs_(epochs) {
   for (const BlockId block : users) users_.push_back({block, epochs.after});
@@ -63,7 +63,8 @@ void ShareSchedule::published(BlockId block) {
 std::optional<MeasuredShare> ShareSchedule::take_due(const AsynchronousNode& node) {
   if (!has_published_ || epochs_.every == 0) return std::nullopt;
   const Replicator& replicator = node.replicator();
-  // Under strong each block is solved once in a sweep, and measured where it was, whoever owns it by now.
+  // Under strong, each block is solved once per sweep. It is measured by the worker that solved it, even if its owner
+  // has changed since.
   const auto is_to_come = [&](const Users& users) {
     return !users.is_published && replicator.owns(users.block) &&
            (!is_in_lockstep_ || replicator.clock(users.block) < clock_);
@@ -78,7 +79,7 @@ std::optional<MeasuredShare> ShareSchedule::take_due(const AsynchronousNode& nod
   MeasuredShare share{std::min(epochs_.after + sweep, epochs_.last), {}};
   bool is_due = false;
   for (Users& users : users_) {
-    // Users of sgd that were handed over amid a sweep are published by both their owners.
+    // With SGD, a user block that is handed over during a sweep is published by both owners.
     const bool is_mine = replicator.owns(users.block) || (is_in_lockstep_ && !is_adding_);
     if (!std::exchange(users.is_published, false) || !is_mine) continue;
     share.blocks.push_back(users.block);
@@ -89,7 +90,7 @@ std::optional<MeasuredShare> ShareSchedule::take_due(const AsynchronousNode& nod
   return share;
 }
 
-// ---- of what ----
+// ---- Which shares make up an epoch ----
 
 bool EpochLedger::add(MeasuredShare share) {
   if (share.blocks.empty() || !std::ranges::includes(users_, share.blocks)) return false;
@@ -115,7 +116,7 @@ bool EpochLedger::cover_from(std::size_t first, bool takes_older) {
   if (covered < users_.size()) return false;
   cover_.clear();
   for (const MeasuredShare* share : taken) cover_.push_back(*share);
-  std::ranges::sort(cover_, {}, &MeasuredShare::blocks);  // sums do not depend on who was first
+  std::ranges::sort(cover_, {}, &MeasuredShare::blocks);  // Makes sums independent of the arrival order.
   return true;
 }
 
@@ -127,7 +128,7 @@ std::optional<std::vector<MeasuredShare>> EpochLedger::cover(std::uint32_t epoch
     return static_cast<std::size_t>(std::ranges::lower_bound(shares_, from, {}, &MeasuredShare::epoch) -
                                     shares_.begin());
   };
-  // Shares from before and after a change of owners do not fit together; those of a later epoch may.
+  // Shares from before and after a change of owners may overlap or leave gaps, so also try those of later epochs.
   std::size_t first = first_from(epoch);
   for (std::uint32_t tries = 0; tries <= 2 * kEpochsOfPatience && first < shares_.size(); ++tries) {
     if (cover_from(first, is_late)) return cover_;
@@ -135,7 +136,7 @@ std::optional<std::vector<MeasuredShare>> EpochLedger::cover(std::uint32_t epoch
   }
   if (!is_late) return std::nullopt;
   if (cover_from(shares_.size(), true)) return cover_;
-  // A new owner stands still: better the last figures again than no sign of progress.
+  // A block's new owner is stalled. Repeating the last metrics is better than showing no progress.
   if (passed - epoch >= 4 * kEpochsOfPatience && !cover_.empty()) return cover_;
   return std::nullopt;
 }

@@ -1,4 +1,4 @@
-// Mistakes in the measuring of epochs that the simulation must catch (tests/sim/epochs_trial.cpp).
+// Deliberate bugs in the measurement of epochs, which the simulation must detect (tests/sim/epochs_trial.cpp).
 #pragma once
 
 #include <cstdint>
@@ -7,9 +7,9 @@ namespace concerto {
 
 enum class EpochBug : std::uint8_t {
   kNone,
-  kCountsTwice,    ///< a block that has changed hands is in the sums of both owners
-  kHasNoPatience,  ///< older shares stand in at once
-  kWaitsForAll,    ///< they never do
+  kCountsTwice,    ///< A block that has changed owners is counted in the sums of both.
+  kHasNoPatience,  ///< Older shares are substituted for late ones immediately.
+  kWaitsForAll,    ///< Older shares are never substituted for late ones.
 };
 
 }  // namespace concerto

@@ -1,5 +1,6 @@
-// Shares go to the coordinator, records come back (see epoch_service.hpp). Each rank keeps all records, and its shares
-// until they are in one, and gives both to a new coordinator: first the records, so that none is made twice.
+// Workers send their shares (the measurements of their own users) to the coordinator, which sends epoch records back.
+// Each worker keeps all records, and keeps its shares until a record includes them. It sends both to a new coordinator,
+// records first, so that no record is created twice.
 #include "cluster/async/epochs/epoch_service.hpp"
 
 #include <algorithm>
@@ -29,7 +30,7 @@ namespace {
 enum class EpochMessage : std::uint8_t { kShares, kRecords };
 
 constexpr std::size_t kRecordsOfMessage = 1024;
-/// The node's progress is a sum over all blocks: too much for every event.
+/// Computing the node's progress visits all blocks, which is too expensive to do after every event.
 constexpr double kSecondsBetweenLooks = 0.005;
 constexpr std::uint32_t kAllEpochsPassed = std::numeric_limits<std::uint32_t>::max();
 
@@ -55,7 +56,7 @@ class MeasuringService final : public EpochService {
   [[nodiscard]] AdoptedCourse salvage() const override;
 
  private:
-  /// For the thread of steps to fill in.
+  /// A measurement that the compute thread fills in.
   struct Measurement {
     MeasuredShare share;
     EpochFactors factors;
@@ -65,7 +66,7 @@ class MeasuringService final : public EpochService {
   struct AwaitedRecord {
     std::uint32_t epoch = 0;
     std::uint64_t membership = 0;
-    double until = 0.0;  ///< A share may be lost with its worker.
+    double until = 0.0;  ///< A time limit, because a share may be lost with its worker.
   };
 
   [[nodiscard]] std::uint32_t recorded() const { return static_cast<std::uint32_t>(history_.records().size()); }
@@ -73,11 +74,11 @@ class MeasuringService final : public EpochService {
   void look(ServiceHost& host);
   void note_progress(const ServiceHost& host);
   void measure_if_due(ServiceHost& host);
-  /// False: it was not completed.
+  /// Adds this worker's measurement to the ledger. Returns false if the measurement was not completed.
   bool take_own(Measurement& measurement);
   [[nodiscard]] bool take_shares(std::span<const std::byte> bytes);
   void make_records(std::uint32_t before, std::uint32_t passed);
-  /// Returns whether no earlier epoch was judged by any of these shares.
+  /// Records which shares `epoch` uses. Returns true if none of them was used for an earlier epoch.
   [[nodiscard]] bool note_shares(std::uint32_t epoch, const std::vector<MeasuredShare>& shares);
   [[nodiscard]] bool has_loss_converged() const;
   void close_if_converged(ServiceHost& host);
@@ -98,29 +99,29 @@ class MeasuringService final : public EpochService {
   std::vector<std::shared_ptr<Measurement>> under_way_;
 
   bool is_measuring_;
-  bool knows_history_;  ///< a newcomer has to be told
+  bool knows_history_;  ///< False on a joining worker until it has received the records.
   bool is_beginning_ = knows_history_;
-  bool has_news_ = false;  ///< from which a record may be made
+  bool has_news_ = false;  ///< True after a change that may allow a new record.
   bool has_asked_for_end_ = false;
   bool was_stopped_ = false;
   bool has_converged_ = false;
   AwaitedRecord awaited_;
   Rank coordinator_ = kNoRank;
-  // The last epoch that ...
-  std::uint32_t passed_ = epochs_.after;  ///< the run's progress has reached
-  std::uint32_t told_ = epochs_.after;    ///< on_epoch_ has got
-  std::uint32_t sent_ = epochs_.after;    ///< this rank, as the coordinator, has given to all
-  std::uint32_t shared_ = epochs_.after;  ///< this rank has measured
-  std::uint32_t disturbed_ = 0;           ///< has been repeated because of missed deadlines
-  std::uint32_t borrowed_ = 0;            ///< has got most of its figures from other epochs
-  std::uint32_t untrained_ = 0;           ///< has had a block that was never solved
-  std::uint32_t renewed_ = 0;             ///< has had only new shares, which are `judged_`
+  // Each of the next members holds the last epoch with some property.
+  std::uint32_t passed_ = epochs_.after;  ///< The last epoch that the run's progress has reached.
+  std::uint32_t told_ = epochs_.after;    ///< The last epoch passed to `on_epoch_`.
+  std::uint32_t sent_ = epochs_.after;    ///< The last epoch that this worker broadcast as the coordinator.
+  std::uint32_t shared_ = epochs_.after;  ///< The last epoch that this worker has measured.
+  std::uint32_t disturbed_ = 0;           ///< The last epoch repeated because of missed deadlines.
+  std::uint32_t borrowed_ = 0;            ///< The last epoch that took most of its shares from other epochs.
+  std::uint32_t untrained_ = 0;           ///< The last epoch with a block that was never solved.
+  std::uint32_t renewed_ = 0;             ///< The last epoch with only new shares, which are in `judged_`.
   std::vector<MeasuredShare> judged_;
   std::set<std::uint32_t> plateau_;  ///< The stopping rule skips these epochs.
   std::uint32_t followed_ = 0;
   std::uint32_t diverged_in_ = 0;
-  std::uint32_t last_epoch_ = 0;             ///< It is known once training has converged.
-  std::map<std::uint32_t, double> seconds_;  ///< of epochs that are passed and have no record
+  std::uint32_t last_epoch_ = 0;             ///< The final epoch, known once training has converged.
+  std::map<std::uint32_t, double> seconds_;  ///< The durations of passed epochs that have no record yet.
   SweepClock missed_epochs_ = 0;
   double passed_at_ = 0.0;
   double looked_at_ = 0.0;
@@ -129,7 +130,7 @@ class MeasuringService final : public EpochService {
 
 void send_of_epochs(ServiceHost& host, Rank peer, EpochMessage kind, std::vector<std::byte> body) {
   body.insert(body.begin(), static_cast<std::byte>(kind));
-  host.send(peer, mesh_type::kEpochSums, std::move(body));  // what is lost, reachable() repeats
+  host.send(peer, mesh_type::kEpochSums, std::move(body));  // `reachable` resends what is lost.
 }
 
 MeasuringService::MeasuringService(const ServiceSetup& setup, const EpochInputs& inputs, EpochHistory& history,
@@ -155,7 +156,7 @@ MeasuringService::MeasuringService(const ServiceSetup& setup, const EpochInputs&
   has_converged_ = converged_epoch(history_.records(), tolerance_).has_value();
 }
 
-// ---- events ----
+// ---- Events ----
 
 void MeasuringService::swept(SweepClock sweep, double seconds) {
   if (is_measuring_) return;
@@ -169,9 +170,9 @@ void MeasuringService::swept(SweepClock sweep, double seconds) {
 
 void MeasuringService::follow(ServiceHost& host, const Roster& roster) {
   has_news_ = true;
-  if (std::exchange(is_beginning_, false)) passed_at_ = host.seconds();  // which a rollback does not take back
+  if (std::exchange(is_beginning_, false)) passed_at_ = host.seconds();  // A rollback does not reset the host's clock.
   if (roster.change != RosterChange::kDialed || std::exchange(is_measuring_, true)) return;
-  // So far epochs were this rank's own sweeps.
+  // Measuring starts here. Until now, each of this worker's own sweeps counted as an epoch.
   note_progress(host);
   const std::uint32_t past = std::min(passed_, epochs_.last);
   history_.drop_unmeasured_after(past);
@@ -211,7 +212,7 @@ bool MeasuringService::received(ServiceHost& /*host*/, Rank /*peer*/, std::span<
   auto records = kind == EpochMessage::kRecords ? parse_records(payload.subspan(1)) : std::nullopt;
   if (!records) return false;
   for (EpochRecord& record : *records) history_.offer(std::move(record));
-  // Others have shown the epochs before this rank came.
+  // Other workers have already reported the epochs from before this worker joined.
   if (records->size() < kRecordsOfMessage && !std::exchange(knows_history_, true)) told_ = std::max(told_, recorded());
   return true;
 }
@@ -225,7 +226,7 @@ void MeasuringService::reachable(ServiceHost& host, Rank peer) {
   }
 }
 
-// ---- shares ----
+// ---- Shares ----
 
 void MeasuringService::measure_if_due(ServiceHost& host) {
   std::optional<MeasuredShare> due = schedule_.take_due(host.node());
@@ -239,7 +240,7 @@ void MeasuringService::measure_if_due(ServiceHost& host) {
     awaited_ = {due->epoch, host.record().epoch, host.seconds() + 1.0 + 2.0 * (host.seconds() - passed_at_)};
   const auto own = under_way_.emplace_back(std::make_shared<Measurement>());
   own->share = *std::move(due);
-  // Others may not yet have solved the hot users among its own.
+  // Other workers may not yet have solved the hot users that lie within this worker's blocks.
   own->factors.is_settled = schedule_.is_in_lockstep() && !measures_.has_hot_users();
   host.between_steps(
       [this, own, evaluates, copy = best_ ? &own->factors : nullptr] {
@@ -267,7 +268,7 @@ bool MeasuringService::take_shares(std::span<const std::byte> bytes) {
          });
 }
 
-// ---- records ----
+// ---- Records ----
 
 void MeasuringService::note_progress(const ServiceHost& host) {
   looked_at_ = host.seconds();
@@ -285,7 +286,7 @@ void MeasuringService::look(ServiceHost& host) {
   const AsynchronousNode& node = host.node();
   if (node.coordinator() == kNoRank) return;
   note_progress(host);
-  if (!node.is_working()) measure_if_due(host);  // the rest of its sweep may have gone to others
+  if (!node.is_working()) measure_if_due(host);  // The rest of its sweep may have moved to other workers.
   if (const Rank before = std::exchange(coordinator_, node.coordinator()); before != coordinator_) {
     if (before != kNoRank) borrowed_ = recorded() + 1;  // Only the former coordinator knew of plateaus.
     sent_ = 0;
@@ -314,8 +315,8 @@ void MeasuringService::look(ServiceHost& host) {
   });
 }
 
-/// The loss also stops falling while a worker stands still, because one of its shares then serves for several epochs.
-/// The stopping rule tolerates one share in two consecutive epochs, and skips any further epochs.
+/// The loss also stops falling while a worker is stalled, because one of its shares is then reused for several epochs.
+/// The stopping rule tolerates a share that is used in two consecutive epochs, and skips any further such epochs.
 bool MeasuringService::note_shares(std::uint32_t epoch, const std::vector<MeasuredShare>& shares) {
   if (2 * std::ranges::count(shares, epoch, &MeasuredShare::epoch) < std::ssize(shares)) borrowed_ = epoch;
   if (std::ranges::find_first_of(shares, judged_) == shares.end()) {
@@ -375,7 +376,7 @@ void MeasuringService::make_records(std::uint32_t before, std::uint32_t passed) 
   }
 }
 
-/// Whoever has made them.
+/// Processes the new records, whether this worker created or received them.
 void MeasuringService::follow_records() {
   for (; followed_ < std::min(recorded(), epochs_.last); ++followed_) {
     EpochRecord record = history_.records()[followed_];
@@ -386,11 +387,11 @@ void MeasuringService::follow_records() {
   }
   ledger_.recorded(followed_);
   seconds_.erase(seconds_.begin(), seconds_.upper_bound(followed_));
-  // A snapshot that is taken on the way has one model, so a run is resumed from the best.
+  // A checkpoint taken during training holds only one model, so with early stopping it must be that of the best epoch.
   history_.count_snapshots_up_to(!best_ || best_->epoch() == followed_ ? followed_ : 0);
 }
 
-/// The last message is one that is not full.
+/// Sends the records from index `from` on. A message that is not full marks the end.
 void MeasuringService::send_records(ServiceHost& host, Rank peer, std::size_t from) const {
   const std::span<const EpochRecord> all = history_.records();
   for (; from <= all.size(); from += kRecordsOfMessage) {
@@ -399,9 +400,9 @@ void MeasuringService::send_records(ServiceHost& host, Rank peer, std::size_t fr
   }
 }
 
-// ---- the end ----
+// ---- The end of training ----
 
-/// The first of the members that have most records makes the rest, of everybody's shares.
+/// The first member with the most records creates the remaining ones from all workers' shares, and broadcasts them.
 void MeasuringService::agree_on_records(RankSteps& steps, std::uint32_t last) {
   for (const auto& own : std::exchange(under_way_, {})) take_own(*own);
   std::vector<std::byte> bytes;

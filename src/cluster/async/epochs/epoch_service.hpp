@@ -1,6 +1,6 @@
-// The epochs of an asynchronous run: their records with loss and metrics, early stopping, and divergence. Nobody waits
-// for it: a rank measures its own users when it has finished a sweep, and the coordinator makes the records of what
-// has come (node/epoch_ledger.hpp) and gives them to all.
+// Produces the epoch records (loss and metrics) of an asynchronous run, and handles early stopping and divergence. No
+// barrier is needed. Each worker measures its own users after finishing a sweep. The coordinator combines the
+// measurements that have arrived into records (node/epoch_ledger.hpp), and sends these to all workers.
 #pragma once
 
 #include <functional>
@@ -17,37 +17,38 @@
 
 namespace concerto {
 
-/// What measuring needs besides a ServiceSetup.
+/// The inputs that measuring needs in addition to a `ServiceSetup`.
 struct EpochInputs {
   SharedHeldOut test;
   SharedHeldOut validation;
-  std::string data_facts;  ///< ShardedTrainer::encode_progress()
-  /// The best epoch of a resumed run that stops early. The service takes it.
+  std::string data_facts;  ///< The result of `ShardedTrainer::encode_progress`.
+  /// The best epoch so far of a resumed run with early stopping. The service moves from it.
   std::shared_ptr<EpochFactors> best;
-  bool measures_from_start = false;  ///< else from the first change of level; alike on all ranks
+  /// If false, measuring starts at the first level change. Must be equal on all workers.
+  bool measures_from_start = false;
   bool is_newcomer = false;
 };
 
-/// Does the configuration ask for figures of each epoch, or for something that comes with them?
+/// Returns true if the configuration asks for per-epoch metrics, or for a feature that needs them.
 [[nodiscard]] bool measures_from_start(const Config& config);
 
 class EpochService : public RunService {
  public:
-  /// This rank has finished a sweep, which is an epoch where the run is not measured.
+  /// Reports that this worker has finished a sweep. If the run is not being measured, the sweep counts as an epoch.
   virtual void swept(SweepClock sweep, double seconds) = 0;
-  /// Of the last epoch that has one; none with evaluate.every = 0.
+  /// Returns the loss of the last epoch that has one. Returns nullopt with `evaluate.every = 0`.
   [[nodiscard]] virtual std::optional<double> last_loss() const = 0;
 
-  /// After a measured training, by all members, again after a loss: they make the records that are missing before epoch
-  /// `last`, and agree on all of them and on the best epoch. Nothing is exchanged where no epoch is evaluated.
-  /// Error{kIo} as of RankSteps.
+  /// Creates the missing records before epoch `last`, and makes all members agree on the records and the best epoch.
+  /// All members must call this after a measured training, and again if a worker is lost. Nothing is exchanged if no
+  /// epoch is evaluated. Throws Error{kIo} as `RankSteps` does.
   [[nodiscard]] virtual AdoptedCourse conclude(RankSteps& steps, std::uint32_t last, std::optional<OwnUsers> own) = 0;
-  /// Instead, where the run has failed: what this rank alone has of the best epoch.
+  /// Returns what this worker alone has of the records and the best epoch. Replaces `conclude` if the run has failed.
   [[nodiscard]] virtual AdoptedCourse salvage() const = 0;
 };
 
-/// `history` outlives the service. `on_epoch`, which may be empty, gets each record once, in order; of a measured run
-/// all but the last, which is the result's.
+/// Creates the service. `history` must outlive it. `on_epoch` may be empty, and receives each record once, in order. In
+/// a measured run it does not receive the last record, which is part of the result.
 [[nodiscard]] std::unique_ptr<EpochService> make_epoch_service(const ServiceSetup& setup, const EpochInputs& inputs,
                                                                EpochHistory& history,
                                                                std::function<void(const EpochRecord&)> on_epoch);

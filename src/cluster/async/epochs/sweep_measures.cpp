@@ -1,5 +1,6 @@
-// Sums of shares (see sweep_measures.hpp). As bytes: loss, seconds, whether it evaluates, then the MetricSums of the
-// test part and of the validation part.
+// Computes and adds up the sums of measured shares (see sweep_measures.hpp). The encoded sums consist of the loss, the
+// seconds taken, a flag that says whether metrics were evaluated, and the `MetricSums` of the test set and the
+// validation set.
 #include "concerto/train/sweep_measures.hpp"
 
 #include <algorithm>
@@ -25,7 +26,8 @@ namespace {
 constexpr auto kOfUsers = static_cast<std::size_t>(Side::kUsers);
 constexpr auto kOfItems = static_cast<std::size_t>(Side::kItems);
 
-/// Prepared data is read in whole chunks, but a block may end within one.
+/// Returns the held-out interactions of `users`. Prepared data is read in whole chunks, but a block may end inside a
+/// chunk, so surplus rows are removed.
 HeldOut part_of(const SharedHeldOut& whole, const std::vector<RowRange>& users, bool takes_unknown) {
   const std::vector<RowRange> chunks = whole_chunks(users, whole.facts().users);
   HeldOut part = whole.of_users(chunks, takes_unknown);
@@ -36,8 +38,8 @@ HeldOut part_of(const SharedHeldOut& whole, const std::vector<RowRange>& users, 
 }  // namespace
 
 struct SweepMeasures::Rules {
-  MeasurePlan plan;  ///< of an evaluated epoch before the last
-  Scorer scorer;     ///< without tables
+  MeasurePlan plan;  ///< What to measure in an evaluated epoch other than the last.
+  Scorer scorer;     ///< A prototype without factor matrices.
   double highest_loss = 0.0;
   std::size_t test_bytes = 0;
   std::size_t validation_bytes = 0;
@@ -53,7 +55,7 @@ struct SweepMeasures::Entries {
   HeldOut validation;
   ResidentTestSet resident_test;
   ResidentTestSet resident_validation;
-  std::unique_ptr<PackedGram> users_gram;  ///< implicit objectives
+  std::unique_ptr<PackedGram> users_gram;  ///< Both Gram matrices are set only for implicit objectives.
   std::unique_ptr<PackedGram> items_gram;
 };
 
@@ -109,13 +111,14 @@ std::vector<RowRange> SweepMeasures::rows_of(std::span<const BlockId> blocks) co
   return ranges;
 }
 
-// ---- on the thread of steps ----
+// ---- On the compute thread ----
 
 void SweepMeasures::release() {
   entries_.reset();
 }
 
-/// Entries of unknown users go with the first block.
+/// Loads the data for measuring these user blocks. Held-out interactions of unknown users are assigned to the first
+/// block.
 void SweepMeasures::load(std::span<const BlockId> users, Backend& backend) {
   release();
   const Dataset& data = setup_.data;
@@ -196,7 +199,7 @@ std::vector<std::byte> SweepMeasures::measure(std::span<const BlockId> users, bo
   MetricSums validation(rules_->plan.validation, setup_.validation.facts());
   std::vector<BlockId> read = hot_users_;
   read.insert(read.end(), users.begin(), users.end());
-  // Users that were solved go with the items that they were solved against.
+  // Solved users are measured with the item factors that they were solved against.
   const Freshness freshness = setup_.options.traits().solves_rows ? Freshness::kAsLastRead : Freshness::kNewest;
   const bool is_loaded = entries_ && std::ranges::equal(entries_->blocks, users);
   const bool is_resident =
@@ -209,7 +212,7 @@ std::vector<std::byte> SweepMeasures::measure(std::span<const BlockId> users, bo
     if (copy != nullptr) copy_factors(tables, *copy);
     const bool needs_loss = evaluates || setup_.options.tolerance > 0.0;
     loss = penalty_of_items(*tables.host[kOfItems]) + (needs_loss ? loss_of_users(tables, epoch) : 0.0);
-    if (!std::isfinite(loss)) return;  // the run ends here
+    if (!std::isfinite(loss)) return;  // Training has diverged, so the run will end.
     Scorer scorer = rules_->scorer;
     scorer.backend = &tables.backend;
     scorer.users = tables.tables[kOfUsers];
@@ -233,7 +236,7 @@ std::vector<std::byte> SweepMeasures::measure(std::span<const BlockId> users, bo
   return sums;
 }
 
-// ---- on the coordinator ----
+// ---- On the coordinator ----
 
 std::optional<EpochRecord> SweepMeasures::add_up(std::uint32_t epoch, std::span<const MeasuredShare> shares,
                                                  std::optional<double> last_loss) const {

@@ -14,12 +14,12 @@
 namespace concerto {
 namespace {
 
-/// The grace period is this share of the time that the quorum has taken.
+/// The grace period as a fraction of the time that the quorum has taken.
 constexpr double kGrace = 0.15;
 constexpr double kPatientGrace = 6.0;
 /// A shorter delay says more about the operating system's scheduler than about the worker.
 constexpr double kLeastGraceSeconds = 0.005;
-/// If nobody has answered for this long beyond the time of a half-sweep, a slow link is not the reason.
+/// If no peer has answered for this long beyond the duration of a half-sweep, a slow link is not the reason.
 constexpr double kSilentSeconds = 0.3;
 constexpr SweepClock kSweepsOfNeglect = 6;
 constexpr std::uint32_t kLagOfLastItems = 3;
@@ -28,8 +28,9 @@ double exact_epoch(const JobPosition& position) {
   return position.half_sweep / 2.0 - 1.0 - static_cast<double>(position.missed) / JobPosition::kPartsOfEpoch;
 }
 
-/// Returns the number of epochs by which a job may advance without an update of a block. The schedule must not run out
-/// while a worker is very slow, and even less while it stands still, or has died and is not yet evicted.
+/// Returns the number of epochs by which a job may advance without an update of a block. The job must not use up its
+/// epochs while a worker is very slow. The limit is stricter if the worker is stalled, or has died and is not yet
+/// evicted.
 double patience(double epochs, double epochs_done, bool does_owner_deliver) {
   if (!does_owner_deliver) return (epochs - epochs_done) / 30.0;
   return std::max(std::min(epochs / 4.0, 2.0), epochs / 15.0);
@@ -37,7 +38,7 @@ double patience(double epochs, double epochs_done, bool does_owner_deliver) {
 
 }  // namespace
 
-// ---- events ----
+// ---- Events ----
 
 void AsynchronousNode::time_passed(double seconds, AsynchronousEffects& out) {
   seconds_ = seconds;
@@ -54,7 +55,7 @@ void AsynchronousNode::follow_position(const JobPosition& heard, AsynchronousEff
   position_.completed = std::max(position_.completed, heard.completed);
   if (heard.half_sweep > position_.half_sweep) enter_half_sweep(heard.half_sweep);
   if (heard.closing <= position_.closing) return;
-  // The users of the last sweep are solved in a different way, so it is too late for a sweep in which they have begun.
+  // Users are solved differently in the last sweep, so a sweep whose users have begun can no longer become the last.
   const SweepClock earliest = planted(DeadlineBug::kClosesInThePast) ? 0 : (begun_before_last_ + 1) / 2;
   position_.closing = std::max(heard.closing, earliest);
   announce_position(kNoRank, out);
@@ -66,7 +67,7 @@ void AsynchronousNode::announce_position(Rank whom, AsynchronousEffects& out) co
   }
 }
 
-// ---- the end of a half-sweep ----
+// ---- The end of a half-sweep ----
 
 bool AsynchronousNode::is_late(BlockId block) const noexcept {
   return blocks_[block].table == position_.table() && replicator_.clock(block) < position_.sweep();
@@ -112,7 +113,7 @@ void AsynchronousNode::end_half_sweep_if_due(AsynchronousEffects& out) {
   announce_position(kNoRank, out);
 }
 
-/// Returns the share of a complete half-sweep as which the current one counts, if it ends now.
+/// Returns the fraction of a complete half-sweep that the current one counts as if it ends now.
 double AsynchronousNode::worth_of_half_sweep() const {
   std::vector<bool> delivers(record_.members.size());
   for (BlockId b = 0; b < blocks_.size(); ++b) {
@@ -134,7 +135,8 @@ double AsynchronousNode::worth_of_half_sweep() const {
   return 1.0 - std::sqrt(unchanged / all);
 }
 
-/// An own block has arrived when another worker has acknowledged it. Otherwise workers would outrun a slow network.
+/// A block that this worker owns has arrived only once another worker has acknowledged it. Otherwise workers would
+/// outrun a slow network.
 bool AsynchronousNode::has_arrived(BlockId block, bool are_others_silent) const noexcept {
   if (is_late(block)) return false;
   if (!replicator_.owns(block) || (are_others_silent && !planted(DeadlineBug::kWaitsForAnswer))) return true;
@@ -162,15 +164,16 @@ std::optional<double> AsynchronousNode::choose_deadline(double began, double fin
   const auto done = std::ranges::count(owners, Owner::kDone);
   const auto late = std::ranges::count(owners, Owner::kLate) + (planted(DeadlineBug::kNeedsMajority) ? 1 : 0);
   if (done == 0 || (done < late && !planted(DeadlineBug::kNeedsNoQuorum))) return std::nullopt;
-  // A quorum that has less than half of the work must not hurry the others.
+  // If the quorum has less than half of the work, scale its time up, so that it does not rush the others.
   const double taken = (seconds_ - began) * std::max(1.0, 0.5 * all / arrived);
   const double grace = position_.sweep() <= options_.patient_sweeps ? kPatientGrace : kGrace;
   return began + taken + std::max(kLeastGraceSeconds * grace / kGrace, taken * grace);
 }
 
-// ---- what late blocks may skip ----
+// ---- What late blocks may skip ----
 
-/// The last sweep solves the items from users that are trained and recent, and then the users from all final items.
+/// Tightens `level` for the last sweep, which solves the items from trained, recent users, and then the users from the
+/// final items.
 TableLevel AsynchronousNode::with_closing_bound(const BlockStep& step, TableLevel level) const noexcept {
   if (!options_.has_deadlines || level.level == Level::kStrong || planted(DeadlineBug::kClosesWithoutAll)) return level;
   if (options_.epochs <= 2) return {Level::kBounded, 0};  // No epoch is left in which a late block could catch up.
@@ -185,10 +188,11 @@ bool AsynchronousNode::may_skip(BlockId block, SweepClock sweep) const noexcept 
   return allows(permission({next.table(), next.sweep(), {}}, block), sweep, replicator_.clock(block));
 }
 
-/// A block skips the half-sweeps that are over, except those that a reader waits for. The earliest step of the job is
-/// therefore never blocked, even if a failure has taken back some versions.
+/// Returns the next sweep of a block. A block skips the half-sweeps that are over, except those that a reader waits
+/// for. The earliest step of the job is therefore never blocked, even if a failure has rolled back some versions.
 SweepClock AsynchronousNode::due_by_deadline(BlockId block) const noexcept {
-  // A worker whose steps last two half-sweeps, or that takes turns with another, could always meet the same matrix.
+  // A worker whose steps last two half-sweeps, or that alternates with another worker, could otherwise always work on
+  // the same matrix.
   const bool is_neglected =
       last_half_sweep_ < position_.half_sweep && replicator_.clock(block) + kSweepsOfNeglect < position_.sweep();
   const bool repeats_matrix =
@@ -201,8 +205,9 @@ SweepClock AsynchronousNode::due_by_deadline(BlockId block) const noexcept {
   return sweep;
 }
 
-/// The first step of a half-sweep also prepares it, for example by sampling negatives. A worker that has time for
-/// nothing else would hardly train its blocks, so it then solves all of them in one step.
+/// Counts consecutive half-sweeps that ended during this worker's first step. That step also prepares the half-sweep,
+/// for example by sampling negatives. A worker that has time for nothing else would hardly train its blocks, so it then
+/// solves all of them in one step.
 void AsynchronousNode::count_overrun(const BlockStep& step) noexcept {
   const std::uint32_t before = std::exchange(last_half_sweep_, half_sweep_of(step.clock, step.table));
   if (last_half_sweep_ == position_.half_sweep) {

@@ -1,4 +1,4 @@
-// What an asynchronous node does about a change of its setting, and how it counts epochs when sweeps were skipped.
+// How an asynchronous node applies a change of its consistency setting, and how it counts epochs after skipping sweeps.
 #include <algorithm>
 #include <cmath>
 #include <cstddef>
@@ -13,9 +13,10 @@
 namespace concerto {
 namespace {
 
-/// Ranks that keep pace with each other may seem one sweep behind.
+/// The fewest sweeps worth skipping. Workers that keep pace with each other may appear to be one sweep apart.
 constexpr SweepClock kShortestSkip = 2;
-/// A power of two, so that sums of skips are exact: the last sweep and the end of the run both follow from them.
+/// Skips are rounded to this many parts of a sweep. A power of two keeps their sums exact, which matters because both
+/// the last sweep and the end of the run are derived from them.
 constexpr double kPartsOfSkippedSweep = 65'536.0;
 
 }  // namespace
@@ -116,7 +117,8 @@ double AsynchronousNode::mean_clock(const DialHistory& history) const noexcept {
 
 double AsynchronousNode::progress() const noexcept {
   if (options_.has_deadlines) return epoch_of(position_.sweep()) - (position_.table() == Side::kItems ? 1.0 : 0.5);
-  // Others may have read of the change already, and their clocks include skips that are not known here.
+  // During a hold, progress is frozen. Other workers may already have applied the change, so their clocks may include
+  // skips that are unknown here.
   if (held_progress_) return *held_progress_;
   if (planted(DialBug::kCountSkippedSweeps)) return mean_clock(history_);
   return std::max(0.0, mean_clock(history_) - history_.last().skipped);
@@ -125,7 +127,7 @@ double AsynchronousNode::progress() const noexcept {
 SweepClock AsynchronousNode::epoch_of(SweepClock clock) const noexcept {
   // The first epoch is never repeated, because solvers start from scratch in it.
   if (options_.has_deadlines) return std::max(std::min(clock, 2U), lag_of(clock, position_.missed_epochs()));
-  // The sweep that is skipped to is the last before the change.
+  // Look up `clock + 1`, because workers skip to the last sweep before the change.
   const auto skipped = static_cast<SweepClock>(std::ceil(history_.at(clock + 1).skipped));
   return clock - std::min(clock, skipped);
 }

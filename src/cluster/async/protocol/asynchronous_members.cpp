@@ -1,4 +1,4 @@
-// What an asynchronous node does about a change of members: from the record until every block is in its place.
+// How an asynchronous node handles a membership change, from the new record until every block is with its new owner.
 #include <algorithm>
 #include <cstdint>
 #include <optional>
@@ -25,21 +25,22 @@ void AsynchronousNode::membership(const Membership& record, AsynchronousEffects&
 
   const ReplicatorOptions& own = options_.replicator;
   for (Rank r = 0; r < own.founders.size(); ++r) {
-    // The first step waits for connections with founders alone, while they live.
+    // The first step waits only for connections to initial workers that are still members.
     if (!record.has(r) || record.members[r] != own.founders[r]) judge_.connected(r);
   }
   is_idle_writer_ = options_.is_adding && !own.founders.empty() && own.founders[own.self] != own.incarnation;
   for (BlockId b = 0; b < blocks_.size(); ++b) {
     if (!blocks_[b].has_many_writers && record.places[b].owner == own.self) is_idle_writer_ = false;
   }
-  // What was said under this record before it was read here has been ignored; so whoever reads it last speaks again.
+  // Messages that arrived for this record before it was read here were ignored, so every worker resends its state when
+  // it reads the record.
   announce_position(kNoRank, out);
   report(out);
   go_on(out);
   if (is_coordinator() || is_leaving()) direct(kNoRank, out);
 }
 
-/// Ranks that add begin at different blocks, so that few of them write to one at a time.
+/// SGD workers begin their sweeps at different blocks, so that few of them write to the same block at once.
 void AsynchronousNode::choose_first_block() {
   if (options_.is_adding && options_.replicator.has_turns) {
     first_ = replicator_.first_turn();
@@ -95,7 +96,8 @@ void AsynchronousNode::follow_change(AsynchronousEffects& out) {
   if (is_backed_up || has_caught_up) report(out);
 }
 
-/// Between steps: users that have a new owner go as they are, amid their sweep.
+/// Between steps, publishes the user blocks that have a new owner in their current state, even in the middle of a
+/// sweep.
 void AsynchronousNode::follow_ownership(AsynchronousEffects& out) {
   if (running_ || !replicator_.has_lease() || followed_at_ == replicator_.ownership_changes()) return;
   followed_at_ = replicator_.ownership_changes();
@@ -110,13 +112,13 @@ bool AsynchronousNode::is_unbounded() const noexcept {
   if (options_.has_deadlines) return false;
   const auto is_eventual = [&](Side table) { return level_of_reads(setting(), table).level == Level::kEventual; };
   if (!options_.is_adding) return is_eventual(Side::kItems) && is_eventual(Side::kUsers);
-  // A hot block's clock is that of its slowest writer.
+  // A hot block's clock is that of its slowest writer, so its staleness bound keeps the writers together.
   const auto binds_writers = [](const ReplicatedBlock& block) { return block.max_lag && block.has_many_writers; };
   return is_eventual(Side::kItems) && !takes_turns(Level::kEventual) && std::ranges::none_of(blocks_, binds_writers);
 }
 
-/// Blocks that have come get their turn in this rank's sweeps; but not before they are past the last change, since
-/// ranks that are still under the setting before it may wait for them.
+/// Fits newly acquired blocks into this worker's own sweeps. A block is aligned only once it is past the last level
+/// change, because workers that are still under the previous setting may be waiting for it.
 void AsynchronousNode::align_turns() {
   const SweepClock first = history_.last().first;
   if (options_.is_adding || round_ <= first || !is_unbounded()) return;
@@ -149,11 +151,12 @@ bool AsynchronousNode::are_orphans_trained() const noexcept {
     weight += options_.weights[b];
     done += options_.weights[b] * epoch_of(replicator_.clock(b));
   }
-  // Ranks differ by some sweeps anyway, which shall not make a run longer.
+  // Require only 90 % of the epochs, so that the normal spread between workers does not lengthen the run.
   return done >= weight * (options_.epochs - options_.epochs / 10);
 }
 
-/// A table's blocks in one step, once it is known of all whether they have a copy: a snapshot is read whole.
+/// Starts recovering the blocks that have no copy left. One step covers all such blocks of a matrix, because a
+/// checkpoint is read as a whole. It therefore waits until it is known for every block whether a copy exists.
 void AsynchronousNode::recover(AsynchronousEffects& out) {
   BlockStep step{.blocks = {}, .is_recovery = true};
   for (BlockId b = 0; b < blocks_.size(); ++b) {
@@ -169,7 +172,7 @@ void AsynchronousNode::recover(AsynchronousEffects& out) {
     step.skipped = step.clock - epoch_of(step.clock);
   }
   for (const BlockId b : std::exchange(step.blocks, {})) {
-    // A current copy would be no better than one that lacks a single sweep.
+    // Keep a local copy that is at most one sweep behind, because an up-to-date backup would be no better.
     if (replicator_.holds(b) && lag_of(step.clock, replicator_.clock(b)) <= 1) {
       replicator_.recovered(b, std::nullopt, out.replica);
     } else {

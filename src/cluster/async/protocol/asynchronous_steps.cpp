@@ -1,4 +1,4 @@
-// Which step an asynchronous node takes next, and when its level lets it begin.
+// Chooses the next step of an asynchronous node, and decides when the consistency level allows it to begin.
 #include <algorithm>
 #include <array>
 #include <cstddef>
@@ -15,13 +15,14 @@
 namespace concerto {
 namespace {
 
-/// Blocks up to the next cut, where `all` are cut into `steps` even parts and `done` of them are behind.
+/// Returns the number of blocks up to the next boundary, if `all` blocks are divided evenly into `steps` parts and
+/// `done` blocks are finished.
 std::size_t blocks_to_next_cut(std::size_t all, std::size_t done, std::size_t steps) {
   const std::size_t cut = ((done + 1) * steps + all - 1) / all;
   return all * cut / steps - done;
 }
 
-/// `level`, or a hot block's bound where that is tighter.
+/// Returns `level`, or the staleness bound of a hot block if that is tighter.
 TableLevel with_bound_of(const ReplicatedBlock& block, const TableLevel& level) {
   if (!block.max_lag || level.level == Level::kStrong) return level;
   return {Level::kBounded, level.level == Level::kBounded ? std::min(level.max_lag, *block.max_lag) : *block.max_lag};
@@ -29,7 +30,7 @@ TableLevel with_bound_of(const ReplicatedBlock& block, const TableLevel& level) 
 
 }  // namespace
 
-// ---- what is next ----
+// ---- Choosing the next step ----
 
 bool AsynchronousNode::is_mine_to_do(BlockId block) const noexcept {
   return options_.is_adding ? blocks_[block].has_many_writers : replicator_.owns(block);
@@ -38,7 +39,8 @@ bool AsynchronousNode::is_mine_to_do(BlockId block) const noexcept {
 SweepClock AsynchronousNode::due(BlockId block) const noexcept {
   if (options_.has_deadlines) return due_by_deadline(block);
   const SweepClock done = options_.is_adding ? replicator_.written(block) : replicator_.clock(block);
-  return blocks_[block].max_lag ? done + 1 : history_.next(done);  // a step that skips still waits for hot blocks
+  // Hot blocks never skip, because steps still wait for them.
+  return blocks_[block].max_lag ? done + 1 : history_.next(done);
 }
 
 std::optional<BlockStep> AsynchronousNode::next_step() const {
@@ -61,7 +63,7 @@ std::optional<BlockStep> AsynchronousNode::next_step() const {
   if (step.blocks.empty()) return std::nullopt;
   const std::size_t left = step.blocks.size();
 
-  // Writers that add keep their order, or all would write to the hot blocks at once.
+  // Hot blocks go first, except with SGD, where all workers would then write to them at once.
   const auto is_cold = [&](BlockId b) { return !blocks_[b].is_hot; };
   if (!options_.is_adding && !std::ranges::all_of(step.blocks, is_cold)) std::erase_if(step.blocks, is_cold);
   step.table = blocks_[step.blocks.front()].table;
@@ -81,8 +83,9 @@ std::optional<BlockStep> AsynchronousNode::next_step() const {
   return step;
 }
 
-/// Once blocks have changed hands under eventual, turns are not in the order of clocks, and a step may wait for a hot
-/// block that waits for its turn here.
+/// Returns a step for a hot block of this worker that is due before `step`, if there is one. After blocks change owners
+/// under eventual, they are no longer processed in clock order. A step could then wait for a hot block that is itself
+/// scheduled later here.
 std::optional<BlockStep> AsynchronousNode::hot_step_before(const BlockStep& step) const {
   std::optional<BlockStep> earliest;
   std::uint64_t lowest = half_sweep_of(step.clock, step.table);
@@ -94,7 +97,7 @@ std::optional<BlockStep> AsynchronousNode::hot_step_before(const BlockStep& step
   return earliest;
 }
 
-// ---- what it may read ----
+// ---- What a step may read ----
 
 Side AsynchronousNode::reads(const BlockStep& step) const noexcept {
   if (options_.is_adding) return Side::kItems;
@@ -115,10 +118,10 @@ TableLevel AsynchronousNode::level(const BlockStep& step, BlockId block) const n
 }
 
 TableLevel AsynchronousNode::permission(const BlockStep& step, BlockId block) const noexcept {
-  // What a strong sweep reads must stay as it is until that sweep is complete.
+  // What a strong sweep reads must not change until that sweep is complete.
   const TableLevel before = level_of_reads(history_.at(need(step)).setting, reads(step));
   if (before.level == Level::kStrong && !planted(DialBug::kLeaveStrongAtOnce)) return before;
-  // Its sweeps take no time, and would end the run.
+  // Hold back an SGD worker without users. Its sweeps take no time, and would end the run prematurely.
   if (is_idle_writer_ && level(step).level == Level::kEventual && replicator_.written(block) == need(step)) {
     return {Level::kBounded, 0};
   }
@@ -140,8 +143,8 @@ bool AsynchronousNode::is_ready(const BlockStep& step, BlockId block) const {
   return takes_turns(allowed.level) ? replicator_.has_turn(block) : replicator_.may_read(block, need(step), allowed);
 }
 
-/// A step that adds reads its own blocks; one that alternates, all of the other table, of which those before `from` are
-/// passed over.
+/// Returns the first block that the step must wait for. An SGD step reads its own blocks. An alternating step reads all
+/// blocks of the other matrix, and the search among them starts at `from`.
 std::optional<BlockId> AsynchronousNode::first_lagging(const BlockStep& step, BlockId from) const {
   if (options_.is_adding) {
     const auto lagging = std::ranges::find_if_not(step.blocks, [&](BlockId b) { return is_ready(step, b); });
@@ -153,7 +156,7 @@ std::optional<BlockId> AsynchronousNode::first_lagging(const BlockStep& step, Bl
   return std::nullopt;
 }
 
-// ---- when it begins ----
+// ---- Starting a step ----
 
 void AsynchronousNode::allow_steps(bool are_allowed, AsynchronousEffects& out) {
   are_steps_allowed_ = are_allowed;
@@ -161,7 +164,7 @@ void AsynchronousNode::allow_steps(bool are_allowed, AsynchronousEffects& out) {
 }
 
 void AsynchronousNode::begin_if_allowed(AsynchronousEffects& out) {
-  // Most events leave a waiting step as it is, and the search goes on where it stopped.
+  // Most events do not affect a waiting step, so the search for a lagging block resumes where it stopped.
   if (waits_for_ && options_.is_adding && due(*waits_for_) != waiting_.clock) waits_for_.reset();
   if (waits_for_ && !options_.has_deadlines && waits_since_ == replicator_.ownership_changes()) {
     if (!is_ready(waiting_, *waits_for_)) return;
@@ -172,7 +175,8 @@ void AsynchronousNode::begin_if_allowed(AsynchronousEffects& out) {
   align_turns();
   auto step = next_step();
   if (!step) return;
-  // Strong is the serial run to its last sweep; the others go on until all together have done enough.
+  // Lock-step training stops after the last sweep, like a serial run. Other levels continue until all workers together
+  // have done enough.
   if (is_lock_step(step->clock) && step->clock > last_sweep()) return;
   if (options_.has_deadlines && half_sweep_of(step->clock, step->table) > position_.half_sweep) {
     waits_for_ = open_.first_late;

@@ -1,4 +1,4 @@
-// From rosters to records (see block_owners.hpp).
+// Derives the assignment of blocks to owners from the membership views (see block_owners.hpp).
 #include "concerto/node/block_owners.hpp"
 
 #include <algorithm>
@@ -27,7 +27,7 @@ std::vector<PlacedTable> placed_tables(std::span<const PlacedBlock> placed, std:
   std::vector<PlacedTable> tables;
   for (std::size_t begin = 0, end = 0; begin < blocks.size(); begin = end) {
     while (end < blocks.size() && blocks[end].table == blocks[begin].table) ++end;
-    // What all read needs a successor too: its copy is the one that makes a delta stable.
+    // Even a fully replicated block needs a designated backup, whose copy is what makes a delta stable.
     tables.push_back({placed.subspan(begin, end - begin), blocks[begin].is_read_by_all ? 2 : replicas});
   }
   return tables;

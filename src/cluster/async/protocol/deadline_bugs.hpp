@@ -1,4 +1,4 @@
-// Mistakes that the simulation plants in the deadlines of half-sweeps, to show that it finds them.
+// Deliberate bugs in the deadlines of half-sweeps, which the simulation must detect.
 #pragma once
 
 #include <cstdint>
@@ -7,7 +7,7 @@ namespace concerto {
 
 enum class DeadlineBug : std::uint8_t {
   kNone,
-  kNeedsMajority,       ///< A job of two then waits for either worker.
+  kNeedsMajority,       ///< The quorum is a strict majority, so a job with two workers waits for both.
   kWaitsForAnswer,      ///< Own blocks count only when they are acknowledged, even if all others are silent.
   kNeedsNoQuorum,       ///< The fastest worker sets the deadline.
   kSkipsNeededSweep,    ///< An owner skips a sweep that a reader has to wait for.
@@ -15,7 +15,7 @@ enum class DeadlineBug : std::uint8_t {
   kClosesWithoutAll,    ///< The last sweep reads late blocks.
   kClosesInThePast,     ///< A sweep that has begun as an ordinary one becomes the last.
   kEndsWithoutAnswers,  ///< The coordinator ends the job before all agree on the last sweep.
-  kForgetsPosition,     ///< A new connection does not learn how far the job is.
+  kForgetsPosition,     ///< A newly connected peer is not told the job's position.
   kCountsStandstill,    ///< Sweeps without one of the workers use up the epochs.
 };
 

@@ -1,4 +1,4 @@
-// Deadlines of links (see link_watch.hpp).
+// Detects connections that have been silent for too long (see link_watch.hpp).
 #include "concerto/node/link_watch.hpp"
 
 namespace concerto {

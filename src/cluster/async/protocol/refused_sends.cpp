@@ -1,4 +1,4 @@
-// Messages that wait for room, and what becomes of them.
+// Queues the messages that a full connection rejected, and updates them before they are sent.
 #include "concerto/node/refused_sends.hpp"
 
 #include <algorithm>
@@ -9,7 +9,7 @@
 namespace concerto {
 namespace {
 
-/// Makes the message say what is so now. False: it cannot be said any more.
+/// Updates a queued message to the block's current state. Returns false if the message is no longer valid.
 bool bring_up_to_date(ReplicaMessage& message, Rank peer, const Replicator& replicator) {
   if (planted(NodeBug::kSayOldVersion)) return true;
   const BlockId block = message.block;
@@ -23,10 +23,10 @@ bool bring_up_to_date(ReplicaMessage& message, Rank peer, const Replicator& repl
       message.version = replicator.version(block);
       return true;
     }
-    case ReplicaMessageKind::kDelta:  // it never changes once it is to be sent
+    case ReplicaMessageKind::kDelta:  // A sealed delta never changes.
       return is_same_term && replicator.owner(block) == peer && replicator.has_sealed(block);
     case ReplicaMessageKind::kStatus:
-      // A late one does no harm; but its digest would be of another version.
+      // A late status is harmless, but its digest would describe a different version.
       message.carries_digest = message.carries_digest && message.version == replicator.version(block);
       return true;
     case ReplicaMessageKind::kFence:
@@ -48,7 +48,7 @@ void RefusedSends::refuse(Rank peer, const ReplicaMessage& message) {
     due.push_back(message);
     return;
   }
-  // The newer one says more, but for what the older one answers.
+  // The newer message replaces the older one, but keeps its request and reply flags.
   const ReplicaMessage before = std::exchange(*same, message);
   same->answers_put |= before.answers_put;
   same->answers_delta |= before.answers_delta;

@@ -1,5 +1,5 @@
-// What joining and leaving add to a take-over: lives that begin with nothing, fences that wait for a step, backups that
-// a leaver waits for, and blocks of which no current copy is left.
+// The parts of an ownership change that concern joining and leaving: incarnations that start without data, fences that
+// wait for a step, backups that a leaving worker waits for, and blocks that have no current copy left.
 #include <algorithm>
 #include <cstdint>
 #include <optional>
@@ -24,7 +24,8 @@ bool Replicator::Impl::is_writer(BlockId block, Rank rank) const noexcept {
   return is_member(rank) && !peers_[rank].is_leaving && is_enrolled(block, rank);
 }
 
-/// The writers' mean, by which the length of a run is counted; where none is left, as far as any has come.
+/// Returns the clock at which a joining writer starts. This is the mean of the writers' clocks, by which the length of
+/// a run is measured. If no writer is left, it is the highest clock in the frontier.
 SweepClock Replicator::Impl::clock_of_newcomers(BlockId block) const noexcept {
   if (planted(Bug::kEnrollAtZero)) return 0;
   std::uint64_t sum = 0;
@@ -59,7 +60,7 @@ void Replicator::Impl::publish_writer(BlockId block, Rank writer, ReplicaEffects
 }
 
 void Replicator::Impl::answer_held_fences(BlockId block) {
-  // Not members alone: the fence may have come before the record that names its sender.
+  // Include non-members, because a fence may arrive before the membership record that contains its sender.
   for (Rank r = 0; r < options_.ranks; ++r) {
     if ((at(r, block).answers & kAnswersFence) != 0) mark(r, block, kStatusBit);
   }
@@ -76,8 +77,9 @@ bool Replicator::Impl::is_backed_up() const noexcept {
   return true;
 }
 
-/// A member ceases to get a block's versions only with a new term, so a copy of the last term that was served is
-/// current; but for initial values, which any founder may have.
+/// Returns true if this worker's copy of the block is out of date. A member stops receiving a block's versions only
+/// when a new term begins, so a copy from the last established term (`served`) is current. The exception is the initial
+/// values, which any initial worker may hold.
 bool Replicator::Impl::is_outdated(const Block& block) const noexcept {
   if (block.version.term == 0) return true;
   if (options_.founders.empty() || block.what.is_read_by_all || planted(Bug::kTakeOutdatedCopy)) return false;

@@ -1,4 +1,5 @@
-// The rights to write: a rank's lease on what it owns, and turns at blocks of many writers.
+// Implements the rights to write: a worker's lease on the blocks that it owns, and the turns of blocks with many
+// writers.
 #include <algorithm>
 #include <cstddef>
 #include <span>
@@ -15,7 +16,7 @@ void Replicator::Impl::lease_changed(bool is_valid, ReplicaEffects& out) {
     if (blocks_[b].role == Role::kTakingOver) go_on_taking_over(b, out);
     if (blocks_[b].role == Role::kOwner) enroll_newcomers(b, out);
   }
-  for_each_other_member([&](Rank r) { greet(r); });  // writers offer again what was refused
+  for_each_other_member([&](Rank r) { greet(r); });  // Makes writers resend the rejected deltas.
   flush(out);
 }
 
@@ -51,7 +52,7 @@ void Replicator::Impl::retire_former_writers(BlockId block, ReplicaEffects& out)
 }
 
 bool Replicator::Impl::can_defer_puts(BlockId block) const noexcept {
-  // A leaver waits for backups.
+  // Do not defer while a worker is leaving, because it waits for the backups to be current.
   return options_.defers_puts && !turns_.is_between_sweeps(frontier(block)) &&
          std::ranges::none_of(peers_, &Peer::is_leaving);
 }

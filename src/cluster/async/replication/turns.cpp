@@ -1,4 +1,4 @@
-// The order in which ranks write a block (see turns.hpp).
+// The order in which workers write a block (see turns.hpp).
 #include "concerto/replication/turns.hpp"
 
 #include <algorithm>
@@ -15,7 +15,7 @@ Turns::Turns(std::span<const Incarnation> founders, std::uint32_t blocks)
   std::uint64_t other = 0;
   for (const Incarnation life : founders) {
     const std::uint64_t halves = life != 0 ? 2 * founder++ : 2 * (other++ % count) + 1;
-    // Rounded up, so that the table ends where a step does when a sweep is cut evenly.
+    // Rounded up, so that the end of the matrix falls on a step boundary if a sweep is divided evenly.
     const std::uint64_t start = (blocks * halves + 2 * count - 1) / (2 * count);
     starts_.push_back(start < blocks ? static_cast<std::uint32_t>(start) : 0);
   }

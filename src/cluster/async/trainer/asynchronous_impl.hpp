@@ -1,7 +1,7 @@
-// The state of an AsynchronousTrainer, and which file does what with it:
-//   asynchronous.cpp         states and deltas: effects and payloads
-//   asynchronous_steps.cpp   steps, and looks at the tables between them
-//   asynchronous_owning.cpp  the entries of own blocks as these change, and blocks of which no copy is left
+// The private state of `AsynchronousTrainer`. The methods are defined in these files:
+//   asynchronous.cpp         applying effects to block states and deltas, and building payloads
+//   asynchronous_steps.cpp   running steps, and inspecting the factor matrices between them
+//   asynchronous_owning.cpp  loading interactions as ownership changes, and recovering lost blocks
 #pragma once
 
 #include <algorithm>
@@ -61,47 +61,49 @@ class AsynchronousTrainer::Impl {
   using Floats = std::vector<float>;
   struct TableSide {
     std::unique_ptr<BlockStates> states;
-    std::vector<RowRange> loaded;  ///< whose entries are here; with sgd no items
+    std::vector<RowRange> loaded;  ///< The rows whose interactions are loaded. With SGD, only users.
     CompressedMatrix entries;
-    std::unique_ptr<Buffer> ratings;  ///< of them, once they are asked for
-    std::vector<EntryIndex> counts;   ///< of whole rows, for sgd
-    FactorTable shown;                ///< by table()
+    std::unique_ptr<Buffer> ratings;  ///< `entries` in the backend, loaded on demand.
+    std::vector<EntryIndex> counts;   ///< The interaction count of every row in the whole dataset, for SGD.
+    FactorTable shown;                ///< The copy that `table` returns.
     std::shared_ptr<RowPriors> priors;
     std::uint32_t epoch_of_priors = 0;
     std::any ahead;  ///< See FixedSide::ahead.
   };
-  /// What a block has beside its state.
+  /// The per-block data other than the block's state.
   struct Block {
-    Floats sealed;  ///< empty: none
+    Floats sealed;  ///< The delta that was sent, or empty if there is none.
     Floats open;
-    Floats written;           ///< what a step of sgd has added; until it has run, what it reads
-    bool is_rounded = false;  ///< the state can travel in 16 bits a value
+    Floats written;           ///< The rows that an SGD step reads, replaced by its delta once it has run.
+    bool is_rounded = false;  ///< True if the state can be sent exactly with 16 bits per value.
     BlockMove move;
-    std::span<const std::byte> rounded;  ///< what a GPU has made of it in the last step, in `rounded_`
+    std::span<const std::byte> rounded;  ///< The last step's result as rounded by a GPU. Points into `rounded_`.
     BlockMove rounded_move;
-    Floats shown;           ///< by state()
-    SharedPayload encoded;  ///< The result of the last step as it will travel, unless a GPU has rounded it.
-    SharedPayload change;   ///< It leads from the version before `changed_to` to that one.
+    Floats shown;           ///< The copy that `state` returns.
+    SharedPayload encoded;  ///< The encoded result of the last step, unless a GPU has rounded it.
+    SharedPayload change;   ///< The encoded difference between version `changed_to` and its predecessor.
     Version changed_to;
-    double loss = std::numeric_limits<double>::quiet_NaN();  ///< as its last step here has found it
+    /// The loss that this worker's last step on the block computed, or NaN.
+    double loss = std::numeric_limits<double>::quiet_NaN();
   };
-  /// The entries of own users and one step's items, for sgd.
+  /// The interactions between this worker's users and the items of one SGD step.
   struct Grid {
     std::vector<BlockId> blocks;
     CompressedMatrix by_user;
     CompressedMatrix by_item;
     std::unique_ptr<Buffer> buffer;
   };
-  /// A sweep that began when its fixed table had changed so many times.
+  /// A sweep in progress. `changes` is the fixed matrix's `BlockStates::changes` when the last step was prepared.
   struct BegunSweep {
     Side fixed = Side::kUsers;
     std::uint64_t changes = 0;
     std::uint32_t epoch = 0;
     std::unique_ptr<RowSweep> sweep;
-    std::vector<RowRange> taken_out;  ///< The sweep has given up these fixed rows, and needs their new values.
+    /// Fixed rows that were subtracted from the sweep, and must be added with their new values.
+    std::vector<RowRange> taken_out;
     bool is_current = false;
   };
-  /// The last state that was sent: it goes to many peers in a row.
+  /// Caches the last state that was sent, because it is usually sent to many peers in a row.
   struct Payload {
     std::optional<BlockId> block;
     SharedPayload state;
@@ -116,23 +118,23 @@ class AsynchronousTrainer::Impl {
     return plan_.row_count(block) * state_row_floats(options_) * sizeof(float);
   }
 
-  // asynchronous.cpp
+  // Defined in asynchronous.cpp.
   void begin_with(Side side, TableState state);
   [[nodiscard]] bool is_to_be_rounded(BlockId block, bool is_exact_wanted) const noexcept;
-  /// Empty where the length is wrong.
+  /// Decodes a payload. Returns an empty vector if its length is wrong.
   [[nodiscard]] Floats unpack(BlockId block, std::span<const std::byte> payload) const;
-  /// Rounds the lent rows to what the others will decode, and keeps the bytes to send.
+  /// Rounds the lent rows to the values that other workers will decode, and keeps the bytes to send.
   void encode(BlockId block, bool is_of_step);
-  /// What the step has made of the block becomes its state.
+  /// Makes the result of a step or a recovery the block's state.
   void publish(BlockId block, const Version& version, bool is_in_backend);
   [[nodiscard]] bool install(BlockId block, std::span<const std::byte> payload);
   [[nodiscard]] SharedPayload state_to_send(BlockId block) const;
   void merge(const ReplicaEffect& effect, Floats delta);
-  /// What steps are to read of the block.
+  /// Returns what steps should read of the block: its state plus this worker's pending deltas.
   [[nodiscard]] Floats view(BlockId block, const Replicator& replicator) const;
   void read_row(BlockId home, RowIndex row, std::span<float> to) const;
 
-  // asynchronous_steps.cpp
+  // Defined in asynchronous_steps.cpp.
   void prepare_solving(const BlockStep& step, const Replicator& replicator);
   void take_out_replaced_rows(const BlockStep& step);
   void plan_gram_part(const BlockStep& step, const Replicator& replicator);
@@ -154,7 +156,7 @@ class AsynchronousTrainer::Impl {
   [[nodiscard]] std::vector<RowRange> pieces_of(const BlockStep& step) const;
   void download(Side side, std::span<const BlockId> blocks);
 
-  // asynchronous_owning.cpp
+  // Defined in asynchronous_owning.cpp.
   [[nodiscard]] const Buffer* ratings_of(Side side);
   void own_also(std::span<const BlockId> blocks);
   Grid& grid_of(const BlockStep& step);
@@ -163,7 +165,8 @@ class AsynchronousTrainer::Impl {
   void recompute(Side side, std::span<const BlockId> blocks);
 
   Backend& backend_;
-  std::mutex inspecting_;  ///< sgd's users may be handed over meanwhile, for which a GPU must be free
+  /// Held by `inspect`, because handing over SGD users at the same time would also use the GPU.
+  std::mutex inspecting_;
   const Dataset& data_;
   TrainOptions options_;
   const BlockPlan& plan_;
@@ -172,17 +175,17 @@ class AsynchronousTrainer::Impl {
   std::array<TableSide, 2> sides_;
   std::vector<Block> blocks_;
   Payload payload_;
-  std::unique_ptr<DeviceMemory> rounded_;  ///< in pinned host memory
-  bool is_strong_ = false;                 ///< the last step
+  std::unique_ptr<DeviceMemory> rounded_;  ///< Pinned host memory for the rows that a GPU has rounded.
+  bool is_strong_ = false;                 ///< True if the last step ran at level strong.
   GramParts gram_parts_{plan_, options_.rank};
-  GramPart own_part_;             ///< It has no blocks unless the last step adds to it.
-  std::uint32_t half_sweep_ = 0;  ///< of the last step
-  KnownGram known_gram_;          ///< for the next sweep
+  GramPart own_part_;  ///< This worker's part of the Gram matrix. Has no blocks unless the last step adds to it.
+  std::uint32_t half_sweep_ = 0;  ///< The half-sweep of the last step.
+  KnownGram known_gram_;          ///< The part of the Gram matrix that the next sweep need not compute.
   BegunSweep begun_;
   bool starts_warm_;
-  std::vector<BlockId> loaded_;          ///< whose entries are here, ascending
-  std::vector<BlockId> wanted_;          ///< whose entries the next step is to have
-  std::vector<SweepClock> held_clocks_;  ///< of the blocks of the step, before it
+  std::vector<BlockId> loaded_;          ///< The blocks whose interactions are loaded, in ascending order.
+  std::vector<BlockId> wanted_;          ///< The blocks whose interactions the next step needs.
+  std::vector<SweepClock> held_clocks_;  ///< The clocks of the step's blocks before the step.
   std::list<Grid> grids_;
   std::uint32_t epochs_before_ = 0;
 };

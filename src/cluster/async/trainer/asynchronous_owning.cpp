@@ -1,4 +1,5 @@
-// The entries of a rank's blocks as these change hands, and blocks of which no copy is left (see asynchronous.hpp).
+// Loads the interactions of a worker's blocks as ownership changes, and recovers blocks that have no copy left (see
+// asynchronous.hpp).
 #include <algorithm>
 #include <span>
 #include <utility>
@@ -43,8 +44,9 @@ const Buffer* AsynchronousTrainer::Impl::ratings_of(Side side) {
   return mine.ratings.get();
 }
 
-/// Blocks that are being taken over count: their take-overs end one by one, and entries are to be read once. Not with
-/// sgd, which changes every user whose entries are here.
+/// Determines the blocks whose interactions are needed. Blocks that are still being taken over are included, because
+/// takeovers finish one at a time and the data should be read only once. SGD excludes them, because it updates every
+/// user whose interactions are loaded.
 void AsynchronousTrainer::Impl::note_owners(const Replicator& replicator) {
   wanted_.clear();
   for (BlockId b = 0; b < plan_.blocks.size(); ++b) {
@@ -54,7 +56,8 @@ void AsynchronousTrainer::Impl::note_owners(const Replicator& replicator) {
 }
 
 void AsynchronousTrainer::Impl::load(const BlockStep& step) {
-  // sgd passes over all entries that are here. Other solvers go on at once when they have only given blocks away.
+  // SGD passes over all loaded interactions, so it needs exactly the wanted ones. Other solvers need not reload after
+  // giving blocks away.
   if (descends() ? loaded_ != wanted_ : !std::ranges::includes(loaded_, wanted_)) own(wanted_);
   if (descends()) grid_of(step);
 }
@@ -62,7 +65,7 @@ void AsynchronousTrainer::Impl::load(const BlockStep& step) {
 AsynchronousTrainer::Impl::Grid& AsynchronousTrainer::Impl::grid_of(const BlockStep& step) {
   const auto found = std::ranges::find(grids_, step.blocks, &Grid::blocks);
   if (found != grids_.end()) return *found;
-  // After a change of members or of the dial steps are cut otherwise.
+  // Drop overlapping grids. Steps cover different blocks after a change of members or of the consistency setting.
   std::erase_if(
       grids_, [&](const Grid& old) { return std::ranges::find_first_of(old.blocks, step.blocks) != old.blocks.end(); });
   Grid& grid = grids_.emplace_back();

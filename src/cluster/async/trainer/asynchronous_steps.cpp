@@ -1,4 +1,4 @@
-// What a step reads and writes, and looks at the tables between steps (see asynchronous.hpp).
+// Prepares and runs steps, and inspects the factor matrices between steps (see asynchronous.hpp).
 #include <algorithm>
 #include <cmath>
 #include <functional>
@@ -17,8 +17,8 @@
 namespace concerto {
 namespace {
 
-/// Where rows travel beside work, so many calls a step: what the last of them solved is all that is waited for. More
-/// would leave a GPU too few rows at a time.
+/// The number of solver calls per step if the backend can download rows while it computes. The step then waits only for
+/// the rows of the last call. More calls would give a GPU too few rows at a time.
 constexpr std::size_t kCallsOfStep = 4;
 
 }  // namespace
@@ -27,7 +27,7 @@ void AsynchronousTrainer::Impl::prepare(const BlockStep& step, const Replicator&
   is_strong_ = level == Level::kStrong;
   note_owners(replicator);
   for (const TableSide& side : sides_) {
-    // Only the users of sgd are worked on for longer than a step.
+    // Only the user blocks of SGD stay lent for longer than one step.
     for (const BlockId b : side.states->lent()) {
       if (!descends() || !replicator.is_at_work(b)) side.states->take_back(b);
     }
@@ -43,7 +43,9 @@ void AsynchronousTrainer::Impl::prepare(const BlockStep& step, const Replicator&
   for (const BlockId b : step.blocks) held_clocks_.push_back(replicator.clock(b));
 }
 
-/// The Gram matrix must match the rows that a step reads. If few blocks have arrived, only their part is summed again.
+/// Subtracts the fixed rows that are about to be replaced from the current sweep, because its Gram matrix must match
+/// the rows that a step reads. If few blocks have arrived, only their contribution is recomputed. Otherwise a new sweep
+/// begins.
 void AsynchronousTrainer::Impl::take_out_replaced_rows(const BlockStep& step) {
   const BlockStates& fixed = states(begun_.fixed);
   begun_.is_current &= begun_.fixed != step.table && begun_.epoch == epoch_of(step) && !step.is_recovery &&
@@ -55,8 +57,9 @@ void AsynchronousTrainer::Impl::take_out_replaced_rows(const BlockStep& step) {
   begun_.is_current = 2 * arrived.size() < fixed.blocks().size() && std::ranges::all_of(begun_.taken_out, take_out);
 }
 
-/// A part is sent if it is small compared with the rows. A GPU sums the whole matrix quickly, strong needs the sum that
-/// one process gets, and a link that needs 8 bits has few bytes to spare.
+/// Decides whether the step contributes to this worker's part of the Gram matrix. A part is sent only if it is small
+/// compared with the rows, and the threshold is higher on a link slow enough to need 8-bit values. No part is sent with
+/// a GPU, which computes the whole matrix quickly, or under strong, which needs the same sum as a single process.
 void AsynchronousTrainer::Impl::plan_gram_part(const BlockStep& step, const Replicator& replicator) {
   const std::uint32_t rows_per_factor = plan_.precision == Precision::kInt8Changes ? 16 : 3;
   constexpr std::uint32_t kMostFactors = 512;
@@ -76,8 +79,9 @@ bool AsynchronousTrainer::Impl::starts_positive() const {
   return epochs_before_ == 0 && !starts_warm_ && make_row_solver(options_)->starts_positive();
 }
 
-/// Steps read these rows in place of a block that has missed its first sweep. Its random users would mislead the items,
-/// and its zero items would keep a group of users and items that has no other interactions at zero forever.
+/// Returns small positive rows, which steps read in place of a block that has missed its first sweep. Its random users
+/// would mislead the items. Its zero items would keep a group of users and items that has no other interactions at zero
+/// forever.
 std::vector<float> AsynchronousTrainer::Impl::faint_rows(BlockId block) const {
   const double usual = plan_.blocks[block].table == Side::kUsers ? options_.init_stddev : 1.0 / options_.init_stddev;
   const double largest = 0.05 * usual / std::sqrt(options_.rank);
@@ -97,7 +101,7 @@ void AsynchronousTrainer::Impl::prepare_solving(const BlockStep& step, const Rep
   begun_.changes = fixed.changes();
   known_gram_ = begun_.is_current || is_strong_ ? KnownGram() : gram_parts_.known(fixed.blocks(), replicator);
   plan_gram_part(step, replicator);
-  fixed.set_frozen(true);  // until the next step, for Freshness::kAsLastRead
+  fixed.set_frozen(true);  // Stays frozen until the next step, for `Freshness::kAsLastRead`.
   fixed.plan_upload(fixed.blocks());
   if (are_priors_stale(step)) states(step.table).plan_upload(states(step.table).blocks());
   for (const BlockId b : step.blocks) {
@@ -107,7 +111,7 @@ void AsynchronousTrainer::Impl::prepare_solving(const BlockStep& step, const Rep
   states(step.table).plan_upload(step.blocks);
 }
 
-/// Nothing is frozen: such a step reads only the rows that it changes.
+/// Nothing is frozen, because an SGD step reads only the rows that it changes.
 void AsynchronousTrainer::Impl::prepare_descent(const BlockStep& step, const Replicator& replicator) {
   for (const BlockId b : wanted_) states(Side::kUsers).lend(b);
   states(Side::kUsers).plan_upload(wanted_);
@@ -133,7 +137,7 @@ RowSweep& AsynchronousTrainer::Impl::sweep_of(const BlockStep& step) {
   const Side fixed = across(step.table);
   const auto put_in = [this](RowRange rows) { return begun_.sweep->update(rows, 1.0F); };
   if (!begun_.is_current || !std::ranges::all_of(std::exchange(begun_.taken_out, {}), put_in)) {
-    begun_.sweep.reset();  // The next one may reuse its memory.
+    begun_.sweep.reset();  // Destroy the old sweep first, so that the new one can reuse its memory.
     FixedSide whole = whole_side(data_, fixed, states(fixed).store().buffer(), &sides_[index(fixed)].ahead);
     whole.known = std::exchange(known_gram_, {});
     const std::uint32_t epoch = epoch_of(step);
@@ -147,7 +151,7 @@ bool AsynchronousTrainer::Impl::are_priors_stale(const BlockStep& step) const {
   return mine.priors->is_used() && mine.epoch_of_priors != epoch_of(step) && (epoch_of(step) > 1 || starts_warm_);
 }
 
-/// Each worker fits the map to its own replica once in an epoch, so the map is never sent.
+/// Each worker fits the priors to its own replica once per epoch, so they are never sent.
 void AsynchronousTrainer::Impl::fit_priors(const BlockStep& step) {
   TableSide& mine = sides_[index(step.table)];
   mine.epoch_of_priors = epoch_of(step);
@@ -209,7 +213,8 @@ std::vector<RowRange> AsynchronousTrainer::Impl::pieces_of(const BlockStep& step
   return ranges;
 }
 
-/// The GPU rounds the rows and measures how far they have moved, so the host gets only what it will send.
+/// The GPU rounds the rows and measures how far they have moved, so the host downloads only the bytes that it will
+/// send.
 void AsynchronousTrainer::Impl::solve_and_round(const BlockStep& step, RowSweep& sweep, const MovedSide& moved) {
   Device& device = *device_of(backend_);
   const RowStore& store = states(step.table).store();
@@ -258,7 +263,8 @@ void AsynchronousTrainer::Impl::descend(const BlockStep& step) {
   }
 }
 
-/// The buffer of each block goes to the GPU with the rows that the step reads, and comes back as the delta to send.
+/// Uploads each block's `written` buffer, which holds the rows that the step reads, and downloads the delta to send
+/// into the same buffer.
 void AsynchronousTrainer::Impl::descend_on_device(const BlockStep& step, const SgdStep& pass) {
   Device& device = *device_of(backend_);
   std::vector<RowRun> runs;

@@ -1,4 +1,4 @@
-// How tables are cut into blocks for replication, and which rows are hot (see asynchronous.hpp).
+// Divides the factor matrices into blocks for replication, and chooses the hot (popular) rows (see asynchronous.hpp).
 #include <algorithm>
 #include <cmath>
 #include <utility>
@@ -17,13 +17,14 @@
 namespace concerto {
 namespace {
 
-/// A hot block has at most one over this of a rank's work, so that ranks can be balanced with it.
+/// A hot block is limited to a worker's share of the work divided by this number, so that the load can still be
+/// balanced.
 constexpr double kHotBlocksOfShare = 16.0;
-/// In the key of a block's place; no chunk's number has it.
+/// Marks a placement key that is a block id. No chunk number has this bit set.
 constexpr std::uint64_t kIdKeyBit = std::uint64_t{1} << 31U;
 
 struct CutBlock {
-  RowRange stored;  ///< empty: it is hot
+  RowRange stored;  ///< The contiguous rows that the block spans. Empty for a hot block.
   std::vector<RowRange> pieces;
 };
 
@@ -31,7 +32,9 @@ double predicted_work(const WorkModel& work, EntryIndex entries, RowIndex rows) 
   return work.per_entry * static_cast<double>(entries) + work.per_row * rows;
 }
 
-/// By row. Of rows that are equally long the first are hot; every home keeps one, since a block is never empty.
+/// Returns a flag for each row that says whether it is hot. The rows with the most interactions are hot, and ties go to
+/// lower row numbers. Each of the contiguous blocks in `homes` keeps at least one row, because a block must not be
+/// empty.
 std::vector<bool> choose_hot_rows(const RowLengths& lengths, double share, std::span<const RowRange> homes) {
   const auto is_hotter = [&](RowIndex a, RowIndex b) {
     return std::pair(lengths.count(b), a) < std::pair(lengths.count(a), b);
@@ -55,7 +58,7 @@ std::vector<bool> choose_hot_rows(const RowLengths& lengths, double share, std::
 std::vector<CutBlock> cut_hot_blocks(const RowLengths& lengths, const std::vector<bool>& is_hot, const WorkModel& work,
                                      double most_work, RowIndex most_rows) {
   std::vector<CutBlock> blocks;
-  EntryIndex entries = 0;  // of the last block
+  EntryIndex entries = 0;  // `entries` and `rows` count the last block.
   RowIndex rows = 0;
   for (RowIndex r = 0; r < lengths.rows; ++r) {
     if (!is_hot[r]) continue;
@@ -71,8 +74,9 @@ std::vector<CutBlock> cut_hot_blocks(const RowLengths& lengths, const std::vecto
   return blocks;
 }
 
-/// Deadlines need equal shares of several blocks. Whole chunks of a small matrix would be too few for that, or else so
-/// short that their messages cost more than their rows.
+/// Divides a matrix into blocks for a job with deadlines, which needs equal shares of several blocks per worker. For a
+/// small matrix, blocks of whole chunks would be either too few, or so short that their messages cost more than their
+/// rows.
 std::vector<RowRange> cut_for_deadlines(const RowLengths& lengths, const WorkModel& work, Rank workers) {
   constexpr RowIndex kBlocksOfWorker = 8;
   constexpr RowIndex kLongBlock = 4096;
@@ -102,7 +106,8 @@ std::vector<CutBlock> cut_with_hot_rows(const RowLengths& lengths, const WorkMod
   }
   const std::vector<bool> is_hot = choose_hot_rows(lengths, hot_share, homes);
   const double parts = std::min(kHotBlocksOfShare * ranks, static_cast<double>(homes.size()));
-  const RowIndex longest = std::ranges::max(homes, {}, &RowRange::size).size();  // so no message grows
+  // Hot blocks must not need larger messages.
+  const RowIndex longest = std::ranges::max(homes, {}, &RowRange::size).size();
   blocks =
       cut_hot_blocks(lengths, is_hot, work, predicted_work(work, lengths.entries(), lengths.rows) / parts, longest);
   for (const RowRange home : homes) {
@@ -114,7 +119,8 @@ std::vector<CutBlock> cut_with_hot_rows(const RowLengths& lengths, const WorkMod
   return blocks;
 }
 
-/// `row`: what the table's blocks are, with the bytes of one row and the bound of hot ones.
+/// Appends a block to the plan. `row` is a template for the blocks of the matrix, with the size of one row in `bytes`
+/// and the staleness bound of hot blocks in `max_lag`.
 void add_to_plan(BlockPlan& plan, CutBlock cut, ReplicatedBlock row, const RowLengths& lengths, const WorkModel& work) {
   const auto id = static_cast<BlockId>(plan.rows.size());
   plan.rows.push_back(cut.stored);
@@ -143,10 +149,11 @@ BlockPlan plan_blocks(const RowLengths& by_user, const RowLengths& by_item, cons
                                         ? RowChanges(options.rank, options.objective, options.nonnegative).row_bytes()
                                         : QuantizedRows(options.rank, options.objective.biases).row_bytes();
   BlockPlan plan;
-  // A payload's length tells its precision; at rank 1 it could not, and nothing would be saved.
+  // Receivers infer the precision from a payload's length. With one factor, the lengths would be equal, and rounding
+  // would save nothing.
   plan.precision = rounded_bytes < exact_bytes ? precision : Precision::kFp32;
   const auto row_bytes = static_cast<std::uint32_t>(plan.precision == Precision::kFp32 ? exact_bytes : rounded_bytes);
-  std::size_t most = 0;  // blocks of a table that steps write
+  std::size_t most = 0;  // The largest number of blocks in a matrix that steps write.
   for (const Side side : {Side::kItems, Side::kUsers}) {
     const bool is_item = side == Side::kItems;
     const RowLengths& lengths = is_item ? by_item : by_user;
@@ -160,7 +167,7 @@ BlockPlan plan_blocks(const RowLengths& by_user, const RowLengths& by_item, cons
     for (CutBlock& block : cut) add_to_plan(plan, std::move(block), row, lengths, work);
   }
   if (std::ranges::none_of(plan.blocks, &ReplicatedBlock::is_hot)) plan.scattered.clear();
-  // With sgd a rank's sweep goes over all items, and over nothing else.
+  // With SGD, each worker's sweep covers all item blocks and no others.
   const std::size_t a_rank = is_adding ? most : (most + ranks - 1) / ranks;
   plan.blocks_per_step = static_cast<std::uint32_t>(std::max<std::size_t>(1, a_rank / steps));
   return plan;

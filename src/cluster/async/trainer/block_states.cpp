@@ -1,4 +1,4 @@
-// States in their rows and apart (see block_states.hpp).
+// See block_states.hpp.
 #include "cluster/async/trainer/block_states.hpp"
 
 #include <algorithm>
@@ -180,7 +180,7 @@ void BlockStates::write(BlockId block, Floats state) {
   CONCERTO_CHECK(state.size() == plan_.row_count(block) * row_floats_, "a state is as long as its block");
   const std::scoped_lock lock(mutex_);
   Block& mine = blocks_[block];
-  if (is_frozen_) decode_locked(block);  // A reader may yet look at the rows.
+  if (is_frozen_) decode_locked(block);  // A reader may still access the rows.
   mine.packed.reset();
   mine.is_pending = false;
   mine.is_superseded = true;
@@ -198,7 +198,7 @@ void BlockStates::lend(BlockId block) {
   for (const RowRange rows : plan_.pieces(block)) store_.factors().hold(rows);
   if (mine.packed) {
     if (!mine.is_lent || mine.is_superseded) settle_packed(mine);
-    mine.is_pending = true;  // The backend needs it again unless the step's result is accepted.
+    mine.is_pending = true;  // The backend needs the state again unless the step's result is accepted.
     mine.is_decoded = false;
   } else if (mine.apart.empty()) {
     mine.apart = gather(block);

@@ -1,11 +1,12 @@
-// Where the states of a rank's blocks lie: in the two tables that steps work on, so that there is one copy of each. A
-// backend that has its tables elsewhere gets a host copy beside them.
+// Stores the states of a worker's blocks directly in the two factor matrices that steps work on, so that there is only
+// one copy of each. If the backend keeps the matrices elsewhere, there is also a host copy.
 //
-// A state is kept *apart* while its rows are *lent* to a step, which changes them, or because it came while its table
-// was *frozen* for a reader. There is at most one such state a block: a newer one takes its place.
+// A state is kept "apart", in a separate buffer, in two cases: while its rows are "lent" to a step that changes them,
+// and if it arrived while the matrix was "frozen" for a reader. A block has at most one such state, and a newer one
+// replaces it.
 //
-// With a GPU, the state of a block of users may instead be *packed*: it stays in the buffer in which it travels,
-// the GPU expands it, and the host's rows are filled only by decode().
+// With a GPU, the state of a user block may instead be "packed". It then stays in its wire format, the GPU expands it,
+// and the host's rows are filled only by `decode`.
 #pragma once
 
 #include <cstddef>
@@ -24,86 +25,91 @@
 
 namespace concerto {
 
-/// Floats of a row in a state: factors, the bias if there are any, the adaptive rate with sgd.
+/// Returns the number of floats per row of a state: the factors, the bias if biases are used, and the adaptive learning
+/// rate with SGD.
 [[nodiscard]] constexpr std::size_t state_row_floats(const TrainOptions& options) noexcept {
   return packed_floats({0, options.rank, options.objective.biases}, options.traits().has_row_rates);
 }
 
-/// Of one table. From any thread; upload() uses the backend, which serves one at a time.
+/// The block states of one factor matrix. Thread-safe, except that `upload` uses the backend, which serves only one
+/// thread at a time.
 class BlockStates {
  public:
   using Floats = std::vector<float>;
   using Bytes = std::vector<std::byte, UninitializedAllocator<std::byte>>;
-  /// Never changed, so that the queues of all peers can share it. Null stands for none.
+  /// Immutable, so that the send queues of all peers can share the bytes. May be null.
   using SharedBytes = std::shared_ptr<const Bytes>;
 
-  /// Without rows until assign(). Backend and plan outlive this.
+  /// The matrix has no rows until `assign` is called. The backend and the plan must outlive this object.
   BlockStates(Backend& backend, const BlockPlan& plan, Side side, RowIndex rows, const TrainOptions& options);
 
-  /// Before any step. Rates that are not given stay as they are.
+  /// Sets the whole matrix. Call this before any step. If `state` has no learning rates, the current ones are kept.
   void assign(TableState state);
-  /// The table, after settle(). Nothing is left here.
+  /// Moves the matrix out, and leaves this object empty. Call `settle` first.
   [[nodiscard]] TableState release();
 
   [[nodiscard]] Floats read(BlockId block) const;
-  /// A row of the block's pieces, with its rate if `to` has room for it.
+  /// Copies one row, which must belong to the block. Includes its learning rate if `to` has room for it.
   void read_row(BlockId block, RowIndex row, std::span<float> to) const;
   void write(BlockId block, Floats state);
-  /// A state as exact floats, or in the form of QuantizedRows. `is_in_backend`: it is what a step has left in the lent
-  /// rows of a GPU.
+  /// Sets a block's state from exact floats or from the format of `QuantizedRows`. `is_in_backend` means that the state
+  /// is the result that a step has left in the lent rows on a GPU.
   void write_packed(BlockId block, std::span<const std::byte> state, bool is_in_backend);
-  /// Lets `decode` change the state, given equal numbers of encoded and stored rows. It works in the table if it can.
+  /// Lets `decode` modify the block's state. The callback gets equal numbers of encoded and stored rows. Works in place
+  /// in the matrix if possible.
   void decode_into(BlockId block, std::span<const std::byte> encoded,
                    const std::function<void(std::span<const std::byte>, std::span<float>)>& decode);
-  /// Null unless the state is packed.
+  /// Returns the packed state, or null if the state is not packed.
   [[nodiscard]] SharedBytes read_packed(BlockId block) const;
-  /// Fills the host's rows of those of the blocks that are packed and not lent.
+  /// Fills the host's rows for those of `blocks` that are packed and not lent.
   void decode(std::span<const BlockId> blocks);
 
-  /// The block's rows are the state, or what earlier steps have made of that same state, and may be changed.
+  /// Lends the block's rows to a step, which may change them. The rows hold the state, or the result of earlier steps
+  /// if they are still lent and the state has not changed since.
   void lend(BlockId block);
-  /// Likewise, but the rows are `view`.
+  /// Lends the block's rows to a step, and fills them with `view`.
   void lend(BlockId block, const Floats& view);
-  /// Overwrites the rows that are lent.
+  /// Overwrites the lent rows of a block.
   void change_lent(BlockId block, const Floats& rows);
-  /// What the host has in the rows that are lent.
+  /// Returns the host's copy of the lent rows of a block.
   [[nodiscard]] Floats lent_rows(BlockId block) const;
-  /// They become the state.
+  /// Makes the lent rows the block's state, and ends the loan.
   void accept(BlockId block);
-  /// The same for the rows in a GPU, which become a packed state.
+  /// Makes the lent rows on the GPU the block's state, in packed form, and ends the loan.
   void accept_from_device(BlockId block);
-  /// They count for nothing.
+  /// Ends the loan, and discards the changes to the lent rows.
   void take_back(BlockId block);
   [[nodiscard]] std::vector<BlockId> lent() const;
 
-  /// Returns whether it was.
+  /// Freezes or unfreezes the matrix, and returns the previous setting.
   bool set_frozen(bool is_frozen);
-  /// Puts all states that are apart into their rows, but for those that are lent. While nobody reads the table.
+  /// Copies all states that are kept apart into their rows, except those of lent blocks. The matrix must not be read
+  /// meanwhile.
   void settle();
-  /// Returns the blocks whose rows settle() would change.
+  /// Returns the blocks whose rows `settle` would change.
   [[nodiscard]] std::vector<BlockId> unsettled() const;
-  /// The backend gets what it lacks of these blocks' rows.
+  /// Uploads those of the blocks whose rows are out of date in the backend.
   void upload(std::span<const BlockId> blocks);
-  /// The same in two parts, so that the thread of the step does the copying. The first part chooses the states. The
-  /// second holds the lock while it reads rows of the table, because they may be neither frozen nor lent.
+  /// Split `upload` in two, so that the compute thread does the copying. `plan_upload` chooses the states.
+  /// `finish_upload` holds the lock while it reads rows of the matrix, because they may be neither frozen nor lent.
   void plan_upload(std::span<const BlockId> blocks);
   void finish_upload();
-  /// A step has changed the rows of these blocks in a GPU, without lending them.
+  /// Records that a step has changed the rows of these blocks on a GPU without a call of `lend`.
   void note_overwritten(std::span<const BlockId> blocks);
 
   [[nodiscard]] std::span<const BlockId> blocks() const noexcept { return ids_; }
   [[nodiscard]] RowStore& store() noexcept { return store_; }
-  /// Rises whenever rows may have changed.
+  /// Returns a counter that increases whenever rows may have changed.
   [[nodiscard]] std::uint64_t changes() const;
 
  private:
   struct Block {
-    Floats apart;  ///< empty: the state is in its rows, or packed
+    Floats apart;  ///< Empty if the state is in the matrix or packed.
     SharedBytes packed;
-    bool is_decoded = false;  ///< the host's rows equal `packed`
-    bool is_pending = false;  ///< `packed` waits for settle(), as a state that is apart does
+    bool is_decoded = false;  ///< True if the host's rows equal `packed`.
+    bool is_pending = false;  ///< True if `packed` takes effect only at the next `settle`.
     bool is_lent = false;
-    bool is_superseded = false;  ///< another state has come since it was lent
+    bool is_superseded = false;  ///< True if a new state has arrived since the block was lent.
     bool needs_upload = true;
   };
   [[nodiscard]] Floats gather(BlockId block) const;
@@ -129,9 +135,9 @@ class BlockStates {
   std::vector<BlockId> ids_;
 
   mutable std::mutex mutex_;
-  std::vector<Block> blocks_;  ///< by id
+  std::vector<Block> blocks_;  ///< Indexed by block id.
   bool is_frozen_ = false;
-  std::map<BlockId, SharedBytes> planned_;  ///< Null stands for the rows of the host.
+  std::map<BlockId, SharedBytes> planned_;  ///< The planned uploads. Null means uploading the host's rows.
   std::uint64_t changes_ = 0;
 };
 

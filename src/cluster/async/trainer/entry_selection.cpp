@@ -1,4 +1,4 @@
-// Reading what is missing by whole chunks (see entry_selection.hpp).
+// Reads the missing rows in whole chunks (see entry_selection.hpp).
 #include "cluster/async/trainer/entry_selection.hpp"
 
 #include <algorithm>
@@ -10,10 +10,11 @@
 namespace concerto {
 namespace {
 
-/// Hot rows lie in nearly all chunks, so these are read in portions: of one over this of all entries.
+/// Hot rows occur in nearly all chunks, so chunks are read in portions. A portion holds about the number of all
+/// interactions divided by this number.
 constexpr EntryIndex kPortionsOfData = 16;
 
-/// Of the rows that have entries in both. False: `from` lacks some that `to` has room for.
+/// Copies those of `rows` that are nonempty in both matrices. Returns false if `from` lacks a row that `to` needs.
 bool copy_common_rows(const CompressedRows& from, RowRange rows, CompressedMatrix& to) {
   bool has_all = true;
   for (RowIndex r = rows.begin; r < rows.end; ++r) {

@@ -1,4 +1,5 @@
-// The entries of any rows or columns, in the rows and columns of the whole matrix. Ranges ascend, apart.
+// Selects the interactions of arbitrary rows or columns. Results keep the row and column numbers of the whole matrix.
+// Ranges must be ascending and disjoint.
 #pragma once
 
 #include <span>
@@ -7,12 +8,13 @@
 
 namespace concerto {
 
-/// As Dataset::rows, but ranges need not be whole chunks, and rows that have entries in `held` are taken from there
-/// and not read. `held`: an earlier result, or without rows.
+/// Works like `Dataset::rows`, but the ranges need not be whole chunks. Rows that have interactions in `held` are
+/// copied from there instead of being read. `held` must be an earlier result or empty.
 [[nodiscard]] CompressedMatrix select_rows(const Dataset& data, Side side, std::span<const RowRange> rows,
                                            const CompressedRows& held = {});
 
-/// `columns`: at least one range. Looks at the entries from the first range to the last.
+/// Returns the interactions in `columns`, which must contain at least one range. Scans all interactions between the
+/// first range and the last.
 [[nodiscard]] CompressedMatrix select_columns(const CompressedRows& matrix, std::span<const RowRange> columns);
 
 }  // namespace concerto

@@ -18,7 +18,7 @@ namespace concerto {
 
 struct GramPart {
   std::vector<std::pair<BlockId, Version>> blocks;
-  std::vector<float> sum;  ///< The upper triangle, as PackedGram has it.
+  std::vector<float> sum;  ///< The upper triangle, in the layout of `PackedGram`.
 
   void add(std::span<const float> more);
   [[nodiscard]] std::vector<std::byte> encode() const;
@@ -28,7 +28,8 @@ class GramParts {
  public:
   GramParts(const BlockPlan& plan, std::uint32_t rank) : plan_(plan), floats_(SystemLayout{rank}.gram_floats()) {}
 
-  /// Keeps the newest part of each worker and matrix. Returns false if the bytes are not a part.
+  /// Stores a received part, keeping only the newest for each worker and matrix. Returns false if the bytes are
+  /// malformed.
   [[nodiscard]] bool take(Rank from, std::span<const std::byte> bytes);
   /// Adds up the parts that match this worker's replicas of `blocks`, which are all blocks of one matrix.
   [[nodiscard]] KnownGram known(std::span<const BlockId> blocks, const Replicator& replicator) const;
