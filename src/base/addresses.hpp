@@ -1,4 +1,4 @@
-// The syntax of port ranges and store addresses, which the configuration checks and the communication layer uses.
+// Parses port ranges and store addresses. Both the configuration checks and the communication layer use this syntax.
 #pragma once
 
 #include <cstdint>

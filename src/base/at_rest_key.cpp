@@ -1,4 +1,4 @@
-// Sources, and the keys that this process holds.
+// Reads keys from files and commands, and tracks the keys that this process holds.
 #include "concerto/base/at_rest_key.hpp"
 
 #include <algorithm>
@@ -35,7 +35,7 @@ constexpr const char* kKeyCommand = "at-rest key command";
 
 struct HeldKeys {
   std::mutex mutex;
-  std::vector<std::weak_ptr<const AtRestKey>> keys;  ///< the newest first
+  std::vector<std::weak_ptr<const AtRestKey>> keys;  ///< The newest key comes first.
   SharedKey of_variable;
 };
 
@@ -64,7 +64,8 @@ std::string source_or_variable(const std::string& source) {
   return variable;
 }
 
-/// With its output going to `out`, and open to the signals that the caller may have blocked. 0: it could not begin.
+/// Runs `line` with /bin/sh, with standard output redirected to `out` and with all signals unblocked. Returns the
+/// process id, or 0 if the shell could not be started.
 pid_t start_shell(std::string line, int out) {
   posix_spawn_file_actions_t actions;
   posix_spawnattr_t attributes;
@@ -139,7 +140,8 @@ RawKey parse_key(std::string_view content, const std::string& where) {
   const std::string_view word = content.substr(0, content.find_last_not_of(" \t\r\n") + 1);
   if (const auto key = key_of_digits(word)) return *key;
   if (const auto key = key_of_base64(word)) return *key;
-  // 32 letters are a password, or half a key; one in 10^13 drawn keys looks like that.
+  // Reject 32 printable characters, which are probably a password or half of a hexadecimal key. Fewer than one in 10^13
+  // random keys is all printable.
   const bool is_text = std::ranges::all_of(word, [](char letter) { return letter >= ' ' && letter <= '~'; });
   if (content.size() != AtRestKey::kBytes || is_text) {
     throw Error(ErrorCode::kBadInput,

@@ -1,5 +1,8 @@
-// /proc/self/cgroup names a group within its hierarchy, and /proc/self/mountinfo says which part of the hierarchy is
-// mounted where: a container without a cgroup namespace has the machine's name for its group, and sees only that group.
+// Locates the directories of this process's control groups.
+//
+// /proc/self/cgroup gives the path of a group within its hierarchy, and /proc/self/mountinfo says which part of the
+// hierarchy is mounted where. Both are needed, because a container without a cgroup namespace gets the host's path for
+// its group, but has only that group mounted.
 #include "concerto/base/control_groups.hpp"
 
 #include <algorithm>
@@ -15,7 +18,7 @@
 namespace concerto {
 namespace {
 
-/// `list`: "cpu,cpuacct".
+/// Returns whether a comma-separated `list`, such as "cpu,cpuacct", contains `controller`.
 bool lists_controller(const std::string& list, std::string_view controller) {
   return ("," + list + ",").find("," + std::string(controller) + ",") != std::string::npos;
 }
@@ -25,7 +28,8 @@ struct NamedGroup {
   bool is_unified = false;
 };
 
-/// From lines "ID:CONTROLLERS:NAME". Where both versions are mounted, version 2 has what version 1 has not.
+/// Finds this process's group for `controller` in /proc/self/cgroup, whose lines have the form "ID:CONTROLLERS:NAME".
+/// If both cgroup versions are mounted, v2 has only the controllers that v1 does not have.
 std::optional<NamedGroup> own_group(std::string_view controller, const std::filesystem::path& root) {
   std::optional<NamedGroup> unified;
   std::ifstream lines(root / "proc/self/cgroup");
@@ -40,7 +44,7 @@ std::optional<NamedGroup> own_group(std::string_view controller, const std::file
   return unified;
 }
 
-/// Blanks and backslashes stand in mountinfo as a backslash and three octal digits.
+/// Decodes a path from mountinfo, which escapes whitespace and backslashes as a backslash and three octal digits.
 std::filesystem::path mounted_path(std::string_view field) {
   std::string plain;
   while (!field.empty()) {
@@ -54,11 +58,12 @@ std::filesystem::path mounted_path(std::string_view field) {
 }
 
 struct GroupMount {
-  std::filesystem::path top;  ///< the name of the group that is mounted
+  std::filesystem::path top;  ///< The path of the mounted group within its hierarchy.
   std::filesystem::path point;
 };
 
-/// From a line "ID PARENT DEVICE TOP POINT OPTIONS... - TYPE SOURCE OPTIONS"; nothing where it mounts something else.
+/// Parses a mountinfo line of the form "ID PARENT DEVICE TOP POINT OPTIONS... - TYPE SOURCE OPTIONS". Returns nothing
+/// unless it mounts the requested cgroup hierarchy.
 std::optional<GroupMount> group_mount(const std::string& line, std::string_view controller, bool is_unified) {
   if (line.find(is_unified ? " - cgroup2 " : " - cgroup ") == std::string::npos) return std::nullopt;
   if (!is_unified && !lists_controller(line.substr(line.rfind(' ') + 1), controller)) return std::nullopt;
@@ -68,7 +73,7 @@ std::optional<GroupMount> group_mount(const std::string& line, std::string_view 
   return GroupMount{mounted_path(top), mounted_path(point)};
 }
 
-/// What a mount shows of a group and those above it.
+/// Returns the directories of `group` and its ancestors that are visible through `mount`, innermost first.
 std::vector<ControlGroup> groups_shown(const GroupMount& mount, const NamedGroup& group,
                                        const std::filesystem::path& root) {
   const std::filesystem::path below = group.name.lexically_relative(mount.top);
@@ -77,7 +82,7 @@ std::vector<ControlGroup> groups_shown(const GroupMount& mount, const NamedGroup
   for (const std::filesystem::path& step : below) {
     if (step != ".") groups.push_back({groups.back().folder / step, group.is_unified});
   }
-  std::erase_if(groups, [](const ControlGroup& one) {  // another mount may cover this one
+  std::erase_if(groups, [](const ControlGroup& one) {  // Another mount may hide this one.
     std::error_code ignored;
     return !std::filesystem::is_directory(one.folder, ignored);
   });

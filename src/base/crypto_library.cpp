@@ -1,4 +1,4 @@
-// The few functions are declared here as OpenSSL 3 has them, whose ABI is fixed.
+// Loads libcrypto with dlopen. The few functions needed are declared here to match OpenSSL 3, whose ABI is stable.
 #include "base/crypto_library.hpp"
 
 #include <algorithm>
@@ -31,7 +31,8 @@ struct Functions {
   const void* ctr = nullptr;
 };
 
-/// A wheel has its own libcrypto under another name, as a dependency of the library that contains this code.
+/// Opens the system's libcrypto, or else the copy bundled in a Python wheel. That copy has a different file name, so it
+/// is reached through the engine library, which depends on it.
 void* open_crypto_library() {
   constexpr int kFlags = RTLD_NOW | RTLD_LOCAL | RTLD_NODELETE;
   if (void* const library = ::dlopen("libcrypto.so.3", kFlags)) return library;
@@ -74,7 +75,7 @@ void require_success(bool has_succeeded) {
   if (!has_succeeded) throw Error(ErrorCode::kIo, "an OpenSSL call failed", "encryption at rest");
 }
 
-/// One use of a cipher.
+/// A single encryption or decryption with an OpenSSL cipher context.
 class Pass {
  public:
   Pass(const void* cipher, KeyBytes key, const void* nonce, bool encrypts)
@@ -82,7 +83,7 @@ class Pass {
     require_success(context_ &&
                     functions().begin(context_.get(), cipher, nullptr, key.data(), nonce, encrypts ? 1 : 0) == 1);
   }
-  /// Without `to` the bytes are only authenticated.
+  /// Encrypts or decrypts `from` into `to`. If `to` is null, the bytes are only authenticated.
   void update(std::span<const std::byte> from, std::byte* to) {
     constexpr std::size_t kMostAtOnce = std::size_t{1} << 30U;
     for (std::size_t done = 0; done < from.size(); done += kMostAtOnce) {

@@ -1,5 +1,5 @@
-// AES, SHA-256 and random bytes by OpenSSL 3's libcrypto. It is loaded when the first key is read, so that the library
-// and the Python package are built and run without it.
+// AES, SHA-256 and random bytes from OpenSSL 3's libcrypto. The library is loaded on first use, so Concerto and its
+// Python package can be built and run without it.
 #pragma once
 
 #include <array>
@@ -12,23 +12,25 @@ namespace concerto::crypto {
 using KeyBytes = std::span<const std::byte, 32>;
 inline constexpr std::size_t kNonceBytes = 12;
 inline constexpr std::size_t kTagBytes = 16;
-/// What sealing adds.
+/// The number of bytes that `seal` adds to the plaintext.
 inline constexpr std::size_t kSealBytes = kNonceBytes + kTagBytes;
 
-// All: Error{kUnsupported} where there is no libcrypto, Error{kIo} where it fails.
+// All functions throw Error{kUnsupported} if libcrypto is missing, and Error{kIo} if a libcrypto call fails.
 
 void draw(std::span<std::byte> bytes);
 [[nodiscard]] std::array<std::byte, 32> sha256(std::span<const std::byte> bytes);
 
-/// AES-256-GCM (NIST SP 800-38D) under a drawn nonce. `sealed` gets nonce, cipher text and tag: kSealBytes more than
-/// `plain`, which is below 2 GiB. `bound` is authenticated too.
+/// Encrypts `plain` with AES-256-GCM (NIST SP 800-38D) and a random nonce. Writes the nonce, the ciphertext and the tag
+/// to `sealed`, which must be `kSealBytes` longer than `plain`. `plain` must be smaller than 2 GiB. `bound` is
+/// associated data, which is authenticated but not encrypted.
 void seal(KeyBytes key, std::span<const std::byte> bound, std::span<const std::byte> plain,
           std::span<std::byte> sealed);
-/// False where the key is another or any byte differs; `plain` then means nothing.
+/// Decrypts the output of `seal` into `plain`. Returns false if the key is wrong or any byte was modified. In that
+/// case, the contents of `plain` must not be used.
 [[nodiscard]] bool unseal(KeyBytes key, std::span<const std::byte> bound, std::span<const std::byte> sealed,
                           std::span<std::byte> plain);
 
-/// Adds the key stream of AES-256-CTR from `offset` on; a second time takes it off again.
+/// XORs `bytes` with the AES-256-CTR key stream, starting at `offset` in the stream. This both encrypts and decrypts.
 void add_key_stream(KeyBytes key, std::uint64_t offset, std::span<std::byte> bytes);
 
 }  // namespace concerto::crypto

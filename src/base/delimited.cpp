@@ -1,4 +1,4 @@
-// Quoting of fields.
+// Quotes fields of delimited text (see delimited.hpp).
 #include "concerto/base/delimited.hpp"
 
 namespace concerto {

@@ -1,4 +1,4 @@
-// What this process has asked of its GPU and of NCCL, for the report.
+// Counts this process's GPU and NCCL operations for the report.
 #pragma once
 
 #include <array>
@@ -12,7 +12,7 @@ namespace concerto {
 enum class DeviceCount : std::uint8_t {
   kBytesToDevice,
   kBytesToHost,
-  kSynchronizations,  ///< the host waits for a stream or an event
+  kSynchronizations,  ///< The number of times that the host waited for a stream or an event.
   kKernelLaunches,
   kAllGathers,
   kBroadcasts,
@@ -24,7 +24,7 @@ inline constexpr std::array<std::string_view, 8> kDeviceCountNames = {
     "bytes_to_device", "bytes_to_host", "synchronizations", "kernel_launches", "all_gathers",
     "broadcasts",      "sends",         "receives"};
 
-/// In the order of DeviceCount.
+/// Returns the process-wide counters, indexed by `DeviceCount`.
 [[nodiscard]] inline std::array<std::atomic<std::uint64_t>, kDeviceCountNames.size()>& device_counts() noexcept {
   static std::array<std::atomic<std::uint64_t>, kDeviceCountNames.size()> counts{};
   return counts;

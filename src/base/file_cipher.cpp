@@ -1,4 +1,4 @@
-// See file_cipher.hpp.
+// Reads and writes the header and chunks of an encrypted file (see file_cipher.hpp).
 #include "base/file_cipher.hpp"
 
 #include <algorithm>
@@ -20,7 +20,7 @@ constexpr std::string_view kCipherMark{"concerto-encrypted\n\0\0\0\0\0", 24};
 constexpr std::uint32_t kCipherFormat = 1;
 constexpr std::size_t kBoundBytes = 40;
 constexpr std::size_t kSealedKeyBytes = AtRestKey::kBytes + crypto::kSealBytes;
-/// 1,024 rows of the highest rank.
+/// The size of 1,024 rows with the largest allowed number of factors.
 constexpr std::uint64_t kMostChunkBytes = std::uint64_t{1} << 28U;
 
 auto bound_of_chunk(std::uint64_t chunk, bool is_last) {

@@ -1,13 +1,16 @@
-// The format of an encrypted file, and the key of one such file.
+// The format of an encrypted file, and the cipher for one such file. By byte offset, a file contains:
 //
-//      0  "concerto-encrypted\n" and zeros up to 24, u32 format (1), u32 zero, u64 bytes of a chunk, zeros
-//    512  a slot: u64 id of a key at rest, then the file's own key, sealed under that one and bound to bytes 0 to 39
-//   1024  another slot; an empty one is zeros
-//   1536  the chunks, each sealed under the file's key, and bound to its number (u64) and to whether it is the last
-//   (u8)
+//      0  "concerto-encrypted\n" zero-padded to 24 bytes, u32 format (1), u32 zero, u64 chunk size, zero padding
+//    512  key slot 0: the u64 id of an at-rest key, then the file's own key, encrypted with that at-rest key
+//   1024  key slot 1, with the same layout; an empty slot is all zeros
+//   1536  the chunks, each encrypted with the file's own key
 //
-// Sealed bytes are a nonce of 12, the cipher text and a tag of 16 (crypto_library.hpp). All chunks but the last are
-// full; an empty file has one. A slot has a sector to itself, so that a torn write leaves the other one.
+// Each encrypted value consists of a 12-byte nonce, the ciphertext and a 16-byte tag (see crypto_library.hpp). The tag
+// of a slot also authenticates bytes 0 to 39 of the file. The tag of a chunk also authenticates the chunk's number
+// (u64) and whether it is the last chunk (u8).
+//
+// All chunks but the last are full, and an empty file has one chunk. Each slot has its own disk sector, so that a torn
+// write cannot damage the other slot.
 #pragma once
 
 #include <array>
@@ -32,21 +35,23 @@ struct CipherHeader {
   static constexpr std::size_t kSlots = 2;
   static constexpr std::size_t kBytes = (1 + kSlots) * kSectorBytes;
 
-  /// Nothing of a plain file. Error{kCorrupt} where it is cut within the header.
+  /// Reads the header of `file`, or returns nothing if the file is not encrypted. Throws Error{kCorrupt} if the header
+  /// is truncated.
   [[nodiscard]] static std::optional<CipherHeader> of(const InputFile& file);
   [[nodiscard]] static constexpr std::size_t place_of_slot(std::size_t slot) { return (1 + slot) * kSectorBytes; }
-  /// 0: the slot is empty.
+  /// Returns the id of the at-rest key in `slot`, or 0 if the slot is empty.
   [[nodiscard]] std::uint64_t key_id(std::size_t slot) const;
 
   std::array<std::byte, kBytes> bytes{};
 };
 
-/// Thread-safe.
+/// Encrypts and decrypts the chunks of one file. Thread-safe.
 class FileCipher {
  public:
-  /// Of a new file: draws its key.
+  /// Creates the cipher for a new file, with a random file key.
   FileCipher(SharedKey key, std::uint64_t chunk_bytes);
-  /// Error{kBadInput} where the process holds none of the keys that it names; kCorrupt, kUnsupported.
+  /// Creates the cipher for an existing file. Throws Error{kBadInput} if none of the keys named in the header is
+  /// available, Error{kCorrupt} if the header is damaged, and Error{kUnsupported} if the format is unknown.
   FileCipher(const CipherHeader& header, std::string path);
   ~FileCipher();
   FileCipher(const FileCipher&) = delete;
@@ -54,7 +59,7 @@ class FileCipher {
 
   [[nodiscard]] const SharedKey& key() const noexcept { return key_; }
   [[nodiscard]] const CipherHeader& header() const noexcept { return header_; }
-  /// The sector of a slot by which `key` opens the file.
+  /// Returns the contents of a key slot that lets `key` open this file.
   [[nodiscard]] std::array<std::byte, CipherHeader::kSectorBytes> slot_for(const AtRestKey& key) const;
 
   [[nodiscard]] std::uint64_t chunk_bytes() const noexcept { return chunk_bytes_; }
@@ -67,11 +72,11 @@ class FileCipher {
   [[nodiscard]] std::uint64_t stored_size(std::uint64_t size) const noexcept {
     return CipherHeader::kBytes + size + chunks(size) * crypto::kSealBytes;
   }
-  /// Error{kCorrupt} where no file is that long.
+  /// Returns the plaintext size of a file of `stored` bytes. Throws Error{kCorrupt} if no valid file has that length.
   [[nodiscard]] std::uint64_t size_of_content(std::uint64_t stored) const;
 
   void seal(std::uint64_t chunk, bool is_last, std::span<const std::byte> plain, std::vector<std::byte>& sealed) const;
-  /// Error{kCorrupt} where it is not that chunk of this file.
+  /// Decrypts a chunk. Throws Error{kCorrupt} if `sealed` was modified, or belongs to another position or file.
   void unseal(std::uint64_t chunk, bool is_last, std::span<const std::byte> sealed, std::span<std::byte> plain) const;
 
  private:

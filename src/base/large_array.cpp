@@ -1,4 +1,4 @@
-// madvise on the whole large pages within an array.
+// Calls madvise on the huge pages that lie entirely within an array.
 #include "concerto/base/large_array.hpp"
 
 #include <cstdint>

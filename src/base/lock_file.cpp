@@ -1,4 +1,4 @@
-// flock on a file that its holder removes.
+// Implements `LockFile` with flock on a file that the holder removes when it unlocks.
 #include "concerto/base/lock_file.hpp"
 
 #include <cerrno>
@@ -16,7 +16,7 @@ namespace concerto {
 LockFile::LockFile(std::filesystem::path path) : path_(std::move(path)) {
   constexpr int kFlags = O_CREAT | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC;
   for (;;) {
-    // NFS locks only what is open for writing; another user's file may open for reading alone.
+    // NFS can lock a file only if it is open for writing. However, another user's file may be read-only for us.
     descriptor_ = ::open(path_.c_str(), O_RDWR | kFlags, 0666);
     if (descriptor_ < 0) descriptor_ = ::open(path_.c_str(), O_RDONLY | kFlags, 0666);
     if (descriptor_ < 0) return;
@@ -28,14 +28,14 @@ LockFile::LockFile(std::filesystem::path path) : path_(std::move(path)) {
     struct stat held {};
     struct stat there {};
     if (::fstat(descriptor_, &held) == 0 && ::stat(path_.c_str(), &there) == 0 && held.st_ino == there.st_ino) return;
-    ::close(descriptor_);  // the holder before has removed it
+    ::close(descriptor_);  // The previous holder removed the file, so try again.
   }
 }
 
 LockFile::~LockFile() {
   if (descriptor_ < 0) return;
   ::unlink(path_.c_str());
-  (void)::flock(descriptor_, LOCK_UN);  // a child that was forked meanwhile has the descriptor too
+  (void)::flock(descriptor_, LOCK_UN);  // Unlock explicitly, because a forked child may share the descriptor.
   ::close(descriptor_);
 }
 

@@ -1,4 +1,4 @@
-// Polls, since flock cannot wait with a limit.
+// Implements `stays_locked` by polling, because flock has no timeout.
 #include "concerto/base/lock_probe.hpp"
 
 #include <thread>

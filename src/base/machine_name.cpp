@@ -1,4 +1,4 @@
-// The host name, as the kernel has it.
+// Gets the host name from the kernel.
 #include "concerto/base/machine_name.hpp"
 
 #include <array>

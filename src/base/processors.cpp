@@ -1,4 +1,4 @@
-// Quotas from the files of the cpu controller, and threads from them.
+// Reads CPU quotas from the cgroup files, and derives thread counts from them.
 #include "concerto/base/processors.hpp"
 
 #include <algorithm>
@@ -15,7 +15,7 @@
 namespace concerto {
 namespace {
 
-/// No quota is "max" in version 2, and -1 in version 1.
+/// Returns the group's quota in processors, or nothing if it has none ("max" in cgroup v2, and -1 in v1).
 std::optional<double> quota_of_group(const ControlGroup& group) {
   std::int64_t quota_us = 0;
   std::int64_t period_us = 0;
@@ -56,7 +56,8 @@ ThreadChoice choose_threads(const Processors& processors, unsigned ranks) {
   const std::string machine = fmt::format("{} CPU core{}", processors.present, processors.present == 1 ? "" : "s");
   const std::string shared = ranks > 1 ? fmt::format(", shared by {} workers", ranks) : "";
   if (processors.quota && *processors.quota / ranks < most) {
-    // Rounded down, a third of a quota of 1.5 would go unused. Threads that wait sleep, and take none of it.
+    // Round up, because one thread would leave a third of a quota of 1.5 unused. Waiting threads sleep, so they use
+    // none of the quota.
     return {static_cast<unsigned>(std::max(1.0, std::ceil(*processors.quota / ranks))),
             fmt::format("a CPU quota of {:.4g} on {}{}", *processors.quota, machine, shared)};
   }

@@ -1,4 +1,4 @@
-// The mode is given at creation and looked at on the open file, so that there is no moment in between.
+// Reads and writes secret files. To avoid races, the permissions are set at creation and checked on the open file.
 #include "concerto/base/secret_file.hpp"
 
 #include <cerrno>
@@ -23,7 +23,7 @@ void write_secret_file(const std::filesystem::path& path, std::string_view conte
                 path.string());
   }
   if (file < 0) throw io_error("create", path.string());
-  errno = ENOSPC;  // which a short write means
+  errno = ENOSPC;  // A short write does not set errno, and means that the disk is full.
   const bool is_written = ::write(file, content.data(), content.size()) == std::ssize(content) && ::fsync(file) == 0;
   const int reason = errno;
   ::close(file);
@@ -44,7 +44,7 @@ std::string read_secret_file(const std::filesystem::path& path) {
   const std::unique_ptr<std::FILE, decltype(close_file)> file(std::fopen(path.c_str(), "rbe"), close_file);
   struct stat facts {};
   if (!file || ::fstat(::fileno(file.get()), &facts) != 0) throw unreadable();
-  // A group may read: that is how Kubernetes hands a Secret to a container's user.
+  // Group access is allowed, because Kubernetes uses it to give a container's user access to a Secret.
   if (S_ISREG(facts.st_mode) && (facts.st_mode & 007U) != 0) {
     throw Error(ErrorCode::kBadInput, fmt::format("file is accessible to all users; run chmod 600 {}", path.string()),
                 path.string());

@@ -20,7 +20,7 @@ namespace concerto {
   return word + "'";
 }
 
-/// Returns a path as one word of a shell command that no program takes for an option.
+/// Returns a path as one word of a shell command, with "./" prepended if it would otherwise look like an option.
 [[nodiscard]] inline std::string shell_path(const std::string& path) {
   return shell_word(path.starts_with('-') ? "./" + path : path);
 }

@@ -1,4 +1,5 @@
-// Contents to chunks and back (see stored_file.hpp); the format is in file_cipher.hpp.
+// Splits file contents into encrypted chunks and reassembles them (see stored_file.hpp). The format is described in
+// file_cipher.hpp.
 #include "concerto/base/stored_file.hpp"
 
 #include <algorithm>
@@ -19,7 +20,7 @@
 namespace concerto {
 namespace {
 
-/// Who reads a part decrypts at most two of these in vain.
+/// The chunk size of sequentially written files. Reading a range decrypts less than two chunks of unneeded data.
 constexpr std::uint64_t kStreamChunkBytes = std::uint64_t{64} << 10U;
 
 std::shared_ptr<const FileCipher> cipher_of(const InputFile& file, const std::filesystem::path& path) {
@@ -52,7 +53,7 @@ ThreadPool threads_to_move(std::uint64_t bytes) {
   try {
     return ThreadPool(worth > 1 ? std::min(worth, default_threads()) : 1);
   } catch (const Error&) {
-    return ThreadPool(1);  // a trained model is not lost for want of a thread
+    return ThreadPool(1);  // Do not lose a trained model just because a thread cannot start.
   }
 }
 
@@ -72,7 +73,7 @@ void require_no_fall_back(const std::filesystem::path& present, const std::files
   try {
     ids = key_ids_of(present);
   } catch (const Error&) {
-    return;  // what cannot be read, or is being replaced, may be replaced as ever
+    return;  // A file that is unreadable, or is being replaced right now, may be overwritten.
   }
   if (ids.empty() || (key && std::ranges::count(ids, key->id()) > 0)) return;
   if (key) {
@@ -210,7 +211,7 @@ StoredPlaces::StoredPlaces(const std::filesystem::path& path, std::uint64_t size
   file_.write_at(0, cipher_->header().bytes);
   std::vector<std::byte> scratch;
   if (size == 0) write_at(0, {}, scratch);
-  file_.sync();  // writers on other machines read the header
+  file_.sync();  // Writers on other machines need to read the header.
 }
 
 void StoredPlaces::write_at(std::uint64_t offset, std::span<const std::byte> chunk,
@@ -245,7 +246,7 @@ void change_key(std::span<const std::filesystem::path> files, const AtRestKey& k
     return cipher.header().key_id(0) == id ? 0 : 1;
   };
   for (const auto& path : files) (void)open(path);
-  // Each is opened anew: two names may be one file.
+  // Reopen each file, because two paths may refer to the same file.
   for (const auto& path : files) {
     const auto cipher = open(path);
     if (cipher->key()->id() == key.id()) continue;

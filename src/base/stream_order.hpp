@@ -1,12 +1,12 @@
-// How a transfer in GPU memory is ordered against the kernels around it, without the host waiting for either.
+// Orders a transfer in GPU memory relative to the kernels before and after it, without blocking the host.
 #pragma once
 
 namespace concerto {
 
-/// Two cudaEvent_t that belong to the owner of the buffer.
+/// Two `cudaEvent_t` handles that belong to the owner of the buffer.
 struct StreamOrder {
-  void* ready = nullptr;  ///< The owner has recorded it, and the transfer begins when it is reached.
-  void* done = nullptr;   ///< The communicator records it behind the transfer.
+  void* ready = nullptr;  ///< Recorded by the owner. The transfer starts once this event has occurred.
+  void* done = nullptr;   ///< Recorded by the communicator after the transfer.
 };
 
 }  // namespace concerto

@@ -1,12 +1,12 @@
-// Keeps CUDA calls that can block apart from NCCL transfers in GPU memory.
+// Prevents blocking CUDA calls from overlapping with NCCL transfers in GPU memory.
 //
-// An NCCL kernel waits on the GPU for its peers, forever if one of them is lost. A call such as cudaMalloc may wait for
-// that kernel while it holds a lock of the driver, and then the transfer can neither time out nor be aborted. Such a
-// call therefore closes the gate, and first waits for the event of the last transfer, which an abort releases. The
-// communicator launches a transfer only while it holds the gate itself, and never waits for it.
+// An NCCL kernel waits on the GPU for its peers, and waits forever if one of them is lost. A call such as cudaMalloc
+// may wait for that kernel while holding a driver lock, and then the transfer can neither time out nor be aborted. The
+// caller therefore first locks the gate's mutex and waits for the event of the last transfer. Aborting the transfer
+// ends that wait. The communicator launches a transfer only while it holds the mutex, and never blocks to acquire it.
 //
-// This cannot deadlock: a worker that holds the gate waits only for transfers that it has launched, and its peers need
-// no later transfer to launch those.
+// This cannot deadlock. A worker that holds the mutex waits only for transfers that it has already launched, and its
+// peers can launch those transfers without needing a later one.
 #pragma once
 
 #include <mutex>

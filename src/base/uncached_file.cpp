@@ -1,4 +1,5 @@
-// O_DIRECT takes only whole sectors at aligned addresses, so all bytes pass through buffers that have both.
+// Implements `UncachedFile`. O_DIRECT transfers only whole sectors at aligned addresses, so all data passes through
+// aligned buffers.
 #include "concerto/base/uncached_file.hpp"
 
 #include <algorithm>
@@ -23,7 +24,8 @@ namespace concerto {
 namespace {
 
 constexpr std::size_t kSectorBytes = 4096;
-/// A read may begin and end within sectors; a whole large page more, so that Linux aligns the mapping to those.
+/// The size of a buffer. It exceeds `kTransferBytes` because a read may start and end in the middle of a sector. The
+/// excess is a whole huge page, so that Linux aligns the mapping to huge pages.
 constexpr std::size_t kTransferRoom = UncachedFile::kTransferBytes + (std::size_t{1} << 21U);
 
 std::byte* map_transfer_room() {
@@ -50,7 +52,7 @@ UncachedFile::UncachedFile(std::filesystem::path path, Open open)
       ::open(path_.c_str(), O_CLOEXEC | (open == Open::kRead ? O_RDONLY : O_WRONLY | O_CREAT | O_TRUNC), 0666);
   if (descriptor_ < 0) throw io_error(open == Open::kRead ? "open" : "create", path_.string());
   if (open == Open::kRead && std::cmp_less(::lseek(descriptor_, 0, SEEK_END), kTransferBytes)) return;
-  prefer_large_pages(buffer_.get(), kTransferBytes);  // a disk takes only so many pages in one request
+  prefer_large_pages(buffer_.get(), kTransferBytes);  // A disk request can span only a limited number of pages.
   prefer_large_pages(other_buffer_.get(), kTransferBytes);
   pass_cache(true);
 }
@@ -61,7 +63,7 @@ UncachedFile::UncachedFile(std::filesystem::path path, std::uint64_t most_bytes)
 }
 
 UncachedFile::~UncachedFile() {
-  storing_ = {};  // waits for its thread
+  storing_ = {};  // Waits for the background write.
   if (descriptor_ >= 0) ::close(descriptor_);
 }
 
@@ -69,7 +71,8 @@ void UncachedFile::pass_cache(bool passes) {
   passes_cache_ = ::fcntl(descriptor_, F_SETFL, passes ? O_DIRECT : 0) == 0 && passes;
 }
 
-/// After a call has failed. EINVAL: the file system has larger sectors, or the call before ended within one.
+/// Returns whether to retry the system call that just failed. Turns off O_DIRECT after EINVAL, which means that the
+/// file system has larger sectors or that the previous call ended in the middle of a sector.
 bool UncachedFile::may_try_again() {
   if (errno != EINVAL || !passes_cache_) return errno == EINTR;
   pass_cache(false);
@@ -104,7 +107,7 @@ void UncachedFile::write(std::span<const std::byte> bytes) {
     if (filled_ < kTransferBytes) return;
     await_disk();
     buffer_.swap(other_buffer_);
-    // Deferred where the system starts no further thread.
+    // If no thread can be started, the write is deferred until `await_disk`.
     storing_ = std::async(std::launch::async | std::launch::deferred, &UncachedFile::store, this,
                           std::span(other_buffer_.get(), std::exchange(filled_, 0)));
   }
@@ -125,7 +128,7 @@ void UncachedFile::await_disk() {
 void UncachedFile::finish() {
   if (upload_) return upload_->finish();
   await_disk();
-  pass_cache(false);  // the rest is no whole number of sectors
+  pass_cache(false);  // The remainder may not be a whole number of sectors.
   store({buffer_.get(), std::exchange(filled_, 0)});
   const OpaqueWait wait;
   if (::fsync(descriptor_) != 0) throw io_error("fsync", path_.string());

@@ -1,4 +1,5 @@
-// The part of FailureJudge that judges other workers and the store. The program leaves that to Member.
+// The part of `FailureJudge` that detects failures of other workers and of the store. The programs use `Member` for
+// this instead.
 #include <algorithm>
 #include <utility>
 
@@ -34,7 +35,8 @@ void FailureJudge::lost(Rank rank, const std::string& evidence) {
 void FailureJudge::gave_up(Rank rank, const FailRun& why) {
   if (rank == self_) return;
   FailRun verdict = why;
-  // A rank that blames itself speaks of itself; whoever blames another names it.
+  // A worker that blames itself does not name itself in its message, so add the name. A message that blames another
+  // worker already names that worker.
   if (why.blamed == rank) verdict.failure.message = fmt::format("{} failed: {}", name(rank), why.failure.message);
   decide(std::move(verdict));
 }

@@ -1,10 +1,11 @@
-// The key under which models, snapshots and prepared directories are encrypted (stored_file.hpp).
+// The key that encrypts models, checkpoints and prepared directories on disk (see stored_file.hpp).
 //
-// Whoever writes is handed a key. Whoever reads is not: a file names its key, and is opened with any that this process
-// holds at that moment, or else with that of kAtRestKeyVariable.
+// Writers are given a key explicitly, but readers are not. An encrypted file records the id of its key. A reader looks
+// for that id among the keys that this process currently holds, and then tries the key specified by
+// `kAtRestKeyVariable`.
 //
-// A *source* is the path of a file, or "command:" and a line for /bin/sh that prints the key. Either gives 256 bits as
-// 64 hexadecimal digits, as 44 letters of base64, or as 32 bytes.
+// A key source is either the path of a file, or "command:" followed by a /bin/sh command line that prints the key. The
+// key has 256 bits, given as 64 hexadecimal digits, 44 base64 characters or 32 raw bytes.
 #pragma once
 
 #include <array>
@@ -16,26 +17,27 @@
 
 namespace concerto {
 
-/// Holds a source, for commands and programs that name none.
+/// The environment variable that holds the default key source, which is used if no source is specified.
 inline constexpr const char* kAtRestKeyVariable = "CONCERTO_AT_REST_KEY";
 
 class AtRestKey;
-/// Null: files are plain.
+/// A shared encryption key. Null means that files are not encrypted.
 using SharedKey = std::shared_ptr<const AtRestKey>;
 
-/// All functions are thread-safe.
+/// A 256-bit key for encryption at rest. All functions are thread-safe.
 class AtRestKey {
  public:
   static constexpr std::size_t kBytes = 32;
 
-  /// Reads `source`, or where that is empty the one in kAtRestKeyVariable; null where that is unset too.
-  /// Error{kBadInput} that never tells the key; Error{kUnsupported} where OpenSSL's libcrypto cannot be loaded.
+  /// Reads the key from `source`. If `source` is empty, uses the source in `kAtRestKeyVariable`, and returns null if
+  /// that variable is unset. Throws Error{kBadInput} for an invalid source, and Error{kUnsupported} if OpenSSL's
+  /// libcrypto cannot be loaded. Error messages never contain the key.
   [[nodiscard]] static SharedKey read(const std::string& source);
-  /// The same, but a source whose key is still held is not read again.
+  /// Returns the key from `source` if this process still holds it. Otherwise calls `read`.
   [[nodiscard]] static SharedKey held_or_read(const std::string& source);
-  /// The key of that id, if this process holds it or the variable gives it; else null.
+  /// Returns the key with this id if this process holds it or `kAtRestKeyVariable` provides it. Otherwise returns null.
   [[nodiscard]] static SharedKey find(std::uint64_t id);
-  /// What a new key file holds.
+  /// Generates a random key and returns it as the text of a key file.
   [[nodiscard]] static std::string draw_text();
 
   AtRestKey(std::span<const std::byte, kBytes> bytes, std::string source);
@@ -43,7 +45,7 @@ class AtRestKey {
   AtRestKey(const AtRestKey&) = delete;
   AtRestKey& operator=(const AtRestKey&) = delete;
 
-  /// Tells keys apart, and nothing of them: a part of a SHA-256. Never 0.
+  /// Returns an id that identifies the key without revealing it. The id is a truncated SHA-256 hash, and is never 0.
   [[nodiscard]] std::uint64_t id() const noexcept { return id_; }
   [[nodiscard]] std::span<const std::byte, kBytes> bytes() const noexcept { return bytes_; }
 

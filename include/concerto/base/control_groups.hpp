@@ -1,5 +1,5 @@
-// Where Linux keeps the limits that a container, a service or a scheduler has set for this process: the folders of its
-// control groups, of version 1 or 2.
+// Finds the Linux control groups (cgroup v1 or v2) of this process. Their directories contain the resource limits set
+// by a container, a service manager or a scheduler.
 #pragma once
 
 #include <cstdint>
@@ -11,18 +11,21 @@ namespace concerto {
 
 struct ControlGroup {
   std::filesystem::path folder;
-  bool is_unified = false;  ///< of version 2, whose files have other names: memory.max for memory.limit_in_bytes
+  /// True for cgroup v2, which uses different file names, such as memory.max instead of memory.limit_in_bytes.
+  bool is_unified = false;
   friend bool operator==(const ControlGroup&, const ControlGroup&) = default;
 };
 
-/// The groups of a controller ("cpu", "memory") that hold this process: its own first, then those above it as far as
-/// they are mounted here. The limits of all of them apply. Empty where none is to be seen; what cannot be read is no
-/// error. Reads two files of /proc. `root`: the folder in which /proc and the mount points are looked for.
+/// Returns the control groups of `controller` ("cpu" or "memory") that contain this process. Its own group comes first,
+/// followed by the ancestors that are mounted here. The limits of all these groups apply. Returns an empty list if no
+/// group is visible, and ignores read errors. Reads two files in /proc. Both /proc and the mount points are resolved
+/// relative to `root`.
 [[nodiscard]] std::vector<ControlGroup> control_groups(std::string_view controller,
                                                        const std::filesystem::path& root = "/");
 
-/// The limit of a group of "memory"; above 2^62 where it has none or it cannot be read. Version 1 tells of the groups
-/// above it too, which a container does not see. Reads one or two small files.
+/// Returns the limit of a group of the "memory" controller, or a value above 2^62 if there is no limit or it cannot be
+/// read. With cgroup v1, the result also includes the limits of ancestor groups, which a container cannot see. Reads
+/// one or two small files.
 [[nodiscard]] std::uint64_t memory_limit_bytes(const ControlGroup& group);
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// Fields of comma- and tab-separated text, for those who write it.
+// Formats fields for writing comma-separated and tab-separated text.
 #pragma once
 
 #include <string>
@@ -6,8 +6,9 @@
 
 namespace concerto {
 
-/// `text` as one field between `separator`s, in quotes where it would else be read as something different. Source: RFC
-/// 4180. Between tabs a quote counts only at the beginning: tools that cut at tabs know no others.
+/// Returns `text` as a single field, quoted as in RFC 4180 if it would otherwise be misread. If `separator` is a tab, a
+/// quote character causes quoting only at the start of the field, because tools that simply split at tabs do not
+/// understand quoting.
 [[nodiscard]] std::string delimited_field(std::string_view text, char separator);
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// Folders that a process works in for long: making their entries durable, and keeping other processes out.
+// Makes directory changes durable, and locks a long-lived working directory against other processes.
 #pragma once
 
 #include <filesystem>
@@ -6,13 +6,16 @@
 
 namespace concerto {
 
-/// fsync of a directory: what was made, renamed or removed in it outlives a loss of power. Error{kIo}.
+/// Calls fsync on a directory, so that files created, renamed or removed in it stay that way after a power failure.
+/// Throws Error{kIo}.
 void sync_directory(const std::filesystem::path& path);
 
-/// A lock on the file `.lock` of a folder; it ends with this object or its process. The file stays. Move-only.
+/// An exclusive lock on the file `.lock` in a directory. The lock is released when this object is destroyed or its
+/// process exits, but the file remains. Move-only.
 class FolderLock {
  public:
-  /// Nothing where another one holds it; never waits. On a file system without locks everybody gets it. Error{kIo}.
+  /// Acquires the lock without blocking, or returns nothing if it is already held. On a file system without locks,
+  /// every caller succeeds. Throws Error{kIo}.
   [[nodiscard]] static std::optional<FolderLock> take(const std::filesystem::path& folder);
   ~FolderLock();
   FolderLock(FolderLock&& other) noexcept;

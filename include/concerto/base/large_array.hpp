@@ -1,5 +1,5 @@
-// Arrays of many megabytes whose elements are visited in no order. In pages of 4 KiB nearly every visit would have to
-// ask where its page is; Linux gives pages of 2 MiB where it is asked for them in time.
+// Allocates large, randomly accessed arrays in huge pages. With 4 KiB pages, nearly every access would miss the TLB.
+// Linux provides 2 MiB pages if they are requested before the memory is first written.
 #pragma once
 
 #include <cstddef>
@@ -8,10 +8,10 @@
 
 namespace concerto {
 
-/// Asks for large pages for memory that has not been written yet. A wish: where it cannot be met, nothing changes.
+/// Requests huge pages for memory that has not been written yet. This is only a hint, and failures are ignored.
 void prefer_large_pages(void* begin, std::size_t bytes) noexcept;
 
-/// As array.reserve(count), in large pages where they are worth it.
+/// Works like `array.reserve(count)`, but requests huge pages if the array is large enough.
 template <class T>
 void reserve_large(std::vector<T>& array, std::size_t count) {
   if (count <= array.capacity()) return;
@@ -22,7 +22,7 @@ void reserve_large(std::vector<T>& array, std::size_t count) {
   array.swap(larger);
 }
 
-/// `count` elements of value T().
+/// Returns a vector of `count` value-initialized elements, in huge pages if it is large enough.
 template <class T>
 [[nodiscard]] std::vector<T> large_array(std::size_t count) {
   std::vector<T> array;

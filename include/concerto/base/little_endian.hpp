@@ -1,13 +1,13 @@
-// Numbers as bytes, the least significant first: how they stand in messages and in files.
+// Encodes and decodes numbers in little-endian byte order, which all messages and files use.
 //
-//   const auto head = little_endian(kMagic, type, length);  // an array of as many bytes as the three have
+//   const auto head = little_endian(kMagic, type, length);  // a byte array that holds all three numbers
 //   append_numbers(payload, block, term);
 //
 //   LittleEndianReader in(payload);
 //   in.read(block, term);
 //   if (!in.ok()) return std::nullopt;
 //
-// The type of a number decides how many bytes it takes: give it a type of fixed width. A flag is a number of one byte.
+// The type of a number determines its encoded size, so use fixed-width types. Encode a flag as a one-byte number.
 #pragma once
 
 #include <algorithm>
@@ -28,7 +28,7 @@ static_assert(std::endian::native == std::endian::little, "arrays are stored, se
 template <class T>
 concept PlainNumber = (std::is_arithmetic_v<T> && !std::is_same_v<T, bool>) || std::is_enum_v<T>;
 
-/// The bytes of all numbers, in their order.
+/// Returns the concatenated bytes of `numbers`.
 template <PlainNumber... T>
 [[nodiscard]] constexpr auto little_endian(T... numbers) noexcept {
   std::array<std::byte, (sizeof(T) + ...)> bytes{};
@@ -37,29 +37,29 @@ template <PlainNumber... T>
   return bytes;
 }
 
-/// Appends them to a vector of bytes or to a string.
+/// Appends the bytes of `numbers` to a byte vector or a string.
 template <class Bytes, PlainNumber... T>
 constexpr void append_numbers(Bytes& out, T... numbers) {
   for (const std::byte byte : little_endian(numbers...)) out.push_back(static_cast<typename Bytes::value_type>(byte));
 }
 
-/// Appends the numbers or letters of an array, without their count.
+/// Appends the elements of an array or string, without a length prefix.
 template <std::ranges::contiguous_range Values>
 void append_array(std::vector<std::byte>& out, const Values& values) {
   const std::span<const std::byte> bytes = std::as_bytes(std::span(values));
   out.insert(out.end(), bytes.begin(), bytes.end());
 }
 
-/// Reads bytes that somebody else wrote. Where some are missing, what was asked for and all after it is zero or empty
-/// and ok() is false, so that asking once is enough, before anything that was read is believed.
+/// Decodes untrusted bytes. If a read runs past the end, it and all later reads return zero or an empty value, and `ok`
+/// returns false. It is therefore enough to check `ok` once, before using any of the values.
 class LittleEndianReader {
  public:
   constexpr explicit LittleEndianReader(std::span<const std::byte> bytes) noexcept : rest_(bytes) {}
 
   [[nodiscard]] constexpr bool ok() const noexcept { return is_ok_; }
-  /// What has not been read; empty after a failure.
+  /// Returns the unread bytes, which are empty after a failure.
   [[nodiscard]] constexpr std::span<const std::byte> rest() const noexcept { return rest_; }
-  /// For a value that cannot be: as if bytes were missing.
+  /// Puts the reader in the failed state. Call this after reading an invalid value.
   constexpr void fail() noexcept {
     is_ok_ = false;
     rest_ = {};
@@ -78,7 +78,7 @@ class LittleEndianReader {
     ((numbers = number<T>()), ...);
   }
   constexpr void skip(std::uint64_t count) noexcept { (void)bytes(count); }
-  /// A part of the bytes that are read.
+  /// Consumes the next `count` bytes, and returns a view of them without copying.
   [[nodiscard]] constexpr std::span<const std::byte> bytes(std::uint64_t count) noexcept {
     if (count > rest_.size()) {
       fail();
@@ -92,7 +92,7 @@ class LittleEndianReader {
     const std::span<const std::byte> letters = bytes(count);
     return {reinterpret_cast<const char*>(letters.data()), letters.size()};
   }
-  /// Takes memory only for numbers that are there.
+  /// Reads `count` numbers. Allocates memory only if the input really contains that many.
   template <PlainNumber T>
   [[nodiscard]] std::vector<T> array(std::uint64_t count) {
     if (count > rest_.size() / sizeof(T)) fail();

@@ -1,12 +1,13 @@
-// Taking turns at a short piece of work, among threads and processes, without leaving a file behind.
+// A lock for short critical sections that works across threads and processes and leaves no file behind.
 #pragma once
 
 #include <filesystem>
 
 namespace concerto {
 
-/// Waits until no other holds the file at `path`, which is there only while it is held. The death of a holder frees it.
-/// Where the file cannot be made, or the file system has no locks, nobody waits.
+/// Holds an exclusive lock on the file at `path`. The constructor creates the file and blocks until the lock is free,
+/// and the destructor removes the file. The lock is also released if its holder dies. If the file cannot be created or
+/// the file system has no locks, the constructor returns without locking.
 class LockFile {
  public:
   explicit LockFile(std::filesystem::path path);

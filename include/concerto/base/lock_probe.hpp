@@ -1,4 +1,4 @@
-// Telling a frozen holder of a file's lock from a living or a dead one.
+// Detects whether the holder of a file lock is hung, as opposed to running normally or dead.
 #pragma once
 
 #include <chrono>
@@ -6,8 +6,8 @@
 
 namespace concerto {
 
-/// Whether the flock of this file or directory is still held after `patience`; returns as soon as it is not. False for
-/// what cannot be opened. Where there are no locks, whatever is there counts as held.
+/// Waits up to `patience` for the flock on a file or directory to be released, and returns true if it is still held.
+/// Returns false if the path cannot be opened. On a file system without locks, any existing path counts as locked.
 [[nodiscard]] bool stays_locked(const std::filesystem::path& path, std::chrono::milliseconds patience);
 
 }  // namespace concerto

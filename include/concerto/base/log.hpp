@@ -1,4 +1,4 @@
-// Lines for people who watch a run, from parts of the program that do not know who reads them.
+// A logging interface that lets any component report progress and warnings without knowing where they are shown.
 #pragma once
 
 #include <cstdint>
@@ -10,7 +10,7 @@ namespace concerto {
 
 enum class LogLevel : std::uint8_t { kInfo, kWarning };
 
-/// Gives each line to a callback, on the thread that logs; without one, lines go nowhere.
+/// Passes each line to a callback on the calling thread. Without a callback, lines are discarded.
 class Log {
  public:
   using Callback = std::function<void(LogLevel level, const std::string& line)>;

@@ -1,11 +1,11 @@
-// The name by which messages of launchers and ranks tell machines apart.
+// The name that identifies this machine in messages from launchers and workers.
 #pragma once
 
 #include <string>
 
 namespace concerto {
 
-/// The host name; a container has its own. Nothing is looked up.
+/// Returns the host name, without a DNS lookup. A container has its own host name.
 [[nodiscard]] std::string machine_name();
 
 }  // namespace concerto

@@ -1,4 +1,5 @@
-// Many values of normal_at (rng.hpp) at once: the same bits, several times as fast.
+// Computes a whole row of `normal_at` values (see rng.hpp). The results are bit-identical to individual calls, but
+// several times faster.
 #pragma once
 
 #include <cstdint>
@@ -6,7 +7,7 @@
 
 namespace concerto {
 
-/// values[column] = normal_at(seed, table, row, column).
+/// Sets `values[column]` to `normal_at(seed, table, row, column)` for every column.
 void normal_row(std::uint64_t seed, std::uint32_t table, std::uint32_t row, std::span<float> values) noexcept;
 
 }  // namespace concerto

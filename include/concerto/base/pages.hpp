@@ -1,4 +1,4 @@
-// When memory comes from the system, and when it goes back.
+// Controls when memory pages are obtained from the operating system and when they are returned.
 #pragma once
 
 #include <cstddef>
@@ -12,14 +12,14 @@
 
 namespace concerto {
 
-/// Has the system clear the pages of memory that is about to be written, which takes longer than writing them. Changes
-/// no byte, and does nothing where there is no such memory. A wish: where it is not met, pages come when they are
-/// written.
+/// Prefaults memory that is about to be written. The kernel must zero each new page, which takes longer than the write
+/// itself. Does not change the contents, and ignores unmapped addresses. This is only a hint. If it fails, pages are
+/// faulted in when they are first written.
 void fetch_pages(void* begin, std::size_t bytes) noexcept;
-/// The same on all threads.
+/// Prefaults memory in parallel on the threads of `pool`. Does nothing for less than 2 MiB.
 void fetch_pages(void* begin, std::size_t bytes, ThreadPool& pool);
 
-/// large_array(count), sooner.
+/// Returns the same vector as `large_array(count)`, but is faster because it prefaults the pages in parallel.
 template <class T>
 [[nodiscard]] std::vector<T> large_array(std::size_t count, ThreadPool& pool) {
   std::vector<T> array;
@@ -29,25 +29,27 @@ template <class T>
   return array;
 }
 
-/// Gives back what was freed and the allocator keeps: it counts as the process's, and large arrays never reuse it.
+/// Returns freed memory from the allocator to the operating system. Otherwise this memory would still count against the
+/// process, although large arrays never reuse it.
 void release_freed_memory() noexcept;
 
-/// Reserves addresses that read as zeros and take memory only where they are written, also more than the machine has.
-/// Throws std::bad_alloc.
+/// Reserves address space that reads as zeros and uses physical memory only for pages that are written. The size may
+/// exceed the machine's memory. Throws std::bad_alloc.
 [[nodiscard]] void* reserve_pages(std::size_t bytes);
 void free_pages(void* begin, std::size_t bytes) noexcept;
 /// Sets part of a reservation or of a large allocation to zero, and returns its whole pages to the system.
 void clear_pages(void* begin, std::size_t bytes) noexcept;
 
-// The following functions change no byte, and ignore memory that is not part of a MappedFile of a plain file.
+// The following functions never change the contents of memory. They drop or load pages only if the memory belongs to a
+// `MappedFile` of an unencrypted file.
 
 /// Removes pages from the resident memory of the process. They are mapped again when they are next read.
 void drop_file_pages(std::span<const std::byte> bytes) noexcept;
-/// Reads pages from the disk with many requests at a time, and returns when they are there.
+/// Reads pages from disk with many concurrent requests, and blocks until they are loaded.
 void load_file_pages(std::span<const std::byte> bytes) noexcept;
-/// Visits consecutive pieces of a few megabytes, and drops the pages of each after its visit.
+/// Calls `visit` on consecutive pieces of a few megabytes, and drops the pages of each piece afterwards.
 void stream_pages(std::span<const std::byte> bytes, const std::function<void(std::span<const std::byte>)>& visit);
-/// The checksum of bytes that are read in that way.
+/// Returns the checksum of `bytes`, reading them with `stream_pages`.
 [[nodiscard]] std::uint64_t streamed_checksum(std::span<const std::byte> bytes);
 
 }  // namespace concerto

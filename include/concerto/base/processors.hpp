@@ -1,5 +1,5 @@
-// How many threads are worth starting. A container with a CPU quota sees every processor of its machine, and is stopped
-// for the rest of each period once it has used its time: more threads than the quota pays for only wait for each other.
+// Chooses the number of threads. A container with a CPU quota sees all processors of its machine, but is throttled for
+// the rest of each period once it has used its quota. Threads beyond the quota therefore only wait for each other.
 #pragma once
 
 #include <filesystem>
@@ -8,32 +8,35 @@
 
 namespace concerto {
 
-/// The time that this process's control groups allow it, in processors: 1.5 for `--cpus 1.5`. The least along the
-/// hierarchy, of version 1 or 2; nothing where there is no quota or it cannot be read. Reads a few small files at each
-/// call. `root` as at control_groups.
+/// Returns the CPU quota of this process in processors, such as 1.5 for `--cpus 1.5`. This is the smallest quota in its
+/// cgroup hierarchy (v1 or v2). Returns nothing if there is no quota or it cannot be read. Each call reads a few small
+/// files. `root` is passed to `control_groups`.
 [[nodiscard]] std::optional<double> processor_quota(const std::filesystem::path& root = "/");
 
 struct Processors {
-  unsigned present = 1;         ///< in the machine
-  unsigned usable = 1;          ///< that this process may run on; a launcher may have bound it to its share
-  std::optional<double> quota;  ///< as above
+  unsigned present = 1;  ///< The number of processors in the machine.
+  /// The number of processors that this process may run on. A launcher may have bound it to a subset.
+  unsigned usable = 1;
+  std::optional<double> quota;  ///< The result of `processor_quota`.
 };
 
 [[nodiscard]] Processors processors_of_this_process();
 
 struct ThreadChoice {
   unsigned threads = 1;
-  std::string reason;  ///< "a CPU quota of 1.5 on 64 processors"
+  std::string reason;  ///< For example, "a CPU quota of 1.5 on 64 CPU cores".
 };
 
-/// "2 threads: a CPU quota of 1.5 on 64 processors".
+/// Returns a description such as "2 threads: a CPU quota of 1.5 on 64 CPU cores".
 [[nodiscard]] std::string describe(const ThreadChoice& choice);
 
-/// Threads of one of `ranks` processes that share machine and quota: its usable processors, at most an equal share of
-/// those present, at most an equal share of the quota rounded up, at least 1. Pure.
+/// Chooses the thread count for one of `ranks` processes that share a machine and a quota. The count is the minimum of
+/// the usable processors, an equal share of the machine's processors, and an equal share of the quota rounded up. It is
+/// at least 1. This function has no side effects.
 [[nodiscard]] ThreadChoice choose_threads(const Processors& processors, unsigned ranks = 1);
 
-/// That number for this process alone: what 0 threads means wherever threads are asked for.
+/// Returns the count that `choose_threads` gives this process if it runs alone. A thread setting of 0 always means this
+/// count.
 [[nodiscard]] unsigned default_threads();
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// Small files that hold a key, a password or a certificate's private half.
+// Reads and writes small files that contain a secret, such as a key, a password or a certificate's private key.
 #pragma once
 
 #include <filesystem>
@@ -7,11 +7,12 @@
 
 namespace concerto {
 
-/// Makes the file with mode 600, durably. Error{kBadInput} where something has its name: a secret is never replaced.
-/// Error{kIo}, after which there is no file.
+/// Creates the file with mode 600 and syncs it to disk. Throws Error{kBadInput} if the path exists, so a secret is
+/// never overwritten. Throws Error{kIo} if writing fails, and removes the incomplete file.
 void write_secret_file(const std::filesystem::path& path, std::string_view content);
 
-/// At most 64 KiB of a file or pipe. Error{kBadInput} where it is missing, or open to all users of the machine.
+/// Reads at most 64 KiB from a file or pipe. Throws Error{kBadInput} if it cannot be read, or if it is a regular file
+/// that all users of the machine can access.
 [[nodiscard]] std::string read_secret_file(const std::filesystem::path& path);
 
 }  // namespace concerto

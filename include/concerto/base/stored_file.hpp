@@ -1,8 +1,10 @@
-// The files of models, snapshots and prepared directories: plain, or encrypted in chunks that are read and written
-// apart (AES-256-GCM). Offsets and sizes are those of the content either way. Each file has a key of its own, which its
-// header holds under the key at rest (at_rest_key.hpp); so that one can be changed without writing the content again.
+// Reads and writes the files of models, checkpoints and prepared directories. A file is either unencrypted, or
+// encrypted with AES-256-GCM in chunks that can be read and written independently. Offsets and sizes always refer to
+// the plaintext. Each encrypted file has its own key, which is stored in its header, encrypted with the at-rest key
+// (see at_rest_key.hpp). The at-rest key can therefore be changed without rewriting the content.
 //
-// Errors name the path: kIo; kCorrupt for encrypted bytes that were altered, moved or cut; kBadInput for a missing key.
+// All errors include the path. They have the code kIo for I/O failures, kCorrupt for encrypted data that was modified,
+// reordered or truncated, and kBadInput for a missing key.
 #pragma once
 
 #include <array>
@@ -24,41 +26,44 @@ namespace concerto {
 
 class FileCipher;
 
-/// As many as it pays to have read or write so many bytes: at most 8, and default_threads(). The caller alone below
-/// 32 MiB, and where the system starts no more.
+/// Returns a thread pool of a suitable size for reading or writing `bytes` bytes. It has at most 8 threads, and at most
+/// `default_threads()`. It uses only the calling thread below 32 MiB, or if no threads can be started.
 [[nodiscard]] ThreadPool threads_to_move(std::uint64_t bytes);
 
-/// Of the keys that open the file; none where it is plain, or no file. Needs no key.
+/// Returns the ids of the keys that can open the file, without needing a key. The list is empty if the file is
+/// unencrypted or missing.
 [[nodiscard]] std::vector<std::uint64_t> key_ids_of(const std::filesystem::path& path);
 [[nodiscard]] inline bool is_encrypted(const std::filesystem::path& path) {
   return !key_ids_of(path).empty();
 }
 
-/// Error{kBadInput} where `present` is encrypted and what is to replace or follow it, in `place`, has no `key` or
-/// another.
+/// Prevents encrypted output from being replaced or continued without its key. Throws Error{kBadInput} if the existing
+/// file `present` is encrypted and `key` is null or a different key. `place` is the output path shown in the error.
 void require_no_fall_back(const std::filesystem::path& present, const std::filesystem::path& place,
                           const SharedKey& key);
 
-/// From several threads at once. Move-only.
+/// Reads a file that may be encrypted. Thread-safe and move-only.
 class StoredInput {
  public:
   explicit StoredInput(const std::filesystem::path& path);
 
   [[nodiscard]] std::uint64_t size() const noexcept { return size_; }
-  /// Null: it is plain.
+  /// Returns the key that opened the file, or null if the file is unencrypted.
   [[nodiscard]] SharedKey key() const noexcept;
-  /// Error{kCorrupt} unless it is encrypted exactly where `key`, of the file that lists it, is not null.
+  /// Checks that this file is encrypted if and only if `key` is not null, and otherwise throws Error{kCorrupt}. Pass
+  /// the key of the file that lists this one, such as a manifest.
   void require_like(const SharedKey& key) const;
 
-  /// Of an encrypted file all chunks that `bytes` touch are read.
+  /// Fills `bytes` from `offset`. For an encrypted file, this reads every chunk that overlaps the range.
   void read_at(std::uint64_t offset, std::span<std::byte> bytes) const;
-  /// Bytes of the file as they lie there, valid until the next call.
+  /// Returns raw bytes of the file as they are stored. They must stay valid until the next call.
   using Fetch = std::function<std::span<const std::byte>(std::uint64_t offset, std::size_t count)>;
-  /// Of an encrypted file, by another way to its bytes: `fetch` is asked for whole chunks, up to `most` bytes of them.
+  /// Reads from an encrypted file, but gets the raw bytes from `fetch`. Each call of `fetch` requests as many whole
+  /// chunks as fit in `most` bytes, and at least one.
   void read_at(std::uint64_t offset, std::span<std::byte> bytes, const Fetch& fetch, std::size_t most) const;
 
   [[nodiscard]] std::string text() const;
-  /// A mapping of a plain file; else memory of the process.
+  /// Returns the whole content. An unencrypted file is memory-mapped, and an encrypted file is decrypted into memory.
   [[nodiscard]] MappedFile whole() const;
 
  private:
@@ -68,13 +73,13 @@ class StoredInput {
   std::uint64_t size_;
 };
 
-/// Turns a content, piece by piece, into the bytes of its file.
+/// Passes a stream of content to a sink, and encrypts it on the way if the key is not null.
 class StoredStream {
  public:
   using Sink = std::function<void(std::span<const std::byte>)>;
   StoredStream(const SharedKey& key, Sink sink);
   void write(std::span<const std::byte> bytes);
-  /// Without it an encrypted file is one that was cut.
+  /// Writes the last chunk. Without this call, an encrypted file is treated as truncated.
   void finish();
 
  private:
@@ -83,11 +88,11 @@ class StoredStream {
   Sink sink_;
   std::shared_ptr<const FileCipher> cipher_;
   std::uint64_t chunks_ = 0;
-  std::vector<std::byte> waiting_;  ///< until it is known whether more follows
+  std::vector<std::byte> waiting_;  ///< The current chunk, held back until it is known whether it is the last.
   std::vector<std::byte> sealed_;
 };
 
-/// As OutputFile.
+/// Writes a file sequentially like `OutputFile`, and encrypts it if the key is not null.
 class StoredOutput {
  public:
   StoredOutput(const std::filesystem::path& path, const SharedKey& key)
@@ -103,14 +108,15 @@ class StoredOutput {
   StoredStream stream_;
 };
 
-/// As PlacedFile, of `size` bytes that are written in chunks of `chunk_bytes`; the last may be shorter. Move-only.
+/// Writes a file at arbitrary offsets like `PlacedFile`, and encrypts it if the key is not null. The content has `size`
+/// bytes and is written in chunks of `chunk_bytes`, of which the last may be shorter. Move-only.
 class StoredPlaces {
  public:
   enum class Open : std::uint8_t { kMake, kExisting };
   StoredPlaces(const std::filesystem::path& path, std::uint64_t size, std::uint64_t chunk_bytes, const SharedKey& key,
                Open open);
-  /// One whole chunk; from several threads at once, each with `scratch` of its own. The disk begins with it soon, while
-  /// the next ones are made.
+  /// Writes one whole chunk. Several threads may call this at once, each with its own `scratch`. Writeback starts
+  /// early, so that the disk works while later chunks are produced.
   void write_at(std::uint64_t offset, std::span<const std::byte> chunk, std::vector<std::byte>& scratch) const;
   void finish() { file_.finish(); }
 
@@ -120,20 +126,21 @@ class StoredPlaces {
   PlacedFile file_;
 };
 
-/// For files that end with their process: hides their bytes under a key that is drawn and never written
-/// (AES-256-CTR). Sizes and offsets stay, and nothing is authenticated.
+/// Encrypts temporary files that do not outlive their process. It uses AES-256-CTR with a random key that is never
+/// stored. Sizes and offsets are unchanged, and the data is not authenticated.
 class ScratchCipher {
  public:
   ScratchCipher();
-  /// Encrypts or decrypts what stands at `offset`.
+  /// Encrypts or decrypts `bytes` in place. `offset` is their position in the file.
   void apply(std::uint64_t offset, std::span<std::byte> bytes) const;
 
  private:
   std::array<std::byte, AtRestKey::kBytes> key_{};
 };
 
-/// Afterwards `key` opens the files, and no other key. Writes 1 KiB of each. Killed at any moment, the old key or the
-/// new one opens them all, and a second call ends the change. Nothing is written unless all can be opened.
+/// Makes `key` the only key that opens `files`. Writes at most 1 KiB to each file, and writes nothing unless all files
+/// can be opened. If the process is killed at any point, either the old key or the new key opens all files, and a
+/// second call completes the change.
 void change_key(std::span<const std::filesystem::path> files, const AtRestKey& key);
 
 }  // namespace concerto

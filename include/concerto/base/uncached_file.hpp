@@ -1,6 +1,6 @@
-// Large files that are written or read once, past the page cache (O_DIRECT): filling the cache takes more processor
-// time than all else, and pushes out mapped training data. Small files, and file systems that refuse, go through the
-// cache.
+// Reads and writes large files with O_DIRECT, bypassing the page cache. For a file that is used only once, filling the
+// cache takes more CPU time than everything else, and evicts memory-mapped training data. Small files still go through
+// the cache, as do files on file systems without O_DIRECT.
 #pragma once
 
 #include <cstddef>
@@ -15,26 +15,29 @@
 
 namespace concerto {
 
-/// Either written from its beginning or read, by one thread. Error{kIo} naming the path.
+/// A file that is opened either for reading or for sequential writing, and is used by one thread. Failures throw
+/// Error{kIo} with the path.
 class UncachedFile {
  public:
-  /// What is moved at a time, and about the memory that this takes; a writer takes twice that.
+  /// The size of one transfer. A reader uses about this much memory, and a writer uses twice as much.
   static constexpr std::size_t kTransferBytes = std::size_t{1} << 22U;
   enum class Open : std::uint8_t { kRead, kMake };
 
   UncachedFile(std::filesystem::path path, Open open);
-  /// Makes a file of at most so many bytes. An object store takes it faster if that is known.
+  /// Creates a file of at most `most_bytes` bytes. Knowing this limit speeds up uploads to an object store.
   UncachedFile(std::filesystem::path path, std::uint64_t most_bytes);
   ~UncachedFile();
   UncachedFile(const UncachedFile&) = delete;
   UncachedFile& operator=(const UncachedFile&) = delete;
 
-  /// At most kTransferBytes, valid until the next call; Error{kCorrupt} where the file ends before.
+  /// Reads `count` bytes, at most `kTransferBytes`. The result is valid until the next call. Throws Error{kCorrupt} if
+  /// the file is too short.
   [[nodiscard]] std::span<const std::byte> read_at(std::uint64_t offset, std::size_t count);
 
-  /// The disk takes one transfer while the caller fills the next; so an error may come with a later call.
+  /// Appends `bytes`. One buffer is written in the background while the caller fills the next, so a write error may be
+  /// thrown by a later call.
   void write(std::span<const std::byte> bytes);
-  /// Writes the rest; fsync and close.
+  /// Writes the remaining bytes, then syncs and closes the file.
   void finish();
 
  private:
@@ -48,11 +51,12 @@ class UncachedFile {
 
   std::filesystem::path path_;
   std::unique_ptr<std::byte, Unmap> buffer_;
-  std::unique_ptr<std::byte, Unmap> other_buffer_;  ///< of a writer: what the disk is taking
-  std::shared_future<void> storing_;                ///< its error is that of every later transfer
+  /// The buffer that is being written in the background. Null for a reader.
+  std::unique_ptr<std::byte, Unmap> other_buffer_;
+  std::shared_future<void> storing_;  ///< The background write. If it fails, every later transfer rethrows its error.
   std::size_t filled_ = 0;
-  std::optional<InputFile> object_;          ///< instead of the descriptor, for S3
-  std::shared_ptr<storage::Upload> upload_;  ///< likewise
+  std::optional<InputFile> object_;          ///< Used instead of `descriptor_` to read from S3.
+  std::shared_ptr<storage::Upload> upload_;  ///< Used instead of `descriptor_` to write to S3.
   int descriptor_ = -1;
   bool passes_cache_ = false;
 };

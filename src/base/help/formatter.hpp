@@ -1,4 +1,5 @@
-// The layout of --help. CLI11's own layout differs between its releases, and shell completion and the manual read ours.
+// Formats the output of --help. CLI11's own layout differs between its releases, but shell completion and the manual
+// depend on a fixed layout.
 #pragma once
 
 #include <set>
@@ -48,7 +49,7 @@ class HelpFormatter : public CLI::Formatter {
   }
 
  private:
-  /// Returns, for example, "--top UINT=10".
+  /// Returns the left column of an option's help line, such as "--top UINT=10".
   [[nodiscard]] std::string term_of(const CLI::Option* option) const {
     std::string term = make_option_name(option, option->get_positional()) + make_option_opts(option);
     const std::string bracketed = " [" + option->get_default_str() + "] ";

@@ -34,7 +34,7 @@ bool is_in_mapped_file(std::span<const std::byte> bytes) {
   return std::less_equal()(bytes.data() + bytes.size(), begin + size);
 }
 
-/// Applies to all pages that the bytes touch.
+/// Calls madvise on all pages that overlap `bytes`.
 void advise_pages(std::span<const std::byte> bytes, int advice) {
   const auto page = static_cast<std::size_t>(::sysconf(_SC_PAGESIZE));
   const std::size_t before = reinterpret_cast<std::uintptr_t>(bytes.data()) % page;
@@ -60,7 +60,7 @@ void drop_file_pages(std::span<const std::byte> bytes) noexcept {
 
 void load_file_pages(std::span<const std::byte> bytes) noexcept {
   constexpr std::size_t kRequestBytes = std::size_t{128} << 10U;  // Linux may cut a longer request short.
-  constexpr int kPopulateRead = 22;                               // Older headers have no name for it.
+  constexpr int kPopulateRead = 22;  // MADV_POPULATE_READ, which older headers do not define.
   if (!is_in_mapped_file(bytes)) return;
   for (std::size_t at = 0; at < bytes.size(); at += kRequestBytes) {
     advise_pages(bytes.subspan(at, std::min(kRequestBytes, bytes.size() - at)), MADV_WILLNEED);

@@ -1,4 +1,5 @@
-// The list of file mappings, by which pages.hpp tells them from memory whose pages must not be dropped.
+// A registry of file mappings. The functions in pages.hpp use it to distinguish mapped files from other memory, whose
+// pages must not be dropped.
 #pragma once
 
 #include <cstddef>

@@ -1,4 +1,5 @@
-// MADV_POPULATE_WRITE, which Linux has from 5.14 on, and glibc's malloc_trim.
+// Prefaults, reserves and releases memory pages (see pages.hpp). Prefaulting needs MADV_POPULATE_WRITE (Linux 5.14),
+// and releasing freed memory needs glibc's malloc_trim.
 #include "concerto/base/pages.hpp"
 
 #include <algorithm>
@@ -12,7 +13,7 @@
 namespace concerto {
 
 void fetch_pages(void* begin, std::size_t bytes) noexcept {
-  constexpr int kPopulateWrite = 23;  // older headers have no name for it
+  constexpr int kPopulateWrite = 23;  // MADV_POPULATE_WRITE, which older headers do not define.
   const auto page = static_cast<std::size_t>(::sysconf(_SC_PAGESIZE));
   const std::size_t before = (page - reinterpret_cast<std::uintptr_t>(begin) % page) % page;
   if (bytes > before) (void)::madvise(static_cast<char*>(begin) + before, bytes - before, kPopulateWrite);
@@ -21,7 +22,8 @@ void fetch_pages(void* begin, std::size_t bytes) noexcept {
 void fetch_pages(void* begin, std::size_t bytes, ThreadPool& pool) {
   constexpr std::size_t kLargePage = std::size_t{1} << 21U;
   if (bytes < kLargePage) return;
-  const std::size_t into_page = reinterpret_cast<std::uintptr_t>(begin) % kLargePage;  // no two threads share one
+  // Split the work at huge page boundaries, so that no two threads fault in the same page.
+  const std::size_t into_page = reinterpret_cast<std::uintptr_t>(begin) % kLargePage;
   pool.parallel_for(into_page + bytes, kLargePage, [&](std::size_t first, std::size_t last, unsigned) {
     first = std::max(first, into_page);
     fetch_pages(static_cast<char*>(begin) + (first - into_page), last - first);
@@ -39,7 +41,7 @@ void* reserve_pages(std::size_t bytes) {
   void* const begin =
       ::mmap(nullptr, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
   if (begin == MAP_FAILED) throw std::bad_alloc();
-  (void)::madvise(begin, bytes, MADV_NOHUGEPAGE);  // A large page would take memory for what nobody writes.
+  (void)::madvise(begin, bytes, MADV_NOHUGEPAGE);  // Huge pages would use memory for addresses that are never written.
   return begin;
 }
 

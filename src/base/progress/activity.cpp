@@ -1,4 +1,4 @@
-// Keeps the processor clocks of the working threads (see activity.hpp).
+// Tracks the CPU-time clocks of the working threads (see activity.hpp).
 #include "base/progress/activity.hpp"
 
 #include <array>
@@ -25,7 +25,7 @@ struct WorkingClocks {
   std::map<clockid_t, std::pair<time_t, long>> last_readings;
 };
 
-/// It is never destroyed, because a thread pool may outlive static objects.
+/// Returns the process-wide clocks. They are never destroyed, because a thread pool may outlive static objects.
 WorkingClocks& working_clocks() {
   static WorkingClocks* const clocks = [] {
     const auto unlock = [] { working_clocks().mutex.unlock(); };

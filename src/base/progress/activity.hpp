@@ -1,21 +1,23 @@
-// Whether this process is making progress, for the heartbeats of a worker.
+// Tracks whether this process is making progress, for the heartbeats of a worker.
 //
-// Progress is the processor time of the threads that do the work. It rises during any computation and with every read
-// or write that returns, so no long step has to report anything. It stands still in a deadlock or on a hanging disk.
+// Progress is measured by the CPU time of the threads that do the work. This time increases during any computation and
+// with every completed read or write, so long operations do not have to report anything. It stops increasing in a
+// deadlock or if a disk hangs.
 #pragma once
 
 #include <cstdint>
 
 namespace concerto {
 
-/// A counter that never falls, and changes whenever a working thread has run.
+/// Returns a counter that never decreases, and that increases whenever a working thread has run.
 [[nodiscard]] std::uint64_t work_done();
-/// Whether other workers depend on `work_done` to rise.
+/// Returns whether other workers are waiting for this process, so that `work_done` is expected to increase.
 [[nodiscard]] bool is_work_owed() noexcept;
 /// Reports progress that takes no processor time, such as that of a GPU.
 void note_progress() noexcept;
 
-/// Makes the calling thread a working thread for the lifetime of this object. The threads of a pool always are.
+/// Counts the calling thread's CPU time as progress for the lifetime of this object. The threads of a thread pool
+/// always count.
 class WorkingThread {
  public:
   WorkingThread();
@@ -24,7 +26,7 @@ class WorkingThread {
   WorkingThread& operator=(const WorkingThread&) = delete;
 };
 
-/// A working thread for which other workers are waiting.
+/// Marks the calling thread as doing work that other workers are waiting for, for the lifetime of this object.
 class OwedWork {
  public:
   OwedWork();
@@ -36,7 +38,7 @@ class OwedWork {
   WorkingThread thread_;
 };
 
-/// Suspends an OwedWork while it waits for other workers.
+/// Suspends an `OwedWork` while its thread waits for other workers.
 class PeerWait {
  public:
   PeerWait() noexcept;

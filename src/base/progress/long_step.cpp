@@ -1,4 +1,4 @@
-// See long_step.hpp.
+// Tracks long-running steps and logs their progress (see long_step.hpp).
 #include "base/progress/long_step.hpp"
 
 #include <algorithm>
@@ -58,7 +58,7 @@ StepLog::StepLog(const Log& log, std::chrono::milliseconds interval) : interval_
     thread_ = std::jthread(show);
     are_steps_shown = true;
   } catch (const std::system_error&) {
-    are_steps_shown = false;  // The work itself may need no further thread.
+    are_steps_shown = false;  // Continue without progress lines, since the work itself may need no extra thread.
   }
 }
 

@@ -19,7 +19,7 @@ class LongStep {
   LongStep(const LongStep&) = delete;
   LongStep& operator=(const LongStep&) = delete;
 
-  /// Any thread may call this.
+  /// Records the fraction of the step that is done. Thread-safe.
   void reach(double fraction) noexcept;
   void reach(std::size_t done, std::size_t total) noexcept {
     reach(static_cast<double>(done) / static_cast<double>(total));
@@ -37,7 +37,7 @@ class LongStep {
   bool is_listed_;
 };
 
-/// Logs the progress of the steps of this process, from a thread of its own. There may be one at a time.
+/// Logs the progress of this process's `LongStep` objects from a background thread. Only one may exist at a time.
 class StepLog {
  public:
   /// A step is first shown after `interval`. `log` must outlive this object.

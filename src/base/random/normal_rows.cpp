@@ -1,6 +1,8 @@
-// Logarithm and cosine by series without branches, of which compilers make vector code. They differ from the C
-// library's in the last bits of a double. That shows in a float only next to the middle between two floats, and there,
-// for about one value in 5,000, normal_at is asked.
+// Generates rows of normally distributed values with SIMD instructions.
+//
+// The logarithm and cosine are computed by branch-free series, which compilers can vectorize. The results differ from
+// the C library's in the last bits of a double. This changes the rounded float only if the value is very close to
+// halfway between two floats. Such values, about one in 5,000, are recomputed with `normal_at`.
 #include "concerto/base/normal_rows.hpp"
 
 #include <algorithm>
@@ -22,7 +24,7 @@ namespace {
 
 constexpr std::size_t kColumns = 32;
 
-/// The random words of kColumns columns.
+/// The random 32-bit words for `kColumns` columns.
 struct ColumnWords {
   std::array<std::uint32_t, kColumns> radii;
   std::array<std::uint32_t, kColumns> angles;
@@ -43,13 +45,13 @@ void draw_words(std::uint64_t seed, std::uint32_t table, std::uint32_t row, std:
 #ifdef __x86_64__
 using Lanes = std::uint64_t __attribute__((vector_size(32)));
 
-/// The 64-bit products of the lower halves.
+/// Multiplies the lower 32 bits of each lane by `factor`, and returns the 64-bit products.
 [[gnu::target("avx2")]] inline Lanes times(Lanes lanes, std::uint32_t factor) noexcept {
   return reinterpret_cast<Lanes>(_mm256_mul_epu32(reinterpret_cast<__m256i>(lanes), _mm256_set1_epi64x(factor)));
 }
 
-/// The same words. Each stays in the lower half of a 64-bit lane, where the multiplication takes it from, whereas a
-/// compiler packs and unpacks them in every round.
+/// Produces the same words as `draw_words`. Each word stays in the lower half of a 64-bit lane, where the
+/// multiplication needs it. Compiler-vectorized code would pack and unpack the words in every round.
 [[gnu::target("avx2")]] void draw_words_with_avx2(std::uint64_t seed, std::uint32_t table, std::uint32_t row,
                                                   std::uint32_t first, ColumnWords& words) noexcept {
   constexpr std::size_t kVectors = kColumns / 8;
@@ -86,7 +88,8 @@ using Lanes = std::uint64_t __attribute__((vector_size(32)));
 template <auto kDrawWords>
 [[gnu::always_inline]] inline void draw_row(std::uint64_t seed, std::uint32_t table, std::uint32_t row,
                                             std::span<float> values) noexcept {
-  constexpr double kDoubt = 1e-12;  // values are below 7, and both ways are within 2e-14 of the truth
+  // A bound on the difference from `normal_at`. Values are below 7, and both methods are accurate to within 2e-14.
+  constexpr double kDoubt = 1e-12;
   ColumnWords words;
   std::array<double, kColumns> radii;
   std::array<float, kColumns> low;
@@ -95,7 +98,7 @@ template <auto kDrawWords>
     kDrawWords(seed, table, row, first, words);
     const std::size_t count = std::min(kColumns, values.size() - first);
     for (std::size_t k = 0; k < count; ++k)
-      radii[k] = std::sqrt(rng::squared_radius_of(words.radii[k]));  // Short loops overlap better.
+      radii[k] = std::sqrt(rng::squared_radius_of(words.radii[k]));  // A separate short loop pipelines better.
     std::uint32_t doubts = 0;
     for (std::size_t k = 0; k < count; ++k) {
       const double value = radii[k] * rng::cosine_of(words.angles[k]);

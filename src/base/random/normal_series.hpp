@@ -1,4 +1,5 @@
-// The two factors of Box and Muller's method, by series without branches. GPU kernels call these functions too.
+// Computes the radius and cosine terms of the Box-Muller transform with branch-free series. GPU kernels also call these
+// functions.
 #pragma once
 
 #include <array>
@@ -11,7 +12,8 @@ namespace concerto::rng {
 inline constexpr std::size_t kTerms = 10;
 using Series = std::array<double, kTerms>;
 
-/// Of atanh(x) / x and sin(x) / x, in powers of x^2. What is left out is below 3e-16 where they are used.
+/// The next two functions return the coefficients of atanh(x) / x and sin(x) / x in powers of x^2. The truncation error
+/// is below 3e-16 for the arguments used here.
 constexpr Series atanh_series() {
   Series series{};
   for (std::size_t k = 0; k < kTerms; ++k) series[k] = 1.0 / static_cast<double>(2 * k + 1);
@@ -29,18 +31,20 @@ constexpr Series sine_series() {
 #ifndef __CUDACC__
 #pragma GCC unroll 10
 #endif
-  for (std::size_t k = kTerms - 2; k > 0; k -= 2) {  // two terms a step: half as many wait for each other
+  for (std::size_t k = kTerms - 2; k > 0; k -= 2) {  // Two terms per step halve the dependency chain.
     sum = sum * (square * square) + (series[k - 1] * square + series[k - 2]);
   }
   return sum * x;
 }
 
-/// Exact below 2^52. Vector units before AVX-512 convert no unsigned numbers.
+/// Converts an integer below 2^52 to a double exactly. Bit operations are used because vector units before AVX-512
+/// cannot convert unsigned integers.
 [[gnu::always_inline]] constexpr double exactly(std::uint64_t number) noexcept {
   return std::bit_cast<double>(number | std::bit_cast<std::uint64_t>(0x1p52)) - 0x1p52;
 }
 
-/// -2 log u, with u = 2^e m, m within a factor sqrt(2) of 1, and log m = 2 atanh((m - 1) / (m + 1)).
+/// Returns -2 log u for the uniform value u = (word + 0.5) / 2^32. It splits u into 2^e m, with m within a factor of
+/// sqrt(2) of 1, and uses log m = 2 atanh((m - 1) / (m + 1)).
 [[gnu::always_inline]] constexpr double squared_radius_of(std::uint32_t word) noexcept {
   constexpr auto kOne = std::bit_cast<std::uint64_t>(1.0);
   constexpr auto kLowest = std::bit_cast<std::uint64_t>(std::numbers::sqrt2 / 2);
@@ -51,7 +55,7 @@ constexpr Series sine_series() {
   return (1023.0 - exactly(biased)) * (2.0 * std::numbers::ln2) - 4.0 * odd_series(kAtanhSeries, (m - 1.0) / (m + 1.0));
 }
 
-/// cos(2 pi v) = sin(2 pi (|v - 1/2| - 1/4)).
+/// Returns cos(2 pi v) for v = word / 2^32, computed as sin(2 pi (|v - 1/2| - 1/4)).
 [[gnu::always_inline]] constexpr double cosine_of(std::uint32_t word) noexcept {
   constexpr Series kSineSeries = sine_series();
   return odd_series(kSineSeries, 2.0 * std::numbers::pi * (__builtin_fabs(exactly(word) * 0x1p-32 - 0.5) - 0.25));

@@ -1,4 +1,4 @@
-// The rounds of Philox4x32-10, inline: compilers make vector code of a loop over counters.
+// The Philox4x32-10 random number generator. It is inline so that compilers can vectorize loops over counters.
 #pragma once
 
 #include <array>
@@ -31,17 +31,17 @@ inline constexpr int kRounds = 10;
   return counter;
 }
 
-/// Keeps the counters of normal_at apart from those of Random.
+/// A counter word that separates the random stream of `normal_at` from the streams of `Random`.
 inline constexpr std::uint32_t kNormalTag = 0x6e6f726dU;
 
-/// The words of normal_at for a pair of columns, two each.
+/// Returns the four random words that `normal_at` uses for a pair of columns, two for each column.
 [[gnu::always_inline]] constexpr std::array<std::uint32_t, 4> normal_block(std::uint64_t seed, std::uint32_t table,
                                                                            std::uint32_t row,
                                                                            std::uint32_t pair) noexcept {
   return philox_rounds({pair, row, table, kNormalTag}, seed);
 }
 
-/// Each bit of the result depends on every bit given. One to one.
+/// A bijective hash in which every output bit depends on every input bit.
 /// Source: the output function of SplitMix64 (Steele, Lea and Flood 2014).
 [[nodiscard]] constexpr std::uint64_t mix_bits(std::uint64_t bits) noexcept {
   bits += 0x9e3779b97f4a7c15U;
@@ -50,7 +50,8 @@ inline constexpr std::uint32_t kNormalTag = 0x6e6f726dU;
   return bits ^ (bits >> 31U);
 }
 
-/// Returns 16 bits for each of the four columns from `first` on, from which a positive start is made.
+/// Returns 16 random bits for each of the four columns starting at `first`. They are used to generate positive initial
+/// factors.
 [[nodiscard]] constexpr std::uint64_t positive_block(std::uint64_t seed, std::uint32_t row,
                                                      std::uint64_t first) noexcept {
   constexpr std::uint64_t kIncrement = 0x9e3779b97f4a7c15U;

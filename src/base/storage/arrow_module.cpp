@@ -15,8 +15,8 @@ namespace {
 
 constexpr const char* kModuleFile = "libconcerto_arrow.so";
 
-/// The directories of the wheel's shared engine and of the program. Then the one that the module was to be installed
-/// in.
+/// Returns the paths to try, in order: next to the wheel's engine library, relative to the program, and in the
+/// configured installation directory. CONCERTO_ARROW_MODULE overrides all of these.
 std::vector<std::filesystem::path> module_candidates() {
   if (const char* const chosen = std::getenv("CONCERTO_ARROW_MODULE"); chosen != nullptr && *chosen != '\0')
     return {chosen};

@@ -1,5 +1,5 @@
 // The interface of the optional module that contains Apache Arrow (src/arrow_module). The engine loads the module when
-// it first meets a Parquet file or an S3 address, and receives tables only through Arrow's C stream interface.
+// it first needs a Parquet file or an S3 address, and receives tables only through Arrow's C stream interface.
 #pragma once
 
 #include <cstddef>
@@ -17,7 +17,7 @@ namespace concerto::storage {
 
 enum class ParquetTypes : std::uint8_t {
   kFlat,
-  kNested,  ///< A file also gives its maps and lists of lists, and its durations as seconds.
+  kNested,  ///< Also reads maps, lists of lists and durations. Durations are converted to seconds.
   kAll,     ///< Like kNested, but durations keep their unit.
 };
 
@@ -39,14 +39,17 @@ class ParquetReader {
   [[nodiscard]] virtual std::vector<std::uint64_t> rows_of_groups() const = 0;
   /// Returns an empty string if the file has no such key.
   [[nodiscard]] virtual std::string metadata(const std::string& key) const = 0;
-  /// Must precede read(). Returns the rows of a stream's batches, which are fewer than `wanted` if there are lists.
+  /// Sets the batch size for reading `columns`, and must be called before `read`. Returns the number of rows per batch,
+  /// which may be less than `wanted` if there are list columns.
   virtual std::int64_t set_batch_rows(std::span<const std::size_t> columns, std::int64_t wanted) = 0;
-  /// Fills one ArrowArrayStream of `streams` for each column of some row groups, and must outlive them. Different
-  /// threads may read them. A column arrives as int64, float, double, microseconds or a string. A flat list arrives as
-  /// a large list of those, and a map or a list of lists as JSON text. Strings may also arrive as cells of fixed size
-  /// that each hold a std::string_view, or as a dictionary of such cells in which the code -1 is a null.
+  /// Creates one ArrowArrayStream in the array `streams` for each of `columns`, covering the row groups `groups`. This
+  /// reader must outlive the streams. Different threads may read different streams.
+  ///
+  /// A column arrives as int64, float, double, microseconds or strings. A flat list arrives as a large list of those
+  /// types, and a map or a list of lists arrives as JSON text. Strings may also arrive as fixed-size cells that each
+  /// hold a std::string_view, or as a dictionary of such cells in which the code -1 means null.
   virtual void read(std::span<const std::size_t> columns, const std::vector<int>& groups, void* streams) = 0;
-  /// Throws the Error behind a failure of a stream.
+  /// Throws the Error that caused a stream to fail.
   [[noreturn]] virtual void fail(const std::string& message) const = 0;
 };
 
@@ -88,10 +91,12 @@ class ArrowModule {
                                                                      const ParquetWriter::Metadata& metadata) = 0;
 };
 
-/// The module's only exported function, which returns an ArrowModule*. Raise its number when the interface changes.
+/// The name of the module's only exported function, which returns an `ArrowModule*`. Increment the number in the name
+/// when the interface changes.
 inline constexpr const char* kArrowModuleEntry = "concerto_arrow_module_5";
 
-/// Loads the module once. Throws Error{kUnsupported} at `where`, with what to install, if that fails.
+/// Loads the module on first use. If that fails, throws Error{kUnsupported} with the location `where` and installation
+/// instructions.
 [[nodiscard]] ArrowModule& arrow_module(const std::string& where);
 
 }  // namespace concerto::storage

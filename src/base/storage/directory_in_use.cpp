@@ -1,5 +1,5 @@
-// Locks on a directory leave no file behind. A change holds a flock. A run holds a record lock instead, because a flock
-// would keep its old model from being removed as abandoned.
+// Locks the directory itself, so that no lock file is left behind. A key change holds a flock. A run holds an fcntl
+// record lock instead, because a flock would prevent the run's old model from being removed as abandoned.
 #include "base/storage/directory_in_use.hpp"
 
 #include <cerrno>

@@ -1,4 +1,4 @@
-// Keeps a change of keys away from the directories that a run reads or will replace.
+// Prevents changing the encryption key of a directory that a run is reading or will replace.
 #pragma once
 
 #include <filesystem>
@@ -7,13 +7,13 @@
 
 namespace concerto::storage {
 
-/// A lock on a directory itself, which ends with this object or its process. It has no effect on a directory that is
-/// missing or remote, or on a file system without locks.
+/// A lock on a directory, released when this object is destroyed or its process exits. It has no effect on a directory
+/// that is missing or remote, or on a file system without locks.
 class DirectoryInUse {
  public:
-  /// Any number of runs may do this. It waits a few seconds at most for a change to end.
+  /// Takes a shared lock for a run. If a key change is in progress, waits at most a few seconds for it to finish.
   [[nodiscard]] static DirectoryInUse by_run(const std::filesystem::path& directory);
-  /// Returns nothing while a run or another change uses the directory.
+  /// Takes an exclusive lock for a key change. Returns nothing if a run or another key change is using the directory.
   [[nodiscard]] static std::optional<DirectoryInUse> exclusively(const std::filesystem::path& directory);
 
   ~DirectoryInUse();

@@ -1,4 +1,4 @@
-// What a thread knows about the store. One recursive listing answers all questions about a tree.
+// Implements the per-thread cache of object store listings. One recursive listing answers all queries about a tree.
 #include "base/storage/listing_cache.hpp"
 
 #include <algorithm>
@@ -52,9 +52,9 @@ class OpenObjects {
 };
 
 struct Listings {
-  std::map<std::string, Entry> entries;  ///< by address, which ends in a slash for a directory
-  std::set<std::string> trees;           ///< the prefixes that were listed recursively
-  std::set<std::string> folders;         ///< the prefixes of which one level was listed
+  std::map<std::string, Entry> entries;  ///< Keyed by address. A directory's address ends in a slash.
+  std::set<std::string> trees;           ///< The prefixes that were listed recursively.
+  std::set<std::string> folders;         ///< The prefixes that were listed one level deep.
   std::shared_ptr<OpenObjects> opened = std::make_shared<OpenObjects>();
 
   [[nodiscard]] bool has_tree_around(const std::string& address) const {
@@ -69,7 +69,8 @@ struct Listings {
     return first != entries.end() && first->first.starts_with(prefix);
   }
 
-  /// Returns nothing if only a request can tell.
+  /// Returns the cached entry, which has the kind `kNone` if the object is known to be absent. Returns nothing if the
+  /// cache cannot tell.
   [[nodiscard]] std::optional<Entry> find(const std::string& address) const {
     if (const auto found = entries.find(address); found != entries.end()) return found->second;
     const bool is_absent = has_tree_around(address) || folders.contains(address.substr(0, address.rfind('/') + 1));
@@ -84,7 +85,7 @@ struct Listings {
       with_retries(prefix, [&](ObjectStore& store) { page = store.list(prefix, is_recursive, page.next); });
       for (const Entry& entry : page.entries) listed[prefix + entry.name] = entry;
     } while (!page.next.empty() && (needs_all_pages || listed.empty()));
-    // A table that was rewritten between two listings must not have the parts of both.
+    // Drop the older entries, so that a table rewritten between two listings does not show files of both versions.
     if (page.next.empty()) {
       const std::string end = prefix.substr(0, prefix.size() - 1) + static_cast<char>('/' + 1);
       entries.erase(entries.lower_bound(prefix), entries.lower_bound(end));
@@ -98,7 +99,7 @@ struct Listings {
 
 struct PinnedTable {
   const void* owner = nullptr;
-  std::vector<Entry> files;  ///< named by their addresses
+  std::vector<Entry> files;  ///< The name of each entry is its full address.
   std::map<std::string, std::size_t> places;
   std::shared_ptr<OpenObjects> opened;
 
@@ -123,7 +124,8 @@ std::mutex pins_mutex;
 PinnedTables pinned_tables;
 // NOLINTEND(*-non-const-global-variables)
 
-/// A thread without a cache may be working for any of the others, so all their pins apply to it.
+/// Returns the pinned tables that contain `address` and apply to this thread. A thread with a cache sees only its own
+/// pins. A thread without one may be working for any other thread, so it sees all pins.
 PinnedTables tables_with(const std::string& address) {
   [[maybe_unused]] static const int survives_fork =
       pthread_atfork([] { pins_mutex.lock(); }, [] { pins_mutex.unlock(); },

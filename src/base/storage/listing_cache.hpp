@@ -1,4 +1,4 @@
-// Looking at objects without asking the store the same question twice.
+// Caches object store listings and metadata to avoid repeated requests.
 #pragma once
 
 #include <filesystem>
@@ -11,9 +11,9 @@
 
 namespace concerto::storage {
 
-/// While one exists, this thread remembers listings and the beginnings of objects. It forgets them when it writes, or
-/// when it meets an object that differs from its listing. Code that waits for a change must not run within one. They
-/// may be nested, and have no effect on local paths.
+/// While an instance exists, this thread caches listings and the first bytes of objects. The cache is cleared when the
+/// thread writes, or opens an object that differs from its listing. Do not poll for a change while an instance exists.
+/// Instances may be nested, and have no effect on local paths.
 class ListingCache {
  public:
   ListingCache();
@@ -25,18 +25,19 @@ class ListingCache {
   bool is_outermost_;
 };
 
-/// Makes this thread ask the store again.
+/// Clears this thread's cache, so that later calls query the store again.
 void forget_listings();
 
-/// Declares the files of a table, in the order in which they will be read. Until this thread's ListingCache ends, any
-/// thread that opens one of them gets the listed version or an error, and the next few are fetched ahead.
+/// Pins the files of a table to their listed versions. Pass them in the order in which they will be read. Until this
+/// thread's `ListingCache` is destroyed, opening one of them gives the listed version or an error, and prefetches the
+/// next few. This also applies to other threads, unless they have their own cache.
 void pin_objects(std::span<const std::filesystem::path> files);
-/// Opens objects concurrently, for this thread's ListingCache.
+/// Opens objects concurrently, and keeps them in this thread's `ListingCache`.
 void open_ahead(std::span<const std::filesystem::path> files);
 
-// The rest are the remote halves of the functions in storage.hpp.
+// The remaining functions implement those of storage.hpp for remote paths.
 
-/// Unlike `remote_status`, this does not look for a directory.
+/// Returns the status of a single object. Unlike `remote_status`, this does not look for a directory.
 [[nodiscard]] Entry object_status(const std::string& address);
 /// An address that is the prefix of other objects counts as a directory.
 [[nodiscard]] Entry remote_status(const std::string& address);

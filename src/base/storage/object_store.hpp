@@ -18,7 +18,7 @@ namespace concerto::storage {
 enum class Kind : std::uint8_t { kNone, kFile, kDirectory, kOther };
 
 struct Entry {
-  std::string name;  ///< relative to the directory that was listed
+  std::string name;  ///< The path relative to the directory that was listed.
   Kind kind = Kind::kNone;
   std::uint64_t size = 0;
   std::int64_t modified_ns = 0;
@@ -29,11 +29,11 @@ class Readable {
  public:
   virtual ~Readable() = default;
   [[nodiscard]] virtual std::uint64_t size() const = 0;
-  /// Fills `bytes`. Throws Error{kCorrupt} if the content ends before.
+  /// Fills `bytes` from `offset`. Throws Error{kCorrupt} if the content is too short.
   virtual void read_at(std::uint64_t offset, std::span<std::byte> bytes) const = 0;
 };
 
-/// The object appears whole when `finish` returns. Without that call, the store stays unchanged.
+/// Writes one object, which appears atomically when `finish` returns. Without that call, the store stays unchanged.
 class Upload {
  public:
   virtual ~Upload() = default;
@@ -41,7 +41,7 @@ class Upload {
   virtual void finish() = 0;
 };
 
-/// A failure after which the request should be repeated. It may have taken effect all the same.
+/// A failure after which the request should be retried. The failed request may still have taken effect.
 class TemporaryError : public Error {
  public:
   using Error::Error;
@@ -49,7 +49,7 @@ class TemporaryError : public Error {
 
 struct ListingPage {
   std::vector<Entry> entries;  ///< The name of a directory ends in a slash.
-  std::string next{};          ///< Names the next page, if there is one.
+  std::string next{};          ///< The token for the next page, or empty if this is the last page.
 };
 
 struct StoreLimits {
@@ -63,21 +63,22 @@ class ObjectStore {
  public:
   virtual ~ObjectStore() = default;
   [[nodiscard]] virtual StoreLimits limits() const { return {}; }
-  /// Fills as much of `bytes` as the object has from `offset` on. The kind is kNone if there is no such object, and may
-  /// be kNone if `offset` lies beyond its end.
+  /// Reads from `offset` until `bytes` is full or the object ends, and returns the object's metadata. The returned kind
+  /// is `kNone` if there is no such object, and may be `kNone` if `offset` is beyond its end.
   [[nodiscard]] virtual Entry get(const std::string& address, std::uint64_t offset, std::span<std::byte> bytes) = 0;
-  /// Lists what begins with `prefix`, which ends in a slash.
+  /// Lists one page of the objects under `prefix`, which must end in a slash. `page` is empty for the first page.
   [[nodiscard]] virtual ListingPage list(const std::string& prefix, bool is_recursive, const std::string& page) = 0;
-  /// Returns false if `expected_tag` is given and the object has another. An empty tag expects no object. Some stores
-  /// ignore the tag, refuse one that matches, or throw Error{kUnsupported} (see write_claim.hpp).
+  /// Writes an object. If `expected_tag` is given and the object's ETag differs, returns false instead. An empty tag
+  /// requires that the object does not exist. Some stores ignore the condition, reject a matching tag, or throw
+  /// Error{kUnsupported} (see write_claim.hpp).
   virtual bool put(const std::string& address, std::string_view content,
                    const std::optional<std::string>& expected_tag) = 0;
-  /// The object does not have to exist.
+  /// Removes an object if it exists.
   virtual void remove(const std::string& address) = 0;
 
-  /// Starts an upload in parts, and returns its id.
+  /// Starts a multipart upload, and returns its id.
   [[nodiscard]] virtual std::string begin_upload(const std::string& address) = 0;
-  /// Parts are numbered from 1. Returns the part's tag.
+  /// Uploads one part, and returns its ETag. Parts are numbered from 1.
   virtual std::string put_part(const std::string& address, const std::string& upload, std::size_t number,
                                std::string_view content) = 0;
   virtual void finish_upload(const std::string& address, const std::string& upload,

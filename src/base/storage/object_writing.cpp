@@ -1,4 +1,4 @@
-// Uploads in equal parts, and conditional writes.
+// Implements multipart uploads and conditional writes.
 #include "base/storage/object_writing.hpp"
 
 #include <algorithm>
@@ -21,7 +21,7 @@
 namespace concerto::storage {
 namespace {
 
-/// A nameless temporary file that collects a part which is too large for memory.
+/// An unlinked temporary file that buffers a part that is too large for memory.
 class PartFile {
  public:
   explicit PartFile(std::size_t capacity) : capacity_(capacity) {
@@ -39,7 +39,7 @@ class PartFile {
   PartFile(const PartFile&) = delete;
   PartFile& operator=(const PartFile&) = delete;
 
-  /// Returns false if there is no room on the disk, or no file.
+  /// Returns false if the disk is full or the file could not be created.
   [[nodiscard]] bool write_at(std::size_t offset, std::string_view bytes) const {
     return mapping_ != MAP_FAILED &&
            std::cmp_equal(::pwrite(descriptor_, bytes.data(), bytes.size(), static_cast<off_t>(offset)), bytes.size());
@@ -52,8 +52,9 @@ class PartFile {
   void* mapping_ = MAP_FAILED;
 };
 
-/// All parts but the last are equally large, as R2 requires. An object of unknown size therefore gets parts that
-/// suffice for 5 TiB, unless it ends within the first of them, or there is no room for such a part in a temporary file.
+/// A multipart upload in which all parts but the last have the same size, as Cloudflare R2 requires. An object of
+/// unknown size therefore uses parts large enough for 5 TiB. It falls back to small parts if it ends within the first
+/// large part, or if the temporary file has no room for that part.
 class PartUpload final : public Upload {
  public:
   PartUpload(std::string address, std::optional<std::uint64_t> most_bytes)
@@ -100,7 +101,7 @@ class PartUpload final : public Upload {
   }
 
  private:
-  /// Moves the waiting bytes to the file or to the store.
+  /// Moves `waiting_` to the temporary file or sends it to the store.
   void pass_on(bool is_last) {
     const bool ends_in_first_part = is_last && tags_.empty();
     if (uses_file_ && !ends_in_first_part && !file_) file_ = std::make_unique<PartFile>(part_bytes_);
@@ -133,10 +134,11 @@ class PartUpload final : public Upload {
   std::vector<std::string> tags_;
   std::unique_ptr<PartFile> file_;
   std::size_t in_file_ = 0;
-  std::string waiting_;  ///< These bytes follow those in the file.
+  std::string waiting_;  ///< Buffered bytes that follow those in the temporary file.
 };
 
-/// Returns false if the object no longer has this tag, and was certainly not written.
+/// Writes the object if its ETag is still `tag`. Returns false if the tag has changed and the write certainly had no
+/// effect.
 bool put_if_unchanged(const std::string& address, const std::string& content, const std::string& tag) {
   WriteClaim claim(address, tag);
   bool is_stored = false;
@@ -155,7 +157,7 @@ bool put_if_unchanged(const std::string& address, const std::string& content, co
     }
   });
   if (is_stored || !may_be_stored) return is_stored;
-  // An attempt whose answer was lost may itself be the change. Applying it twice could undo a later one.
+  // An attempt whose response was lost may itself have changed the tag. Writing again could undo a later change.
   if (is_file(address) && read_file(address) == content) return true;
   throw Error(
       ErrorCode::kIo,
@@ -192,7 +194,7 @@ void finish_parts(const std::string& address, const std::string& upload, std::sp
   const std::string tag_before = RemoteObject(address, 1).entry().tag;
   try {
     with_retries(address, [&](ObjectStore& store) { store.finish_upload(address, upload, tags); });
-  } catch (const Error&) {  // If the first answer was lost, the store no longer knows the upload.
+  } catch (const Error&) {  // A retry fails if an earlier attempt succeeded but its response was lost.
     const Entry now = RemoteObject(address, 1).entry();
     if (now.size != bytes || now.tag == tag_before) throw;
   }

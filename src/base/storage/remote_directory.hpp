@@ -1,7 +1,7 @@
-// Directories in an object store that are replaced as a whole, although a store can only replace single objects.
+// Replaces directories in an object store atomically, although the store can only replace single objects.
 //
-//   DIRECTORY/concerto.pointer      the prefix that has the files, and on a second line the prefix before it
-//   DIRECTORY/data-SECONDS-RANDOM/  the files of one writer, which never change
+//   DIRECTORY/concerto.pointer      two lines: the current prefix and the previous prefix
+//   DIRECTORY/data-SECONDS-RANDOM/  a prefix that holds the files of one writer, which never change
 //
 // A writer uploads to a new prefix and then replaces the pointer, so the pointer always names complete files. Writers
 // replace the pointer only if it is unchanged since their last check. A prefix is removed only if it can no longer
@@ -23,20 +23,23 @@
 
 namespace concerto::storage {
 
-/// The prefix that the directory's pointer names, or the directory itself if it has no pointer. It also follows the
-/// pointer of a directory that was copied to a local disk. Throws Error{kCorrupt} for a damaged pointer.
+/// Returns the prefix that the directory's pointer names, or the directory itself if it has no pointer. This also works
+/// for a directory that was copied to a local disk. If a local directory is missing during a replacement, returns its
+/// old version (see `set_aside_for`). Throws Error{kCorrupt} if the pointer is damaged.
 [[nodiscard]] std::filesystem::path contents_of(const std::filesystem::path& directory);
 
-/// Changes whenever the directory's file `name` is replaced. FileIdentity{} if there is no such file.
+/// Returns a value that changes whenever the directory's file `name` is replaced, or `FileIdentity{}` if there is no
+/// such file.
 [[nodiscard]] FileIdentity identity_in(const std::filesystem::path& directory, std::string_view name);
 
-/// Why a remote directory may not be replaced by one with these files, of which the first is always present. Empty if
-/// it may be.
+/// Returns the reason why a remote directory must not be replaced, or an empty string if it may be. `names` lists the
+/// files that a directory of the expected kind can contain. The first name is the file that it always contains.
 [[nodiscard]] std::string why_not_replaceable(const std::filesystem::path& directory,
                                               std::span<const std::string_view> names);
 
-/// Makes the files of `source`, which may be remote too, the contents of the remote `directory`. After the upload,
-/// `check` may throw an Error to call this off. No other writer comes between its last call and the switch.
+/// Uploads the files of `source`, which may also be remote, and makes them the contents of the remote `directory`.
+/// `check` is called after the upload, and may throw an Error to cancel. No other writer can publish between the last
+/// call of `check` and the switch of the pointer.
 void publish_directory(const std::filesystem::path& source, const std::filesystem::path& directory,
                        const std::function<void()>& check = {}, const WallClock& now = std::chrono::system_clock::now);
 
@@ -44,32 +47,34 @@ void publish_directory(const std::filesystem::path& source, const std::filesyste
 /// then includes them.
 [[nodiscard]] std::filesystem::path reserve_prefix(const std::filesystem::path& source,
                                                    const std::filesystem::path& directory);
-/// Removes that prefix, unless it may have been published.
+/// Removes the prefix that `reserve_prefix` reserved for `source`, unless it may have been published.
 void release_prefix(const std::filesystem::path& source);
 
 /// Whether the directory has a pointer.
 [[nodiscard]] bool is_published(const std::filesystem::path& directory);
-/// Removes the published contents, or the files called `names`, but no upload that may still be under way. `check` is
-/// called once the pointer is gone. If it throws an Error, the pointer is put back.
+/// Removes the published contents and any files listed in `names`, but spares uploads that may still be in progress.
+/// `check` is called after the pointer has been removed. If it throws an Error, the pointer is restored.
 void withdraw_directory(const std::filesystem::path& directory, std::span<const std::string_view> names,
                         const std::function<void()>& check);
 
-/// Makes a new local directory for output that could not be uploaded. No later run removes it.
+/// Creates a local directory for output that could not be uploaded to `directory`. Later runs never remove it.
 [[nodiscard]] std::filesystem::path folder_to_keep(const std::filesystem::path& directory);
-/// Moves a staged directory to such a folder, and returns where it is now.
+/// Moves `staged` to a new directory made by `folder_to_keep`. Returns the new path, or `staged` if the move failed.
 [[nodiscard]] std::filesystem::path keep_staged(const std::filesystem::path& staged,
                                                 const std::filesystem::path& directory);
 
-/// Whether this is the name of the pointer, of a prefix or of the folder of claims.
+/// Returns whether `name` is the pointer, a data prefix or the claims folder (see write_claim.hpp).
 [[nodiscard]] bool is_published_name(std::string_view name);
 
-/// Removes the pointer and the prefixes that `publish_directory` wrote, and files called `names` beside them.
+/// Removes the pointer, all prefixes that `publish_directory` wrote, and any files in `directory` listed in `names`.
 void unpublish_directory(const std::filesystem::path& directory, std::span<const std::string_view> names);
 
-/// Makes `directory` stand for `contents`, which lies below the same parent, without copying.
+/// Writes a pointer that makes `directory` refer to `contents`, without copying. `contents` must be under the parent of
+/// `directory`.
 void link_directory(const std::filesystem::path& contents, const std::filesystem::path& directory);
 
-/// Removes a local or remote directory, and the contents that it stands for. A remote one disappears in one step.
+/// Removes a local or remote directory. A remote directory disappears atomically, and the contents that its pointer
+/// refers to are removed too.
 void remove_directory(const std::filesystem::path& directory);
 
 }  // namespace concerto::storage

@@ -1,4 +1,4 @@
-// Reading one version of an object.
+// Reads a remote object, and ensures that all reads see the same version of it.
 #pragma once
 
 #include <string>
@@ -14,13 +14,13 @@ class RemoteObject final : public Readable {
   /// A longer read is divided into concurrent requests.
   static constexpr std::size_t kMostBytesOfOneRequest = std::size_t{12} << 20U;
 
-  /// One request finds out whether the object exists, and fetches its first `head_bytes`, which are kept.
+  /// Makes one request, which checks whether the object exists and caches its first `head_bytes` bytes.
   explicit RemoteObject(std::string address, std::size_t head_bytes = kUsualHeadBytes);
 
   [[nodiscard]] const Entry& entry() const noexcept { return entry_; }
   [[nodiscard]] std::size_t kept_bytes() const noexcept { return head_.size(); }
   [[nodiscard]] std::uint64_t size() const override { return entry_.size; }
-  /// Throws `replaced_while_read` rather than return bytes of another version.
+  /// Throws the error from `replaced_while_read` if the store returns a different version of the object.
   void read_at(std::uint64_t offset, std::span<std::byte> bytes) const override;
 
  private:

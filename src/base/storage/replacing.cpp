@@ -1,4 +1,4 @@
-// Permissions and renames (see replacing.hpp).
+// Copies permissions and swaps directories (see replacing.hpp).
 #include "base/storage/replacing.hpp"
 
 #include <algorithm>
@@ -23,7 +23,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-/// Where a link leads, even if nothing is there at the moment.
+/// Returns the target of `directory` if it is a symbolic link, even a dangling one, and otherwise the directory itself.
 fs::path place_of_directory(const fs::path& directory) {
   const fs::path place = normal(directory);
   std::error_code not_a_link;
@@ -35,7 +35,7 @@ std::string prefix_of_set_aside(const fs::path& directory) {
   return "." + directory.filename().string() + ".concerto-old-";
 }
 
-/// The newest comes first.
+/// Returns all versions of `directory` that were moved aside, newest first.
 std::vector<fs::path> all_set_aside(const fs::path& directory) {
   const std::string prefix = prefix_of_set_aside(directory);
   std::vector<fs::path> found;
@@ -90,7 +90,7 @@ void exchange_directories(const fs::path& from, const fs::path& to) {
   if (errno != EINVAL && errno != ENOSYS && errno != ENOTSUP) throw io_error("move into place", to.string());
   const fs::path aside = to.parent_path() / (prefix_of_set_aside(to) + std::to_string(::getpid()));
   std::error_code ignored;
-  fs::remove_all(aside, ignored);  // Process numbers repeat in containers.
+  fs::remove_all(aside, ignored);  // The name may exist already, because process ids repeat in containers.
   if (::rename(to.c_str(), aside.c_str()) != 0) throw io_error("move aside", to.string());
   if (::rename(from.c_str(), to.c_str()) != 0) {
     const int reason = errno;
@@ -98,7 +98,7 @@ void exchange_directories(const fs::path& from, const fs::path& to) {
     errno = reason;
     throw io_error("move into place", to.string());
   }
-  (void)::rename(aside.c_str(), from.c_str());  // Otherwise the next run removes it.
+  (void)::rename(aside.c_str(), from.c_str());  // If this fails, the next run removes the old directory.
 }
 
 std::optional<fs::path> set_aside_for(const fs::path& directory) {

@@ -1,4 +1,4 @@
-// What it takes to replace a local file or directory without its readers noticing.
+// Helpers for replacing a local file or directory without disturbing its readers.
 #pragma once
 
 #include <filesystem>
@@ -6,22 +6,24 @@
 
 namespace concerto::storage {
 
-/// Gives `made` the owner, group, mode and access list of `old`, as far as this process may. Without that group, it
-/// keeps its own mode, so that no other group gains access. The owner can always write. Does nothing if `old` is
-/// missing.
+/// Copies the owner, group, mode and access control lists of `old` to `made`, as far as this process is permitted. If
+/// the group cannot be set, `made` keeps its own mode, so that no other group gains access. The owner can always write.
+/// Does nothing if `old` is missing.
 void inherit_access(const std::filesystem::path& old, const std::filesystem::path& made) noexcept;
-/// The same for a directory and its files. A file with a new name takes after any old file.
+/// Applies `inherit_access` to the directory `made` and its files. A file with no counterpart in `old` inherits from an
+/// arbitrary file in `old`.
 void inherit_access_of_directory(const std::filesystem::path& old, const std::filesystem::path& made);
 
-/// Puts the directory `from` in the place of `to`, which then has the name `from`. Where the file system cannot
-/// exchange them, as on NFS, `to` is first set aside under a hidden name. Throws Error{kIo} if nothing was replaced.
+/// Swaps the directories `from` and `to`. If the file system cannot swap them atomically, as on NFS, `to` is first
+/// moved aside under a hidden name. Throws Error{kIo} if `to` was not replaced.
 void exchange_directories(const std::filesystem::path& from, const std::filesystem::path& to);
-/// The old directory, if `directory` is missing because such an exchange is under way or was killed.
+/// If `directory` is missing because `exchange_directories` is running or was interrupted, returns the path of the old
+/// directory that was moved aside.
 [[nodiscard]] std::optional<std::filesystem::path> set_aside_for(const std::filesystem::path& directory);
-/// Undoes or completes exchanges that were killed. Call it only when none is under way.
+/// Undoes or completes interrupted calls of `exchange_directories`. Call this only when no exchange is in progress.
 void settle_exchanges(const std::filesystem::path& directory);
 
-/// TARGET.unpublished, or TARGET.unpublished-2 and so on if that exists.
+/// Returns the first unused path among TARGET.unpublished, TARGET.unpublished-2 and so on.
 [[nodiscard]] std::filesystem::path unpublished_place(const std::filesystem::path& target);
 
 }  // namespace concerto::storage

@@ -29,7 +29,7 @@ std::atomic<RetryClock::time_point> outage_until{RetryClock::time_point::min()};
 thread_local std::atomic<bool>* patience_lasts = nullptr;
 // NOLINTEND(*-non-const-global-variables)
 
-/// The random part keeps throttled writers from returning together.
+/// Returns an exponential backoff with random jitter, which keeps throttled writers from retrying at the same time.
 std::chrono::milliseconds pause_before_retry(unsigned failures, bool is_patient) {
   const unsigned least = 50U << std::min(failures, is_patient ? 6U : 4U);
   return std::chrono::milliseconds(least + std::random_device()() % least);

@@ -16,16 +16,16 @@ class RefusedForNow final : public TemporaryError {
   using TemporaryError::TemporaryError;
 };
 
-/// `address` is the place of the error if S3 support is not installed.
+/// Returns the S3 store, or the substitute set by a test. If S3 support is not installed, the error names `address`.
 [[nodiscard]] ObjectStore& object_store(const std::string& address);
 /// Lets tests answer all s3:// addresses with their own store, without pauses between retries. Null restores S3.
 void substitute_object_store(ObjectStore* store) noexcept;
 
-/// Repeats `request` for 10 seconds while it throws TemporaryError.
+/// Calls `request`, and retries it for up to 10 seconds if it throws `TemporaryError`. `Patience` extends this time.
 void with_retries(const std::string& address, const std::function<void(ObjectStore&)>& request);
 
-/// While this exists, the requests of this thread are retried for 10 minutes, because finished work depends on them.
-/// Once one of them has failed for that long, the others get the usual time.
+/// While an instance exists, this thread's requests are retried for 10 minutes. Use it when a failure would lose
+/// finished work. After one request has used up that time, later requests get the usual 10 seconds.
 class Patience {
  public:
   Patience() noexcept;
@@ -37,7 +37,8 @@ class Patience {
   std::atomic<bool> lasts_ = true;
 };
 
-/// Calls `task` for each number below `count`, on as many threads as suit the store. They share the caller's Patience.
+/// Calls `task` for each number below `count`, on as many threads as the store allows concurrent requests. The threads
+/// share the caller's `Patience`.
 void concurrently(const std::string& address, std::size_t count, const std::function<void(std::size_t)>& task);
 
 /// Runs a clean-up whose failure must not hide the caller's result.

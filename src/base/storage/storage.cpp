@@ -17,7 +17,8 @@
 namespace concerto::storage {
 namespace {
 
-/// The length of "SCHEME://", or 0. Python's pathlib and Hadoop also write well-known schemes with one slash.
+/// Returns the length of the "SCHEME://" prefix, or 0 if there is none. Well-known schemes are also recognized with a
+/// single slash, as Python's pathlib and Hadoop write them.
 std::size_t scheme_length(std::string_view path) noexcept {
   constexpr std::string_view kLetters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789+-";
   constexpr std::array<std::string_view, 12> kWellKnown = {"abfs", "abfss", "dbfs", "file", "gs",   "hdfs",

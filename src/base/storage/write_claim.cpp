@@ -13,11 +13,11 @@
 namespace concerto::storage {
 namespace {
 
-/// The difference between these two is how long a write may take to arrive.
+/// The gap between the next two limits is the time that a write may take to reach the store.
 constexpr std::chrono::seconds kWriteBeginsWithin{30};
 constexpr std::chrono::seconds kClaimExpiresAfter{120};
 
-/// A claim that cannot be removed expires.
+/// Removes a claim. Errors are ignored, because the claim expires anyway.
 void remove_claim(const std::string& claim) noexcept {
   ignoring_errors([&] { with_retries(claim, [&](ObjectStore& store) { store.remove(claim); }); });
 }
@@ -55,8 +55,9 @@ bool WriteClaim::permits_write(ObjectStore& store) {
   return true;
 }
 
-/// A store may support only one of the two conditions, or enforce them only for an object that exists. Both are always
-/// tested, because all writers must agree on whether they need claims.
+/// Tests both kinds of conditional write: create if absent, and replace if the tag matches. A store may support only
+/// one, or enforce them only for an existing object. Both are always tested, because all writers must agree on whether
+/// claims are needed.
 void WriteClaim::test_conditions() {
   const auto is_accepted = [&](const std::optional<std::string>& tag) {
     bool is_stored = false;
@@ -70,8 +71,8 @@ void WriteClaim::test_conditions() {
     return is_stored;
   };
   const auto own_tag = [&] { return RemoteObject(own_, 1).entry().tag; };
-  // If an answer is lost, the retry is refused although the first attempt has changed the object. A single refusal may
-  // also be a passing conflict.
+  // If a response is lost, the retry is rejected although the first attempt changed the object, so also check the tag.
+  // Try several times, because a single rejection may be a transient conflict.
   const auto accepts_matching = [&](const std::string& tag) {
     constexpr int kAttempts = 3;
     for (int attempt = 0; attempt < kAttempts; ++attempt) {
@@ -82,7 +83,7 @@ void WriteClaim::test_conditions() {
   const bool creates = accepts_matching("");
   if (!creates) is_accepted(std::nullopt);
   const std::string tag = own_tag();
-  const bool replaces = tag.empty() || accepts_matching(tag);  // A claim cannot replace a condition without tags.
+  const bool replaces = tag.empty() || accepts_matching(tag);  // Claims would not help on a store that has no tags.
   sends_condition_ = expected_tag_.empty() ? creates : replaces;
   is_needed_ = !creates || !replaces || is_accepted(std::string(32, '0')) || is_accepted("");
   if (!is_needed_) remove_claim(own_);
@@ -109,7 +110,7 @@ void WriteClaim::take(ObjectStore& store) {
   throw RefusedForNow(ErrorCode::kIo, "another writer is changing the object; try again later", address_);
 }
 
-/// The name is not used again, because a removal that was repeated may arrive late.
+/// Removes the claim and switches to a new name, because a retried removal of the old name may arrive late.
 void WriteClaim::release() {
   remove_claim(own_);
   released_.insert(own_);

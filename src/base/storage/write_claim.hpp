@@ -1,9 +1,10 @@
-// Makes writers take turns on a store whose conditional writes do not work.
+// Provides mutual exclusion between writers on an object store whose conditional writes do not work.
 //
-//   DIRECTORY/.claims/RANDOM  an empty object for each writer that wants to change an object in DIRECTORY
+//   DIRECTORY/.claims/RANDOM  a claim: an empty object for each writer that wants to change an object in DIRECTORY
 //
-// A writer stores its claim and then lists all claims, so of two writers, at least one sees the other. That one removes
-// its own claim and tries again after a random pause. The claim of a killed writer expires by the store's clock.
+// A writer stores its claim and then lists all claims, so at least one of two concurrent writers sees the other. A
+// writer that sees another claim removes its own and retries after a random pause. The claim of a killed writer
+// expires, as measured by the store's clock.
 #pragma once
 
 #include <chrono>
@@ -25,20 +26,22 @@ using WallClock = std::function<std::chrono::system_clock::time_point()>;
 /// Guards one write to `address`, which must only happen while the object has `expected_tag`.
 class WriteClaim {
  public:
-  /// Tests whether the store enforces that condition itself.
+  /// Tests whether the store enforces conditional writes itself, in which case no claim is needed.
   WriteClaim(std::string address, std::string expected_tag, WallClock now = std::chrono::system_clock::now);
   ~WriteClaim();
   WriteClaim(const WriteClaim&) = delete;
   WriteClaim& operator=(const WriteClaim&) = delete;
 
-  /// Call this immediately before each attempt to write. If the store needs a claim, this takes it, and returns false
-  /// if the object has another tag. Throws RefusedForNow while another writer has a claim.
+  /// Call this immediately before each attempt to write. If the store needs a claim, this acquires the claim and
+  /// returns whether the object still has the expected tag. Otherwise it returns true. Throws `RefusedForNow` while
+  /// another writer holds a claim.
   [[nodiscard]] bool permits_write(ObjectStore& store);
-  /// The condition to send with the write. There is none if the store refuses even one that matches.
+  /// Returns the expected tag to send with the write, or nothing if the store rejects even a matching tag.
   [[nodiscard]] std::optional<std::string> condition() const {
     return sends_condition_ ? std::optional(expected_tag_) : std::nullopt;
   }
-  /// Call this if the write got no answer. It may still arrive, so nobody may write until the claim has expired.
+  /// Abandons the claim without removing it. Call this if the write got no response. The write may still arrive, so all
+  /// writers must wait until the claim expires.
   void leave_to_expire() { choose_new_name(); }
 
  private:
@@ -52,7 +55,7 @@ class WriteClaim {
   WallClock now_;
   std::string folder_;
   std::string own_;
-  std::set<std::string> released_;  ///< A listing may show these claims for a while after their removal.
+  std::set<std::string> released_;  ///< Released claims, which listings may still show for a while.
   bool is_needed_ = false;
   bool sends_condition_ = true;
   std::optional<Patience> patience_;  ///< Retries must outlast the claim of a killed writer.
