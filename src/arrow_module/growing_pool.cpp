@@ -1,4 +1,4 @@
-// Rounds sizes up, so that most reallocations have nothing to do.
+// A memory pool that rounds allocation sizes up, so that most reallocations have nothing to do.
 #include "arrow_module/growing_pool.hpp"
 
 #include <bit>
@@ -7,7 +7,7 @@
 namespace concerto::arrow_module {
 namespace {
 
-/// Keeps the three highest bits, so that at most a quarter is added.
+/// Rounds `size` up to three significant bits, which adds at most 25%.
 std::int64_t capacity_for(std::int64_t size) {
   constexpr std::int64_t kLargest = std::int64_t{1} << 60U;
   if (size < 8 || size > kLargest) return size;

@@ -5,8 +5,8 @@
 
 namespace concerto::arrow_module {
 
-/// Uses the system's allocator, but lets a buffer grow in small steps without being copied each time. Arrow extends its
-/// read buffer by one page at a time if the pages of a column are shorter than 16 kB.
+/// Returns a pool that uses the system allocator, but lets a buffer grow in small steps without being copied each time.
+/// Arrow extends its read buffer one page at a time if the pages of a column are smaller than 16 kB.
 [[nodiscard]] arrow::MemoryPool* growing_pool();
 
 }  // namespace concerto::arrow_module

@@ -1,4 +1,5 @@
-// Reads chosen columns of a Parquet file page by page, so that memory does not depend on the size of its row groups.
+// Reads selected columns of a Parquet file page by page, so that memory use does not depend on the size of its row
+// groups.
 #include <algorithm>
 #include <array>
 #include <exception>
@@ -35,7 +36,8 @@ bool is_remote(const std::string& name) {
   return name.starts_with("s3://") || name.starts_with("s3a://");
 }
 
-/// Arrow reads short pages one by one, which would take a request each. Each column that is read needs a window.
+/// Serves short reads of a remote file from prefetched windows. Arrow reads small pages one by one, which would
+/// otherwise cost a request each. There are several windows, because each column being read needs its own.
 class ReadAhead final : public storage::Readable {
  public:
   explicit ReadAhead(std::shared_ptr<const storage::Readable> file) : file_(std::move(file)) {}
@@ -68,7 +70,8 @@ class ReadAhead final : public storage::Readable {
   mutable std::size_t refills_ = 0;
 };
 
-/// Lets Arrow read one of the engine's files, and keeps that file's error. Arrow lets one thread read at a time.
+/// Adapts a `storage::Readable` to Arrow's file interface, and saves any exception so that it can be rethrown later.
+/// Arrow lets only one thread read at a time.
 class FileAdapter final : public arrow::io::RandomAccessFile {
  public:
   explicit FileAdapter(std::shared_ptr<const storage::Readable> file) : file_(std::move(file)) {}
@@ -109,11 +112,12 @@ class FileAdapter final : public arrow::io::RandomAccessFile {
  private:
   std::shared_ptr<const storage::Readable> file_;
   std::int64_t position_ = 0;
-  mutable std::mutex mutex_;  // guards the next
+  mutable std::mutex mutex_;  // Guards `failure_`.
   std::exception_ptr failure_;
 };
 
-/// One column in a plain type, in batches of equal length. Arrow may end a batch early, for example with a row group.
+/// Converts one column to a plain type (see plain_columns.hpp), and regroups it into batches of equal length. Arrow may
+/// end a batch early, for example at the end of a row group.
 class PlainBatches final : public arrow::RecordBatchReader {
  public:
   PlainBatches(std::shared_ptr<arrow::Schema> schema, std::unique_ptr<arrow::RecordBatchReader> column,
@@ -175,7 +179,7 @@ class Reader final : public storage::ParquetReader {
         types_(types) {
     parquet::ReaderProperties reading(growing_pool());
     reading.enable_buffered_stream();
-    // Each refill of a remote file's buffer is a request.
+    // A remote file gets a large buffer, because each refill costs a request.
     reading.set_buffer_size(is_remote(name_) ? std::int64_t{4} << 20U : std::int64_t{1} << 16U);
     reading.set_page_checksum_verification(true);
     parquet::ArrowReaderProperties converting(false);
@@ -193,7 +197,7 @@ class Reader final : public storage::ParquetReader {
 
   [[nodiscard]] const std::vector<storage::ParquetColumn>& columns() const override { return columns_; }
   [[nodiscard]] std::uint64_t rows() const override {
-    const std::vector<std::uint64_t> groups = rows_of_groups();  // some writers leave the file's own count at 0
+    const std::vector<std::uint64_t> groups = rows_of_groups();  // Some writers leave the file's total row count at 0.
     return std::accumulate(groups.begin(), groups.end(), std::uint64_t{0});
   }
   [[nodiscard]] std::vector<std::uint64_t> rows_of_groups() const override {
@@ -211,7 +215,7 @@ class Reader final : public storage::ParquetReader {
   }
 
   std::int64_t set_batch_rows(std::span<const std::size_t> columns, std::int64_t wanted) override {
-    std::int64_t longest = 1;  // the mean length of lists, so that a batch has about `wanted` values
+    std::int64_t longest = 1;  // The largest mean list length. It scales the batch down to about `wanted` values.
     for (int group = 0; group < reader_->num_row_groups(); ++group) {
       const auto metadata = reader_->parquet_reader()->metadata()->RowGroup(group);
       for (const std::size_t column : columns) {
@@ -252,7 +256,8 @@ class Reader final : public storage::ParquetReader {
 
  private:
   struct Leaf {
-    std::vector<int> indices;  // The keys of the maps around the leaf, and then the leaf.
+    // The Parquet column indices of the keys of all enclosing maps, and then of the leaf itself.
+    std::vector<int> indices;
     std::shared_ptr<arrow::DataType> type;
   };
 
@@ -260,7 +265,7 @@ class Reader final : public storage::ParquetReader {
     if (!status.ok()) fail(status.message());
   }
 
-  /// The number of values in a leaf of lists if they are floats, and otherwise 0.
+  /// Returns the total number of values in a leaf column of floats, or 0 for any other type.
   [[nodiscard]] std::uint64_t vector_values(const parquet::arrow::SchemaField& leaf) const {
     if (!arrow::is_floating(leaf.field->type()->id())) return 0;
     std::uint64_t values = 0;
@@ -272,7 +277,8 @@ class Reader final : public storage::ParquetReader {
     return values;
   }
 
-  /// `depth` counts the lists and maps around the field, and `indices` are the leaves with the keys of those maps.
+  /// Recursively adds the leaf columns of `field`. `depth` is the number of enclosing lists and maps, and `indices`
+  /// holds the Parquet column indices of the keys of those maps.
   void add_columns(const parquet::arrow::SchemaField& field, const std::string& name, int depth,
                    std::vector<int> indices) {
     const arrow::DataType& type = *field.field->type();

@@ -1,4 +1,4 @@
-// Writes row groups to one of the engine's files.
+// Writes a Parquet file to a byte sink, one row group at a time.
 #include <exception>
 #include <utility>
 
@@ -15,7 +15,7 @@
 namespace concerto::arrow_module {
 namespace {
 
-/// Passes Arrow's bytes on, and keeps the first error of the sink.
+/// Adapts a sink to Arrow's output stream interface, and saves any exception so that it can be rethrown later.
 class SinkAdapter final : public arrow::io::OutputStream {
  public:
   explicit SinkAdapter(storage::ParquetWriter::Sink sink) : sink_(std::move(sink)) {}
@@ -71,7 +71,8 @@ class Writer final : public storage::ParquetWriter {
   Writer(Sink sink, const Metadata& metadata) : sink_(std::make_shared<SinkAdapter>(std::move(sink))) {
     for (const auto& [key, value] : metadata) metadata_->Append(key, value);
   }
-  /// Arrow writes a footer when its writer is destroyed, which would make an unfinished output look complete.
+  /// Closes the sink first, because Arrow's writer appends a footer when it is destroyed. That would make an unfinished
+  /// file look complete.
   ~Writer() override { (void)sink_->Close(); }
   Writer(const Writer&) = delete;
   Writer& operator=(const Writer&) = delete;

@@ -22,12 +22,13 @@ using arrow::internal::checked_cast;
 arrow::Result<ArrayPointer> converted(const ArrayPointer& array, const std::shared_ptr<arrow::DataType>& type) {
   if (array->type()->Equals(type)) return array;
   arrow::compute::CastOptions options;
-  options.allow_time_truncate = true;  // nanoseconds
+  options.allow_time_truncate = true;  // Allow nanoseconds to be truncated to microseconds.
   arrow::compute::ExecContext context(arrow::system_memory_pool());
   return arrow::compute::Cast(*array, type, options, &context);
 }
 
-/// A time that microseconds cannot hold, such as the largest integer for "never", becomes a null.
+/// Converts times to microseconds. A time that would overflow, such as the largest integer used for "never", becomes
+/// null.
 arrow::Result<ArrayPointer> microseconds_of(const ArrayPointer& array) {
   const std::shared_ptr<arrow::DataType> type = arrow::timestamp(arrow::TimeUnit::MICRO);
   if (auto all = converted(array, type); all.ok()) return all;
@@ -48,7 +49,7 @@ arrow::Result<ArrayPointer> seconds_of(const arrow::DurationArray& durations) {
   return seconds.Finish();
 }
 
-/// Sixteen bytes are written like a UUID.
+/// Appends `bytes` as hexadecimal digits. Exactly 16 bytes are formatted as a UUID.
 void append_hexadecimal(std::string_view bytes, std::string& text) {
   constexpr std::string_view kDigits = "0123456789abcdef";
   for (std::size_t k = 0; k < bytes.size(); ++k) {
@@ -58,7 +59,7 @@ void append_hexadecimal(std::string_view bytes, std::string& text) {
   }
 }
 
-/// Builds a column of strings from `write(row, text)`, with the nulls of `array`.
+/// Builds a string column by calling `write(row, text)` for each non-null row of `array`. Null rows stay null.
 template <class Write>
 arrow::Result<ArrayPointer> strings_like(const arrow::Array& array, const Write& write) {
   arrow::StringBuilder strings(arrow::system_memory_pool());
@@ -71,7 +72,8 @@ arrow::Result<ArrayPointer> strings_like(const arrow::Array& array, const Write&
   return strings.Finish();
 }
 
-/// Hive and Impala store strings without marking them as such.
+/// Converts binary values to hexadecimal strings. If `may_be_text` is set, values that look like text are kept as they
+/// are, because Hive and Impala store strings without marking them as such.
 arrow::Result<ArrayPointer> strings_of_bytes(const ArrayPointer& array, bool may_be_text) {
   ARROW_ASSIGN_OR_RAISE(const ArrayPointer binary, converted(array, arrow::binary()));
   arrow::util::InitializeUTF8();
@@ -110,7 +112,8 @@ void append_element(const arrow::Array& strings, std::int64_t place, bool is_nes
   text += '"';
 }
 
-/// With `keys`, which are strings, the lists are maps from them to `items`.
+/// Formats each list as a JSON array. If the string array `keys` is given, formats each list as a JSON object that maps
+/// `keys` to `items`.
 template <class List>
 arrow::Result<ArrayPointer> strings_of_lists(const List& lists, const ArrayPointer& keys = {},
                                              const ArrayPointer& items = {}) {

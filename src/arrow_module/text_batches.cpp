@@ -1,5 +1,5 @@
-// Parquet's decoder returns pointers into its current page or its dictionary. One copy of that memory keeps all of
-// them valid.
+// Reads string columns as string views. Parquet's decoder returns pointers into its current page or its dictionary, so
+// a single copy of that memory is enough to keep all the strings valid.
 #include "arrow_module/text_batches.hpp"
 
 #include <algorithm>
@@ -19,7 +19,7 @@ class TextBuffer final : public arrow::Buffer {
     data_ = reinterpret_cast<const std::uint8_t*>(texts.data());
   }
 
-  /// Stores the values of one page as the texts from `row` on.
+  /// Copies the values of one page, and stores views of them in `texts`, starting at index `row`.
   void keep(std::span<const parquet::ByteArray> values, std::int64_t row) {
     if (values.empty()) return;
     const std::uint8_t* begin = values.front().ptr;
@@ -30,7 +30,8 @@ class TextBuffer final : public arrow::Buffer {
       end = std::max(end, value.ptr + value.len);
       used += value.len;
     }
-    constexpr std::ptrdiff_t kMostWaste = 8;  // A few values of a large dictionary are better copied singly.
+    // If only a few values of a large dictionary are used, copy them individually.
+    constexpr std::ptrdiff_t kMostWaste = 8;
     const bool is_dense = end - begin <= kMostWaste * used;
     std::string& copy = copies_.emplace_back(reinterpret_cast<const char*>(begin), is_dense ? end - begin : 0);
     if (!is_dense) copy.reserve(used);
@@ -79,7 +80,7 @@ class TextBatches final : public arrow::RecordBatchReader {
   }
 
  private:
-  /// Whether all pages of a row group refer to its dictionary.
+  /// Returns whether all data pages of a row group are dictionary-encoded.
   [[nodiscard]] bool has_codes(int group) const {
     const auto chunk = file_.metadata()->RowGroup(group)->ColumnChunk(column_);
     const auto is_coded = [](const parquet::PageEncodingStats& pages) {
@@ -101,7 +102,8 @@ class TextBatches final : public arrow::RecordBatchReader {
     return true;
   }
 
-  /// Moves the `filled` values of a page apart to make room for its nulls, which must lie behind them.
+  /// Moves the first `filled` values of `rows` to their row positions, leaving gaps for the nulls. The remaining
+  /// elements must already be null.
   template <class Value>
   void spread(std::span<Value> rows, std::int64_t filled) {
     const std::int16_t present = reader_->descr()->max_definition_level();
@@ -128,7 +130,7 @@ class TextBatches final : public arrow::RecordBatchReader {
     return array_of(buffer, first);
   }
 
-  /// Returns the number of rows that were read, which is at most one page.
+  /// Reads dictionary codes from at most one page, and returns the number of rows read.
   std::size_t read_page_of_codes(std::span<std::int32_t> codes) {
     const parquet::ByteArray* texts = nullptr;
     std::int32_t count = 0;
@@ -150,7 +152,7 @@ class TextBatches final : public arrow::RecordBatchReader {
     std::vector<std::int32_t> codes(values_.size(), -1);
     std::shared_ptr<arrow::ArrayData> dictionary;
     if (rows_left_ < std::ssize(codes) && next_group_ < groups_.size()) {
-      dictionary = read_texts();  // A batch that spans several row groups is its own dictionary.
+      dictionary = read_texts();  // A batch that spans row groups uses its own strings as its dictionary.
       codes.resize(dictionary->length);
       std::iota(codes.begin(), codes.end(), 0);
     } else {
@@ -170,7 +172,7 @@ class TextBatches final : public arrow::RecordBatchReader {
   int column_;
   std::vector<int> groups_;
   std::size_t next_group_ = 0;
-  // The next three belong to the current row group.
+  // The next three members describe the current row group.
   std::shared_ptr<parquet::ByteArrayReader> reader_;
   std::int64_t rows_left_ = 0;
   std::shared_ptr<arrow::ArrayData> dictionary_;

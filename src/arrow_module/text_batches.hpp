@@ -1,4 +1,4 @@
-// A faster reader for the usual columns of strings, which does not copy them one by one.
+// A fast reader for ordinary string columns, which avoids copying the strings one by one.
 #pragma once
 
 #include <memory>
@@ -9,8 +9,8 @@
 
 namespace concerto::arrow_module {
 
-/// Returns batches whose cells are the bytes of a std::string_view each, or null if the column has lists or an unusual
-/// encoding. A null is an empty string. `file` must outlive the result.
+/// Returns a reader whose cells each hold a std::string_view, or null if the column does not hold simple strings or
+/// uses an unsupported encoding. A null value is read as an empty string. `file` must outlive the reader.
 [[nodiscard]] std::shared_ptr<arrow::RecordBatchReader> text_batches(parquet::ParquetFileReader& file, int column,
                                                                      std::vector<int> groups, std::int64_t batch_rows);
 

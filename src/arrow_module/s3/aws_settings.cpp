@@ -1,4 +1,4 @@
-// Reads the AWS variables, and the profiles in the AWS files.
+// Reads the AWS environment variables and parses the AWS profile files.
 #include "arrow_module/s3/aws_settings.hpp"
 
 #include <cstdlib>
@@ -18,7 +18,7 @@ std::string without_blanks(std::string_view text) {
   return std::string(text.substr(first, text.find_last_not_of(" \t\r") + 1 - first));
 }
 
-/// The keys of one section. An indented key below `s3 =` is returned as "s3.KEY".
+/// Returns the settings in one section of an INI file. An indented key below `s3 =` is returned as "s3.KEY".
 Fields read_section(const std::string& file, const std::string& wanted) {
   Fields values;
   std::ifstream lines(file);
@@ -42,7 +42,7 @@ std::string aws_file(const char* variable, const char* name) {
   return first_variable({variable}, first_variable({"HOME"}, "") + "/.aws/" + name);
 }
 
-/// The libcurl of a wheel does not know where this system keeps its certificates.
+/// Finds the system's CA certificate bundle, whose location is unknown to the libcurl bundled in a Python wheel.
 std::string system_authorities() {
   for (const char* const file : {"/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt"}) {
     if (std::error_code unknown; std::filesystem::exists(file, unknown)) return file;
@@ -73,7 +73,7 @@ Fields read_profile(const std::string& name) {
 std::string unreadable_credentials_file() {
   const std::string path = aws_file("AWS_SHARED_CREDENTIALS_FILE", "credentials");
   std::ifstream file(path);
-  (void)file.peek();  // A container gets a directory in place of a missing file, and only reading that fails.
+  (void)file.peek();  // Mounting a missing file into a container creates a directory, which opens but cannot be read.
   std::error_code unknown;
   return std::filesystem::exists(path, unknown) && (!file.is_open() || file.bad()) ? path : "";
 }

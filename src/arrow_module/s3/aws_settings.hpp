@@ -1,4 +1,4 @@
-// The AWS variables and profiles.
+// Reads AWS settings from environment variables and profiles.
 #pragma once
 
 #include <map>
@@ -10,23 +10,23 @@ using Fields = std::map<std::string, std::string>;
 
 struct AwsSettings {
   std::string region;
-  std::string endpoint;     ///< a URL, or empty for AWS
-  std::string authorities;  ///< a file of trusted certificates, or empty
+  std::string endpoint;     ///< A URL, or empty to use AWS itself.
+  std::string authorities;  ///< The path of a CA certificate bundle, or empty.
 };
 
-/// Returns the first of these environment variables that is not empty.
+/// Returns the value of the first of these environment variables that is not empty, or else `otherwise`.
 [[nodiscard]] std::string first_variable(std::initializer_list<const char*> names, const std::string& otherwise);
 
 [[nodiscard]] std::string name_of_profile();
-/// The keys of a profile in both the credentials file and the configuration file.
+/// Returns the settings of a profile, merged from the credentials file and the configuration file.
 [[nodiscard]] Fields read_profile(const std::string& name);
-/// Returns the path of the credentials file if that exists but cannot be read, or else nothing.
+/// Returns the path of the credentials file if it exists but cannot be read, and otherwise an empty string.
 [[nodiscard]] std::string unreadable_credentials_file();
 
-/// `service` is "s3" or "sts". Variables take precedence over the profile.
+/// Returns the settings for `service`, which is "s3" or "sts". Environment variables take precedence over the profile.
 [[nodiscard]] AwsSettings read_aws_settings(const std::string& service);
 
-/// The headers that ask the store to encrypt a new object.
+/// Returns the headers that request server-side encryption of a new object.
 [[nodiscard]] Fields encryption_headers();
 
 }  // namespace concerto::arrow_module

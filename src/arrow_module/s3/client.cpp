@@ -17,7 +17,8 @@
 namespace concerto::arrow_module {
 namespace {
 
-// A server that never answers costs three timeouts, so that a command ends within 30 seconds.
+// Timeouts for an unresponsive server. The first is chosen so that three timeouts in a row still end a command within
+// 30 seconds.
 constexpr long kSilentSeconds = 7;
 constexpr long kSilentSecondsOfWrite = 60;
 constexpr std::size_t kSchemeLength = std::string_view("s3://").size();
@@ -28,7 +29,8 @@ using CurlText = std::unique_ptr<char, decltype(&curl_free)>;
 struct Shared {
   CURLcode started = curl_global_init(CURL_GLOBAL_DEFAULT);
   std::map<std::string, AwsSettings> buckets;
-  std::map<pid_t, std::vector<Handle>> idle;  ///< A forked child must not touch the connections of its parent.
+  /// Idle connections by process id, because a forked child must not use those of its parent.
+  std::map<pid_t, std::vector<Handle>> idle;
 };
 
 Handle take_handle() {
@@ -110,7 +112,7 @@ struct Transfer {
   }
 };
 
-/// The text of libcurl's error is not passed on, because it contains the endpoint.
+/// Throws the error for a failed transfer. It omits libcurl's message, which contains the endpoint.
 [[noreturn]] void fail_transfer(CURLcode code, const std::string& address) {
   constexpr const char* kNoTls =
       "cannot make a TLS connection to the object store; check AWS_CA_BUNDLE, and that the endpoint begins with "
@@ -127,7 +129,7 @@ struct Transfer {
   throw storage::TemporaryError(ErrorCode::kIo, kUnreachable, address);
 }
 
-/// `url` has no query.
+/// Signs and sends a single request. `url` must not include the query string.
 Response perform(const Request& request, std::string url, const std::string& service, const AwsSettings& settings,
                  const Credentials& credentials) {
   const std::size_t host = url.find("://") + 3;
@@ -204,7 +206,8 @@ std::string host_of_url(const std::string& url) {
   return CurlText(host, curl_free).get();
 }
 
-/// The target of a redirect gets the session token and the data, so it must belong to the same store, and keep TLS.
+/// Returns whether a redirect is safe to follow. Its target receives the session token and the data, so it must belong
+/// to the same store and must not drop TLS.
 bool may_follow(const std::string& url, const std::string& location) {
   if (!location.starts_with("https://") && !(location.starts_with("http://") && url.starts_with("http:"))) return false;
   const std::string from = host_of_url(url);
@@ -250,7 +253,7 @@ Response send(const Request& request) {
     if (response.status < 300 || response.status > 403 || detours == kMostDetours) return response;
     std::string region = region_in(response);
     if (region.empty() &&
-        response.is_for_other_region()) {  // AWS names it in any answer to a listing, even in a refusal.
+        response.is_for_other_region()) {  // AWS includes the region in every response to a listing, even in an error.
       const Request question{
           .method = "GET", .address = request.address, .query = {{"max-keys", "0"}}, .is_for_bucket = true};
       region = region_in(perform(question, url_of(question, bucket, settings), "s3", settings, credentials));
@@ -279,7 +282,7 @@ Response send_to_sts(const Fields& form, const Credentials& caller, const std::s
   try {
     return perform({"POST", place, {}, {{"content-type", "application/x-www-form-urlencoded"}}, body},
                    url_of_service("sts", settings), "sts", settings, caller);
-  } catch (const storage::TemporaryError&) {  // The request to the store has not been sent.
+  } catch (const storage::TemporaryError&) {  // The request to S3 itself has not been sent yet.
     throw storage::RefusedForNow(
         ErrorCode::kIo, "cannot reach STS to assume the role; check the network and AWS_ENDPOINT_URL_STS", place);
   }

@@ -1,4 +1,4 @@
-// Sends signed requests to S3 and STS over connections that stay open.
+// Sends signed requests to S3 and STS over persistent connections.
 #pragma once
 
 #include <cstddef>
@@ -17,28 +17,29 @@ struct Request {
   Fields headers{};
   std::string_view body{};
   std::span<std::byte> into{};  ///< If not empty, this receives the body of a successful response.
-  bool is_for_bucket = false;   ///< The key is then left out of the path.
-  bool is_sent_once = false;    ///< The caller must know of every attempt, so libcurl may not repeat it.
+  bool is_for_bucket = false;   ///< Whether the request addresses the bucket, so that the key is left out of the URL.
+  /// Whether to prevent libcurl from resending the request, because the caller must know of every attempt.
+  bool is_sent_once = false;
 };
 
 struct Response {
   long status = 0;
-  Fields headers;  ///< with names in lower case
+  Fields headers;  ///< The names are in lower case.
   std::string body;
-  std::size_t received = 0;  ///< the bytes in Request::into
+  std::size_t received = 0;  ///< The number of bytes written to `Request::into`.
 
-  /// The text of the first XML element with this name, or nothing.
+  /// Returns the text of the first XML element with this name, or an empty string.
   [[nodiscard]] std::string element(const std::string& name) const;
-  /// The error code or else the status, for messages.
+  /// Returns the S3 error code, or else the HTTP status, for use in messages.
   [[nodiscard]] std::string reason() const;
   [[nodiscard]] bool is_for_other_region() const;
   [[nodiscard]] bool has_expired_token() const;
 };
 
-/// Follows a bucket to its region, follows redirects, and renews rejected credentials. Thread-safe. Throws
-/// storage::TemporaryError if no complete response arrives.
+/// Sends a request to S3. Switches to the bucket's region, follows redirects, and renews rejected credentials as
+/// needed. Thread-safe. Throws `storage::TemporaryError` if no complete response arrives.
 [[nodiscard]] Response send(const Request& request);
-/// `place` is the place of errors.
+/// Posts `form` to STS, signed with the credentials of `caller`. `place` is the location reported in errors.
 [[nodiscard]] Response send_to_sts(const Fields& form, const Credentials& caller, const std::string& place);
 
 [[nodiscard]] std::string key_of(const std::string& address);

@@ -1,5 +1,5 @@
-// The AWS SDK inside Arrow finds the credentials. Only a profile with a role and a source is handled here, because the
-// SDK skips it and goes on under another identity.
+// Finds and caches AWS credentials, mostly through the AWS SDK inside Arrow. A profile that assumes a role with source
+// credentials is handled here, because the SDK would skip it and continue under a different identity.
 #include "arrow_module/s3/credentials.hpp"
 
 #include <cstdlib>
@@ -26,7 +26,7 @@ struct Cache {
   std::time_t valid_until = 0;
 };
 
-/// The SDK caches and renews what it finds.
+/// Gets credentials from the AWS SDK, which caches and renews them itself.
 Credentials ask_sdk(Cache& cache) {
   if (!cache.sdk) {
     if (!arrow::fs::EnsureS3Initialized().ok()) throw Error(ErrorCode::kIo, "cannot start the AWS SDK", "S3");
@@ -42,7 +42,7 @@ Credentials ask_sdk(Cache& cache) {
   return {};
 }
 
-/// Returns the variable or key which shows that the user expects signed requests, or nothing.
+/// Returns the variable or profile key that shows that the user expects signed requests, or an empty string.
 std::string configured_source(const Cache& cache) {
   if (!first_variable({"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"}, "").empty())
     return "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
@@ -107,10 +107,10 @@ void renew(Cache& cache, bool had_credentials) {
     throw Error(ErrorCode::kBadInput, "cannot read the AWS credentials; make this a readable file, or remove it", file);
   if (const std::string source = configured_source(cache); !source.empty())
     throw Error(ErrorCode::kBadInput, "no AWS credentials were found; correct this setting, or log in again", source);
-  cache.valid_until = std::time(nullptr) + 60;  // A search that finds nothing is slow.
+  cache.valid_until = std::time(nullptr) + 60;  // Cache the empty result, because a failed search is slow.
 }
 
-/// A role that has not expired yet stays in use while STS is unavailable.
+/// Renews the credentials. If that fails temporarily, as when STS is unavailable, keeps the old ones until they expire.
 void renew_or_keep(Cache& cache, bool had_credentials) {
   const std::time_t due = cache.valid_until;
   try {

@@ -12,8 +12,8 @@ struct Credentials {
   bool operator==(const Credentials&) const = default;
 };
 
-/// The result is empty only if no credentials are configured. If the store has `rejected` the cached ones, their source
-/// is asked again. Thread-safe.
+/// Returns the current credentials, which are empty only if none are configured. Pass `rejected` if the store rejected
+/// some credentials. If these are the cached ones, they are fetched again from their source. Thread-safe.
 [[nodiscard]] Credentials current_credentials(const Credentials* rejected = nullptr);
 
 }  // namespace concerto::arrow_module

@@ -7,8 +7,8 @@
 
 namespace concerto::arrow_module {
 
-/// Locks the only object of type State, with a lock that survives a fork. The object is never destroyed, because
-/// threads may use it while the process exits.
+/// Gives access to the process-wide instance of `State`, and holds its lock for the lifetime of this object. The lock
+/// is safe across fork. The instance is never destroyed, because threads may use it while the process exits.
 template <typename State>
 class ProcessWide {
  public:

@@ -48,7 +48,7 @@ std::string time_stamp() {
 
 void sign(const std::string& method, const std::string& path, const std::string& query, std::string_view body,
           const std::string& region, const std::string& service, const Credentials& credentials, Fields& headers) {
-  // The store checks an upload against its MD5, which buckets with Object Lock require. One digest is enough.
+  // The store verifies an upload by its MD5, which buckets with Object Lock require. The body then needs no SHA-256.
   const std::string md5 = method == "PUT" ? digest(EVP_md5(), body) : "";
   if (!md5.empty()) {
     std::array<unsigned char, 32> base64{};

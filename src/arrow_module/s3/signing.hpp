@@ -9,8 +9,8 @@
 
 namespace concerto::arrow_module {
 
-/// Adds the headers that authenticate a request, unless there are no credentials. `headers` has names in lower case,
-/// among them "host". `path` and `query` are encoded, and the query is sorted.
+/// Adds the headers that authenticate a request, unless there are no credentials. The names in `headers` must be in
+/// lower case and include "host". `path` and `query` must be URL-encoded, and the query must be sorted.
 void sign(const std::string& method, const std::string& path, const std::string& query, std::string_view body,
           const std::string& region, const std::string& service, const Credentials& credentials, Fields& headers);
 

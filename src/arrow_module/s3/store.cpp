@@ -1,4 +1,4 @@
-// The requests of the S3 API that Concerto uses, and plain errors for their failures.
+// Implements the S3 API requests that Concerto uses, and translates their failures into readable errors.
 #include "arrow_module/s3/store.hpp"
 
 #include <algorithm>
@@ -35,7 +35,7 @@ bool is_missing(const Response& response) {
   return response.status == 404 && response.element("Code") != "NoSuchBucket";
 }
 
-/// The store's own message is not passed on, because it may contain the endpoint or a key id.
+/// Throws the error for a failed request. It omits the store's own message, which may contain the endpoint or a key id.
 [[noreturn]] void fail_request(const Response& response, const std::string& action, const std::string& address,
                                ErrorCode otherwise = ErrorCode::kIo) {
   const std::string code = response.element("Code");
@@ -53,7 +53,7 @@ bool is_missing(const Response& response) {
                 address);
   if (response.has_expired_token()) {
     const std::string expired = "cannot " + action + ": the AWS credentials have expired; renew them";
-    // Another program may soon renew a file, but it cannot change this process's variables.
+    // Another program may soon refresh a credentials file, but cannot change this process's environment.
     if (first_variable({"AWS_SESSION_TOKEN"}, "").empty())
       throw storage::RefusedForNow(ErrorCode::kBadInput, expired, address);
     throw Error(ErrorCode::kBadInput, expired, address);
@@ -74,8 +74,8 @@ bool is_missing(const Response& response) {
   throw Error(otherwise, answer, address);
 }
 
-/// Returns the response's root, whose name must begin with `root`, because rclone omits the ending "Result". S3 may
-/// report an error in a response with the status 200.
+/// Sends `request`, and returns the root element of the response. Its name only has to begin with `root`, because
+/// rclone omits the suffix "Result". The name is checked because S3 may report an error with status 200.
 Xml result_of(const Request& request, const std::string& root, const std::string& action) {
   const Response response = send(request);
   for (const auto& [name, result] : xml_of(response)) {
@@ -84,8 +84,8 @@ Xml result_of(const Request& request, const std::string& root, const std::string
   fail_request(response, action, request.address);
 }
 
-/// S3 gives times in whole seconds. A hash of the tag stands in for the nanoseconds, so that code that compares times
-/// also notices an object that was replaced within a second.
+/// Builds the metadata of an object. S3 gives times in whole seconds, so a hash of the ETag fills in the nanoseconds.
+/// Code that compares times then notices even an object that was replaced within a second.
 storage::Entry entry_of(std::string name, std::uint64_t size, const std::string& time, const char* format,
                         std::string tag) {
   constexpr std::int64_t kNanoseconds = 1'000'000'000;
@@ -106,7 +106,8 @@ class S3Store final : public storage::ObjectStore {
     const std::string first = std::to_string(offset) + '-';
     Response response = send(
         {"GET", address, {}, {{"range", "bytes=" + first + std::to_string(offset + bytes.size() - 1)}}, {}, bytes});
-    if (response.status == 416 && offset == 0) response = send({"GET", address, {}, {}, {}, bytes});  // It is empty.
+    // The object is empty.
+    if (response.status == 416 && offset == 0) response = send({"GET", address, {}, {}, {}, bytes});
     if (response.status == 416 || is_missing(response)) return {};
     const std::string& range = response.headers["content-range"];
     const bool is_whole = response.status == 200 && offset == 0 && range.empty();

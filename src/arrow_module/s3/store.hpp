@@ -1,11 +1,12 @@
-// S3 as an object store.
+// The implementation of `storage::ObjectStore` for S3.
 #pragma once
 
 #include "base/storage/object_store.hpp"
 
 namespace concerto::arrow_module {
 
-/// Credentials, region and endpoint come from the AWS variables and files. Errors never contain them.
+/// Returns the S3 store. Its credentials, region and endpoint come from the AWS environment variables and profile
+/// files, and never appear in errors.
 [[nodiscard]] storage::ObjectStore& s3_store();
 
 }  // namespace concerto::arrow_module
