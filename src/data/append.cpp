@@ -1,4 +1,5 @@
-// Two files as one. Columns whose ids are numbers in both stay numbers; else both become labels.
+// Concatenates the interactions of two files. An id column stays numeric if both files use the same kind of numeric
+// ids, and is otherwise converted to string labels.
 #include <algorithm>
 #include <iterator>
 #include <string>
@@ -18,7 +19,7 @@ void append_to(std::vector<T>& values, const std::vector<T>& more) {
   values.insert(values.end(), more.begin(), more.end());
 }
 
-/// Optional columns are there for all entries or for none.
+/// Appends an optional column. It must cover all interactions or none, so it is dropped unless both sides have it.
 template <class T>
 void append_if_both(std::vector<T>& values, const std::vector<T>& more) {
   if (values.empty() || more.empty()) {
@@ -28,7 +29,7 @@ void append_if_both(std::vector<T>& values, const std::vector<T>& more) {
   }
 }
 
-/// Numbers as the texts that they stand for.
+/// Converts a column of numeric ids to string labels.
 void make_labels(IdColumn& column) {
   if (column.is_label) return;
   std::vector<std::uint32_t> numbers = column.values;

@@ -1,4 +1,4 @@
-// How many entries a file may have, told without reading it.
+// Estimates the number of interactions in a file without reading all of it.
 #include <algorithm>
 #include <string_view>
 
@@ -15,10 +15,11 @@
 namespace concerto {
 namespace {
 
-/// Real compressed files take 2.5 to 4 bytes an entry; the high end keeps the estimate low.
+/// Real compressed files take 2.5 to 4 bytes per interaction. Using the upper end keeps the estimate low.
 constexpr std::uint64_t kCompressedBytesPerEntry = 4;
 
-/// A line is one entry, but for lines of more than four numbers between blanks: `user item item ...`.
+/// Returns 1, unless the line has more than four whitespace-separated integers. Such a line is an adjacency list, `user
+/// item item ...`, with one interaction per item.
 std::uint64_t entries_in_line(std::string_view line) {
   constexpr std::uint64_t kMostColumns = 4;
   const auto is_blank = [](char character) { return character == ' ' || character == '\t' || character == '\r'; };
@@ -32,7 +33,7 @@ std::uint64_t entries_in_line(std::string_view line) {
   return fields > kMostColumns ? fields - 1 : 1;
 }
 
-/// Only whole lines count. Old Macs end them with carriage returns.
+/// Counts the interactions in the complete lines of `text`. Lines may also end in a lone carriage return.
 std::uint64_t entries_in(std::string_view text) {
   const char line_end = text.find('\n') == std::string_view::npos ? '\r' : '\n';
   std::uint64_t entries = 0;
@@ -49,7 +50,7 @@ std::uint64_t estimate_entries(const std::filesystem::path& path) {
   const storage::ListingCache listings;
   std::vector<data::PartFile> files = data::files_of(path);
   if (data::are_parquet(files)) return data::ParquetTable(std::move(files)).estimate_rows();
-  // Each look at a remote part takes several requests, so some parts stand for the others.
+  // Inspecting a remote part file takes several requests, so extrapolate from a sample of the files.
   constexpr std::size_t kMostRemoteParts = 16;
   const std::size_t step = storage::is_remote(path) ? files.size() / kMostRemoteParts + 1 : 1;
   std::uint64_t entries = 0;

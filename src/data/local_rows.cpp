@@ -1,4 +1,4 @@
-// See local_rows.hpp.
+// Converts between global and local row numbers (see local_rows.hpp).
 #include "concerto/data/local_rows.hpp"
 
 #include <algorithm>

@@ -1,4 +1,4 @@
-// How a file was read, in one line.
+// Formats a one-line description of how a data file was interpreted.
 #include <array>
 #include <utility>
 

@@ -1,4 +1,4 @@
-// See spellings.hpp.
+// Groups the spellings of each id, and restores them in results (see spellings.hpp).
 #include "data/spellings.hpp"
 
 #include <algorithm>

@@ -1,4 +1,5 @@
-// Ids from Python are compared like those of a file, but results spell them as the caller did, so that joins work.
+// Handles different spellings of the same id. Ids from Python are normalized like the ids in a file, but results use
+// the caller's spelling, so that they can be joined with the caller's data.
 #pragma once
 
 #include <string>
@@ -8,16 +9,17 @@
 
 namespace concerto::data {
 
-/// Turns labels that were kept as they were spelled into the column that a text file would give. Returns the most
-/// frequent spelling of each id, unless that is its normalized form.
+/// Normalizes the labels of `column`, which gives the column that reading a text file would produce. Returns the most
+/// frequent spelling of each id for which that spelling differs from the normalized form.
 [[nodiscard]] std::vector<std::string> normalize_ids(IdColumn& column);
 
-/// For data that is matched against `known`: the spellings of one id become its most frequent one. Those that are
-/// different ids in `known`, as in models of earlier releases, stay apart.
+/// Replaces all spellings of an id with the most frequent one, for data that will be matched against `known`. Spellings
+/// that are different ids in `known`, as in models of earlier releases, stay separate.
 void merge_spellings(IdColumn& column, const IdMap& known);
 
-/// Returns the same rows as labels, with `spellings` in place of the ids that they stand for. Any other id that the
-/// sorted list `written` has only in other spellings gets one of those.
+/// Returns a map of string labels with the same rows as `ids`, in which each of `spellings` replaces the id that it
+/// matches. Any other id takes a spelling from the sorted list `written` if it appears there only in different
+/// spellings.
 [[nodiscard]] IdMap with_spellings(const IdMap& ids, const std::vector<std::string>& spellings,
                                    const std::vector<std::string>& written = {});
 

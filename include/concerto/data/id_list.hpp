@@ -1,4 +1,4 @@
-// Lists of ids that people keep beside a model: what is in stock, one category, what must not be shown.
+// Reads user-supplied lists of ids, such as the items in stock, the items of one category, or a blocklist.
 #pragma once
 
 #include <filesystem>
@@ -11,16 +11,18 @@
 namespace concerto {
 
 struct IdList {
-  std::vector<RowIndex> rows;        ///< ascending, distinct, of ids with training entries
-  IdMatch match;                     ///< how many of the list's ids are none of these
-  std::vector<std::string> unknown;  ///< these, as they are written, in the order of the file
-  std::string read_as;               ///< for people, where the ids stood: "in column 2"
+  std::vector<RowIndex> rows;  ///< The rows of the listed ids that have training interactions, sorted and distinct.
+  IdMatch match;               ///< The number of distinct ids in the list, and how many of them are unknown.
+  std::vector<std::string> unknown;  ///< The unknown ids as written in the file, in file order.
+  std::string read_as;               ///< Describes for messages where the ids were found, such as "in column 2".
 };
 
-/// Reads users or items from a text file with an id a line, or all in one, or a table of which one column has the ids:
-/// the one whose name says so, else the one with the most distinct ids of `known`. Compressed and encoded as data files
-/// may be. A file may be empty, or know none of these. Error{kBadInput} naming the file where two columns may be meant,
-/// {kIo}. Memory: that of the text.
+/// Reads a list of users or items, and looks them up in `known`. The file may have one id per line, have all ids on one
+/// line, or be a table. In a table, the id column is chosen by its name, or else as the column with the most distinct
+/// ids from `known`. The same compressions and encodings are supported as for data files. The file may be empty or
+/// contain only unknown ids. Memory use is proportional to the size of the text.
+///
+/// Throws Error{kBadInput} with the file name if the id column is ambiguous, and Error{kIo} if reading fails.
 [[nodiscard]] IdList read_id_list(const std::filesystem::path& path, const IdMap& known, Side side);
 [[nodiscard]] inline IdList read_item_list(const std::filesystem::path& path, const IdMap& items) {
   return read_id_list(path, items, Side::kItems);

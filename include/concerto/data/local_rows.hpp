@@ -1,4 +1,4 @@
-// The numbers under which a worker's backend knows a part of a matrix's rows.
+// Maps between the global row numbers of a matrix and the local numbers by which a worker's backend knows its rows.
 #pragma once
 
 #include <span>
@@ -9,31 +9,31 @@
 
 namespace concerto {
 
-/// Some ranges of global rows, numbered from 0 in their order. By default, every row keeps its number.
+/// A set of global row ranges, whose rows get consecutive local numbers from 0. The default is the identity mapping.
 class LocalRows {
  public:
   LocalRows() : LocalRows(std::vector{RowRange{0, kNoRow}}) {}
-  /// The ranges ascend and do not overlap.
+  /// `ranges` must be sorted and must not overlap.
   explicit LocalRows(std::vector<RowRange> ranges);
 
   [[nodiscard]] const std::vector<RowRange>& ranges() const noexcept { return ranges_; }
-  /// The number of local rows in a matrix with this many global rows.
+  /// Returns the number of local rows of a matrix that has `rows` global rows.
   [[nodiscard]] RowIndex count(RowIndex rows) const noexcept;
-  /// kNoRow if the row is in none of the ranges.
+  /// Returns the local number of a global row, or `kNoRow` if the row is in none of the ranges.
   [[nodiscard]] RowIndex local(RowIndex row) const noexcept;
-  /// The rows must all have local numbers.
+  /// Returns the local range of the global `rows`, all of which must have local numbers.
   [[nodiscard]] RowRange local(RowRange rows) const;
   [[nodiscard]] RowIndex global(RowIndex row) const noexcept;
 
-  /// Gives local numbers to a matrix of the global `rows` alone, as local_rows() returns it. The other rows are empty.
-  /// `all` is the number of global rows.
+  /// Moves the rows of `matrix` to their local numbers, and leaves the other local rows empty. `matrix` must contain
+  /// exactly the global `rows`, as returned by `local_rows`. `all` is the total number of global rows.
   [[nodiscard]] CompressedMatrix spread(CompressedMatrix matrix, std::span<const RowRange> rows, RowIndex all) const;
 
   friend bool operator==(const LocalRows&, const LocalRows&) = default;
 
  private:
   std::vector<RowRange> ranges_;
-  std::vector<RowIndex> firsts_;  ///< the local number of each range's first row
+  std::vector<RowIndex> firsts_;  ///< The local number of each range's first row.
 };
 
 }  // namespace concerto

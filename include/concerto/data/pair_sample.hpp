@@ -1,8 +1,8 @@
-// A sample of the pairs of users and items in a data set, small enough to be kept with a model. Later files can be held
-// against it: is this what the model was trained on? Were these held-out entries?
+// A sample of the user-item pairs in a data set, small enough to be stored with a model. Comparing a file with the
+// sample shows whether the model was trained on that file, or whether its interactions were held out.
 //
-// The sample is the pairs whose hashes are lowest, so whether a pair would be in it is known of any pair. Hashes depend
-// on ids alone (src/data/dataset/pair_hash.hpp).
+// The sample consists of the pairs with the lowest hashes, so the hash of any pair tells whether it would have been
+// sampled. Hashes depend only on the ids (see src/data/dataset/pair_hash.hpp).
 // Source: the bottom-k sketches of Cohen and Kaplan 2007.
 #pragma once
 
@@ -20,25 +20,29 @@ namespace concerto {
 
 struct PairSample {
   static constexpr std::size_t kMost = 1024;
-  std::vector<std::uint64_t> lowest;  ///< ascending, distinct; fewer than kMost: all pairs there are
+  /// The lowest hashes, sorted and distinct. If there are fewer than `kMost`, they cover all pairs.
+  std::vector<std::uint64_t> lowest;
   [[nodiscard]] bool empty() const noexcept { return lowest.empty(); }
 };
 
-/// Of the entries of `by_user`, whose rows and columns are those of `users` and `items`. O(entries), about 3 ns each.
+/// Samples the pairs of `by_user`, whose rows and columns are those of `users` and `items`. Takes about 3 ns per
+/// interaction.
 [[nodiscard]] PairSample sample_pairs(const CompressedRows& by_user, const IdMap& users, const IdMap& items,
                                       ThreadPool& pool);
-/// The same for a matrix whose users have local numbers.
+/// Samples the pairs of a matrix whose user rows have the local numbers given by `numbers`.
 [[nodiscard]] PairSample sample_pairs(const CompressedRows& by_user, const LocalRows& numbers, const IdMap& users,
                                       const IdMap& items, ThreadPool& pool);
-/// The sample of data that is in parts, from theirs.
+/// Merges the samples of the parts of a data set into the sample of the whole.
 [[nodiscard]] PairSample sample_of_all(std::span<const PairSample> parts);
 
-/// How much two sets of pairs have in common, as far as a sample shows it.
+/// The overlap between some interactions and a sampled data set, as estimated from the sample.
 struct Overlap {
-  std::uint64_t compared = 0;  ///< entries that would be in the sample if they were in its data
-  std::uint64_t common = 0;    ///< of these, those that are
-  std::uint64_t sampled = 0;   ///< the size of the sample
-  /// The share of the entries that are in the sample's data, and of that data that is among the entries.
+  /// The number of distinct pairs among the interactions whose hash is in the sampled range.
+  std::uint64_t compared = 0;
+  std::uint64_t common = 0;   ///< The number of compared pairs that are in the sample.
+  std::uint64_t sampled = 0;  ///< The size of the sample.
+  /// `of_entries` estimates the fraction of the interactions that are in the sampled data set. `of_sample` estimates
+  /// the fraction of that data set that is among the interactions.
   [[nodiscard]] double of_entries() const noexcept {
     return compared == 0 ? 0.0 : static_cast<double>(common) / static_cast<double>(compared);
   }
@@ -48,7 +52,8 @@ struct Overlap {
 };
 [[nodiscard]] Overlap overlap(const PairSample& sample, const CompressedRows& entries, const IdMap& users,
                               const IdMap& items, ThreadPool& pool);
-/// The same for a matrix whose users have local numbers. `compared` and `common` add up over parts of the users.
+/// Computes the overlap for a matrix whose user rows have the local numbers given by `numbers`. `compared` and `common`
+/// can be summed over disjoint sets of users.
 [[nodiscard]] Overlap overlap(const PairSample& sample, const CompressedRows& entries, const LocalRows& numbers,
                               const IdMap& users, const IdMap& items, ThreadPool& pool);
 

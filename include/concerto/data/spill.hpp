@@ -1,7 +1,8 @@
-// Preparing text whose entries do not fit into memory. They are spilled: kept in files without names beside the
-// directory that is made, and worked on in batches. String ids are spilled too; 16 bytes per id stay in memory.
+// Builds a prepared directory from text input that does not fit in memory. The interactions are spilled to unlinked
+// temporary files next to the output directory, and processed in batches. String ids are spilled too, but 16 bytes per
+// id stay in memory.
 //
-// The directory has the bytes that read_ratings, build_dataset and Dataset::write give, whatever the memory.
+// For any memory limit, the result is bit-identical to that of `read_ratings`, `build_dataset` and `Dataset::write`.
 #pragma once
 
 #include <cstdint>
@@ -25,76 +26,84 @@ struct JobPreparation;
 }
 
 struct SpillOptions {
-  std::uint64_t memory_bytes = 0;  ///< that the work may take, beyond what the process holds before
-  EntryIndex batch_entries = 0;    ///< worked on at a time; 0: as suits memory and data. No effect on results.
-  std::stop_token stop;            ///< looked at for each batch: Error{kCancelled}
-  SharedKey key{};                 ///< of the directory; with one, spilled entries are encrypted too
-  bool returns_labels = true;      ///< `read` loads all string ids into memory, which `memory_bytes` does not cover.
+  std::uint64_t memory_bytes = 0;  ///< The memory budget, in addition to what the process already uses.
+  /// The interactions per batch, or 0 to choose automatically. It does not affect the results.
+  EntryIndex batch_entries = 0;
+  std::stop_token stop;  ///< Checked for each batch. A stop request causes Error{kCancelled}.
+  SharedKey key{};       ///< The encryption key of the directory. If it is set, spilled interactions are encrypted too.
+  /// Whether `read` loads all string ids into memory, which `memory_bytes` does not cover.
+  bool returns_labels = true;
   spill::JobPreparation* job = nullptr;  ///< Only Concerto itself sets this.
 };
 
-/// What cannot be spilled does not fit. The message names it: "about 5000 users and items".
+/// Thrown if data that cannot be spilled exceeds the memory budget. The message names that data, for example "about
+/// 5000 users and items".
 class MemoryShortage : public Error {
  public:
   MemoryShortage(std::string what, std::uint64_t needed_bytes)
       : Error(ErrorCode::kOutOfMemory, std::move(what), "memory"), needed_bytes_(needed_bytes) {}
-  /// The `memory_bytes` in which it would.
+  /// Returns the value of `memory_bytes` that would be sufficient.
   [[nodiscard]] std::uint64_t needed_bytes() const noexcept { return needed_bytes_; }
 
  private:
   std::uint64_t needed_bytes_;
 };
 
-/// What was seen of a test part on its way into a directory.
+/// Statistics of a test set, collected while it is written to a prepared directory.
 struct PreparedTestFacts {
   EntryIndex entries = 0;
-  EntryIndex known = 0;     ///< of users and items that training has
-  EntryIndex dislikes = 0;  ///< of these: with a value of 0 or less
-  EntryIndex trained = 0;   ///< where it is not split off: pairs that the training part has too
-  IdMatch user_ids;         ///< this and the next two as in HeldOut
+  EntryIndex known = 0;     ///< Interactions whose user and item both occur in the training data.
+  EntryIndex dislikes = 0;  ///< Known interactions with a value of 0 or less.
+  /// Known pairs that are also in the training set. Not counted if the test set was split from the training input.
+  EntryIndex trained = 0;
+  IdMatch user_ids;  ///< This field and the next two have the same meaning as in `HeldOut`.
   IdMatch item_ids;
   EntryIndex not_positive = 0;
-  EntryIndex merged = 0;  ///< The duplicates that were merged in a test set from a file of its own.
+  EntryIndex merged = 0;  ///< The number of duplicates that were merged in a separate test file.
 };
 
-/// The same of the whole.
+/// Statistics of a whole prepared data set.
 struct PreparedFacts {
-  RowIndex users = 0;  ///< that have entries
+  RowIndex users = 0;  ///< The number of users with at least one interaction.
   RowIndex items = 0;
   EntryIndex entries = 0;
-  std::vector<float> extremes;  ///< the lowest and the highest training value; empty without values
+  std::vector<float> extremes;  ///< The lowest and the highest training value. Empty if the data has no values.
   BuildCounts counts;
   std::optional<PreparedTestFacts> test;
 };
 
-/// Would read_ratings take it for text? Nothing else is spilled.
+/// Returns whether the file can be prepared by spilling. This is false for ZIP archives such as .npz, and for the
+/// binary files that pass in-memory data to workers.
 [[nodiscard]] bool can_be_spilled(const std::filesystem::path& path, FileFormat format);
 
-/// Every call may throw MemoryShortage, Error{kCancelled}, and Error{kIo} where the disk is full. Nothing is left of
-/// spilled entries, however the process ends.
+/// Reads input files and writes a prepared directory within a memory budget. Every call may throw `MemoryShortage`,
+/// Error{kCancelled}, or Error{kIo} if the disk is full. The spill files disappear however the process ends.
 class SpilledPreparation {
  public:
-  /// Only the directory of a job can have a validation file.
+  /// The role of an input file. Only a directory prepared for a training job can have a validation file.
   enum class Input : std::uint8_t { kTraining, kTest, kValidation };
   using MakeTest = std::function<HeldOut(const IdMap& users, const IdMap& items)>;
 
-  /// `pool` outlives this.
+  /// `pool` must outlive this object.
   SpilledPreparation(const std::filesystem::path& directory, const SpillOptions& options, ThreadPool& pool);
   ~SpilledPreparation();
   SpilledPreparation(const SpilledPreparation&) = delete;
   SpilledPreparation& operator=(const SpilledPreparation&) = delete;
 
-  /// Reads text, in place of what this input was. Returns what read_ratings does, without the entries.
-  /// The result is valid until the input is read again or written. Throws the errors of read_ratings.
+  /// Reads a file as `input`, replacing anything read for that input before. Returns the same result as `read_ratings`,
+  /// but without the interactions. The result is valid until this input is read again or `write` is called. Throws the
+  /// same errors as `read_ratings`.
   const RawRatings& read(Input input, const std::filesystem::path& path, const ReadOptions& options);
-  /// Does a pair of user and item occur more than once in what was read?
+  /// Returns whether any user-item pair occurs more than once in `input`.
   [[nodiscard]] bool has_repeats(Input input);
-  /// For a test part that is no text: it is made in memory, which `memory_bytes` does not cover, once rows are known.
+  /// Supplies a test set that cannot be spilled. `make` is called once the ids have their rows. It builds the test set
+  /// in memory, which `memory_bytes` does not cover.
   void take_test_from(MakeTest make);
 
-  /// Builds and writes, and uses the inputs up. `options` must have no half-life outside a job, and `split` excludes
-  /// another test part. Throws the errors of build_dataset, build_held_out and Dataset::write. With `stops_at_repeat`
-  /// nothing is written or returned once a repeated pair of the training input is met.
+  /// Builds the data set and writes the directory, consuming the inputs. `options` may have a half-life only within a
+  /// job, and `split` cannot be combined with another test set. If `stops_at_repeat` is set and the training input
+  /// contains a duplicate pair, writes nothing and returns nothing. Throws the same errors as `build_dataset`,
+  /// `build_held_out` and `Dataset::write`.
   [[nodiscard]] std::optional<PreparedFacts> write(const DatasetOptions& options,
                                                    const std::optional<SplitOptions>& split, bool stops_at_repeat);
 

@@ -1,4 +1,4 @@
-// Full reads from partial ones, and errors in their place.
+// Combines partial reads into full reads. An error is delayed until the bytes before it have been returned.
 #include "data/bytes/byte_source.hpp"
 
 #include <utility>

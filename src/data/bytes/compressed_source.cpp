@@ -1,4 +1,5 @@
-// Members in a row: zero bytes between them are padding, and anything that no member begins with is damage.
+// Decodes the members of a compressed file in sequence. Zero bytes between members are padding. Any other data that
+// does not start a member counts as corruption.
 #include "data/bytes/compressed_source.hpp"
 
 #include <algorithm>
@@ -30,7 +31,7 @@ double CompressedSource::progress() const noexcept {
   return file_.size() == 0 ? 1.0 : std::min(1.0, static_cast<double>(consumed()) / static_cast<double>(file_.size()));
 }
 
-// Is there another byte of compressed input? Reads more when the buffer is used up.
+// Returns whether more compressed input is available, and refills the buffer if it is empty.
 bool CompressedSource::has_input() {
   if (used_ < filled_) return true;
   filled_ = file_.read_at(offset_, input_.data(), input_.size());
@@ -75,7 +76,8 @@ std::size_t CompressedSource::read_some(char* into, std::size_t count) {
     const bool is_stuck = in_member_ && step.consumed == 0 && step.produced == 0;
     if (is_stuck && has_more) problem_ = "the stream does not end";
     if (step.problem != nullptr) problem_ = step.problem;
-    if (problem_ != nullptr && step.produced == 0) refuse_damage(problem_);  // else what stands before it comes first
+    // If there is output, return it first and report the error later.
+    if (problem_ != nullptr && step.produced == 0) refuse_damage(problem_);
     if (is_stuck) {
       throw Error(ErrorCode::kCorrupt, fmt::format("unexpected end of {} data: the file is truncated", kind_),
                   file_.name());

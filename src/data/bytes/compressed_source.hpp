@@ -1,5 +1,5 @@
-// A compressed file as the bytes that were compressed: members one after another, and a limit for files that hardly
-// end.
+// Reads a compressed file as a stream of decompressed bytes. It supports concatenated members, and limits the expansion
+// ratio to guard against decompression bombs.
 #pragma once
 
 #include <cstddef>
@@ -17,8 +17,8 @@ namespace concerto::data {
 
 class CompressedSource final : public ByteSource {
  public:
-  /// `kind` names the compression in messages. Error{kBadInput} while reading what is more than `most_expansion` times
-  /// as large unpacked.
+  /// `kind` is the name of the format in messages. Reading throws Error{kBadInput} if the output exceeds both 64 MiB
+  /// and `most_expansion` times the compressed input read so far.
   CompressedSource(const std::filesystem::path& path, std::string kind, std::unique_ptr<Decoder> decoder,
                    std::uint64_t most_expansion);
 
@@ -41,10 +41,10 @@ class CompressedSource final : public ByteSource {
   std::vector<char> input_;
   std::size_t used_ = 0;
   std::size_t filled_ = 0;
-  std::uint64_t offset_ = 0;  // in the file, behind the input
+  std::uint64_t offset_ = 0;  // The file offset just after the data in `input_`.
   std::uint64_t members_ = 0;
   std::uint64_t produced_ = 0;
-  const char* problem_ = nullptr;  // of the data behind what was given out last
+  const char* problem_ = nullptr;  // A decoding error to report on the next read, or null.
   bool in_member_ = false;
 };
 

@@ -1,4 +1,4 @@
-// Serving pieces in the sizes that are asked for.
+// Buffers converted text, and serves it in reads of any size.
 #include "data/bytes/converting_source.hpp"
 
 #include <algorithm>

@@ -1,4 +1,4 @@
-// A source whose text is another one's, made into something else a piece at a time.
+// The base class of sources that transform the text of another source piece by piece.
 #pragma once
 
 #include <cstddef>
@@ -17,8 +17,8 @@ class ConvertingSource : public ByteSource {
   [[nodiscard]] double progress() const noexcept override { return source_->progress(); }
 
  protected:
-  /// Appends the next piece to `text`, which is empty; nothing only at the end. What it throws comes behind what it
-  /// appended.
+  /// Appends the next piece of output to the empty string `text`. Appending nothing signals the end. If this throws,
+  /// the reader first receives the text that was already appended, and then the exception.
   virtual void convert(std::string& text) = 0;
   [[nodiscard]] ByteSource& source() noexcept { return *source_; }
 

@@ -1,4 +1,4 @@
-// Recognizing encodings, validating UTF-8 where the text already lies, and converting what is in another encoding.
+// Detects encodings, validates UTF-8 in place, and converts other encodings to UTF-8.
 #include "data/bytes/encoding.hpp"
 
 #include <algorithm>
@@ -29,7 +29,7 @@ bool continues_character(char byte) noexcept {
   return (static_cast<unsigned char>(byte) & 0xc0U) == 0x80U;
 }
 
-/// How many bytes a character has that begins with `first`; 0: none does.
+/// Returns the length of a UTF-8 character that starts with `first`, or 0 if `first` cannot start a character.
 std::size_t character_bytes(char first) noexcept {
   const auto byte = static_cast<unsigned char>(first);
   if (byte < 0x80) return 1;
@@ -39,14 +39,14 @@ std::size_t character_bytes(char first) noexcept {
   return 0;
 }
 
-/// How many bytes in front of `text` are one whole character of UTF-8; 0: they are none.
+/// Returns the length of the valid UTF-8 character at the start of `text`, or 0 if there is none.
 std::size_t whole_character(std::string_view text) noexcept {
   const std::size_t size = character_bytes(text[0]);
   if (size == 1) return 1;
   return size != 0 && size <= text.size() && simdjson::validate_utf8(text.data(), size) ? size : 0;
 }
 
-/// Bytes at the end of `text` that may be the beginning of a character.
+/// Returns the length of the incomplete UTF-8 character at the end of `text`, or 0 if there is none.
 std::size_t cut_off_bytes(std::string_view text) noexcept {
   for (std::size_t back = 1; back <= std::min<std::size_t>(3, text.size()); ++back) {
     const char byte = text[text.size() - back];
@@ -55,8 +55,8 @@ std::size_t cut_off_bytes(std::string_view text) noexcept {
   return 0;
 }
 
-/// What each byte from 0x80 on is in Windows-1252. The five that it leaves out become control characters, as browsers
-/// read them.
+/// Returns the UTF-8 form of each Windows-1252 byte from 0x80 on. The five undefined bytes become control characters,
+/// as in web browsers.
 const std::array<std::string, 128>& windows_1252() {
   static const std::array<std::string, 128> characters = [] {
     std::array<std::string, 128> made;
@@ -91,7 +91,8 @@ Encoding recognize_encoding(std::string_view head) {
   if (head.starts_with("\0\0\xfe\xff"sv)) return {"UTF-32", "UTF-32BE"};
   if (head.starts_with("\xff\xfe"sv)) return {"UTF-16", "UTF-16LE"};
   if (head.starts_with("\xfe\xff"sv)) return {"UTF-16", "UTF-16BE"};
-  // Separators, digits and line ends have a zero byte in UTF-16, always on the same side.
+  // In UTF-16, separators, digits and line ends each contain a zero byte, either always at even or always at odd
+  // offsets.
   constexpr std::size_t kEnough = 4096;
   const std::string_view text = head.substr(0, std::min(kEnough, head.size() & ~std::size_t{1}));
   std::array<std::size_t, 2> zeros = {0, 0};
@@ -187,7 +188,7 @@ void Windows1252Source::convert(std::string& text) {
 ConvertedSource::ConvertedSource(std::unique_ptr<ByteSource> source, const std::string& encoding, std::string name,
                                  std::string file)
     : ConvertingSource(std::move(source)), name_(std::move(name)), file_(std::move(file)), input_(kBlockBytes) {
-  // A slash would begin iconv's own options.
+  // Reject slashes, which would introduce iconv options such as //IGNORE.
   if (!encoding.empty() && encoding.find('/') == std::string::npos) converter_ = open_converter(encoding);
   if (converter_ != nullptr) return;
   throw Error(ErrorCode::kBadInput, "unknown encoding; `iconv -l` lists the supported names",
@@ -202,7 +203,7 @@ void ConvertedSource::convert(std::string& text) {
   while (text.empty()) {
     const std::size_t got = source().read(input_.data() + filled_, input_.size() - filled_);
     filled_ += got;
-    const bool is_end = filled_ == 0;  // then iconv gives what it holds back
+    const bool is_end = filled_ == 0;  // At the end of the input, flush the output that iconv holds back.
     char* from = input_.data();
     std::size_t from_left = filled_;
     text.resize(2 * kBlockBytes);

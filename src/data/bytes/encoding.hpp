@@ -1,4 +1,4 @@
-// Text in any encoding as UTF-8: which one it is, and its conversion.
+// Detects the encoding of a text, and converts the text to UTF-8.
 #pragma once
 
 #include <cstddef>
@@ -15,20 +15,22 @@
 namespace concerto::data {
 
 struct Encoding {
-  std::string name;            ///< for people: "UTF-16"
-  std::string converted_from;  ///< for iconv: "UTF-16LE"; empty: UTF-8
+  std::string name;            ///< The name shown in messages, such as "UTF-16".
+  std::string converted_from;  ///< The name passed to iconv, such as "UTF-16LE". Empty for UTF-8.
 };
 
-/// By the byte order mark, or by where zero bytes stand. What is neither UTF-16 nor UTF-32 is taken for UTF-8.
+/// Detects the encoding from the byte order mark, or from the positions of zero bytes. Anything that is not UTF-16 or
+/// UTF-32 is assumed to be UTF-8.
 [[nodiscard]] Encoding recognize_encoding(std::string_view head);
 
-/// Text that was taken for UTF-8 is not. Whoever reads begins again, so that all of it is read in one way.
+/// Thrown if text that was assumed to be UTF-8 is invalid. The caller restarts from the beginning, so that the whole
+/// text is decoded consistently.
 class NotUtf8 final : public std::exception {
  public:
   [[nodiscard]] const char* what() const noexcept override { return "the text is not UTF-8"; }
 };
 
-/// Passes UTF-8 as it is, without a copy. Throws NotUtf8.
+/// Validates UTF-8 and passes it through without copying. Throws `NotUtf8` if it is invalid.
 class Utf8Source final : public ByteSource {
  public:
   explicit Utf8Source(std::unique_ptr<ByteSource> source);
@@ -40,22 +42,22 @@ class Utf8Source final : public ByteSource {
 
  private:
   std::unique_ptr<ByteSource> source_;
-  std::string cut_off_;  // the beginning of a character whose end has not come yet
+  std::string cut_off_;  // The start of a multi-byte character that was split between reads.
 };
 
-/// `text` if it is UTF-8, else what it is if it is taken for Windows-1252.
+/// Returns `text` if it is valid UTF-8, and otherwise converts it from Windows-1252.
 [[nodiscard]] std::string as_utf8(std::string text);
 
-/// What text without a mark holds beside ASCII.
+/// Character counts that help to guess the encoding of a text without a byte order mark.
 struct OtherCharacters {
-  std::uint64_t utf8 = 0;     ///< whole characters
-  std::uint64_t bytes = 0;    ///< bytes that belong to none
-  std::uint64_t letters = 0;  ///< of ASCII, below the first line
+  std::uint64_t utf8 = 0;     ///< Valid multi-byte UTF-8 characters.
+  std::uint64_t bytes = 0;    ///< Bytes that are not part of a valid UTF-8 character.
+  std::uint64_t letters = 0;  ///< ASCII letters after the first line.
   void count(ByteSource& source);
 };
 
-/// Windows-1252. With `keeps_utf8` only bytes that belong to no character of UTF-8 are taken for it: a file in UTF-8
-/// that has a few damaged names keeps the others.
+/// Converts Windows-1252 to UTF-8. If `keeps_utf8` is set, converts only bytes that are not part of a valid UTF-8
+/// character, so a UTF-8 file with a few damaged names keeps its other names intact.
 class Windows1252Source final : public ConvertingSource {
  public:
   Windows1252Source(std::unique_ptr<ByteSource> source, bool keeps_utf8);
@@ -65,13 +67,14 @@ class Windows1252Source final : public ConvertingSource {
 
   bool keeps_utf8_;
   std::string input_;
-  std::size_t cut_off_ = 0;  // bytes in front of `input_` that are the beginning of a character
+  std::size_t cut_off_ = 0;  // The length of an incomplete character carried over at the start of `input_`.
 };
 
-/// Any encoding that iconv knows. Error{kBadInput} with the line where the text is not in it.
+/// Converts any encoding that iconv supports to UTF-8. Invalid input throws Error{kBadInput} with the line number.
 class ConvertedSource final : public ConvertingSource {
  public:
-  /// `file` and `name` are for messages. Error{kBadInput} where iconv does not know `encoding`.
+  /// `file` and the encoding's display `name` are used in messages. Throws Error{kBadInput} if iconv does not support
+  /// `encoding`.
   ConvertedSource(std::unique_ptr<ByteSource> source, const std::string& encoding, std::string name, std::string file);
   ~ConvertedSource() override;
 

@@ -1,4 +1,4 @@
-// See file_shares.hpp.
+// Divides files into byte ranges, and compares the workers' copies of them (see file_shares.hpp).
 #include "data/bytes/file_shares.hpp"
 
 #include <algorithm>
@@ -69,7 +69,7 @@ bool have_same_files(const Team& team, const std::filesystem::path& path) {
     pack(times, file.modified_ns);
   }
   if (!is_common(checksum(listing))) return false;
-  // Copies with equal times are compared only in places, because archives may give all files the same time.
+  // Even copies with equal times are spot-checked, because archives may give all files the same time.
   constexpr std::size_t kPlaces = 16;
   constexpr std::uint64_t kBytesOfPlace = 4096;
   const bool are_times_equal = is_common(checksum(times));

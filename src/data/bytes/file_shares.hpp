@@ -1,4 +1,4 @@
-// Divides the files of a table among workers by their bytes.
+// Divides the files of a table among workers by byte ranges.
 #pragma once
 
 #include <cstdint>
@@ -17,14 +17,15 @@ struct ByteRange {
   [[nodiscard]] bool empty() const noexcept { return begin >= end; }
 };
 
-/// Returns the bytes of each file that belong to the share, if the files are laid end to end.
+/// Treats the files as one concatenated byte sequence, and returns the range of each file that belongs to `share`.
 [[nodiscard]] std::vector<ByteRange> bytes_of_share(std::span<const PartFile> files, Share share);
 
-/// Returns the offset after the first newline from `offset` on, or the size of the file.
+/// Returns the offset just after the first newline at or after `offset`, or the file size if there is none.
 [[nodiscard]] std::uint64_t next_line_start(const PartFile& file, std::uint64_t offset);
 [[nodiscard]] std::uint64_t lines_before(const std::filesystem::path& file, std::uint64_t offset);
 
-/// Whether all members have the same bytes at `path`. They read them only if sizes and times leave that open.
+/// Returns whether all members of `team` see identical data at `path`. If the sizes and modification times all match,
+/// only samples of the contents are compared.
 [[nodiscard]] bool have_same_files(const Team& team, const std::filesystem::path& path);
 
 }  // namespace concerto::data

@@ -1,4 +1,4 @@
-// Plain files, and which decoder a compressed one needs.
+// Reads uncompressed files, and selects the decoder for compressed ones.
 #include "data/bytes/file_source.hpp"
 
 #include <algorithm>
@@ -69,14 +69,14 @@ struct Compression {
   std::unique_ptr<Decoder> (*make)();
   std::uint64_t most_expansion;
 };
-// Logs that repeat long texts in each line reach 60 times with gzip and 350 with xz; one line without end 190 and
-// 2,000.
+// The last field is the limit on the expansion ratio. Logs that repeat long strings in each line expand up to 60 times
+// with gzip and 350 times with xz. A single line repeated endlessly expands 190 and 2,000 times.
 constexpr std::array<Compression, 4> kCompressions = {{{"gzip", ".gz", begins_as_gzip, gzip_decoder, 150},
                                                        {"zstd", ".zst", begins_as_zstd, zstd_decoder, 1000},
                                                        {"bzip2", ".bz2", begins_as_bzip2, bzip2_decoder, 1000},
                                                        {"xz", ".xz", begins_as_xz, xz_decoder, 1000}}};
 
-/// Null for a plain file.
+/// Returns the compression format of the file, or null if it is not compressed.
 const Compression* compression_of(const std::filesystem::path& path) {
   std::array<char, 16> bytes{};
   const std::size_t count = InputFile(path).read_at(0, bytes.data(), bytes.size());

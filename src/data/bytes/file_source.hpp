@@ -1,5 +1,5 @@
-// The bytes of a file, unpacked where they are compressed. Compression is recognized by the first bytes, not by the
-// name.
+// Opens files as byte sources, and decompresses them if necessary. Compression is detected from the first bytes, not
+// from the file name.
 #pragma once
 
 #include <cstdint>
@@ -10,8 +10,8 @@
 
 namespace concerto::data {
 
-/// Opens a plain file, or one in gzip, Zstandard, bzip2 or xz; several members follow one another as one stream. A name
-/// such as ratings.gz over other content is Error{kCorrupt}.
+/// Opens an uncompressed, gzip, Zstandard, bzip2 or xz file. Concatenated members are read as one stream. Throws
+/// Error{kCorrupt} if the file has an extension such as .gz but is not compressed.
 [[nodiscard]] std::unique_ptr<ByteSource> open_file(const std::filesystem::path& path);
 
 /// Opens the bytes [begin, end) of a file that is not compressed.
@@ -20,7 +20,7 @@ namespace concerto::data {
 
 [[nodiscard]] bool is_compressed(const std::filesystem::path& path);
 
-/// "ratings.csv" for "ratings.csv.gz": a name without the ending of a compression that `open_file` knows.
+/// Removes a compression extension that `open_file` knows. For example, "ratings.csv.gz" becomes "ratings.csv".
 [[nodiscard]] std::filesystem::path without_compression(const std::filesystem::path& name);
 
 }  // namespace concerto::data

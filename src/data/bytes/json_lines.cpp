@@ -1,4 +1,4 @@
-// Walking through objects with simdjson's On-Demand parser, which looks closely only at the fields that are wanted.
+// Reads JSON objects with simdjson's On-Demand parser, which fully parses only the requested fields.
 #include "data/bytes/json_lines.hpp"
 
 #include <algorithm>
@@ -24,8 +24,8 @@ constexpr std::size_t kBlockOfLines = std::size_t{1} << 18U;
 constexpr std::size_t kMostOfLine = std::size_t{1} << 26U;
 constexpr unsigned kDeepest = 4;
 
-/// The text of a string, number or truth value; empty for null. Of numbers only the end is looked for: what they say is
-/// judged like any other field.
+/// Sets `text` to the text of a string, number or boolean, or to an empty string for null. Numbers are not validated
+/// here, but later like any other field.
 simdjson::error_code text_of(json::value& value, json::json_type type, std::string_view& text) {
   text = {};
   if (type == json::json_type::null) {
@@ -45,7 +45,7 @@ simdjson::error_code text_of(json::value& value, json::json_type type, std::stri
   return simdjson::SUCCESS;
 }
 
-/// The position of a value that is not in an array.
+/// The element index of a value that is not in an array.
 constexpr std::size_t kNoElement = std::numeric_limits<std::size_t>::max();
 
 /// Walks through the values of one object. For each path for which `visitor.wants(path)` holds, it calls
@@ -80,7 +80,7 @@ class JsonWalk {
     json::json_type type = json::json_type::null;
     std::string_view text;
     if (const auto error = value.type().get(type)) {
-      // Python writes these words, which JSON does not have. They are judged like the same words in a table.
+      // Python writes NaN and Infinity, which are not valid JSON. Treat them like the same words in a CSV file.
       if (text_of(value, json::json_type::number, text) != simdjson::SUCCESS) return error;
       if (text != "NaN" && text != "Infinity") return error;
     } else if (type == json::json_type::object) {
@@ -116,7 +116,8 @@ class JsonWalk {
   Visitor& visitor_;
 };
 
-/// One line. `capacity` counts bytes that may be read behind it.
+/// Parses `line` as one object, and passes its values to `visitor`. Returns false if it is malformed. `capacity` is the
+/// number of readable bytes from the start of the line, including padding.
 template <class Visitor>
 bool read_object(json::parser& parser, std::string_view line, std::size_t capacity, std::string& path,
                  Visitor& visitor) {
@@ -126,7 +127,7 @@ bool read_object(json::parser& parser, std::string_view line, std::size_t capaci
   if (document.get_object().get(object) != simdjson::SUCCESS) return false;
   path.clear();
   if (JsonWalk<Visitor>(path, visitor).walk_object(object, 1, kNoElement) != simdjson::SUCCESS) return false;
-  return document.current_location().error() == simdjson::OUT_OF_BOUNDS;  // nothing follows
+  return document.current_location().error() == simdjson::OUT_OF_BOUNDS;  // Nothing may follow the object.
 }
 
 /// Collects the fields of objects in the order in which they first occur.
@@ -140,7 +141,7 @@ class JsonFieldFinder {
 
  private:
   void add(const std::string& path, std::size_t element) {
-    // Objects that map ids to values have any number of keys. More than a table may have are of no use.
+    // Objects that map ids to values can have any number of keys. Fields beyond a table's column limit are useless.
     constexpr std::size_t kMostFields = 10'001;
     constexpr std::size_t kMostWithLists = 1000;
     const bool is_list = element != kNoElement;
@@ -157,7 +158,8 @@ class JsonFieldFinder {
   std::unordered_map<std::string, std::size_t> places_;
 };
 
-/// Control characters other than white space stay: they are no ids, and the parser says so.
+/// Appends `text`, with whitespace characters replaced by spaces. Other control characters are kept, so that the parser
+/// can reject them as invalid ids.
 void append_field(std::string& line, std::string_view text) {
   const std::size_t begin = line.size();
   line += text;
@@ -201,7 +203,7 @@ std::vector<JsonField> json_fields(std::string_view text) {
     const std::size_t size = std::min(text.find('\n'), text.size());
     line.assign(text.begin(), text.begin() + static_cast<std::ptrdiff_t>(size));
     line.resize(size + simdjson::SIMDJSON_PADDING);
-    // What is wrong with a line is said when it is read.
+    // Errors are reported later, when the line is actually read.
     (void)read_object(parser, {line.data(), size}, line.size(), path, finder);
     text.remove_prefix(std::min(size + 1, text.size()));
   }
@@ -210,7 +212,7 @@ std::vector<JsonField> json_fields(std::string_view text) {
 
 namespace {
 
-/// Text that is in memory.
+/// A byte source that reads from a string in memory.
 class MemorySource final : public ByteSource {
  public:
   explicit MemorySource(std::string_view text) : text_(text) {}
@@ -237,7 +239,7 @@ std::string json_rows(std::string_view text, const std::vector<JsonField>& field
   try {
     while (const std::size_t got = source.read(block.data(), block.size())) rows.append(block.data(), got);
   } catch (const Error&) {
-    // The last line may be cut off, and what is wrong with others is said when they are read.
+    // The last line may be truncated. Errors in other lines are reported when they are actually read.
   }
   return rows;
 }
@@ -246,7 +248,7 @@ class JsonLinesSource::Converter {
  public:
   explicit Converter(std::vector<JsonField> fields) : fields_(std::move(fields)), cells_(fields_.size()) {}
 
-  /// False where the line is no whole object.
+  /// Appends the fields of `line` to `into`. Returns false if the line is not one complete object.
   bool convert(std::string_view line, std::size_t capacity, std::string& into) {
     for (Cell& cell : cells_) {
       cell.text.clear();
@@ -344,7 +346,7 @@ JsonLinesSource::JsonLinesSource(std::unique_ptr<ByteSource> text, std::vector<J
 
 JsonLinesSource::~JsonLinesSource() = default;
 
-// Reads until there is a whole line; false at the end.
+// Reads until the buffer holds a complete line. Returns false if no input is left.
 bool JsonLinesSource::fill() {
   while (!at_end_) {
     const std::size_t room = filled_ + kBlockOfLines;

@@ -1,4 +1,5 @@
-// Objects in JSON, one in each line, as lines of a table. Which fields are which column is found as for a header.
+// Converts JSON Lines, with one object per line, to the lines of a table. Field names are then treated like the column
+// names in a header.
 #pragma once
 
 #include <cstddef>
@@ -14,8 +15,8 @@
 
 namespace concerto::data {
 
-/// Is this the beginning of JSON lines? Error{kBadInput} with the remedy for arrays and for objects as Python prints
-/// them.
+/// Returns whether `text` is the beginning of a JSON Lines file. For a JSON array or Python dict literals, throws
+/// Error{kBadInput} with a command that converts the file.
 [[nodiscard]] bool is_json_lines(std::string_view text, const std::filesystem::path& file);
 
 /// True for blank lines, comments and Markdown fences.
@@ -23,21 +24,22 @@ namespace concerto::data {
 
 /// A field of the objects, which is a column of the table.
 struct JsonField {
-  std::string name;       ///< of a field inside of another: "user.id"
-  bool is_wanted = true;  ///< else its column stays empty
-  bool is_list = false;   ///< an array, or a field of the objects in an array
+  std::string name;       ///< A nested field has a dotted name, such as "user.id".
+  bool is_wanted = true;  ///< If false, the field's column is left empty.
+  bool is_list = false;   ///< Whether this is an array, or a field of the objects in an array.
 };
 
-/// All fields that hold text, numbers or arrays, in the order in which whole lines of `text` have them. {"$oid":
-/// "..."}, as MongoDB writes values, is the value.
+/// Returns all fields of `text` that hold strings, numbers or arrays, in order of first appearance. A MongoDB wrapper
+/// such as {"$oid": "..."} is treated as the value that it contains.
 [[nodiscard]] std::vector<JsonField> json_fields(std::string_view text);
 
-/// The lines that JsonLinesSource makes of those of `text`, as far as they are whole.
+/// Converts `text` as `JsonLinesSource` would, and stops at the first incomplete or invalid line.
 [[nodiscard]] std::string json_rows(std::string_view text, const std::vector<JsonField>& fields);
 
-/// A line of the fields' values, separated by tabs, for each line: strings without quotes and escapes, their white
-/// space as blanks; numbers as written; missing fields empty; lists as ["a","b"] (see text/lists.hpp). Comments and
-/// Markdown fences become empty lines. Error{kBadInput} with file and line where a line is no whole object.
+/// Converts each JSON line to a line of tab-separated values. Strings are unquoted and unescaped, and their whitespace
+/// characters become spaces. Numbers are kept as written, missing fields are empty, and lists are written as ["a","b"]
+/// (see text/lists.hpp). Comments and Markdown fences become empty lines. Throws Error{kBadInput} with the file and
+/// line number if a line is not one complete object.
 class JsonLinesSource final : public ConvertingSource {
  public:
   JsonLinesSource(std::unique_ptr<ByteSource> text, std::vector<JsonField> fields, std::string file);
@@ -50,7 +52,7 @@ class JsonLinesSource final : public ConvertingSource {
 
   std::string file_;
   std::unique_ptr<Converter> converter_;
-  std::vector<char> input_;  // lines not converted yet, and room behind them that the parser may read
+  std::vector<char> input_;  // Unconverted lines, followed by padding that simdjson may read.
   std::size_t filled_ = 0;
   bool at_end_ = false;
   std::uint64_t lines_ = 0;

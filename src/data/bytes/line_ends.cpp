@@ -1,4 +1,4 @@
-// Replacing or leaving out carriage returns where the text already lies.
+// Replaces or removes carriage returns in place.
 #include "data/bytes/line_ends.hpp"
 
 #include <algorithm>

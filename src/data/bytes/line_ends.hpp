@@ -1,4 +1,4 @@
-// Lines that end in other ways than with a newline, or a carriage return and a newline.
+// Detects and normalizes line endings other than LF and CRLF.
 #pragma once
 
 #include <cstddef>
@@ -11,12 +11,12 @@ namespace concerto::data {
 
 enum class LineEnds {
   kUsual,
-  kReturns,        ///< old Macs: a carriage return alone
-  kDoubledReturns  ///< two of them and a newline, as programs write that convert line ends twice
+  kReturns,        ///< A lone CR, as in classic Mac OS.
+  kDoubledReturns  ///< CR CR LF, which results from converting line endings twice.
 };
 [[nodiscard]] LineEnds recognize_line_ends(std::string_view head) noexcept;
 
-/// Gives each line a newline instead.
+/// Converts the line endings of a source to LF.
 class LineEndSource final : public ByteSource {
  public:
   LineEndSource(std::unique_ptr<ByteSource> source, LineEnds ends);

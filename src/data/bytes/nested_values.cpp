@@ -1,4 +1,4 @@
-// See nested_values.hpp. Each function of the parser returns false if the text is malformed.
+// A recursive descent parser for nested values (see nested_values.hpp). Its functions return false for malformed text.
 #include "data/bytes/nested_values.hpp"
 
 #include <algorithm>

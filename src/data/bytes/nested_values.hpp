@@ -16,8 +16,9 @@ struct NestedValue {
   bool is_bare = false;  ///< Whether it is a single value without quotes.
 };
 
-/// Returns nothing if the text is malformed or nested too deeply. Arrays add nothing to a path, so paths may repeat.
-/// Neither do inner keys such as MongoDB's "$oid".
+/// Returns the values in `text` with their paths, or nothing if the text is malformed or nested too deeply. Array
+/// indices are not part of a path, so paths may repeat. Nested keys that start with "$", such as MongoDB's "$oid", are
+/// also left out of paths.
 [[nodiscard]] std::optional<std::vector<NestedValue>> flatten_nested(std::string_view text);
 
 }  // namespace concerto::data

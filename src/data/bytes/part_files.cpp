@@ -1,4 +1,4 @@
-// Telling part files from other files by their names.
+// Distinguishes part files from other files by their names.
 #include "data/bytes/part_files.hpp"
 
 #include <algorithm>
@@ -24,7 +24,8 @@ namespace {
 
 namespace fs = std::filesystem;
 
-/// A partition's column may begin with an underscore.
+/// Returns whether to skip a hidden, marker or checksum file. A partition folder is kept even if its name begins with
+/// an underscore.
 bool is_left_out(const std::string& name, bool is_folder) {
   return name.starts_with('.') || (name.starts_with('_') && (!is_folder || name.find('=') == std::string::npos)) ||
          name.ends_with(".crc") || name.ends_with("_$folder$");
@@ -38,7 +39,8 @@ bool has_wildcard(const std::string& text) {
   return text.find_first_of("*?[{") != std::string::npos;
 }
 
-/// What is alike in the names of all parts of a table. Writers tell their parts apart by numbers and by UUIDs.
+/// Returns the file name without the numbers and UUIDs by which writers distinguish parts. All parts of a table should
+/// give the same result.
 std::string name_of_table(const fs::path& file) {
   constexpr std::size_t kShortestRandom = 32;
   std::string name = file.filename().string();
@@ -51,13 +53,14 @@ std::string name_of_table(const fs::path& file) {
   return name;
 }
 
-/// Whether a well-known writer gives its parts such names. Several of them may have inserted into one table.
+/// Returns whether the name matches the part names of a well-known writer. One table may contain parts from several
+/// such writers.
 bool has_generated_name(const PartFile& file) {
   const std::string name = file.path.filename().string();
   std::string shape = name.substr(0, name.find('.'));
   std::ranges::replace_if(
       shape, [](char character) { return character >= '0' && character <= '9'; }, '0');
-  // These are the names of Spark, polars, Hive, and Athena or Trino. Only a format and a compression may follow.
+  // The name patterns of Spark, polars, Hive, and Athena or Trino. Only format and compression extensions may follow.
   constexpr const char* kShapes =
       "@(part-*|0[0a-f][0a-f][0a-f][0a-f][0a-f][0a-f][0a-f]|000000_0?(000)?(_copy_+(0))|00000000_000000_00000_?????_@("
       "bucket-+(0)|+([0a-f-])))";
@@ -66,7 +69,7 @@ bool has_generated_name(const PartFile& file) {
          ::fnmatch(kEndings, name.c_str() + shape.size(), FNM_EXTMATCH) == 0;
 }
 
-/// Hive writes special characters as %XX.
+/// Decodes the %XX escapes that Hive uses for special characters.
 std::string unescaped(std::string_view text) {
   std::string plain;
   for (std::size_t at = 0; at < text.size(); ++at) {
@@ -89,7 +92,7 @@ std::vector<Partition> with_partition(std::vector<Partition> partitions, const s
   return partitions;
 }
 
-/// The shell's wildcards, and alternatives such as {01,02}.
+/// Matches `name` against a pattern with shell wildcards and alternatives such as {01,02}.
 bool matches(const std::string& pattern, const std::string& name) {  // NOLINT(misc-no-recursion): once for each brace
   const std::size_t open = pattern.find('{');
   const std::size_t close = pattern.find('}', open);
@@ -103,7 +106,8 @@ bool matches(const std::string& pattern, const std::string& name) {  // NOLINT(m
   return false;
 }
 
-/// Such a table also keeps the files of its deleted rows, so reading all files would give wrong data.
+/// Rejects Delta Lake and Hudi tables. They keep files that contain deleted rows, so reading all files would give wrong
+/// data.
 void refuse_table_format(const std::vector<storage::Entry>& entries, const fs::path& folder) {
   for (const storage::Entry& entry : entries) {
     if (entry.name != "_delta_log" && entry.name != ".hoodie") continue;
@@ -161,7 +165,7 @@ class PartFinder {
     const std::size_t before = files_.size();
     bool has_folders = false;
     for (const storage::Entry& entry : top) has_folders = add_entry(folder, entry, partitions) || has_folders;
-    if (has_folders) {  // One listing of an object store returns the whole tree.
+    if (has_folders) {  // List the whole tree at once, which takes a single listing on an object store.
       files_.resize(before);
       for (const storage::Entry& entry : storage::list(folder, true)) add_entry(folder, entry, partitions);
       return;
@@ -215,7 +219,7 @@ class PartFinder {
   }
 
  private:
-  /// Returns whether the entry is a partition's folder.
+  /// Adds `entry` if it is a part file. Returns true if it is a subfolder that must be searched.
   bool add_entry(const fs::path& folder, const storage::Entry& entry, std::vector<Partition> partitions) {
     const fs::path name = entry.name;
     if (is_left_out(name.filename().string(), entry.kind == storage::Kind::kDirectory) ||
@@ -240,7 +244,8 @@ class PartFinder {
 
   std::string where_;
   bool takes_any_;
-  bool is_one_table_;  ///< All that is below a folder NAME.parquet belongs to it, whatever the names are.
+  /// Whether the path is named like NAME.parquet. All files below it are then parts, whatever their names.
+  bool is_one_table_;
   std::vector<PartFile> files_;
 };
 

@@ -1,5 +1,5 @@
-// The files of one table: a folder of part files as Spark writes it, a tree of Hive partitions, or the matches of a
-// glob.
+// Finds the files of one table: a folder of part files as Spark writes it, a tree of Hive partitions, or the matches of
+// a glob.
 #pragma once
 
 #include <cstdint>
@@ -9,7 +9,7 @@
 
 namespace concerto::data {
 
-/// A folder called NAME=VALUE. The value is empty if it is Hive's null.
+/// A Hive partition, which is a folder named NAME=VALUE. Hive's null is represented by an empty value.
 struct Partition {
   std::string name;
   std::string value;
@@ -21,15 +21,16 @@ struct PartFile {
   std::filesystem::path path;
   std::uint64_t size = 0;
   std::int64_t modified_ns = 0;
-  std::vector<Partition> partitions{};  ///< All parts have the same names here, except with PartNames::kAny.
+  std::vector<Partition> partitions{};  ///< All parts have the same partition names, except with `PartNames::kAny`.
 };
 
-/// With kAny, as for Parquet in Python, there may be no parts, and they may differ in names and partition columns.
+/// How strictly the parts are checked. `kAlike` requires at least one part, similar file names and equal partition
+/// columns. `kAny`, which is used for Parquet in Python, requires none of these.
 enum class PartNames : std::uint8_t { kAlike, kAny };
 
-/// The files that are read for `path`, in the order of their names: itself, or its parts. Partitions that are numbers
-/// are in numerical order. Hidden files, marks such as _SUCCESS and checksums are left out. Throws Error{kBadInput} if
-/// there is no part, or if a folder contains anything else.
+/// Returns the files to read for `path`: the file itself, or its parts sorted by name. Numeric partition values are
+/// sorted numerically. Hidden files, checksum files and markers such as _SUCCESS are skipped. Throws Error{kBadInput}
+/// if there are no parts, or if a folder contains anything else.
 [[nodiscard]] std::vector<PartFile> files_of(const std::filesystem::path& path, PartNames names = PartNames::kAlike);
 
 }  // namespace concerto::data

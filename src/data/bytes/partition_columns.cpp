@@ -24,7 +24,7 @@ std::string json_string(std::string_view text) {
   return quoted + '"';
 }
 
-/// For text without quotes. The value keeps Hive's %XX where it would otherwise end the field.
+/// Escapes a value for a format without quoting. Separators and control characters become %XX, as in Hive.
 std::string escaped(std::string_view text, char separator) {
   if (text.empty() && separator == ' ') return "NULL";
   std::string field;
@@ -67,7 +67,7 @@ PartitionColumns::PartitionColumns(std::unique_ptr<ByteSource> text, PartStyle s
     };
     Fields header;
     split_fields(style_.header, *style_.delimiter, header);
-    if (std::ranges::count(header, partition.name) > 0) continue;  // some writers keep the column in the files
+    if (std::ranges::count(header, partition.name) > 0) continue;  // Some writers also keep the column in the files.
     names_ += field(partition.name);
     values_ += field(partition.value);
   }

@@ -1,4 +1,4 @@
-// Adds the values of a part's Hive partitions to each of its lines, as further columns.
+// Appends the Hive partition values of a part file to each of its lines, as extra columns.
 #pragma once
 
 #include <memory>
@@ -15,10 +15,10 @@
 
 namespace concerto::data {
 
-/// What the parts of a table look like, judged by the beginning of the first one.
+/// The text format of a table's parts, detected from the beginning of the first part.
 struct PartStyle {
-  std::optional<Delimiter> delimiter;  ///< nothing for JSON lines
-  std::string header;                  ///< without its line end; empty if there is none
+  std::optional<Delimiter> delimiter;  ///< Unset for JSON Lines.
+  std::string header;                  ///< The header line without its line ending, or empty if there is none.
 };
 
 [[nodiscard]] PartStyle style_of_part(std::string_view head, const std::string& separator, HeaderLine header);
@@ -34,7 +34,7 @@ class PartitionColumns final : public ConvertingSource {
   PartStyle style_;
   std::string names_;
   std::string values_;
-  std::string waiting_;  // the beginning of a line
+  std::string waiting_;  // Input that does not form a complete line yet.
   bool at_end_ = false;
 };
 

@@ -1,4 +1,4 @@
-// One part after another. A line never goes on in the next part.
+// Reads part files in sequence. A line never continues into the next part.
 #include "data/bytes/parts_source.hpp"
 
 #include <algorithm>
@@ -11,7 +11,7 @@ namespace concerto::data {
 namespace {
 
 std::uint64_t lines_in(std::string_view text) {
-  constexpr std::size_t kBlock = 240;  // Counts that fit in a byte take an eighth of the vector instructions.
+  constexpr std::size_t kBlock = 240;  // With 8-bit counters, the loop needs an eighth of the vector instructions.
   std::uint64_t lines = 0;
   for (std::size_t first = 0; first < text.size(); first += kBlock) {
     std::uint8_t count = 0;
@@ -23,10 +23,10 @@ std::uint64_t lines_in(std::string_view text) {
 
 std::string_view last_line(std::string_view text) {
   if (text.ends_with('\n')) text.remove_suffix(1);
-  return text.substr(text.rfind('\n') + 1);  // npos + 1 is 0
+  return text.substr(text.rfind('\n') + 1);  // If there is no newline, npos + 1 is 0.
 }
 
-/// Are at least half of the names in this line too? Then it is a header, and no entry.
+/// Returns whether `line` contains at least half of the column names in `header`. If so, it is a header and not data.
 bool shares_names(std::string_view line, std::string_view header, Delimiter delimiter) {
   Fields fields;
   Fields names;
@@ -71,7 +71,8 @@ double PartsSource::progress() const noexcept {
 std::uint64_t PartsSource::leave_out_top(const std::string& file) {
   if (std::exchange(is_within_file_, false) || top_.text.empty() || !had_text_) return 0;
   const std::string_view head = part_->head();
-  const bool has_top_alone = head.size() + 1 == top_.text.size() && top_.text.starts_with(head);  // without a line end
+  // The part has only the header, without a final newline.
+  const bool has_top_alone = head.size() + 1 == top_.text.size() && top_.text.starts_with(head);
   if (has_top_alone || head.starts_with(top_.text)) {
     part_->skip(std::min(top_.text.size(), head.size()));
     return lines_in(top_.text);

@@ -1,4 +1,4 @@
-// Texts of several files as one, and from which of them a line is.
+// Concatenates the texts of several part files, and tracks which file each line came from.
 #pragma once
 
 #include <cstdint>
@@ -15,14 +15,15 @@
 
 namespace concerto::data {
 
-/// Where the lines of a text come from. For several threads at once.
+/// Maps lines of the concatenated text back to their files. Thread-safe.
 class LineOrigins {
  public:
   void clear();
-  /// From the line `line` of the whole text on, counted from 0, lines are those of `file` behind its first `left_out`.
+  /// Records that `file` starts at the zero-based `line` of the concatenated text, and that its first `left_out` lines
+  /// were skipped.
   void begin_file(std::string file, std::uint64_t line, std::uint64_t left_out);
-  /// "FILE:LINE: field N" for a line of the whole text, counted from 0.
-  /// The text begins after the first `lines_before` lines of its first file.
+  /// Returns "FILE:LINE: field N" for a zero-based line of the concatenated text. `lines_before` is the number of lines
+  /// of the first file that precede the start of the text.
   [[nodiscard]] std::string place_of(std::uint64_t line, std::uint64_t field, std::uint64_t lines_before) const;
 
  private:
@@ -35,9 +36,10 @@ class LineOrigins {
   std::vector<Origin> origins_;
 };
 
-/// The lines above the entries: those of the first part are passed on, and are left out where others have them too.
+/// The lines before the data, such as the header. They are passed on from the first part, and skipped if later parts
+/// repeat them.
 struct TableTop {
-  std::string text;  ///< empty: there is no header
+  std::string text;  ///< Empty if there is no header.
   Delimiter delimiter = Delimiter::kComma;
 };
 
@@ -45,10 +47,11 @@ class PartsSource final : public ByteSource {
  public:
   using Open = std::function<std::unique_ptr<PeekedSource>(const std::filesystem::path&)>;
 
-  /// `origins` must outlive the source. Reading throws Error{kBadInput} for a part with another header.
+  /// `origins` must outlive the source. Reading throws Error{kBadInput} if a part has a different header.
   PartsSource(std::vector<std::filesystem::path> files, Open open, TableTop top, LineOrigins& origins);
 
-  /// Says that another worker reads the top of the table, and whether the first file is opened after its beginning.
+  /// Declares that another worker reads the table's header. `is_within_file` says whether this source starts in the
+  /// middle of its first file.
   void continue_table(bool is_within_file) noexcept {
     had_text_ = true;
     is_within_file_ = is_within_file;
@@ -67,9 +70,9 @@ class PartsSource final : public ByteSource {
   Open open_;
   TableTop top_;
   LineOrigins& origins_;
-  std::size_t begun_ = 0;  // files
+  std::size_t begun_ = 0;  // The number of files opened so far.
   std::unique_ptr<PeekedSource> part_;
-  bool had_text_ = false;  // an earlier part
+  bool had_text_ = false;  // Whether an earlier part contained any text.
   bool is_line_open_ = false;
   bool is_within_file_ = false;
   std::uint64_t lines_ = 0;

@@ -1,4 +1,4 @@
-// The beginning from a buffer, the rest from its source.
+// Serves the first bytes from a buffer, and the rest from the underlying source.
 #include "data/bytes/peeked_source.hpp"
 
 #include <algorithm>

@@ -1,4 +1,4 @@
-// A source whose beginning can be looked at before it is read.
+// A byte source whose first bytes can be inspected before they are read.
 #pragma once
 
 #include <cstddef>
@@ -12,14 +12,14 @@ namespace concerto::data {
 
 class PeekedSource final : public ByteSource {
  public:
-  /// How much can be looked at.
+  /// The number of bytes that are buffered for inspection.
   static constexpr std::size_t kHeadBytes = std::size_t{1} << 16U;
 
   explicit PeekedSource(std::unique_ptr<ByteSource> source);
 
-  /// The next bytes: all that are left where they are fewer than kHeadBytes, else at least those not yet read of them.
+  /// Returns the unread portion of the first `kHeadBytes` bytes, or of the whole source if it is shorter.
   [[nodiscard]] std::string_view head() const noexcept { return std::string_view(head_).substr(used_); }
-  /// Passes over the first `count` bytes of `head()`.
+  /// Skips the first `count` bytes of `head()`.
   void skip(std::size_t count) noexcept { used_ += count; }
 
   [[nodiscard]] double progress() const noexcept override { return source_->progress(); }

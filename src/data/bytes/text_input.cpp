@@ -1,4 +1,5 @@
-// Layers over a file: unpacking, encoding, line ends, JSON. Plain UTF-8 passes through all of them without a copy.
+// Stacks the layers that handle decompression, encoding, line endings and JSON. Uncompressed UTF-8 passes through all
+// of them without being copied.
 #include "data/bytes/text_input.hpp"
 
 #include <algorithm>
@@ -19,13 +20,14 @@ namespace {
 
 constexpr std::string_view kByteOrderMark = "\xef\xbb\xbf";
 
-/// How many bytes of `text` are lines that `first` begins with too.
+/// Returns the length in bytes of the leading lines that `text` has in common with `first`.
 std::size_t common_lines(std::string_view text, std::string_view first) {
   const std::size_t most = std::min(text.size(), first.size());
   const auto alike = static_cast<std::size_t>(
       std::mismatch(text.begin(), text.begin() + static_cast<std::ptrdiff_t>(most), first.begin()).first -
       text.begin());
-  return alike == text.size() ? alike : text.substr(0, alike).rfind('\n') + 1;  // npos + 1 is 0
+  // If there is no newline, npos + 1 is 0.
+  return alike == text.size() ? alike : text.substr(0, alike).rfind('\n') + 1;
 }
 
 }  // namespace
@@ -99,7 +101,7 @@ TextSample TextInput::sample(std::size_t bytes) {
     std::string text(bytes - sample.text.size(), '\0');
     text.resize(source->read(text.data(), text.size()));
     char more = '\0';
-    const bool is_all = source->read(&more, 1) == 0;  // or throws what is wrong
+    const bool is_all = source->read(&more, 1) == 0;  // This read also throws any delayed error.
     if (sample.text.empty()) {
       file_ = file;
       sample.text = std::move(text);
@@ -127,7 +129,7 @@ void TextInput::set_share(Share share, std::uint64_t uncut_bytes) {
   own_ranges_.clear();
   first_byte_ = 0;
   if (share.count == 1) return;
-  // The files before the first text are left out, so that the first share has the top of the table.
+  // Skip leading empty files, so that the first share contains the table's header.
   const std::span<const PartFile> parts(std::ranges::find(parts_, file_, &PartFile::path), parts_.end());
   const std::vector<ByteRange> ranges = bytes_of_share(parts, share);
   for (std::size_t k = 0; k < parts.size(); ++k) {
@@ -177,7 +179,7 @@ void TextInput::is_not_utf8() {
                 "--encoding, for example windows-1251",
                 files_[0].string());
   }
-  // Characters of UTF-8 hardly ever come about by chance.
+  // Valid multi-byte UTF-8 characters hardly ever occur by chance.
   unmarked_ = others.utf8 > others.bytes ? Unmarked::kMixed : Unmarked::kWindows1252;
 }
 

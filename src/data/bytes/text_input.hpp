@@ -1,5 +1,5 @@
-// What a file, or a folder of part files, holds as text: unpacked, in UTF-8, with a newline behind each line.
-// Everything that stands between the bytes on disk and the parser of lines is put together here.
+// Presents a file or a folder of part files as decompressed UTF-8 text with newline-terminated lines. All layers
+// between the bytes on disk and the line parser are assembled here.
 #pragma once
 
 #include <cstddef>
@@ -31,24 +31,28 @@ struct TextSample {
 
 class TextInput {
  public:
-  /// `files` are those of `path`. Their partitions become further columns if the parts have a header, or if `options`
-  /// select columns. A column without a name could otherwise be mistaken for the values.
+  /// `files` are the part files of `path`. Their partition values are added as columns only if the parts are JSON or
+  /// have a header, or if `options` selects columns. Otherwise an unnamed partition column could be mistaken for the
+  /// values.
   TextInput(const std::filesystem::path& path, std::vector<PartFile> files, const ReadOptions& options);
-  /// `encoding` is a name that iconv knows; empty: recognized. With `prefers_utf8` it is that of text without a mark
-  /// that is not UTF-8. Error{kBadInput} for a folder of anything but parts.
+  /// `encoding` is an iconv name, or empty to detect the encoding. If `prefers_utf8` is set, `encoding` applies only if
+  /// the text has no byte order mark and is not valid UTF-8. Throws Error{kBadInput} if a folder contains anything but
+  /// part files.
   TextInput(const std::filesystem::path& path, std::string encoding, bool prefers_utf8 = false);
 
-  /// Its first `bytes`. Of parts, lines at the top that the first one has too are left out. Throws what `open` throws.
+  /// Returns about the first `bytes` bytes of the text. Leading lines that a part shares with the first part are
+  /// skipped. Throws the same errors as `open`.
   [[nodiscard]] TextSample sample(std::size_t bytes);
-  /// All of it from its beginning; one source at a time. Opening and reading throw Error{kBadInput} for what is no
-  /// text, and NotUtf8, after which `is_not_utf8` must be called.
+  /// Opens the text from its beginning. Only one such source may be in use at a time. Opening and reading throw
+  /// Error{kBadInput} if the input is not text. They may also throw `NotUtf8`, after which `is_not_utf8` must be
+  /// called.
   [[nodiscard]] std::unique_ptr<ByteSource> open() { return open(origins_); }
 
-  /// The same text again, while another source is read and asked for places.
+  /// Opens a second source for the same text. It does not disturb the source from `open` or the results of `place_of`.
   [[nodiscard]] std::unique_ptr<ByteSource> open_ahead() { return open(origins_ahead_); }
 
-  /// From now on all text that has no mark is taken for the given encoding, else for Windows-1252, or for UTF-8 with
-  /// some odd bytes.
+  /// Switches to a fallback encoding for text without a byte order mark. This is the encoding given by the caller, if
+  /// any. Otherwise it is Windows-1252, or UTF-8 mixed with Windows-1252, depending on the content.
   void is_not_utf8();
   /// Returns `read()`, which is called again if the text turns out not to be UTF-8.
   template <class Read>
@@ -60,23 +64,24 @@ class TextInput {
     }
     return read();
   }
-  /// From now on `open` gives one share of the text. Plain files are cut between lines, but not within their first
-  /// `uncut_bytes`. Any other file belongs to the share in which it begins. `sample` must have been called.
+  /// Restricts `open` to one worker's share of the text. Files that need no conversion are split at line boundaries,
+  /// but not within their first `uncut_bytes`. Any other file belongs to the share in which it begins. Call `sample`
+  /// first.
   void set_share(Share share, std::uint64_t uncut_bytes);
-  /// From now on other parts may begin like the first one, whose entries follow after this.
+  /// Sets the lines that precede the data in the first part, so that they are skipped if later parts repeat them.
   void set_top(TableTop top) { top_ = std::move(top); }
-  /// From now on `open` gives, for lines of JSON, lines of these fields.
+  /// Makes `open` convert JSON Lines to tab-separated lines with these fields.
   void set_json_fields(std::vector<JsonField> fields) { json_fields_ = std::move(fields); }
 
   [[nodiscard]] bool is_json() const noexcept { return !json_fields_.empty(); }
-  /// The first file with text in it, after `sample`.
+  /// Returns the first file that contains text. Valid after `sample`.
   [[nodiscard]] const std::filesystem::path& file() const noexcept { return file_; }
   [[nodiscard]] std::vector<std::string> partition_names() const {
     return partitions_.empty() ? std::vector<std::string>() : names_of(partitions_.begin()->second);
   }
-  /// For people, after `sample`: "UTF-8".
+  /// Returns the display name of the encoding, such as "UTF-8". Valid after `sample`.
   [[nodiscard]] const std::string& encoding() const noexcept { return encoding_name_; }
-  /// "FILE:LINE: field N" for a line of the source that was opened last, counted from 0.
+  /// Returns "FILE:LINE: field N" for a zero-based line of the source that `open` returned last.
   [[nodiscard]] std::string place_of(std::uint64_t line, std::uint64_t field) const;
 
  private:
@@ -92,8 +97,9 @@ class TextInput {
   std::vector<PartFile> parts_;
   Share share_;
   std::vector<std::filesystem::path> own_files_;
-  std::map<std::filesystem::path, ByteRange> own_ranges_;  // of the own files that are cut
-  std::uint64_t first_byte_ = 0;                           // of the share, in its first file
+  // The byte ranges of files that are only partly in the share.
+  std::map<std::filesystem::path, ByteRange> own_ranges_;
+  std::uint64_t first_byte_ = 0;  // The offset at which the share starts in its first file.
   std::map<std::filesystem::path, std::vector<Partition>> partitions_;
   ReadOptions options_;
   std::optional<PartStyle> style_;

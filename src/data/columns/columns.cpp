@@ -1,5 +1,4 @@
-// See columns.hpp. Settings come first, and then standard names. Positions and the words of other names decide the
-// rest.
+// Chooses columns (see columns.hpp) by settings first, then by standard names, then by position and words in names.
 #include "data/columns/columns.hpp"
 
 #include <algorithm>
@@ -36,8 +35,8 @@ constexpr std::array<Role, 4> kRoles = {{{ColumnRole::kUser, "user", &ColumnName
                                          {ColumnRole::kValue, "value", &ColumnNames::value, &ColumnPlaces::value},
                                          {ColumnRole::kTime, "time", &ColumnNames::time, &ColumnPlaces::time}}};
 
-/// True if the name of a list fits `known`, the name of one element. "item_ids", "item_id_list" and "events.item_id"
-/// fit "itemid", and "items.id" fits "item".
+/// Returns whether the name of a list column matches `known`, the name of one element. For example, "item_ids",
+/// "item_id_list" and "events.item_id" match "itemid", and "items.id" matches "item".
 bool names_list_of(std::string_view name, std::string_view known) {
   if (name.ends_with(".id")) name.remove_suffix(3);
   std::string key = name_key(name.substr(name.rfind('.') + 1));
@@ -47,7 +46,7 @@ bool names_list_of(std::string_view name, std::string_view known) {
   return key == known;
 }
 
-/// Some names mean items only if they are the names of lists.
+/// Scores the name of a list column for `role`. Some names, such as "basket", mean items only for a list column.
 int list_name_score(std::string_view name, ColumnRole role) {
   std::vector<std::string_view> known(known_names(role).begin(), known_names(role).end());
   if (role == ColumnRole::kItem) {
@@ -66,7 +65,7 @@ bool is_flag(std::string_view cell) {
   return cell == "0" || cell == "1" || is_boolean(cell);
 }
 
-/// Whether the name of a column of booleans says that they are feedback, unlike "is_mobile".
+/// Returns whether the name of a boolean column suggests feedback, as "clicked" does and "is_mobile" does not.
 bool names_feedback(std::string_view name) {
   std::string key = name_key(name);
   if (key.starts_with("is")) key.erase(0, 2);
@@ -129,7 +128,8 @@ class ColumnChooser {
   const TableSample& table_;
   ColumnNames settings_;
   ColumnPlaces places_{kNoColumn, kNoColumn};
-  unsigned apart_ = kNoColumn;   // The event types or the given values. The other columns are chosen without them.
+  // The column of event types or separately passed values. It is excluded when the other columns are chosen.
+  unsigned apart_ = kNoColumn;
   std::vector<unsigned> order_;  // The columns that may get a role by their position.
 };
 
@@ -149,9 +149,9 @@ unsigned ColumnChooser::column_of_setting(const char* role, const std::string& w
                  places_);
 }
 
-/// Clears a setting that says that there is no such column, and returns whether it did.
+/// Clears `setting` and returns true if it says that the role has no column.
 bool ColumnChooser::take_none(std::string& setting) const {
-  // A data frame gives the positions of its columns rather than their names.
+  // The settings for a data frame refer to its columns by position, so "none" is never a name there.
   const bool is_name = !table_.is_in_memory && std::ranges::count(table_.names, kNoValueColumn, name_key) > 0;
   if (setting != kNoValueColumn || is_name) return false;
   setting.clear();
@@ -177,7 +177,7 @@ int ColumnChooser::known_name_score(unsigned column, ColumnRole role) const {
     return std::ranges::count(table_.lists, column) > 0 ? list_name_score(name(column), role) : 0;
   const int score = name_score(name(column), role);
   if (is_partition(column)) return role == ColumnRole::kTime ? 0 : score - kKnownName / 2;
-  // If a date and a time of day have columns of their own, the date counts.
+  // If the date and the time of day are separate columns, prefer the date.
   return role == ColumnRole::kTime && holds_times(table_, column) ? score + kKnownName : score;
 }
 
@@ -191,8 +191,8 @@ bool ColumnChooser::is_third_feedback() const {
   return order_.size() >= 3 && names_feedback(name(order_[2])) && mostly(table_, order_[2], is_boolean, false);
 }
 
-/// A third column is the time if its name or its cells say so, and otherwise the value if it has numbers. Numbers under
-/// a name such as "category_id" or "add_to_cart_order" are neither.
+/// Assigns a role to the third column. It is the time if its name or cells suggest so, and otherwise the value if it is
+/// numeric. Numbers under a name such as "category_id" or "add_to_cart_order" get no role.
 void ColumnChooser::take_third(ColumnPlaces& places) const {
   if (order_.size() < 3 || places.value != kNoColumn || places.has(order_[2])) return;
   const unsigned third = order_[2];
@@ -209,11 +209,11 @@ void ColumnChooser::take_third(ColumnPlaces& places) const {
   }
 }
 
-/// Whether the first column numbers or names the lines. Ids would repeat.
+/// Returns whether the first column holds row numbers or row names. Unlike ids, these never repeat.
 bool ColumnChooser::has_row_names() const {
   const unsigned first = order_.front();
   const bool counts = counts_lines(table_, first) && digits_value(table_.lines.front()[first]) <= 1U;
-  if (table_.names.empty()) {  // Ids then stand in the place of values, or values in the place of times.
+  if (table_.names.empty()) {  // With row numbers, ids appear in the value position, or values in the time position.
     return counts && (order_.size() == 3 ? mostly(table_, order_[2], is_long_number)
                                          : order_.size() == 4 && !holds_times(table_, order_[3]));
   }
@@ -225,7 +225,7 @@ bool ColumnChooser::has_row_names() const {
 /// Returns the columns as `user item [value [time]]`, unless the contents or the roles chosen so far contradict that.
 std::optional<ColumnPlaces> ColumnChooser::by_place() const {
   if (order_.size() < 2 || order_.size() > kMostByPlace) return std::nullopt;
-  if (settings_ != ColumnNames{}) {  // The roles that settings leave open keep their usual places.
+  if (settings_ != ColumnNames{}) {  // Roles that the settings leave open keep their usual positions.
     ColumnPlaces places = places_;
     if (places.user == kNoColumn) places.user = order_[places.has(order_[0]) ? 1 : 0];
     if (places.item == kNoColumn) places.item = order_[places.has(order_[1]) ? 0 : 1];
@@ -242,7 +242,7 @@ std::optional<ColumnPlaces> ColumnChooser::by_place() const {
   } else if (order_.size() == 4) {
     const unsigned third = places.value = order_[2];
     const unsigned fourth = order_[3];
-    // Times may count from the first interaction. Under a header, small numbers are more likely places in a cart.
+    // Times may count from the first interaction. Under a header, small numbers are more likely positions in a cart.
     if (is_time_by_place(fourth) || mostly(table_, fourth, table_.names.empty() ? is_digits : is_long_number))
       places.time = fourth;
     const bool has_values = mostly(table_, third, is_number, false) || mostly(table_, third, is_boolean, false);
@@ -260,14 +260,14 @@ int ColumnChooser::id_score(unsigned column, ColumnRole role) const {
   const int score = name_score(name(column), role);
   if (score == 0 || !may_hold_ids(table_, column)) return 0;
   if (score >= kClearName) return score;
-  // A few values in many lines are kinds of users or items, unless the name says otherwise or they sort the lines.
+  // A few distinct values in many lines are categories, unless the name suggests ids or the lines are grouped by them.
   const CellCounts counts = count_cells(table_, column);
   const bool has_kinds = counts.distinct < kEnoughRepeats && counts.filled >= kLargeLog &&
                          !has_word_of(name(column), "name title id") && !has_one_run_each(table_, column);
   return has_kinds || mostly(table_, column, is_flag) ? 0 : score;
 }
 
-/// Returns the likeliest column, and another one that is as likely and groups the lines differently.
+/// Returns the most likely id column by name, and an equally likely rival (if any) that groups the lines differently.
 std::pair<unsigned, unsigned> ColumnChooser::id_by_words(ColumnRole role) const {
   const unsigned best = best_column([&](unsigned column) { return id_score(column, role); });
   if (best == kNoColumn) return {best, best};
@@ -280,7 +280,7 @@ std::pair<unsigned, unsigned> ColumnChooser::id_by_words(ColumnRole role) const 
   return {best, best_column([&](unsigned column) { return is_rival(column) ? 1 : 0; })};
 }
 
-/// Returns a column of orders that can stand for the users, because no other column may name their customers.
+/// Returns a column of order ids to use as the users, unless another column might identify the customers.
 unsigned ColumnChooser::column_of_baskets() const {
   const unsigned basket = best_column([&](unsigned column) {
     const bool may_be = may_hold_ids(table_, column) && count_cells(table_, column).repeats() >= kEnoughRepeats;
@@ -343,7 +343,8 @@ void ColumnChooser::take_ids() {
                                        fmt::join(assigned, ", "), columns_setting(table_, places_)));
 }
 
-/// A column "user_id" may name the few clerks of a shop, or only the few visitors who have logged in.
+/// Warns if another column is more likely to hold the users. A column "user_id" may identify only a shop's few clerks,
+/// or the few visitors who have logged in.
 void ColumnChooser::note_rival_users() {
   const unsigned chosen = places_.user;
   const CellCounts own = count_cells(table_, chosen);
@@ -358,7 +359,8 @@ void ColumnChooser::note_rival_users() {
   if (table_.lines.size() >= kLargeLog) note_unused(best_column(score), kRoles[0], "users");
 }
 
-/// A table of order lines may have a key "item_id" of its own, which never repeats or counts within each order.
+/// Switches to another item column if the chosen one is only a row key. In a table of order lines, "item_id" may be
+/// such a key, which never repeats or just counts the lines of each order.
 void ColumnChooser::replace_key_of_lines() {
   const unsigned rival = best_column([&](unsigned column) {
     const int score = id_score(column, ColumnRole::kItem);
@@ -374,7 +376,7 @@ void ColumnChooser::replace_key_of_lines() {
   if (table_.lines.size() < kLargeLog) return;
   const bool is_counter = counts_lines(table_, chosen) ||
                           (counts_within_orders(table_, chosen) && !is_determined_by(table_, rival, chosen));
-  // The first lines of a sorted log may belong to a few users, who have each item once.
+  // The first lines of a sorted log may cover only a few users, so items need not repeat. Require enough users.
   const bool never_repeats =
       count_cells(table_, chosen).repeats() == 0 && count_cells(table_, places_.user).distinct >= kEnoughRepeats;
   const bool may_be_key = is_generic || (names_products && id_score(rival, ColumnRole::kItem) >= kClearName);
@@ -389,13 +391,14 @@ void ColumnChooser::replace_key_of_lines() {
 int ColumnChooser::time_score(unsigned column) const {
   const int score = name_score(name(column), ColumnRole::kTime);
   if (is_partition(column) && score >= kKnownName) return score;
-  // Without a telling name, a long number may be an id, and "1.2.10" a version.
+  // Without a descriptive name, a long number may be an id, and "1.2.10" may be a version.
   const auto is_written_date = [](std::string_view cell) { return cell.size() >= 8 && !is_number(cell); };
   if (score < 0 || (score == 0 && !mostly(table_, column, is_written_date)) || !holds_times(table_, column)) return 0;
   return score == 0 ? kClearName / 4 : score;
 }
 
-/// The creation of an account or a product has the same date in all of its lines.
+/// Returns whether the column `time` is an attribute of the ids in the column `ids`. For example, the creation date of
+/// an account or a product is the same in all of its lines.
 bool ColumnChooser::describes(unsigned time, unsigned ids) const {
   return count_cells(table_, ids).repeats() >= kEnoughRepeats && is_determined_by(table_, time, ids) &&
          !is_in_time_order(table_, time);
@@ -405,8 +408,8 @@ void ColumnChooser::take_time() {
   const auto usable_score = [&](unsigned column) {
     const int score = time_score(column);
     if (score >= kKnownName) return score;
-    if (score <= 1) return 0;                               // A name such as "ship_date" is that of another event.
-    const CellCounts counts = count_cells(table_, column);  // One date for all lines may be that of the export.
+    if (score <= 1) return 0;                               // A name such as "ship_date" refers to another event.
+    const CellCounts counts = count_cells(table_, column);  // A single date in all lines may be the export date.
     return 10 * counts.filled >= 9 * table_.lines.size() && (counts.distinct > 1 || score >= kClearName) ? score : 0;
   };
   if (places_.time == kNoColumn) places_.time = best_column(usable_score);
@@ -425,7 +428,7 @@ void ColumnChooser::take_time() {
   if (chosen == kNoColumn) return note_unused(best_column(may_hold_times), kRoles[3], "times");
   const unsigned rival = best_column([&](unsigned column) { return is_partition(column) ? 0 : usable_score(column); });
   if (rival == kNoColumn || time_score(rival) < std::min(kClearName / 2, std::max(time_score(chosen), 1))) {
-    // A session has one date too, so for users only a name that says nothing of time is doubted.
+    // A session also has only one date, so a date per user is doubted only if its name does not suggest a time.
     const int score = table_.names.empty() ? 0 : time_score(chosen);
     const bool is_of_users = score < kClearName / 2 && describes(chosen, places_.user);
     if (score > 1 && score < kClearName && (is_of_users || describes(chosen, places_.item))) {
@@ -441,7 +444,7 @@ void ColumnChooser::take_time() {
   const bool stands_still = count_cells(table_, chosen).distinct == 1 && time_score(rival) >= kClearName &&
                             count_cells(table_, rival).distinct >= kEnoughRepeats;
   const bool is_doubtful = stands_still || loses_for(places_.user) || loses_for(places_.item);
-  // A basket has one time too, so a name such as "timestamp" stands.
+  // A basket also has only one time, so a column with a clear name such as "timestamp" is kept.
   const bool has_weaker_name =
       time_score(chosen) < kClearName || (has_word_of(name(chosen), "created") && time_score(rival) >= kClearName);
   if (is_time_of_day || (is_doubtful && has_weaker_name)) {
@@ -452,7 +455,7 @@ void ColumnChooser::take_time() {
   }
 }
 
-/// A value column changes the default objective, so a table with known names for its ids gets none by a guess.
+/// Chooses the value column. It changes the default objective, so it is not guessed if the ids have standard names.
 void ColumnChooser::take_value(bool may_guess) {
   if (settings_ == ColumnNames{} && is_third_feedback() && is_free(order_[2])) places_.value = order_[2];
   const unsigned best = best_column([&](unsigned column) {
@@ -460,7 +463,7 @@ void ColumnChooser::take_value(bool may_guess) {
     return score > 0 && !is_partition(column) && mostly(table_, column, is_number, false) ? score : 0;
   });
   if (places_.value != kNoColumn) return;
-  if (best == kNoColumn) {  // In a log of impressions, only the lines that are marked are interactions.
+  if (best == kNoColumn) {  // In an impression log, only the lines with a feedback flag are interactions.
     const auto marks_some = [&](unsigned column) {
       const bool is_feedback = names_feedback(name(column)) && mostly(table_, column, is_flag, false);
       return is_feedback && count_cells(table_, column).distinct > 1 ? 1 : 0;
@@ -555,7 +558,7 @@ bool is_named_by(const Fields& line, const ColumnNames& settings) {
     const std::string& wanted = settings.*role.setting;
     if (wanted.empty() || is_digits(wanted)) continue;
     if (role.role >= ColumnRole::kValue && wanted == kNoValueColumn) {
-      has_name = has_name || names_ids(line);  // elsewhere, "none" is more likely a missing value than a name
+      has_name = has_name || names_ids(line);  // In other lines, "none" is more likely a missing value than a name.
       continue;
     }
     const std::string key = name_key(wanted);

@@ -15,15 +15,15 @@ namespace concerto::data {
 
 inline constexpr unsigned kNoColumn = std::numeric_limits<unsigned>::max();
 
-/// Columns counted from 0.
+/// The zero-based index of the column chosen for each role.
 struct ColumnPlaces {
   unsigned user = 0;
   unsigned item = 1;
   unsigned value = kNoColumn;
   unsigned time = kNoColumn;
-  bool is_by_place = false;           ///< no name or setting tells the user from the item
+  bool is_by_place = false;           ///< Whether the user and item were chosen by position alone.
   bool has_events = false;            ///< Whether the column `value` holds event types.
-  bool is_by_contents = false;        ///< See ReadAs.
+  bool is_by_contents = false;        ///< Whether the contents of the columns overruled their names.
   std::vector<std::string> doubts{};  ///< Warnings about guesses, and about columns that are not used.
 
   [[nodiscard]] std::string advice() const;
@@ -32,36 +32,39 @@ struct ColumnPlaces {
   }
 };
 
-/// The first lines of a file, its header apart.
+/// The first lines of a table, from which the columns are chosen.
 struct TableSample {
-  unsigned columns = 0;              ///< fields of most lines
-  std::vector<std::string> names;    ///< of all columns; empty: there is no header
-  const std::vector<Fields>& lines;  ///< at least one
-  std::string where;                 ///< "FILE:LINE" of the first one
-  bool may_be_lists = false;         ///< adjacency lines, which nothing tells from a table
-  bool is_in_memory = false;         ///< no file, whose columns the command line and the configuration name
-  std::vector<unsigned> lists{};     ///< the columns that hold lists, of which `lines` has the first elements
-  /// The columns that come from the names of folders. They yield to the table's own, and have no role by position.
+  unsigned columns = 0;              ///< The number of fields that most lines have.
+  std::vector<std::string> names;    ///< The names of all columns, or empty if there is no header.
+  const std::vector<Fields>& lines;  ///< The data lines, without the header. There is at least one.
+  std::string where;                 ///< "FILE:LINE" of the first line, for errors.
+  bool may_be_lists = false;         ///< Whether the lines could also be adjacency lists (`user item item ...`).
+  /// Whether the table is a data frame. Messages then suggest Python arguments instead of command-line options.
+  bool is_in_memory = false;
+  std::vector<unsigned> lists{};  ///< The columns that hold lists. `lines` has only their first elements.
+  /// The columns that come from partition folder names. They have lower priority than the table's own columns, and get
+  /// no role by position.
   std::span<const std::string> partitions{};
-  EventWeights events{};            ///< If there are any, a column of event types takes the place of the values.
-  bool has_given_values = false;    ///< The last column was passed separately, as the values or the event types.
+  /// The weights of event types. If there are any, a column of event types replaces the value column.
+  EventWeights events{};
+  bool has_given_values = false;  ///< Whether the last column was passed separately, as the values or the event types.
   std::vector<unsigned> strings{};  ///< The columns of a data frame whose type is text.
 };
 
-/// Error{kBadInput} where a setting names a column that is not there, and where the columns cannot be told apart; that
-/// one lists them.
+/// Chooses the columns. Throws Error{kBadInput} if a setting names a missing column, or if the columns cannot be
+/// identified. The message lists the available columns.
 [[nodiscard]] ColumnPlaces find_columns(const TableSample& table, const ColumnNames& settings);
 
-/// The setting that says that a role has no column, unless a column has this name.
+/// The setting that means "no column for this role", unless a column actually has this name.
 inline constexpr std::string_view kNoValueColumn = "none";
 
 /// True if `settings` choose any column. `kNoValueColumn` does not choose one.
 [[nodiscard]] bool selects_columns(const ColumnNames& settings);
 
-/// Does a line hold every name by which `settings` call a column, and at least one? Then it is the header.
+/// Returns whether `line` contains every column name used in `settings`, and at least one. Such a line is the header.
 [[nodiscard]] bool is_named_by(const Fields& line, const ColumnNames& settings);
 
-/// The name of a column, or its number from 1 where it has none.
+/// Returns the name of a column, or its one-based number if it has no name.
 [[nodiscard]] std::string column_name(const std::vector<std::string>& names, unsigned column);
 
 }  // namespace concerto::data

@@ -1,4 +1,4 @@
-// See contents.hpp.
+// Inspects the sampled cells of a column (see contents.hpp).
 #include "data/columns/contents.hpp"
 
 #include <algorithm>

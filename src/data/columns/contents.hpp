@@ -1,4 +1,4 @@
-// What the first lines of a table show about its columns.
+// Tests on the sampled lines of a table that reveal what a column contains.
 #pragma once
 
 #include <cstddef>
@@ -8,21 +8,21 @@
 
 namespace concerto::data {
 
-/// Whether `holds` is true for at least half of the cells that are not empty. A few bad lines do not change what a
-/// column is. They are reported when they are read.
+/// Returns whether `holds` is true for at least half of the non-empty cells, or `if_empty` if all are empty. This
+/// tolerates a few bad lines, which are reported when they are parsed.
 [[nodiscard]] bool mostly(const TableSample& table, unsigned column, bool (*holds)(std::string_view),
                           bool if_empty = true);
 
-/// Dates and fractions are not ids.
+/// Returns whether a column could hold ids, which excludes columns of dates or fractional numbers.
 [[nodiscard]] bool may_hold_ids(const TableSample& table, unsigned column);
 /// Whether a column has dates, or numbers that look like Unix times or like 20240131.
 [[nodiscard]] bool holds_times(const TableSample& table, unsigned column);
-/// Whether a column has readable times that never descend or never ascend.
+/// Returns whether a column has readable times that are sorted in ascending or descending order.
 [[nodiscard]] bool is_in_time_order(const TableSample& table, unsigned column);
 /// Whether a column has integers that ascend in steps of one.
 [[nodiscard]] bool counts_lines(const TableSample& table, unsigned column);
 
-/// Whether it counts like 1, 2, 3, 1, 1, 2 or like 10, 20, 10.
+/// Returns whether a column numbers the lines within each order, such as 1, 2, 3, 1, 1, 2 or 10, 20, 10.
 [[nodiscard]] bool counts_within_orders(const TableSample& table, unsigned column);
 
 struct CellCounts {
@@ -33,9 +33,9 @@ struct CellCounts {
 };
 [[nodiscard]] CellCounts count_cells(const TableSample& table, unsigned column);
 
-/// Whether lines that agree in the column `key` also agree in `column`, as a customer's lines do in the date of birth.
+/// Returns whether lines with the same `key` also have the same `column`, as a customer determines a date of birth.
 [[nodiscard]] bool is_determined_by(const TableSample& table, unsigned column, unsigned key);
-/// Whether the column has several values, and the lines of each value follow one another.
+/// Returns whether the column has more than two distinct values, and the lines of each value are consecutive.
 [[nodiscard]] bool has_one_run_each(const TableSample& table, unsigned column);
 
 }  // namespace concerto::data

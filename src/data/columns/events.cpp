@@ -1,4 +1,4 @@
-// The weights of event types, and the detection of their column by its name and its contents.
+// Parses the weights of event types, and detects their column by its name and contents.
 #include "data/columns/events.hpp"
 
 #include <algorithm>
@@ -82,7 +82,7 @@ std::string event_hint(const TableSample& table, const ColumnNames& settings, co
     const bool has_codes_as_values = column == places.value && is_name_of_events(column_name(table.names, column));
     if ((places.has(column) && !has_codes_as_values) || event_evidence(table, column, {}) == 0) continue;
     const std::set<std::string_view> types = sampled_types(table, column);
-    // A log often begins with nothing but views. Any other single type suggests that it was filtered.
+    // A log often begins with nothing but views. Any other single type suggests that the log was already filtered.
     if (types.size() > kMostTypes || (types.size() < 2 && !types.contains("view") && !types.contains("pv"))) continue;
     std::vector<std::string> quoted;
     quoted.reserve(types.size());

@@ -1,4 +1,4 @@
-// Finding the column of event types in a table, and the messages about it.
+// Detects the column of event types in a table, and formats the related messages.
 #pragma once
 
 #include <string>
@@ -8,13 +8,13 @@
 
 namespace concerto::data {
 
-/// Returns whether columns of event types often have this name.
+/// Returns whether `name` is a common name for a column of event types.
 [[nodiscard]] bool is_name_of_events(std::string_view name);
 
 /// Returns the column that most likely holds the types that `events` lists, or kNoColumn.
 [[nodiscard]] unsigned detect_event_column(const TableSample& table, const EventWeights& events);
 
-/// Returns a hint if a column that is not read looks like event types, and otherwise an empty string.
+/// Returns a hint if a column looks like event types but has no weights, and otherwise an empty string.
 [[nodiscard]] std::string event_hint(const TableSample& table, const ColumnNames& settings, const ColumnPlaces& places);
 
 /// Returns the error message for a type that has no weight.

@@ -1,4 +1,5 @@
-// Lists count only if they hold the users or the items. Any other table is read as if its lists were text.
+// Detects list columns. Lists are split only if the user or item column holds lists. In any other table, they are read
+// as plain text.
 #include "data/columns/list_columns.hpp"
 
 #include <algorithm>
@@ -29,7 +30,8 @@ std::vector<Fields> with_first_elements(std::vector<Fields> lines, const std::ve
   return lines;
 }
 
-/// The fields of the sample still have the doubled quotes of CSV, as in [""a"", ""b""].
+/// Unescapes the quotes in list fields. The sampled fields still have the doubled quotes of CSV, as in [""a"", ""b""],
+/// or backslash escapes.
 std::vector<Fields> with_single_quotes(std::vector<Fields> lines, std::deque<std::string>& texts) {
   for (Fields& fields : lines) {
     for (std::string_view& field : fields) {
@@ -49,7 +51,8 @@ std::vector<Fields> with_single_quotes(std::vector<Fields> lines, std::deque<std
   return lines;
 }
 
-/// A data frame has a type for lists, so its strings such as "[2020]" or "[0, 50]" are ids unless their lengths vary.
+/// Returns whether a string column of a data frame holds ids that only look like lists, such as "[2020]" or "[0, 50]".
+/// A data frame has a real list type, so such strings count as ids unless their number of elements varies.
 bool has_bracketed_ids(const TableSample& table, unsigned column) {
   if (std::ranges::count(table.strings, column) == 0) return false;
   ListSplitter list;
@@ -60,8 +63,9 @@ bool has_bracketed_ids(const TableSample& table, unsigned column) {
   return lengths.size() == 1;
 }
 
-/// Returns the mark between the items of cells such as "tea|milk", or 0. Unlike the parts of a composite id, their
-/// number varies. Such cells are not split, because a name may contain the mark too.
+/// Returns the separator if the cells seem to join several items, as in "tea|milk", and otherwise 0. The number of
+/// parts varies in such cells, unlike in a composite id. The cells are not split, because a name may also contain the
+/// separator.
 char mark_of_joined_items(const TableSample& table, unsigned column) {
   constexpr std::size_t kEnoughCells = 20;
   std::set<std::string_view> cells;

@@ -1,4 +1,4 @@
-// Finding the columns of a table in which fields may hold lists, with one interaction for each element.
+// Chooses the columns of a table whose fields may hold lists, with one interaction for each element.
 #pragma once
 
 #include <deque>
@@ -18,8 +18,9 @@ struct ListedColumns {
   std::vector<unsigned> lists;
 };
 
-/// Like `find_columns`, but judges a column of lists by its first elements. `lines` are those of `table`. If the result
-/// has lists, their fields in `lines` are replaced by their first elements, which `texts` then holds.
+/// Works like `find_columns`, but judges a list column by the first element of each list. `lines` must be the lines of
+/// `table`. If the result has list columns, their fields in `lines` are replaced by their first elements, whose storage
+/// is added to `texts`.
 [[nodiscard]] ListedColumns find_listed_columns(const TableSample& table, const ColumnNames& settings,
                                                 std::vector<Fields>& lines, std::deque<std::string>& texts);
 

@@ -1,4 +1,4 @@
-// See refusal.hpp.
+// Lists a table's columns and suggests a column setting for error messages (see refusal.hpp).
 #include "data/columns/refusal.hpp"
 
 #include <algorithm>
@@ -15,7 +15,7 @@ namespace {
 
 constexpr unsigned kMostListed = 40;
 
-/// `1 "userId" (such as "17")` for each column.
+/// Describes each column in the form `1 "userId" (such as "17")`.
 std::string listed(const TableSample& table) {
   std::string text;
   for (unsigned column = 0; column < table.columns && column < kMostListed; ++column) {
@@ -31,7 +31,7 @@ std::string listed(const TableSample& table) {
   return text;
 }
 
-/// Ids have many different values, but repeat. Among equally likely columns, the first wins.
+/// Guesses the id column for `role`, preferring many distinct values that also repeat. Ties go to the first column.
 unsigned guess_id_column(const TableSample& table, ColumnRole role, const ColumnPlaces& taken) {
   std::vector<int> scores(table.columns, -1);
   for (unsigned column = 0; column < table.columns; ++column) {

@@ -1,4 +1,4 @@
-// The error for a table whose columns cannot be chosen.
+// Builds the error for a table whose columns cannot be chosen.
 #pragma once
 
 #include <string>
@@ -10,8 +10,8 @@ namespace concerto::data {
 /// Returns a setting such as `--columns user=who,item=what`, or its form in Python, ready to be pasted.
 [[nodiscard]] std::string columns_setting(const TableSample& table, const ColumnPlaces& places);
 
-/// Throws Error{kBadInput} with the problem, an example from each column, and a complete setting. The setting keeps the
-/// roles in `places`, and guesses the user and the item if they are open.
+/// Throws Error{kBadInput} with the problem, an example from each column, and a suggested setting. The setting keeps
+/// the roles in `places`, and guesses the user and item columns if they are unassigned.
 [[noreturn]] void refuse_columns(const TableSample& table, const std::string& problem, ColumnPlaces places);
 
 }  // namespace concerto::data

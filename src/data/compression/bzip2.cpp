@@ -1,4 +1,4 @@
-// bzip2 through libbz2.
+// A bzip2 decoder based on libbz2.
 #include <algorithm>
 #include <new>
 #include <vector>
@@ -39,7 +39,7 @@ class Bzip2Decoder final : public Decoder {
 
  private:
   void fill(std::string_view input) {
-    constexpr std::size_t kMost = std::size_t{1} << 30U;  // libbz2 counts in 32 bits
+    constexpr std::size_t kMost = std::size_t{1} << 30U;  // libbz2 uses 32-bit sizes.
     const auto given = static_cast<unsigned>(std::min(input.size(), kMost));
     stream_.next_in = const_cast<char*>(input.data());  // NOLINT: libbz2 only reads it
     stream_.avail_in = given;
@@ -57,7 +57,7 @@ class Bzip2Decoder final : public Decoder {
     }
   }
 
-  // How much libbz2 gives of a damaged block depends on the room that it has, so it always has the same.
+  // The output buffer has a fixed size, because that size determines how much of a damaged block libbz2 outputs.
   std::vector<char> text_ = std::vector<char>(std::size_t{1} << 16U);
   std::size_t held_ = 0;
   std::size_t served_ = 0;

@@ -1,4 +1,5 @@
-// One way of compressing, a call of its library at a time. Files, members and limits are compressed_source.hpp's.
+// A common streaming interface to the decompression libraries. File input, concatenated members and size limits are
+// handled in compressed_source.hpp.
 #pragma once
 
 #include <cstddef>
@@ -8,10 +9,10 @@
 namespace concerto::data {
 
 struct Decoded {
-  std::size_t consumed = 0;       ///< bytes of the input
-  std::size_t produced = 0;       ///< bytes of the output
-  bool ends_member = false;       ///< what follows is another member, or nothing
-  const char* problem = nullptr;  ///< why the data are damaged, in the library's words
+  std::size_t consumed = 0;       ///< The number of input bytes consumed.
+  std::size_t produced = 0;       ///< The number of output bytes written.
+  bool ends_member = false;       ///< Whether the current member has ended. Another one may follow.
+  const char* problem = nullptr;  ///< A description of the corruption, or null if there is none.
 };
 
 class Decoder {
@@ -21,9 +22,10 @@ class Decoder {
   Decoder(const Decoder&) = delete;
   Decoder& operator=(const Decoder&) = delete;
 
-  /// Before each member (gzip, bzip2), frame (zstd) or stream (xz).
+  /// Resets the decoder. Call this before each member (gzip, bzip2), frame (zstd) or stream (xz).
   virtual void begin_member() = 0;
-  /// `input` is empty only at the end of the file, when output may still be held back.
+  /// Decodes some of `input` into at most `room` bytes at `output`. `input` is empty only at the end of the file, where
+  /// the decoder may still have buffered output.
   virtual Decoded decode(std::string_view input, char* output, std::size_t room) = 0;
 };
 

@@ -1,4 +1,4 @@
-// gzip through zlib.
+// A gzip decoder based on zlib.
 #include <algorithm>
 #include <new>
 
@@ -12,7 +12,7 @@ namespace {
 class GzipDecoder final : public Decoder {
  public:
   GzipDecoder() {
-    constexpr int kGzipWindowBits = 15 + 16;  // zlib's way to say: a gzip wrapper
+    constexpr int kGzipWindowBits = 15 + 16;  // Adding 16 tells zlib to expect a gzip wrapper.
     if (inflateInit2(&stream_, kGzipWindowBits) != Z_OK) throw std::bad_alloc();
   }
   ~GzipDecoder() override { inflateEnd(&stream_); }
@@ -20,7 +20,7 @@ class GzipDecoder final : public Decoder {
   void begin_member() override { inflateReset(&stream_); }
 
   Decoded decode(std::string_view input, char* output, std::size_t room) override {
-    constexpr std::size_t kMost = std::size_t{1} << 30U;  // zlib counts in 32 bits
+    constexpr std::size_t kMost = std::size_t{1} << 30U;  // zlib uses 32-bit sizes.
     const auto given = static_cast<uInt>(std::min(input.size(), kMost));
     const auto wanted = static_cast<uInt>(std::min(room, kMost));
     stream_.next_in = reinterpret_cast<Bytef*>(const_cast<char*>(input.data()));  // NOLINT: zlib only reads it

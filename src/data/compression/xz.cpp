@@ -1,4 +1,4 @@
-// xz through liblzma.
+// An xz decoder based on liblzma.
 #include <cstdint>
 #include <new>
 
@@ -15,7 +15,7 @@ class XzDecoder final : public Decoder {
   ~XzDecoder() override { lzma_end(&stream_); }
 
   void begin_member() override {
-    constexpr std::uint64_t kMostMemory = std::uint64_t{1} << 28U;  // xz -9 needs a quarter of it
+    constexpr std::uint64_t kMostMemory = std::uint64_t{1} << 28U;  // Files from xz -9 need a quarter of this.
     if (lzma_stream_decoder(&stream_, kMostMemory, 0) != LZMA_OK) throw std::bad_alloc();
   }
 

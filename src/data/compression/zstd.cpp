@@ -1,4 +1,4 @@
-// Zstandard through its own library.
+// A Zstandard decoder based on libzstd.
 #include <new>
 
 #include <zstd.h>

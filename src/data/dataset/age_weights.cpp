@@ -1,4 +1,4 @@
-// Ages in seconds from times of any unit.
+// Computes age weights from timestamps of any unit.
 #include "data/dataset/age_weights.hpp"
 
 #include <algorithm>
@@ -8,7 +8,8 @@
 namespace concerto::data {
 namespace {
 
-/// A single user may well return after a long time.
+/// Returns the limits for treating late timestamps as outliers. The history of a single user needs many more lines,
+/// because one user may well return after a long time.
 LateShare late_share_of(const RawRatings& histories) {
   const std::vector<std::uint32_t>& users = histories.users.values;
   return {.least_lines = std::ranges::adjacent_find(users, std::ranges::not_equal_to()) != users.end() ? 10U : 1000U};

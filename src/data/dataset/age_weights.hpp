@@ -1,4 +1,5 @@
-// Weights that fall with age: an entry as old as the half-life counts half as much as the newest one.
+// Weights that decay exponentially with age. An interaction that is one half-life old counts half as much as the
+// newest.
 #pragma once
 
 #include <cstdint>
@@ -11,16 +12,16 @@
 
 namespace concerto::data {
 
-/// Measures ages from the end of a column of times, which may be processed in batches.
+/// Computes weights from ages, which are measured from the end of the log. The timestamps may be processed in batches.
 class AgeWeights {
  public:
-  /// `times` must not be empty. TimeScale finds their unit, or throws.
+  /// `times` must not be empty. Throws if `TimeScale` cannot determine their unit.
   AgeWeights(const TimeBatches& times, double half_life_seconds, const LateShare& late = {});
-  /// For the histories of users who are folded in, which must have times.
+  /// Returns the weights for the histories of fold-in users. The histories must have timestamps.
   [[nodiscard]] static AgeWeights of_histories(const RawRatings& histories, double half_life_seconds);
 
-  /// Multiplies `values`, or fills them with the weights if they are empty. With `keeps_marks`, the values keep the
-  /// marks of EventWeights::is_shown.
+  /// Multiplies `values` by the weights, or fills them with the weights if they are empty. If `keeps_marks` is set,
+  /// each value keeps its `EventWeights::is_shown` bit.
   void apply(std::span<const std::int64_t> times, std::vector<float>& values, bool keeps_marks = false) const;
   /// Returns the time in seconds that has the weight 1.
   [[nodiscard]] double newest() const noexcept { return newest_; }
@@ -31,7 +32,8 @@ class AgeWeights {
   double newest_;
 };
 
-/// Applies such weights to the histories of users who are folded in, and returns the late times among them.
+/// Applies age weights to the histories of fold-in users. Returns the timestamps that are outliers because they lie
+/// after the end of the log.
 Outliers weigh_histories_by_age(const RawRatings& histories, double half_life_seconds, std::vector<float>& values,
                                 bool keeps_marks = false);
 

@@ -1,4 +1,5 @@
-// See extended_ids.hpp. The result is built as a stored image, which allows any order of rows.
+// Extends and shrinks id maps (see extended_ids.hpp). Results are built in the serialized form of id_image.hpp, which
+// allows any row order.
 #include "data/dataset/extended_ids.hpp"
 
 #include <algorithm>
@@ -25,8 +26,8 @@ std::vector<std::string> ids_missing_in(const IdMap& known, const IdColumn& colu
   return missing;
 }
 
-/// `old_id(rank)` returns an id of `known`, and these ascend. Unless `places` is empty, it has the new row of each old
-/// one, or kNoRow.
+/// Merges the ids of `known` with `added`, which get new rows at the end. `old_id(rank)` must return the ids of `known`
+/// in ascending order. If `places` is not empty, it gives the new row of each old row, or `kNoRow` to remove it.
 template <class Id, class OldId>
 IdMap map_of_both(IdKind kind, const IdMap& known, const OldId& old_id, std::vector<Id> added,
                   std::span<const RowIndex> places = {}) {

@@ -6,15 +6,16 @@
 
 namespace concerto {
 
-/// Returns `known` with a new last row for each id of `column` that it lacks. Indices become other integers if the new
-/// ones are far apart, and integers become labels if a new id is no integer. All ids of the result count as used.
-/// If `column` has the indices of a matrix with `shape` rows, indices are extended to that many.
+/// Returns `known` with a row appended for each id of `column` that it lacks. An index map becomes an integer map if
+/// the new ids would leave large gaps, and a numeric map becomes a label map if a new id is not an integer. All ids of
+/// the result count as used. If `column` indexes a matrix with `shape` rows, an index map is extended to that size.
 [[nodiscard]] IdMap extended_ids(const IdMap& known, const IdColumn& column, RowIndex shape);
 
-/// Returns the same ids as labels, beside which "007" is not 7.
+/// Returns the same ids as string labels. In such a map, "007" and 7 are different ids.
 [[nodiscard]] IdMap as_labels(const IdMap& ids);
 
-/// Moves each row to its entry of `places`, or removes its id if that is kNoRow. All ids of the result count as used.
+/// Returns a map in which each row `r` has moved to `places[r]`, or is removed if that is `kNoRow`. All ids of the
+/// result count as used.
 [[nodiscard]] IdMap remaining_ids(const IdMap& known, std::span<const RowIndex> places);
 
 }  // namespace concerto

@@ -1,6 +1,10 @@
-// The stored form of an IdMap. After the head come the row of each id (32 bits), a word for each id that is not an
-// index (64 bits: the integer, or the end of the label), and the text of all labels. Ids are in ascending order.
-// Version 2 ends with the first index, a flag, and, if the flag is set, a bit for each unused row.
+// The serialized form of an `IdMap`, called an image. With the ids in ascending order, it contains:
+//
+// - A header.
+// - The row of each id (32 bits).
+// - Unless the ids are indices, a 64-bit word for each id: the integer, or the end offset of the label.
+// - The text of all labels.
+// - In version 2, the first index, a flag, and, if the flag is set, a bitmap of the unused rows.
 #pragma once
 
 #include <algorithm>
@@ -26,7 +30,7 @@ struct Frame {
   std::vector<std::byte> tail;
 };
 
-/// `unused` has a bit for each row, or is empty.
+/// Returns the header and trailer of an image. `unused` has a bit for each row, or is empty.
 [[nodiscard]] inline Frame frame(IdKind kind, RowIndex rows, std::uint32_t base,
                                  const std::vector<std::uint64_t>& unused = {}) {
   const bool is_plain = base == 0 && unused.empty();
@@ -71,7 +75,7 @@ template <class ForEach>
   return IdMap::of_image(MappedFile::in_memory(text + text_bytes + image.tail.size(), fill), "the ids");
 }
 
-/// The same for labels in any order.
+/// Builds a label map from (label, row) pairs in any order.
 [[nodiscard]] inline IdMap map_of(std::vector<std::pair<std::string, RowIndex>> labels,
                                   const std::vector<std::uint64_t>& unused = {}) {
   std::ranges::sort(labels);

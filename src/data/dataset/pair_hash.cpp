@@ -1,4 +1,4 @@
-// Hashes of ids, by number where they are numbers (see pair_hash.hpp).
+// Hashes ids. A string that spells an integer gets the hash of that integer (see pair_hash.hpp).
 #include "data/dataset/pair_hash.hpp"
 
 #include <charconv>
@@ -13,7 +13,7 @@ namespace concerto::data {
 
 std::uint64_t hash_of_id(std::string_view text) noexcept {
   std::string scratch;
-  text = tidy_id(text, scratch);  // A model from Python keeps the spelling of its ids.
+  text = tidy_id(text, scratch);  // Normalize, because a model from Python keeps the original spelling of its ids.
   std::uint64_t number = 0;
   const char* const end = text.data() + text.size();
   const auto [stop, status] = std::from_chars(text.data(), end, number);
@@ -30,7 +30,7 @@ ColumnHashes::ColumnHashes(const IdColumn& column) : first_(column.first_index.v
 RowHashes hashes_of_rows(const IdMap& ids, const LocalRows& numbers, const RowLengths* needed, ThreadPool& pool) {
   constexpr std::size_t kGrain = std::size_t{1} << 14;
   RowHashes hashes(numbers.count(ids.size()));
-  std::vector<bool> is_needed(ids.size());  // Bits stay in the cache, unlike row lengths.
+  std::vector<bool> is_needed(ids.size());  // A bitmap fits in the CPU cache, unlike the row lengths.
   for (RowIndex row = 0; row < hashes.size(); ++row) {
     is_needed[numbers.global(row)] = needed == nullptr || (row < needed->rows && needed->count(row) > 0);
   }

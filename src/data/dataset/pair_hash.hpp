@@ -1,5 +1,5 @@
-// Numbers that stand for ids and for pairs of a user and an item. They depend on how ids are written and on nothing
-// else: not on the file, its order, or what else is in it. So what is drawn by them stays drawn when data grows.
+// Hashes of ids and of user-item pairs. They depend only on the ids themselves, not on the file, its order or its other
+// contents. A pair that is selected by its hash therefore stays selected when the data grows.
 #pragma once
 
 #include <cstdint>
@@ -19,7 +19,7 @@ namespace concerto::data {
 
 using rng::mix_bits;
 
-/// Of an id that is a number, and of any id as text: 17 and "17" are one id, "017" is another.
+/// Hashes an id given as a number or as text. 17 and "17" are the same id, but "017" is a different one.
 [[nodiscard]] constexpr std::uint64_t hash_of_id(std::uint64_t number) noexcept {
   return mix_bits(number);
 }
@@ -29,7 +29,7 @@ using rng::mix_bits;
   return mix_bits(user ^ mix_bits(item));
 }
 
-/// Of the values of a column, which outlives this. 8 bytes a label.
+/// Maps the values of an id column to the hashes of their ids. Uses 8 bytes per label.
 class ColumnHashes {
  public:
   explicit ColumnHashes(const IdColumn& column);
@@ -46,7 +46,8 @@ class ColumnHashes {
 };
 
 using RowHashes = std::vector<std::uint64_t, UninitializedAllocator<std::uint64_t>>;
-/// The hash of each local row's id. If `needed` is not null, its empty rows get none, and take no memory.
+/// Returns the hash of each local row's id. If `needed` is not null, the hashes of its empty rows are left
+/// uninitialized, so they use no physical memory.
 [[nodiscard]] RowHashes hashes_of_rows(const IdMap& ids, const LocalRows& numbers, const RowLengths* needed,
                                        ThreadPool& pool);
 

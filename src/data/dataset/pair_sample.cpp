@@ -1,4 +1,4 @@
-// Samples by lowest hashes (see pair_sample.hpp).
+// Builds and compares samples of the pairs with the lowest hashes (see pair_sample.hpp).
 #include "concerto/data/pair_sample.hpp"
 
 #include <algorithm>
@@ -14,13 +14,13 @@ namespace {
 constexpr std::uint64_t kNoLimit = std::numeric_limits<std::uint64_t>::max();
 constexpr std::size_t kRowsOfATask = 1024;
 
-/// The hashes of pairs up to `limit`, ascending and distinct.
+/// Returns the pair hashes that are at most `limit`, sorted and distinct.
 std::vector<std::uint64_t> hashes_up_to(std::uint64_t limit, const CompressedRows& entries, const LocalRows& numbers,
                                         const IdMap& users, const IdMap& items, ThreadPool& pool) {
   const RowLengths lengths(entries);
   const data::RowHashes of_users = data::hashes_of_rows(users, numbers, &lengths, pool);
   data::RowHashes of_items = data::hashes_of_rows(items, {}, nullptr, pool);
-  for (std::uint64_t& hash : of_items) hash = data::mix_bits(hash);  // This half of hash_of_pair() is done once.
+  for (std::uint64_t& hash : of_items) hash = data::mix_bits(hash);  // Precompute the item's half of `hash_of_pair`.
   std::vector<std::vector<std::uint64_t>> found(pool.size());
   stream_rows(entries, [&](RowRange rows) {
     pool.parallel_for(rows.size(), kRowsOfATask, [&](std::size_t begin, std::size_t end, unsigned worker) {
@@ -38,7 +38,7 @@ std::vector<std::uint64_t> hashes_up_to(std::uint64_t limit, const CompressedRow
   return all;
 }
 
-/// Below it lie some twice as many of `entries` hashes as a sample has.
+/// Returns a threshold below which about twice the sample size of `entries` random hashes are expected to fall.
 std::uint64_t likely_limit(EntryIndex entries) {
   const EntryIndex wanted = 2 * PairSample::kMost;
   return entries <= wanted ? kNoLimit : kNoLimit / entries * wanted;
@@ -54,7 +54,8 @@ PairSample sample_pairs(const CompressedRows& by_user, const LocalRows& numbers,
                         ThreadPool& pool) {
   const std::uint64_t limit = likely_limit(by_user.entries());
   PairSample sample{hashes_up_to(limit, by_user, numbers, users, items, pool)};
-  if (sample.lowest.size() < PairSample::kMost && limit != kNoLimit) {  // where most entries repeat few pairs
+  // This happens if most interactions are duplicates.
+  if (sample.lowest.size() < PairSample::kMost && limit != kNoLimit) {
     sample.lowest = hashes_up_to(kNoLimit, by_user, numbers, users, items, pool);
   }
   sample.lowest.resize(std::min(sample.lowest.size(), PairSample::kMost));

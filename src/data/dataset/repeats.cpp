@@ -1,4 +1,4 @@
-// Equal pairs are found user by user (see repeats.hpp).
+// Finds and resolves duplicate pairs, one user at a time (see repeats.hpp).
 #include "data/dataset/repeats.hpp"
 
 #include <algorithm>
@@ -9,8 +9,8 @@ namespace concerto {
 
 namespace {
 
-/// Calls `visit` from several threads with the entries of each pair, from the oldest to the newest. Only the entries
-/// that `parts` has in the training set take part.
+/// Calls `visit` from several threads with the interactions of each pair, from oldest to newest. Only interactions
+/// marked as `Part::kTrain` in `parts` are included.
 void for_each_pair(const std::vector<Part>& parts, const RawRatings& raw, ThreadPool& pool, const auto& visit) {
   const auto place = [&raw](EntryIndex i) {
     return std::tuple(raw.items.values[i], raw.times.empty() ? 0 : raw.times[i], i);

@@ -1,7 +1,8 @@
-// The rules by which one entry of a pair replaces or cancels another one in the same file.
+// The rules by which an interaction replaces or cancels another one for the same user-item pair in the same file.
 //
-// Replaced entries go before anything is filtered or split. Otherwise an older entry would count where the newer one is
-// below a minimum or in another part. Returns are netted after the split, so that a later one does not change the past.
+// Replaced interactions are removed before any filtering or splitting. Otherwise an older interaction would count if
+// the newer one were below a minimum value or held out. Returns (negative values, as for returned purchases) are
+// subtracted after the split, so that a later return does not change the past.
 #pragma once
 
 #include <vector>
@@ -13,28 +14,29 @@
 
 namespace concerto {
 
-/// Do times decide which of several equal pairs counts?
+/// Returns whether timestamps decide which duplicate of a pair is kept.
 [[nodiscard]] inline bool is_newest_kept(const RawRatings& raw, const DatasetOptions& options) noexcept {
   return options.duplicates == Duplicates::kLast && options.by_time && options.use_values && !raw.values.empty() &&
          !raw.times.empty();
 }
 
-/// Marks each entry that a newer one replaces as dropped. Among equal times, the one read later is newer. This takes
-/// nine bytes for each entry while it works.
+/// Returns `Part::kDropped` for each interaction that a newer one replaces, and `Part::kTrain` for the others. If times
+/// are equal, the one read later is newer. Temporarily uses nine bytes per interaction.
 [[nodiscard]] std::vector<Part> older_entries(const RawRatings& raw, ThreadPool& pool);
 
-/// Takes them out. Returns how many there were.
+/// Removes the interactions that newer ones replace, and returns their number.
 EntryIndex keep_newest(RawRatings& raw, ThreadPool& pool);
 
 [[nodiscard]] bool has_returns(std::span<const float> values, const DatasetOptions& options);
 
-/// Subtracts the negative values in one part from the other values of their pairs, beginning with the latest entry
-/// before the return. Drops the returns and the entries that have nothing left, and returns their number.
+/// Subtracts each return (a negative value) in `part` from the other values of the same pair, starting with the latest
+/// interaction before the return. Drops the returns and the fully canceled interactions, and returns the number
+/// dropped.
 EntryIndex net_returns(const RawRatings& raw, std::span<float> values, std::vector<Part>& parts, Part part,
                        ThreadPool& pool);
 
-/// With DatasetOptions::hides_rejected, forgets the dropped events of weight 0 whose pair has a later event that
-/// counts.
+/// If `DatasetOptions::hides_rejected` is true, marks an event of weight 0 (a dislike) as `Part::kForgotten` if a later
+/// event of the same pair overrides it.
 void forget_overridden(const RawRatings& raw, const DatasetOptions& options, std::vector<Part>& parts,
                        ThreadPool& pool);
 

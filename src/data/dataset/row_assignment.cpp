@@ -1,4 +1,4 @@
-// Indices, other integers, or labels (see concerto/data/id_map.hpp).
+// Classifies ids as indices, other integers or labels, and builds their id map (see concerto/data/id_map.hpp).
 #include "data/dataset/row_assignment.hpp"
 
 #include <utility>
@@ -58,7 +58,7 @@ void check_labels_allowed(const ColumnRole& role) {
   }
 }
 
-/// Takes the labels of the column away if `may_take_labels`.
+/// Assigns rows to string ids. Frees the labels of `column` if `may_take_labels` is set.
 [[nodiscard]] AssignedRows assign_labels(IdColumn& column, bool may_take_labels, const ColumnRole& role,
                                          ThreadPool& pool) {
   AssignedRows result;
@@ -74,7 +74,7 @@ void check_labels_allowed(const ColumnRole& role) {
   return result;
 }
 
-/// The same rows from a table with a place for every id up to `largest`, which saves counting bits for each entry.
+/// Converts `lookup` to a direct table for all ids up to `largest`, which saves a bit count for each interaction.
 [[nodiscard]] RowLookup as_table(const RowLookup& lookup, std::uint32_t largest) {
   RowLookup table{IdRanks::all_below(largest + 1), std::vector<RowIndex>(std::size_t{largest} + 1)};
   for (std::uint32_t id = 0; id <= largest; ++id) table.rows[id] = lookup.row(id);

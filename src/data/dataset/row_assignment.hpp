@@ -1,4 +1,4 @@
-// Which row each id of the training entries gets.
+// Assigns a matrix row to each user id and item id of the training data.
 #pragma once
 
 #include <cstdint>
@@ -12,13 +12,13 @@
 
 namespace concerto {
 
-/// What differs between the two columns of ids.
+/// The settings that differ between the user column and the item column.
 struct ColumnRole {
-  const char* name;        // in messages
-  const char* key;         // the configuration key that declares the count
-  std::uint64_t declared;  // by the configuration; 0: not declared
-  RowIndex shape;          // by the file's header; 0: not declared
-  std::uint64_t stream;    // of the row order
+  const char* name;        // "user" or "item", for messages.
+  const char* key;         // The configuration key that declares the number of ids.
+  std::uint64_t declared;  // The number of ids according to the configuration, or 0.
+  RowIndex shape;          // The number of ids according to the file's header, or 0.
+  std::uint64_t stream;    // The random stream that shuffles the rows.
   IdRule rule;
 };
 
@@ -29,32 +29,34 @@ struct AssignedRows {
 
 [[nodiscard]] ColumnRole role_of(Side side, const RawRatings& raw, const DatasetOptions& options);
 
-/// An index or a size far above the number of entries is more likely a hash, a database key or a mistake than a count,
-/// and its table would not fit any memory.
+/// Returns whether `count` rows are implausibly many for `entries` interactions. Such an index or size is more likely a
+/// hash, a database key or a mistake, and its factor matrix would not fit in memory.
 [[nodiscard]] bool is_runaway_count(std::uint64_t count, EntryIndex entries) noexcept;
 
-/// Whether `count` row numbers, of which so many are `used`, are more likely database keys.
+/// Returns whether so few of `count` possible indices are `used` that the ids are more likely database keys.
 [[nodiscard]] constexpr bool are_sparse_ids(std::uint64_t count, std::uint64_t used) noexcept {
   return count > 10'000 && 100 * used < count;
 }
 
 struct IdChoice {
   IdKind kind = IdKind::kIndex;
-  RowIndex indices = 0;  ///< the number of rows, for IdKind::kIndex
+  RowIndex indices = 0;  ///< The number of rows, if the kind is `IdKind::kIndex`.
 };
 
-/// Decides the kind of ids. `column` has every id of the `entries` training entries, once or more. Throws
-/// Error{kBadInput} if the ids do not fit a declared count, and for a runaway count.
+/// Decides whether the ids are indices, other integers or labels. `column` must contain every id of the `entries`
+/// training interactions at least once. Throws Error{kBadInput} if the ids do not fit a declared count, or if the count
+/// is implausible (see `is_runaway_count`).
 [[nodiscard]] IdChoice choose_ids(const IdColumn& column, EntryIndex entries, const ColumnRole& role, ThreadPool& pool);
-/// The same for numbers in `range`. `are_dense_below(count)` is the opposite of are_sparse_ids for them.
+/// Decides the kind of numeric ids that lie in `range`, like `choose_ids`. `are_dense_below(count)` must return the
+/// negation of `are_sparse_ids` for these ids.
 [[nodiscard]] IdChoice choose_numeric_ids(IdRange range, EntryIndex entries, const ColumnRole& role,
                                           const std::function<bool(std::uint64_t)>& are_dense_below);
 
-/// Calls choose_ids and gives each id its row. `column` may lose its labels if `may_take_labels`.
+/// Calls `choose_ids` and assigns a row to each id. If `may_take_labels` is set, the labels of `column` may be freed.
 [[nodiscard]] AssignedRows assign_rows(IdColumn& column, EntryIndex entries, bool may_take_labels,
                                        const ColumnRole& role, ThreadPool& pool);
 
-/// Ids without a row become kNoRow.
+/// Replaces each id with its row, or with `kNoRow` if it has none.
 void replace_by_rows(std::vector<std::uint32_t>& ids, const RowLookup& lookup, ThreadPool& pool);
 
 }  // namespace concerto

@@ -1,5 +1,5 @@
-// Short rows by counting the keys before each, rows of few columns without repeats by a bit for each column, the others
-// by a radix sort from the lowest digit.
+// Implements three sorts. Distinct keys from a small range are sorted with a bitmap. Otherwise, short rows are sorted
+// by counting the smaller keys for each key, and long rows by an LSD radix sort.
 #include "data/dataset/row_sorter.hpp"
 
 #include <algorithm>
@@ -16,7 +16,7 @@ namespace {
 constexpr std::size_t kShortRow = 32;
 constexpr std::size_t kMostWords = 2048;
 
-/// The place of a key is the number of marks below its own. False where two keys have one mark.
+/// Sets a bit for each key, and ranks each key by the number of set bits below its own. Returns false if keys repeat.
 #ifdef __x86_64__
 [[gnu::target("popcnt")]]
 #endif
@@ -52,7 +52,7 @@ void RowSorter::order_by_counting(std::span<const std::uint32_t> keys) {
 }
 
 bool RowSorter::order_by_marks(std::span<const std::uint32_t> keys, unsigned bits) {
-  constexpr std::size_t kWordsOfAKey = 6;  // more cost more than digits do
+  constexpr std::size_t kWordsOfAKey = 6;  // With more bitmap words per key, the radix sort is faster.
   const std::size_t words = ((std::size_t{1} << bits) + 63) / 64;
 #ifdef __x86_64__
   if (!__builtin_cpu_supports("popcnt")) return false;

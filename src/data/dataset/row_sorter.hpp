@@ -1,5 +1,5 @@
-// The order of a row's entries by column, without a branch that depends on them: columns are a random permutation, so
-// that a sort by comparisons guesses wrong at every other one.
+// Sorts the entries of a matrix row by column without data-dependent branches. Column numbers are randomly permuted, so
+// a comparison sort would mispredict every other branch.
 #pragma once
 
 #include <cstdint>
@@ -10,15 +10,16 @@
 
 namespace concerto {
 
-/// One for each thread; it keeps 8 bytes for each entry of its longest row.
+/// Use one sorter per thread. It retains 8 bytes per entry of the longest row that it has sorted.
 class alignas(kCacheLine) RowSorter {
  public:
-  /// The positions of `keys`, by ascending key; equal keys keep their order. Valid until the next call.
+  /// Returns the indices that stably sort `keys` in ascending order. The result is valid until the next call.
   [[nodiscard]] std::span<std::uint32_t> order(std::span<const std::uint32_t> keys);
 
  private:
   void order_by_counting(std::span<const std::uint32_t> keys);
-  /// No key has more than so many `bits`. False where that way does not serve.
+  /// Sorts keys of at most `bits` bits with a bitmap. Returns false if keys repeat, the bitmap would be too large, or
+  /// the CPU lacks popcnt.
   [[nodiscard]] bool order_by_marks(std::span<const std::uint32_t> keys, unsigned bits);
   void order_by_digits(std::span<const std::uint32_t> keys, unsigned bits);
 

@@ -1,4 +1,4 @@
-// See time_cut.hpp.
+// Finds the cutoff time for a held-out fraction or period (see time_cut.hpp).
 #include "data/dataset/time_cut.hpp"
 
 #include <algorithm>
@@ -12,7 +12,8 @@
 namespace concerto {
 namespace {
 
-/// A radix selection, 16 bits at a time, finds the time at which the share is reached.
+/// Returns the cutoff that holds out about the latest `share` of the interactions. Uses radix selection, 16 bits per
+/// pass.
 std::int64_t first_time_of_share(const data::TimeBatches& times, double share, const char* key) {
   constexpr std::uint64_t kSign = std::uint64_t{1} << 63U;
   constexpr unsigned kDigitBits = 16;

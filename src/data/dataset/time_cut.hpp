@@ -1,4 +1,4 @@
-// Finds the point in time at which a split by time cuts the data.
+// Finds the cutoff time of a temporal split.
 #pragma once
 
 #include <cstdint>
@@ -8,8 +8,8 @@
 
 namespace concerto {
 
-/// Returns the first time of the held-out part, in at most four passes over the times. Equal times stay together.
-/// Throws Error{kBadInput} if one of the two parts would be empty.
+/// Returns the first time that belongs to the held-out set, using at most four passes over the times. Equal times stay
+/// on the same side. Throws Error{kBadInput} if either side would be empty.
 [[nodiscard]] std::int64_t first_held_out_time(const data::TimeBatches& times, const SplitOptions& split, Part target);
 
 }  // namespace concerto

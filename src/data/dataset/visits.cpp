@@ -1,4 +1,4 @@
-// See visits.hpp.
+// Splits and samples the visits of new users (see visits.hpp).
 #include "data/dataset/visits.hpp"
 
 #include <algorithm>
@@ -9,7 +9,7 @@ namespace {
 
 constexpr std::size_t kMostVisits = 10'000;
 
-/// `visits` are grouped by user.
+/// Returns the distinct users of `visits`, which must be grouped by user.
 std::vector<std::uint64_t> users_of_visits(std::span<const VisitEntry> visits) {
   std::vector<std::uint64_t> users;
   for (const VisitEntry& entry : visits) {
@@ -26,7 +26,7 @@ void add_visit(std::uint64_t user, std::vector<VisitEvent> events, std::vector<V
   std::ranges::stable_sort(events, {}, &VisitEvent::time);
   if (events.size() > kMostEvents) events.resize(kMostEvents);
   std::set<std::uint32_t> ids;
-  std::vector<std::size_t> firsts;  // the first event of each item
+  std::vector<std::size_t> firsts;  // The index of each item's first event.
   for (std::size_t k = 0; k < events.size(); ++k) {
     if (ids.insert(events[k].id).second) firsts.push_back(k);
   }

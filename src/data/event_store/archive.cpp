@@ -1,4 +1,5 @@
-// See archive.hpp. Servers accept no control characters, so tabs separate the fields without quotes.
+// Reads and writes archive files (see archive.hpp). Servers reject control characters in events, so the tab-separated
+// fields need no quoting.
 #include "data/event_store/archive.hpp"
 
 #include <algorithm>
@@ -48,7 +49,7 @@ std::filesystem::path new_archive_file(const std::string& directory, const Event
          fmt::format("{}-{:012}-{:012}-{}{}", store.name(), after, last, now, kArchiveSuffix);
 }
 
-/// Returns the files of a store, with the highest positions first, and of these the newest.
+/// Returns the archive files of a store, sorted by descending last position and then by descending creation time.
 std::vector<ArchiveFile> archive_files(const std::string& directory, const EventStore& store) {
   std::vector<ArchiveFile> files;
   for (const storage::Entry& entry : storage::list(directory)) {

@@ -1,7 +1,8 @@
-// A directory with the events that were pruned from stores, from which training reads them back.
+// An archive is a directory of the events that were pruned from event stores. Training can read them back from there.
 //
-// The file STORE-AFTER-LAST-TIME.tsv has the events of a range of positions. It is written before they are pruned, and
-// counts only if the store has pruned exactly that far, so an interrupted prune counts no event twice.
+// The file STORE-AFTER-LAST-TIME.tsv holds the events at the positions in (AFTER, LAST]. It is written before they are
+// pruned, and is used only if the store was actually pruned that far. An interrupted prune therefore never causes an
+// event to be counted twice.
 #pragma once
 
 #include <string>
@@ -12,7 +13,7 @@
 
 namespace concerto {
 
-/// Writes the file for the positions in (after, last]. The ids are encrypted if those of the store are.
+/// Writes the archive file for the positions in (after, last]. The ids are encrypted if the store encrypts them.
 class ArchiveWriter {
  public:
   ArchiveWriter(const std::string& directory, const EventStore& store, EventPosition after, EventPosition last);

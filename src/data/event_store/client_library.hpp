@@ -1,4 +1,4 @@
-// Loads the library of a database.
+// Loads the client library of a database at run time.
 #pragma once
 
 #include <dlfcn.h>
@@ -6,7 +6,7 @@
 
 #include "concerto/base/error.hpp"
 
-/// Declares a member of a ClientLibrary with the name and the type of one of its functions.
+/// Declares a function pointer member in a subclass of `ClientLibrary`, and binds it to the library function `name`.
 #define CONCERTO_CLIENT_FUNCTION(name) \
   decltype(&::name) name = reinterpret_cast<decltype(&::name)>(symbol(#name))  // NOLINT(bugprone-macro-parentheses)
 

@@ -10,7 +10,7 @@
 
 namespace concerto {
 
-/// After an Error, the connection must be closed, which rolls back its transaction.
+/// A database connection. After an Error, it must be closed, which rolls back its transaction.
 class Database {
  public:
   /// An empty string stands for NULL.
@@ -19,8 +19,8 @@ class Database {
   enum class Intent : std::uint8_t { kRead, kWrite, kCreate };
 
   virtual ~Database() = default;
-  /// Begins a transaction. A reader sees one snapshot, a writer has the lock of the store, and a commit is durable when
-  /// it returns.
+  /// Begins a transaction. A reader sees a consistent snapshot, a writer holds the store's lock, and a commit is
+  /// durable when it returns.
   virtual void begin(Intent intent) = 0;
   /// Runs one statement, whose parameters are written as $1, $2 and so on.
   virtual void for_each(const std::string& sql, const Row& parameters, const VisitRow& visit) = 0;
@@ -30,11 +30,11 @@ class Database {
     return rows;
   }
   [[nodiscard]] virtual bool has_table(const std::string& name) = 0;
-  /// Returns the time in seconds on the one clock that all clients of the database share.
+  /// Returns the time in seconds on the database's clock, which all its clients share.
   [[nodiscard]] virtual double now() {
     return std::chrono::duration<double>(std::chrono::system_clock::now().time_since_epoch()).count();
   }
-  /// Removes the copies of deleted rows from the database's log, if that is possible now.
+  /// Purges deleted rows from the database's write-ahead log, if that is currently possible.
   virtual void forget_deleted() {}
 };
 

@@ -1,4 +1,4 @@
-// What an event store holds.
+// The records of an event store: events, erasures of users, and merges of visitors into users.
 #pragma once
 
 #include <algorithm>
@@ -14,25 +14,26 @@
 
 namespace concerto {
 
-/// Events and erasures are numbered in the order of their commits. There may be gaps, and 0 comes before all.
+/// The position of an event or erasure in commit order. There may be gaps, and 0 precedes all positions.
 using EventPosition = std::uint64_t;
 
-/// How far somebody has read a store. A database that loses commits uses their positions again, but not their stamps.
+/// How far a reader has read a store. If the database loses commits, it reuses their positions but never their stamps.
 struct EventPlace {
   EventPosition position = 0;
-  std::optional<std::int64_t> stamp{};  ///< The time of the last commit. Models of version 0.4 lack it.
+  std::optional<std::int64_t> stamp{};  ///< The time of the last commit read. Models of version 0.4 lack it.
 
   auto operator<=>(const EventPlace&) const = default;
 };
 
-/// How far a model has learned from each store, by the random name of the store.
+/// How far a model has been trained on each store, keyed by the store's random name.
 using EventMark = std::map<std::string, EventPlace>;
 
-/// Such a number is text, as in a file, so it must never be taken for an integer id: "007" is not 7.
+/// Returns whether `id` looks like a number with a leading zero. As in data files, such an id is a string and must
+/// never be treated as an integer: "007" is not 7.
 [[nodiscard]] inline bool has_leading_zero(std::string_view id) noexcept {
   return id.size() > 1 && id[0] == '0' && id[1] >= '0' && id[1] <= '9' &&
          id.find_first_not_of("0123456789.eE+-") == std::string_view::npos &&
-         std::ranges::count(id, '-') < 2;  // A UUID may consist of digits.
+         std::ranges::count(id, '-') < 2;  // A UUID may consist only of digits and hyphens.
 }
 
 struct StoredEvent {
@@ -40,14 +41,16 @@ struct StoredEvent {
   std::string item;
   std::string type{};
   std::optional<float> value{};
-  std::int64_t time = 0;  ///< in microseconds since 1970
-  std::string key{};      ///< A later event of the same user with this key is dropped. It is not read back.
+  std::int64_t time = 0;  ///< The time of the event in microseconds since 1970.
+  /// An idempotency key. A later event of the same user with this key is dropped. Reads do not return the key.
+  std::string key{};
   EventPosition position = 0;
-  std::int64_t received = 0;  ///< in seconds since 1970
+  std::int64_t received = 0;  ///< When the store received the event, in seconds since 1970.
 };
 using VisitEvent = std::function<void(StoredEvent)>;
 
-/// The last event of each item and type, among the events of a very active user that are no longer held one by one.
+/// Summarizes the older events of a very active user, which are no longer cached individually. It keeps the last event
+/// for each item and type.
 struct OlderEvents {
   struct Last {
     EventPosition position = 0;
@@ -60,51 +63,56 @@ struct OlderEvents {
 /// The latest erasure of a user.
 struct Erasure {
   EventPosition position = 0;
-  EventPosition returned = 0;  ///< The last position of the first later write with an event of the user, or 0.
-  bool is_merge = false;       ///< The id was only merged into another one, and has never been erased on request.
+  /// If the user has had events since the erasure, the last position of the first such write. Otherwise 0.
+  EventPosition returned = 0;
+  bool is_merge = false;  ///< Whether the id was only merged into another one, and was never erased on request.
 
-  /// Whether all that a model at this position has of the user must be ignored.
+  /// Returns whether a model trained up to the position `model` must ignore everything that it knows about the user.
   [[nodiscard]] bool hides_user_at(EventPosition model) const noexcept { return returned == 0 || model < returned; }
 };
 
-/// Moves the interactions of an erased visitor to another user.
+/// A request to erase a visitor and move the visitor's interactions to `user`.
 struct Merge {
   std::string user;
   EventPlace model{};
-  /// Gets the visitor's stored events that `model` has learned, and returns what else it has of the visitor.
+  /// Receives the visitor's stored events that `model` was trained on. Returns any other interactions that the model
+  /// has for the visitor.
   std::function<std::vector<StoredEvent>(std::span<const StoredEvent>)> earlier{};
 };
 
-/// Either some events, which are stored together, or an erasure.
+/// One write, which is either a group of events that are stored atomically, or an erasure.
 struct EventWrite {
   std::vector<StoredEvent> events{};
   std::string erased_user{};
   std::optional<Merge> merge{};
-  /// Set if the database has lost this erasure, together with everything after this position. Later events stay.
+  /// Set if this write repeats an erasure that the database lost along with all commits after this position. The user's
+  /// events after this position are kept.
   std::optional<EventPosition> lost_after{};
   std::uint64_t sequence = 0;  ///< Each writer numbers its writes in ascending order.
-  double accepted = 0.0;       ///< When the writer accepted it, in seconds on the writer's clock.
-  EventPlace known{};          ///< How far the writer had read the store by then.
+  double accepted = 0.0;       ///< When the writer accepted this write, in seconds on the writer's clock.
+  EventPlace known{};          ///< How far the writer had read the store when it accepted this write.
 };
 
-/// Names a write. It is known before the write has a position.
+/// Identifies a write, even before the write has a position.
 struct WriteToken {
   std::string writer;
   std::uint64_t sequence = 0;
 };
 
-/// What the store has of one writer.
+/// The store's record of one writer.
 struct WriterState {
-  std::uint64_t sequence = 0;                     ///< of the last write
-  std::map<std::uint64_t, std::uint64_t> lost{};  ///< The first and last sequence of writes that the database has lost.
+  std::uint64_t sequence = 0;  ///< The sequence number of the last committed write.
+  /// The writes that the database has lost, as ranges from first to last sequence number.
+  std::map<std::uint64_t, std::uint64_t> lost{};
 };
 
 /// The state of a store at one moment, with the erasures and writers that changed after some position.
 struct EventState {
   EventPosition head = 0;
-  EventPosition pruned = 0;  ///< The events up to here are gone.
+  EventPosition pruned = 0;  ///< The events up to this position have been pruned.
   std::int64_t stamp = 0;
-  /// The position up to which the reader's place agrees with the store. It is lower if the database has lost commits.
+  /// The position up to which the reader's history agrees with the store. It is below the reader's position if the
+  /// database has lost commits.
   EventPosition common = 0;
   std::map<std::string, Erasure> erasures{};
   std::map<std::string, WriterState> writers{};
@@ -112,11 +120,15 @@ struct EventState {
   [[nodiscard]] EventPlace place() const { return {head, stamp}; }
 };
 
-/// What a server learns by following a store.
+/// The changes that a server receives when it polls a store.
 struct EventNews {
-  EventState state;  ///< After a loss of commits, it has all erasures and writers. It has merges only with `events`.
-  std::optional<std::vector<StoredEvent>> events{};  ///< They are missing after a loss, and if there are too many.
-  std::map<EventPlace, EventPosition> models{};      ///< The common position of each model that was asked for.
+  /// After a loss of commits, this has all erasures and writers. It includes merges only if `events` is set.
+  EventState state;
+  /// The new events. Unset if the reader is at position 0, if commits were lost, or if the events are too many or
+  /// partly pruned.
+  std::optional<std::vector<StoredEvent>> events{};
+  /// The common position (see `EventState::common`) of each requested model.
+  std::map<EventPlace, EventPosition> models{};
 };
 
 }  // namespace concerto

@@ -43,7 +43,7 @@ void EventStore::read_range(EventPosition after, EventPosition last, const std::
 }
 
 void EventStore::read_erasures(EventPosition after, bool with_merges, EventState& state) {
-  // There usually are none, and this statement is quicker to plan.
+  // There are usually no new erasures, so check first with a statement that is quicker to plan.
   const Database::Row since{std::to_string(after)};
   if (database_->run("SELECT 1 FROM concerto_erasures WHERE position > $1 OR returned > $1 LIMIT 1", since).empty())
     return;
@@ -116,8 +116,8 @@ EventState EventStore::read_users(std::span<const std::string> users, EventPosit
     values.push_back(cipher().hashed(user));
     keys += fmt::format("{}${}", keys.empty() ? "" : ",", values.size());
   }
-  // One statement has one snapshot, and needs one round trip. The plus signs select the index of the users, and
-  // make SQLite need the casts.
+  // A single statement sees one snapshot and needs one round trip. The unary plus signs make the database use the user
+  // index instead of the position index. With them, SQLite needs the casts.
   const std::string sql = fmt::format(
       "{0}user_key IN ({1}) AND +position <= CAST($2 AS BIGINT) "
       "AND (+position > CAST($1 AS BIGINT) OR received > $3) "
@@ -139,7 +139,8 @@ EventState EventStore::read_users(std::span<const std::string> users, EventPosit
         state.common = std::min<EventPosition>(last.position, std::stoull(row[6]));
       }
     });
-    if (state.head == 0) (void)read_bounds({});  // It explains that this is another store.
+    // Throws an error which explains that the database now holds a different store.
+    if (state.head == 0) (void)read_bounds({});
   });
   return state;
 }

@@ -17,7 +17,7 @@ namespace concerto {
 namespace {
 
 using Intent = Database::Intent;
-// The name of an index is quoted, so that it does not get a schema.
+// Index names are quoted, so that the PostgreSQL connection does not prefix them with a schema.
 constexpr std::array kFirstTables = {
     "TABLE IF NOT EXISTS concerto_store (format INTEGER PRIMARY KEY, name TEXT NOT NULL, secret TEXT, head BIGINT NOT "
     "NULL, pruned BIGINT NOT NULL)",
@@ -91,7 +91,7 @@ EventStore EventStore::other_connection() const {
 
 void EventStore::add_tables(const SharedKey& key) {
   database_->begin(Intent::kCreate);
-  // Another server may have been faster, and may be writing already.
+  // Another server may have created the tables first, and may already be writing.
   if (!database_->has_table("concerto_store")) {
     for (const char* const table : kFirstTables) database_->run(std::string("CREATE ") + table, {});
     database_->run("INSERT INTO concerto_store VALUES (1, $1, $2, 1, 0) ON CONFLICT DO NOTHING",
@@ -108,7 +108,7 @@ void EventStore::connected(const std::function<void()>& work) try {
   if (!database_) {
     database_ = about_.connect();
     is_upgraded_ = has_added_tables(*database_);
-    if (about_.may_upgrade && !is_upgraded_) {  // The backup of an older version was restored.
+    if (about_.may_upgrade && !is_upgraded_) {  // A backup from an older version was restored.
       (void)read_bounds({});
       add_tables(nullptr);
     }
@@ -131,7 +131,7 @@ EventState EventStore::read_bounds(const EventPlace& known) {
                 "the database has another event store now; restore the former one, or restart this process", address());
   const Database::Row& row = rows[0];
   EventState state{std::stoull(row[0]), std::stoull(row[1]), row[2].empty() ? 0 : std::stoll(row[2]), known.position};
-  // The first later commit began where the reader had stopped, unless commits were lost in between.
+  // The first commit after the reader's stamp starts at the reader's position, unless commits were lost in between.
   if (known.stamp)
     state.common = std::min<EventPosition>(state.common, row[3].empty() ? state.head : std::stoull(row[3]));
   return state;

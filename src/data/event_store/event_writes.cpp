@@ -17,7 +17,8 @@ namespace {
 
 constexpr Database::Intent kWriting = Database::Intent::kWrite;
 
-/// Keys are distinct only within a user, so a merged event gets one that also depends on its visitor.
+/// Returns the idempotency key of a merged event. Keys are unique only per user, so the new key also depends on the
+/// visitor.
 std::string merged_key(const std::string& visitor, const std::string& key) {
   const std::string both = visitor + '\x1f' + key;
   return key.empty() ? "" : '\x1e' + checksum_text(checksum(std::as_bytes(std::span(both))));
@@ -36,7 +37,7 @@ class EventStore::Commit {
     if (has_recent_erasures) read_recent_erasures(clock, own_time - time);
   }
 
-  /// `count` must stay valid until `finish`.
+  /// Adds a write to the commit, and stores its result in `count`, which must stay valid until `finish`.
   void add(const EventWrite& write, std::size_t& count) {
     for (const StoredEvent& event : write.events) add_event(write, event, count);
     if (write.erased_user.empty()) return;
@@ -54,10 +55,10 @@ class EventStore::Commit {
  private:
   struct RecentErasure {
     std::int64_t stamp;
-    double time;  // on the writer's clock
+    double time;  // In seconds on the writer's clock.
     std::string merged_into;
   };
-  /// An event with its key as it is stored.
+  /// Events whose idempotency keys are in their stored, hashed form.
   using KeyedEvents = std::vector<StoredEvent>;
 
   void read_recent_erasures(const Clock& clock, double offset) {
@@ -65,7 +66,8 @@ class EventStore::Commit {
         "SELECT e.user_id, time, m.user_id FROM concerto_erasures e JOIN concerto_erasure_times USING (position) LEFT "
         "JOIN concerto_merges m USING (position) WHERE position > $1",
         {std::to_string(state_.common)});
-    // The writer's clock is read first, so a delay makes an erasure seem earlier, and no later write is lost.
+    // Estimate the clock offset. The writer's clock is read first, so a delay can only make an erasure seem earlier,
+    // and a write made after the erasure is never dropped.
     for (int sample = 0; sample < 2; ++sample) {
       const double own_time = clock();
       offset = std::max(offset, own_time - database_.now());
@@ -79,12 +81,12 @@ class EventStore::Commit {
   void add_event(const EventWrite& write, StoredEvent event, std::size_t& dropped) {
     event.key = cipher_.hashed(event.key);
     event.received = now_;
-    // Each merge that is followed is later than the one before, so this ends.
+    // Follow the chain of merges. Each is later than the previous one, so the loop terminates.
     for (std::int64_t seen = write.known.stamp.value_or(0) + 1; erasures_.contains(event.user);) {
       const RecentErasure& erasure = erasures_.at(event.user);
       if (erasure.stamp < seen || erasure.time <= write.accepted) break;
       if (erasure.merged_into.empty()) {
-        ++state_.head;  // Followers look for the token of a write only when the head has moved.
+        ++state_.head;  // Advance the head anyway, because followers check write tokens only when it moves.
         return;
       }
       event.key = merged_key(cipher_.hashed(event.user), event.key);
@@ -131,9 +133,10 @@ class EventStore::Commit {
     database_.run(sql + ") ON CONFLICT (user_key, key) DO NOTHING", values);
   }
 
-  /// An erased user has no stored events, so that user's first row cannot have been dropped as a duplicate.
+  /// Records that erased users in `rows` have returned. An erased user has no stored events, so the user's first row
+  /// cannot have been dropped as a duplicate.
   void mark_returns(std::span<const Database::Row> rows, const std::string& position) {
-    // The plus sign keeps the database from walking through all erased users.
+    // The unary plus stops the database from scanning all erased users through the index on `returned`.
     std::string sql = "UPDATE concerto_erasures SET returned = $1 WHERE +returned = 0 AND user_key IN ";
     Database::Row values{position};
     for (const Database::Row& row : rows) {
@@ -162,7 +165,7 @@ class EventStore::Commit {
     return events;
   }
 
-  /// Returns the number of deleted events.
+  /// Erases a user, and returns the number of deleted events.
   std::size_t erase(const std::string& user) {
     const std::string key = cipher_.hashed(user);
     const auto count = database_.run("SELECT COUNT(*) FROM concerto_events WHERE user_key = $1", {key});
@@ -176,8 +179,8 @@ class EventStore::Commit {
     return std::stoull(count[0][0]);
   }
 
-  /// Also erases the user into whom this one was merged last, and the visitors of both. Two users who share only a
-  /// visitor, as on a family's computer, stay apart.
+  /// Erases `user`, the user that this id was last merged into, and all visitors merged into either. Two users who only
+  /// share a visitor, as on a family's computer, stay separate.
   std::size_t erase_with_merged(const std::string& user) {
     std::vector<std::string> users{user};
     std::set<std::string> known{user};
@@ -198,10 +201,11 @@ class EventStore::Commit {
     return count;
   }
 
-  /// The user's later events move behind the erasure, where they count as a return.
+  /// Repeats an erasure that the database lost. The user's events after `lost_after` are rewritten after the new
+  /// erasure, so they count as the user's return.
   std::size_t erase_again(const std::string& user, EventPosition lost_after) {
     const std::optional<Erasure> erasure = erasure_of(user);
-    if (erasure && erasure->position > lost_after && !erasure->is_merge) {  // Another server was faster.
+    if (erasure && erasure->position > lost_after && !erasure->is_merge) {  // Another server has already repeated it.
       ++state_.head;
       return 0;
     }
@@ -213,7 +217,8 @@ class EventStore::Commit {
     return count;
   }
 
-  /// The visitor is erased, so that models and data files no longer count for it, and its events are written again.
+  /// Erases the visitor, so that its data in models and data files is ignored, and rewrites its events for the target
+  /// user. Returns the number of events moved, or `kNotMerged`.
   std::size_t merge(const std::string& visitor, const Merge& merge) {
     const std::optional<Erasure> erasure = erasure_of(visitor);
     KeyedEvents events = events_of(visitor, 0);
@@ -246,9 +251,11 @@ class EventStore::Commit {
   EventPosition began_;
   std::int64_t now_ = std::time(nullptr);
   std::int64_t stamp_ = 0;
-  std::map<std::string, RecentErasure> erasures_;  // that the writer of the first write did not know
-  std::vector<Database::Row> rows_;                // that are not yet inserted
-  std::map<EventPosition, std::size_t*> keyed_;    // Those of them that count as dropped until they are found.
+  // The erasures that the writer had not seen when it accepted the first write.
+  std::map<std::string, RecentErasure> erasures_;
+  std::vector<Database::Row> rows_;  // The rows that are waiting to be inserted.
+  // The drop counter of each waiting row that has a key. Such a row counts as dropped until it is found in the table.
+  std::map<EventPosition, std::size_t*> keyed_;
 };
 
 std::vector<std::size_t> EventStore::append(const std::string& writer,
@@ -286,7 +293,7 @@ void EventStore::skip_to(EventPosition position) {
 }
 
 void EventStore::prune(EventPosition last) {
-  // The first transaction hides all of these events from readers.
+  // The first transaction advances `pruned`, which hides all these events from readers at once.
   std::string done = "0";
   for (bool has_more = true; has_more;) {
     transact(kWriting, {}, [&](EventState& state) {
@@ -306,8 +313,8 @@ void EventStore::prune(EventPosition last) {
             "= (SELECT MAX(stamp) FROM concerto_commits) ORDER BY stamp LIMIT 1)",
             {end});
     });
-    std::this_thread::sleep_for(
-        std::chrono::milliseconds(has_more ? 30 : 0));  // SQLite does not queue the writers that wait.
+    // Pause to let other writers in, because SQLite does not queue them.
+    std::this_thread::sleep_for(std::chrono::milliseconds(has_more ? 30 : 0));
   }
 }
 

@@ -1,4 +1,4 @@
-// Sealed texts are AES-256-GCM and hashes are HMAC-SHA-256, both in hexadecimal digits.
+// Encrypts ids with AES-256-GCM and hashes them with HMAC-SHA-256. Both results are encoded in hexadecimal.
 #include "data/event_store/id_cipher.hpp"
 
 #include <charconv>

@@ -1,5 +1,4 @@
-// Encrypts the ids in an event store. The store has its own secret, which is sealed under the key for encryption at
-// rest.
+// Encrypts the ids in an event store. Each store has its own secret, which is stored encrypted with the at-rest key.
 #pragma once
 
 #include <string>
@@ -8,24 +7,25 @@
 
 namespace concerto {
 
-/// Without a secret, all texts stay as they are.
+/// Encrypts and hashes ids. Without a secret, all strings pass through unchanged.
 class IdCipher {
  public:
   IdCipher() = default;
-  /// Opens a result of `wrapped` with a key that the process holds. Throws Error{kBadInput} at `where` if it has none.
+  /// Decrypts a secret that was returned by `wrapped`, using an at-rest key available to this process. Throws
+  /// Error{kBadInput} with the location `where` if that key is missing.
   IdCipher(const std::string& wrapped, const std::string& where);
   [[nodiscard]] static IdCipher drawn();
 
   [[nodiscard]] bool is_plain() const noexcept { return secret_.empty(); }
   [[nodiscard]] std::string wrapped(const AtRestKey& key) const;
-  /// Returns a keyed hash, by which the database finds equal texts. An empty text stays empty.
+  /// Returns a keyed hash, which lets the database look up equal strings. An empty string stays empty.
   [[nodiscard]] std::string hashed(const std::string& text) const;
   [[nodiscard]] std::string sealed(const std::string& text) const;
-  /// Throws Error{kCorrupt} if the text was altered.
+  /// Decrypts the result of `sealed`. Throws Error{kCorrupt} if it was modified.
   [[nodiscard]] std::string unsealed(const std::string& text) const;
 
  private:
-  std::string secret_;  // a key for sealing, followed by one for hashing
+  std::string secret_;  // The encryption key, followed by the hashing key.
 };
 
 }  // namespace concerto

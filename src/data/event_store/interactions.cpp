@@ -1,4 +1,4 @@
-// See interactions.hpp.
+// Converts stored events to interactions, and adds them to training data (see interactions.hpp).
 #include "data/event_store/interactions.hpp"
 
 #include <algorithm>
@@ -87,7 +87,7 @@ std::optional<std::uint32_t> value_in_column(const IdColumn& column, const std::
 }
 
 RowIndex number_like(const IdColumn& known, RowIndex shape, IdColumn& added) {
-  if (known.is_label) {  // The server stores an id as the model spells it.
+  if (known.is_label) {  // Use the data's spelling of each id, because the server stores the model's spelling.
     std::vector<std::string> names = added.labels;
     for (std::string& id : names) {
       if (const auto value = value_in_column(known, id)) id = known.labels[*value];
@@ -182,7 +182,7 @@ StoredInteractions read_interactions(EventStore& store, const EventPlace& known,
       raw.times.push_back(event.time);
     }
   };
-  // The store keeps the events of users who have returned after an erasure.
+  // Skip erased users in the archive. If such a user has returned, the new events are still in the store.
   const EventState before = archive.empty() ? EventState() : store.read({}, 0, {});
   const bool is_complete = archive.empty() || read_archive(archive, store, before.pruned, [&](StoredEvent event) {
                              if (!before.erasures.contains(event.user)) add(std::move(event));
@@ -198,7 +198,7 @@ StoredInteractions read_interactions(EventStore& store, const EventPlace& known,
         fmt::format("{}: skipped {} events that cannot be used, the first because {}; they stay in the store for a "
                     "training run with other settings",
                     store.address(), stored.unusable, first_obstacle));
-  // A run that is resumed must get the same data. Servers and the next update apply the later erasures.
+  // Ignore erasures after `last`, so that a resumed run gets the same data. Servers and the next update apply them.
   std::erase_if(stored.state.erasures, [last](const auto& one) { return one.second.position > last; });
   raw.users = std::move(users).column();
   raw.items = std::move(items).column();

@@ -12,10 +12,10 @@
 
 namespace concerto {
 
-/// Gives events the values that a model with these rules learns from.
+/// Computes the training value of each event according to a model's data options.
 class EventValues {
  public:
-  /// Says for which side the model takes only integer ids.
+  /// Whether the model accepts only integer ids for users and for items.
   struct IntegerIds {
     bool users;
     bool items;
@@ -25,10 +25,12 @@ class EventValues {
 
   /// Returns why the model cannot use an event, or an empty string.
   [[nodiscard]] std::string problem_of(const StoredEvent& event) const;
-  /// The same for learning a stored event, whose ids must fit too.
+  /// Returns why the model cannot be trained on a stored event, or an empty string. This checks the ids in addition to
+  /// everything that `problem_of` checks.
   [[nodiscard]] std::string obstacle_to_learning(const StoredEvent& event) const;
   [[nodiscard]] bool is_beyond_limit(const StoredEvent& event) const;
-  /// Returns nothing for an event that has a problem or is skipped. The magnitude of a value is at most `limit`.
+  /// Returns the value of an event, or nothing if it has a problem or its type is skipped. A value given in the event
+  /// itself is clamped to the magnitude `limit`.
   [[nodiscard]] std::optional<float> value_of(const StoredEvent& event) const;
 
  private:
@@ -40,43 +42,47 @@ class EventValues {
   float usual_value_;
 };
 
-/// Returns the magnitude beyond which a value would break the solver, or a rating makes no sense, if the others lie
-/// between `lowest` and `highest`.
+/// Returns the largest acceptable magnitude of a new value, given that the existing values lie between `lowest` and
+/// `highest`. A larger value would break the solver or make no sense as a rating.
 [[nodiscard]] float limit_of_values(float lowest, float highest, bool are_ratings);
 
 struct StoredInteractions {
-  RawRatings interactions;     ///< They have values, and times in microseconds.
-  EventState state;            ///< It has all erasures.
-  std::uint64_t events = 0;    ///< that were read, with those that gave no interaction
-  std::uint64_t unusable = 0;  ///< among these
-  /// If it is set, it gets the values of the events, and the range of those of the data that they are added to.
+  RawRatings interactions;     ///< The interactions, with values and with times in microseconds.
+  EventState state;            ///< The state of the store, including its erasures.
+  std::uint64_t events = 0;    ///< The number of events read, including those that gave no interaction.
+  std::uint64_t unusable = 0;  ///< The number of events read that the model cannot use.
+  /// An optional callback that caps the values of the events. It also receives the value range of the data that they
+  /// are added to.
   std::function<void(std::span<float>, float lowest, float highest)> cap{};
 };
 
-/// Reads the events that follow `known`, up to `last`, and warns of those that cannot be used. If there is an `archive`
-/// directory, the pruned events come from there. `merges` is as in EventStore::read.
+/// Reads the events after `known`, up to `last`, and warns about those that cannot be used. If `archive` names a
+/// directory, pruned events are read from it. `merges` is passed to `EventStore::read`.
 [[nodiscard]] StoredInteractions read_interactions(EventStore& store, const EventPlace& known, EventPosition last,
                                                    const EventValues& values, const Log& log,
                                                    const std::string& archive = "",
                                                    EventStore::Merges merges = EventStore::Merges::kAll);
 
-/// Returns StoredInteractions::cap for training, which has no model to take the limit from.
+/// Returns a `StoredInteractions::cap` callback that derives the limit from the data. Training needs this because it
+/// has no model to take the limit from.
 [[nodiscard]] decltype(StoredInteractions::cap) cap_by_data(bool are_ratings, const std::string& store, const Log& log);
 
 /// Drops the erased users from `data`, and appends the events as if they were its last lines.
 void add_interactions(RawRatings& data, StoredInteractions stored);
 
-// The steps of add_interactions, for data that is not in memory.
+// The following functions are the steps of `add_interactions`, exposed for data that is not in memory.
 
-/// Returns the value that stands for an id in a column.
+/// Returns the value that encodes `id` in `column`, or nothing if the column cannot represent this id.
 [[nodiscard]] std::optional<std::uint32_t> value_in_column(const IdColumn& column, const std::string& id);
-/// Lets integer ids stay integers if the new ones are integers too. Returns the shape that then fits all ids.
+/// Converts the ids in `added` to the representation of `known`, so that integer ids stay integers if all new ids are
+/// integers. Returns `shape` if it still covers all ids, and otherwise 0.
 [[nodiscard]] RowIndex number_like(const IdColumn& known, RowIndex shape, IdColumn& added);
 using TimeConversion = std::function<void(std::span<std::int64_t>)>;
-/// Converts the times of events to the unit of a file's `times`. If these must change too, the result converts them.
+/// Converts the event times in `microseconds` to the unit of a file's `times`. Returns a function that converts the
+/// file's times if they must change too, and otherwise an empty function.
 [[nodiscard]] TimeConversion align_times(std::span<const std::int64_t> times, std::vector<std::int64_t>& microseconds);
 
-/// Returns no events, but all erasures of the store at `address`, which may be empty.
+/// Returns all erasures of the store at `address`, but no events. If `address` is empty, the result is empty.
 [[nodiscard]] StoredInteractions read_erasures(const std::string& address);
 
 }  // namespace concerto

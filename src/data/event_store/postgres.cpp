@@ -1,6 +1,8 @@
-// PostgreSQL through libpq. No call waits without a limit, because a frozen database closes no connection.
+// The PostgreSQL connection, based on libpq. Every wait has a timeout, because a hung database does not close its
+// connections.
 //
-// Nothing is kept in the session, which a pooler such as PgBouncer may give to another client after each transaction.
+// No session state is used, because a pooler such as PgBouncer may give the session to another client after each
+// transaction.
 #include <algorithm>
 #include <array>
 #include <cerrno>
@@ -59,7 +61,7 @@ class Postgres final : public Database {
   }
 
   void begin(Intent intent) override {
-    // A server that freezes in a transaction must not keep the others from writing.
+    // The timeout keeps a Concerto server that hangs in a transaction from blocking the other writers.
     std::string sql = fmt::format("BEGIN ISOLATION LEVEL {}; SET LOCAL idle_in_transaction_session_timeout = 5000",
                                   intent == Intent::kRead ? "REPEATABLE READ" : "READ COMMITTED");
     if (intent != Intent::kRead)
@@ -105,7 +107,7 @@ class Postgres final : public Database {
   }
 
  private:
-  /// In all statements, a space precedes the name of each table.
+  /// Prefixes the table names in `sql` with the schema. This relies on a space before each table name.
   [[nodiscard]] std::string in_schema(std::string sql) const {
     for (std::size_t at = 0; schema_ && (at = sql.find(" concerto_", at)) != std::string::npos;)
       sql.insert(++at, '"' + *schema_ + "\".");
@@ -126,7 +128,8 @@ class Postgres final : public Database {
         name_);
   }
 
-  /// libpq would quote a malformed URL in its error, or take a part of the password for the host.
+  /// Validates the URL first, because libpq would quote a malformed URL in its error, or mistake part of the password
+  /// for the host.
   void require_valid(const std::string& url) const {
     constexpr std::size_t kLongestName = 63;
     if (schema_ && (schema_->empty() || schema_->size() > kLongestName ||

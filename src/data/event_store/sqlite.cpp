@@ -1,4 +1,4 @@
-// SQLite with a write-ahead log, so that `update` and `train` can read while a server writes.
+// The SQLite connection. It uses a write-ahead log, so that `update` and `train` can read while a server writes.
 #include <algorithm>
 #include <filesystem>
 #include <map>
@@ -31,20 +31,21 @@ struct SqliteLibrary : ClientLibrary {
   CONCERTO_CLIENT_FUNCTION(sqlite3_column_text);
 };
 
-/// Returns 0 if there is no such file. After a query for the times of a file, as by stat(), Linux would update its
-/// inode on the next write, which slows down every commit.
+/// Returns the inode number of a file, or 0 if it does not exist. This avoids stat(), because once a file's times have
+/// been queried, Linux updates its inode on the next write, which slows down every commit.
 ino_t inode_of(const std::string& path) {
   struct statx status {};
   return ::statx(AT_FDCWD, path.c_str(), 0, STATX_INO, &status) == 0 ? status.stx_ino : 0;
 }
 
-/// The files that this process has open under one name. SQLite would go on writing to a file that has lost its name,
-/// and would apply that file's log to the one that has replaced it. Thread-safe.
+/// Detects whether a database file or its write-ahead log was replaced or removed while this process has it open.
+/// SQLite would keep writing to the unlinked file, and would apply that file's log to its replacement. Thread-safe.
 class OpenFiles {
  public:
   explicit OpenFiles(std::string path) : path_(std::move(path)) {}
 
-  /// Call it before opening `path`, and keep the result while the connection is open.
+  /// Returns the shared instance for `path`. Call this before opening the file, and keep the result while the
+  /// connection is open.
   static std::shared_ptr<OpenFiles> of(const std::string& path) {
     static std::mutex mutex;
     static std::map<std::string, std::weak_ptr<OpenFiles>> all;
@@ -55,7 +56,8 @@ class OpenFiles {
     return files;
   }
 
-  /// It notes the files when it first sees them, and removes the log of a file that was replaced.
+  /// Returns whether the database and its log still have the inodes that they had when first seen. If only the database
+  /// was replaced, removes the stale log.
   bool are_in_place() {
     const std::scoped_lock lock(mutex_);
     const ino_t file = inode_of(path_);
@@ -99,7 +101,7 @@ class Sqlite final : public Database {
   }
 
   void for_each(const std::string& sql, const Row& parameters, const VisitRow& visit) override {
-    // From its first statement on, the connection keeps the log from being deleted.
+    // After its first statement, the connection keeps SQLite from deleting the log, so any change is external.
     if (!statements_.empty() && library_.sqlite3_get_autocommit(connection_.get()) != 0 && !files_->are_in_place())
       throw Error(ErrorCode::kIo, "the file was replaced or removed", path_);
     sqlite3_stmt* const statement = prepared(sql);
@@ -131,7 +133,8 @@ class Sqlite final : public Database {
  private:
   static constexpr int kLockWaitMs = 5000;
 
-  /// A file that was restored from a dump or from VACUUM INTO has a journal, with which readers block writers.
+  /// Enables the write-ahead log. A file restored from a dump or from VACUUM INTO uses a rollback journal instead, with
+  /// which readers block writers.
   void use_log() {
     if (!std::exchange(uses_log_, true)) run("PRAGMA journal_mode = WAL", {});
   }
@@ -141,7 +144,7 @@ class Sqlite final : public Database {
     if (kept) return kept.get();
     std::string numbered = sql;
     std::ranges::replace(numbered, '$', '?');
-    // Only a key of this type needs no separate index, which would cost every commit another page.
+    // Only an INTEGER PRIMARY KEY needs no separate index, which would cost every commit another page.
     if (const std::size_t key = numbered.find("BIGINT PRIMARY KEY"); key != std::string::npos)
       numbered.replace(key, std::size("BIGINT") - 1, "INTEGER");
     sqlite3_stmt* statement = nullptr;
@@ -164,7 +167,8 @@ class Sqlite final : public Database {
   bool uses_log_ = false;
   std::unique_ptr<sqlite3, int (*)(sqlite3*)> connection_{nullptr, library_.sqlite3_close_v2};
   std::map<std::string, std::shared_ptr<sqlite3_stmt>> statements_;
-  std::shared_ptr<OpenFiles> files_;  // It is released first, so the numbers of its files cannot have been reused.
+  // Declared last so that it is released before the connection closes and the inode numbers can be reused.
+  std::shared_ptr<OpenFiles> files_;
 };
 
 }  // namespace
