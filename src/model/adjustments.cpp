@@ -1,4 +1,5 @@
-// See adjustments.hpp. The file has little-endian numbers, and each text or array follows its 64-bit length.
+// Accesses and serializes a model's adjustments. In the file, numbers are little-endian, and each string or array is
+// preceded by its 64-bit length.
 #include "model/adjustments.hpp"
 
 #include <algorithm>
@@ -13,7 +14,7 @@
 namespace concerto {
 namespace {
 
-/// Version 2 adds the RepeatSettings. Other models keep version 1, which earlier releases can read.
+/// Version 2 adds the `RepeatSettings`. A model without them is written as version 1, which earlier releases can read.
 constexpr std::uint32_t kAdjustmentsVersion = 2;
 
 }  // namespace

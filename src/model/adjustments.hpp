@@ -1,7 +1,7 @@
-// What a model keeps if its factors were adjusted after training (see recommend/adjust/adjust.hpp).
+// The extra data of a model whose factors were adjusted after training (see recommend/adjust/adjust.hpp).
 //
-// Model::users and Model::items always give the scores. Fold-in, similarity, warm starts and updates use the trained
-// rows, which are here.
+// Scores always come from `Model::users` and `Model::items`. Fold-in, similarity, warm starts and updates use the
+// unadjusted factors, which are stored here.
 #pragma once
 
 #include <functional>
@@ -16,7 +16,7 @@
 
 namespace concerto {
 
-/// Times in memory or in a mapped file, which are used like a pointer to an array. Copies share them.
+/// An optional array of timestamps in seconds, in memory or in a mapped file. It is used like a shared pointer.
 class SharedSeconds {
  public:
   SharedSeconds() = default;
@@ -33,7 +33,7 @@ class SharedSeconds {
   std::shared_ptr<const void> owner_;
 };
 
-/// model.repeat_weight, model.repeat_half_life in seconds or 0, and model.bestseller_weight.
+/// The values of `model.repeat_weight`, `model.repeat_half_life` (in seconds, or 0) and `model.bestseller_weight`.
 struct RepeatSettings {
   double weight = 0.0;
   double half_life = 0.0;
@@ -41,45 +41,49 @@ struct RepeatSettings {
 };
 
 struct Adjustments {
-  double trend_half_life = 0.0;  ///< model.trend in seconds, or 0
-  double recency = 0.0;          ///< model.recency
-  /// The fraction of the lists that new items are calibrated to fill. It is missing without calibration.
+  double trend_half_life = 0.0;  ///< `model.trend` in seconds, or 0 if it is unset.
+  double recency = 0.0;          ///< The value of `model.recency`.
+  /// The fraction of top-N list positions that new items are calibrated to fill. Empty if there is no calibration.
   std::optional<double> cold_share{};
 
-  std::vector<float> trend{};                 ///< By item, or empty. See data::trend_counts.
-  std::vector<float> recent{};                ///< By item, or empty. See data::recent_counts.
-  std::vector<RowIndex> new_items{};          ///< The ascending items that were cold, or had just begun to sell.
-  std::vector<std::string> filtered_items{};  ///< Sorted ids that a filter removed, and that must not return as cold.
+  std::vector<float> trend{};  ///< The time-decayed interaction count of each item, or empty. See `data::trend_counts`.
+  std::vector<float> recent{};  ///< The recent interaction count of each item, or empty. See `data::recent_counts`.
+  /// The items that were cold or had only just got interactions, in ascending order.
+  std::vector<RowIndex> new_items{};
+  /// The sorted ids of items that a filter removed. They must not be added back as cold items.
+  std::vector<std::string> filtered_items{};
 
-  std::shared_ptr<const FactorTable> trained_items{};  ///< Null if the items were not adjusted.
+  /// The item factors before adjustment, or null if they were not adjusted.
+  std::shared_ptr<const FactorTable> trained_items{};
   // The next two are loaded only with SeenPart::kPairsAndValues.
-  RowReader trained_users{};  ///< Empty if the users were not adjusted.
-  SharedSeconds seconds{};    ///< The time of each entry of SeenItems::trained, or null.
+  RowReader trained_users{};  ///< Reads the user factors before adjustment. Empty if they were not adjusted.
+  SharedSeconds seconds{};    ///< The time of each interaction in `SeenItems::trained`, or null.
 
   RepeatSettings repeats{};
-  /// With model.repeats and timestamps, the pairs of SeenItems::trained with the values of data::DayCounting. It may
-  /// lack the last users. If the counts have a weight, they are loaded with any SeenPart.
+  /// How often each user repeated each item: the pairs of `SeenItems::trained`, with values from `data::DayCounting`.
+  /// Present only with `model.repeats` and timestamps, and may lack the rows of the last users. If `repeats.weight` is
+  /// positive, it is loaded with any `SeenPart`.
   SharedRows own_counts{};
 
   [[nodiscard]] bool uses_times() const noexcept {
     return trend_half_life > 0.0 || recency > 0.0 || repeats.weight > 0.0;
   }
-  /// Whether the scores of a user's list are those of recommend/repeats/own_counts.hpp.
+  /// Returns true if a user's scores include their repeat counts, as described in recommend/repeats/own_counts.hpp.
   [[nodiscard]] bool merges_counts() const noexcept { return repeats.weight > 0.0 && own_counts.owner != nullptr; }
-  /// `counts` has one for each of the `pairs`.
+  /// Sets `own_counts`. `counts` has one value for each interaction in `pairs`.
   void set_own_counts(const SharedRows& pairs, std::vector<float> counts);
 };
 
-/// Returns empty adjustments for a model that has none.
+/// Returns the model's adjustments, or empty ones if it has none.
 [[nodiscard]] const Adjustments& adjustments_of(const Model& model);
 
 /// Replaces the model's adjustments, which other models may share, with a copy that can be changed.
 [[nodiscard]] Adjustments& change_adjustments(Model& model);
 
 [[nodiscard]] const FactorTable& trained_items(const Model& model);
-/// Returns a copy of all users as they were trained.
+/// Returns a copy of all user factors as they were before any adjustment.
 [[nodiscard]] FactorTable trained_users(const Model& model);
-/// The same for whole chunks of users.
+/// Returns the factors of the users in `rows` as they were before any adjustment. `rows` must consist of whole chunks.
 [[nodiscard]] FactorTable trained_users(const Model& model, RowRange rows);
 
 [[nodiscard]] RowReader reader_of(FactorTable table);
@@ -88,13 +92,14 @@ namespace model {
 
 using WriteBytes = std::function<void(std::span<const std::byte>)>;
 
-/// Writes everything but the users, the times and the own counts, which have files of their own.
+/// Serializes the adjustments, except `trained_users`, `seconds` and `own_counts`, which have their own files.
 void write_adjustments(const Adjustments& adjustments, const WriteBytes& write);
-/// Throws Error{kCorrupt} naming `where` if the content does not fit the model's `items`.
+/// Parses the output of `write_adjustments`. Throws Error{kCorrupt} naming `where` if it does not match `items`, the
+/// shape of the model's item matrix.
 [[nodiscard]] Adjustments read_adjustments(std::span<const std::byte> image, const TableShape& items,
                                            const std::string& where);
 
-/// These two convert between a table without biases and its rows without padding.
+/// These two functions convert between a factor matrix without biases and its rows as unpadded bytes.
 void write_packed_rows(const FactorTable& table, const WriteBytes& write);
 [[nodiscard]] FactorTable read_packed_rows(std::span<const std::byte> bytes, std::uint32_t rank,
                                            const std::string& where);

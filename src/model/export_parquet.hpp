@@ -1,5 +1,5 @@
-// The factors as one Parquet table with the columns kind ("user" or "item"), id, features and, if there are biases,
-// bias.
+// Exports the factors as one Parquet table with the columns kind ("user" or "item"), id, features and, if the model has
+// biases, bias.
 #pragma once
 
 #include <cstdint>
@@ -9,10 +9,11 @@
 
 namespace concerto::model {
 
-/// A key in the metadata of every exported table.
+/// A metadata key that identifies a Parquet file as an export.
 inline constexpr const char* kExportMark = "concerto.export";
 
-/// Keeps at most about `window_bytes` of factors in memory. Replaces only an earlier export.
+/// Writes the export, keeping at most about `window_bytes` of factors in memory. An existing file is replaced only if
+/// it is an earlier export.
 void export_parquet(const Model& model, const std::filesystem::path& path, std::uint64_t window_bytes);
 
 }  // namespace concerto::model

@@ -1,4 +1,5 @@
-// See feature_map.hpp. The file has little-endian numbers, and each text or array follows its 64-bit length.
+// Applies and serializes feature maps. In the file, numbers are little-endian, and each string or array is preceded by
+// its 64-bit length.
 #include "model/feature_map.hpp"
 
 #include <algorithm>

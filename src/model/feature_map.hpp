@@ -14,17 +14,17 @@ namespace concerto {
 
 struct FeatureMap {
   FeatureEncoding encoding;
-  FactorTable weights{};  ///< a row for each feature, with a bias if the model has biases
-  /// Cold factors of the length n get the length scale * n^(1 - pull) * length^pull. The last one of a softmax model
-  /// does not count.
+  FactorTable weights{};  ///< One row per feature, with a bias if the model has biases.
+  /// Calibration rescales cold factors of norm n to the norm scale * n^(1 - pull) * length^pull. The last factor of a
+  /// softmax model is not part of the norm.
   float length = 1.0F;
   float pull = 0.0F;
   float scale = 1.0F;
-  float strength = 1.0F;     ///< model.feature_strength
-  float last_factor = 1.0F;  ///< of a cold row in a softmax model
+  float strength = 1.0F;     ///< The value of `model.feature_strength`.
+  float last_factor = 1.0F;  ///< The last factor of a cold row in a softmax model.
 };
 
-/// Writes what the map gives for a row of encoded features to row `place` of `to`.
+/// Applies the map to row `row` of the encoded `features`, and writes the result to row `place` of `to`.
 void apply_map(const FeatureMap& map, const CompressedRows& features, RowIndex row, FactorTable& to, RowIndex place);
 
 /// Turns the result of apply_map into the factors of a cold row.
@@ -32,13 +32,14 @@ void calibrate(const FeatureMap& map, const Objective& objective, std::span<floa
 
 namespace model {
 
-/// Passes the content of a side's feature file to `write` in pieces.
+/// Serializes the feature map of the users or items, and passes the bytes to `write` in pieces.
 void write_feature_image(const SideFeatures& features, const std::function<void(std::span<const std::byte>)>& write);
 
-/// `shape` is that of the side's factors. Throws Error{kCorrupt} naming `where` if the content does not fit it.
+/// Parses the output of `write_feature_image`. Throws Error{kCorrupt} naming `where` if it does not match `shape`, the
+/// shape of the corresponding factor matrix.
 [[nodiscard]] SideFeatures read_feature_image(std::span<const std::byte> image, const TableShape& shape,
                                               const std::string& where);
-/// Reads the encoded features of `rows` rows, and throws the same error.
+/// Parses the encoded features of `rows` rows. Throws Error{kCorrupt} naming `where` if they are invalid.
 [[nodiscard]] CompressedMatrix read_row_features(std::span<const std::byte> image, RowIndex rows, RowIndex features,
                                                  const std::string& where);
 

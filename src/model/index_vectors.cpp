@@ -1,4 +1,4 @@
-// See index_vectors.hpp.
+// Folds a model's biases into its vectors, for use in an inner-product index.
 #include "model/index_vectors.hpp"
 
 #include <algorithm>

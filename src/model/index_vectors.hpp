@@ -5,11 +5,13 @@
 
 namespace concerto {
 
-/// A model with biases gets two more columns: (1, mean + bias) for a user, and (bias, 1) for an item. An item without
-/// interactions gets a bias that ranks it low. The factors of other models are returned as they are.
+/// Returns the index vectors for `factors`. A model with biases gets two more columns: (1, mean + bias) for a user, and
+/// (bias, 1) for an item. An item without interactions gets a bias that ranks it low. Without biases, the factors are
+/// returned unchanged.
 [[nodiscard]] FactorTable index_vectors(const Model& model, Side side, const FactorTable& factors);
 
-/// The model with these vectors as its factors, and without biases. Users that are read on demand remain so.
+/// Returns a model without biases whose factors are the `index_vectors` of `model`. Users that are read on demand
+/// remain so.
 [[nodiscard]] Model with_index_vectors(Model model);
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// See lineage.hpp.
+// Records and compares manifest checksums, to detect that a model was replaced after it was read.
 #include "model/lineage.hpp"
 
 #include "concerto/base/checksum.hpp"
@@ -15,14 +15,14 @@ std::string lineage_key(const std::filesystem::path& directory) {
   return model::real_place(storage::is_remote(directory) ? directory : std::filesystem::absolute(directory)).string();
 }
 
-/// Returns nothing if there is no model, or only a damaged one.
+/// Returns the checksum of the current model's manifest, or nothing if there is no model or only a damaged one.
 std::optional<std::uint64_t> current_digest(const std::filesystem::path& directory) {
   try {
     const std::string text = read_manifest(directory);
     return checksum(std::as_bytes(std::span(text)));
   } catch (const Error& error) {
     if (error.code() == ErrorCode::kIo) throw;
-    // A model with another key or of a later format is another model.
+    // A model with another encryption key or a newer format is unreadable but different, so give it the checksum 0.
     return error.code() != ErrorCode::kCorrupt && is_model(directory) ? std::optional<std::uint64_t>(0) : std::nullopt;
   }
 }

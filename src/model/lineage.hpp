@@ -1,8 +1,8 @@
-// Keeps a model that was derived from a stored one from overwriting the work of another writer.
+// Prevents a model that was derived from a stored one from overwriting the changes of another writer.
 //
 // A model remembers the checksum of the manifest at each path that it was read from or written to. Before a derived
 // model replaces one of them, the writer compares the checksums under the directory's lock. No lock is held between
-// reading and writing, so a process that is killed or suspended meanwhile keeps nobody waiting.
+// reading and writing, so a process that is killed or suspended in between blocks no other.
 #pragma once
 
 #include <cstdint>
@@ -15,13 +15,13 @@
 
 namespace concerto {
 
-/// Thread-safe.
+/// The manifest checksums that a model remembers. This class is thread-safe.
 class Lineage {
  public:
-  using Digests = std::map<std::string, std::uint64_t>;  ///< by absolute directory
+  using Digests = std::map<std::string, std::uint64_t>;  ///< Manifest checksums by absolute directory.
   struct State {
     Digests digests;
-    bool is_derived = false;  ///< Otherwise the model is a copy or newly trained, and may replace anything.
+    bool is_derived = false;  ///< If false, the model is a copy or newly trained, and may replace any model.
   };
 
   /// Returns the lineage of a model that is computed from another. `parent` may be null.
@@ -31,9 +31,11 @@ class Lineage {
   void assign(State state);
   [[nodiscard]] std::optional<std::uint64_t> digest_at(const std::filesystem::path& directory) const;
   void note(const std::filesystem::path& directory, std::uint64_t digest);
-  /// Notes the model that is current in the directory of MODEL or MODEL@NAME, if it can be read.
+  /// Records the checksum of the current model in the directory of `reference` (MODEL or MODEL@NAME), if it is
+  /// readable.
   void note_current(const std::filesystem::path& reference);
-  /// Throws Error{kIo} with ErrorReason::kSuperseded if the model is derived, and `directory` has changed since.
+  /// Throws Error{kIo} with `ErrorReason::kSuperseded` if the model is derived and the model in `directory` has changed
+  /// since its checksum was recorded.
   void require_current(const std::filesystem::path& directory) const;
 
  private:

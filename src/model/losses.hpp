@@ -11,7 +11,7 @@
 namespace concerto {
 
 struct LossParameter {
-  const char* name;  ///< The name in a manifest, and of the key in the table [model].
+  const char* name;  ///< The parameter's name in a manifest, and its key in the `[model]` table.
   double Objective::*member;
 };
 
@@ -20,7 +20,7 @@ struct LossInfo {
   std::span<const LossParameter> parameters{};  ///< Models store these in addition to those of the squared loss.
   std::string_view stabilizing_key;             ///< Raising this setting prevents divergence.
   std::uint32_t min_factors = 1;
-  /// If this is positive, so many last factors have a special meaning, and the others form a unit vector.
+  /// The number of trailing factors that have a special meaning. If it is positive, the others form a unit vector.
   std::uint32_t reserved_factors = 0;
   bool is_annealed = false;  ///< The loss changes over the planned epochs, so only finished runs can be compared.
   bool is_sampled = false;   ///< Rows depend on random samples, which differ slightly between backends.

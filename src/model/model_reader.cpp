@@ -1,4 +1,5 @@
-// The manifest first, then every length before memory is taken for it, then every byte that is asked for.
+// Reads and verifies a model directory. It checks the manifest first, then each file's length before allocating memory
+// for it, and then the checksum of every byte that is read.
 #include "concerto/model/model_reader.hpp"
 
 #include <algorithm>
@@ -28,7 +29,7 @@
 namespace concerto {
 
 StoredInput model::open_manifest(const std::filesystem::path& folder) {
-  // Checksums of the chunks of two tables of as many rows as there can be take half of it.
+  // Twice the size of the chunk checksums for two factor matrices with the maximum number of rows.
   constexpr std::uintmax_t kMostManifestBytes = std::uintmax_t{1} << 29U;
   const std::filesystem::path file = folder / kManifestName;
   const storage::Entry manifest = storage::status(file);
@@ -215,7 +216,7 @@ class ModelReader::Impl {
   struct File {
     const model::FileRecord* listed;
     std::shared_ptr<const StoredInput> input;
-    std::uint64_t unit;  ///< bytes of a row; 1 of other files
+    std::uint64_t unit;  ///< The bytes per row for factors and biases, and 1 for other files.
     [[nodiscard]] std::uint64_t piece_bytes() const noexcept {
       return listed->piece_bytes == 0 ? std::max(listed->bytes, unit) : listed->piece_bytes;
     }
@@ -227,7 +228,7 @@ class ModelReader::Impl {
     throw Error(ErrorCode::kCorrupt, problem, (folder_ / name).string());
   }
 
-  /// Null where the manifest has none.
+  /// Returns the manifest's record of a file, or null if it is not listed.
   [[nodiscard]] const model::FileRecord* record(std::string_view name) const {
     const auto& files = std::ranges::count(model::kSeenFiles, name) > 0 ? manifest_.seen_files
                         : name.starts_with("adjustment")                ? manifest_.adjustment_files
@@ -237,7 +238,8 @@ class ModelReader::Impl {
     return found == files.end() ? nullptr : &*found;
   }
 
-  /// The pieces of the file are not chunks of rows, so it is verified now even if it is read later.
+  /// Returns a reader for the unadjusted user factors. The whole file is verified now, even if it is read later,
+  /// because its checksummed pieces are not aligned with rows.
   [[nodiscard]] RowReader trained_users() const {
     const std::string where = (folder_ / model::kTrainedUsers).string();
     if (!maps_) {
@@ -267,7 +269,7 @@ class ModelReader::Impl {
     };
   }
 
-  /// The verified content of a file; empty if the model has no such file.
+  /// Returns the verified content of a file, or empty content if the model has no such file.
   [[nodiscard]] MappedFile content(std::string_view name) const {
     const auto found = files_.find(name);
     if (found == files_.end()) return {};
@@ -299,7 +301,7 @@ class ModelReader::Impl {
     return {rows, contents};
   }
 
-  /// Checks everything that the users of a matrix of seen items rely on.
+  /// Checks all invariants that code relies on in a matrix of seen items.
   void check_seen(const CompressedRows& matrix, const model::MatrixNames& names, std::uint64_t rows) const {
     if (rows > kMaxRows || matrix.offsets.size() != rows + 1 || matrix.offsets.front() != 0 ||
         matrix.offsets.back() != matrix.columns.size() || !std::ranges::is_sorted(matrix.offsets)) {
@@ -357,7 +359,8 @@ class ModelReader::Impl {
     }
   }
 
-  /// A file of `least` to `most` numbers, if the model has it.
+  /// Opens a file that must hold `least` to `most` numbers of `size` bytes each. Does nothing if the manifest does not
+  /// list it.
   void open_numbers(std::string_view name, std::uint64_t size, std::uint64_t least, std::uint64_t most) {
     const model::FileRecord* const listed = record(name);
     if (listed == nullptr) return;
@@ -369,7 +372,7 @@ class ModelReader::Impl {
     open(name, listed->bytes, 1);
   }
 
-  /// A file whose length and pieces are what the shape and the manifest say.
+  /// Opens a file, and checks its length and its number of checksums against `expected_bytes` and the manifest.
   const File& open(std::string_view name, std::uint64_t expected_bytes, std::uint64_t unit) {
     const std::filesystem::path path = folder_ / name;
     if (!storage::is_file(path)) corrupt(name, storage::is_present(path) ? "not a regular file" : "file is missing");
@@ -394,7 +397,7 @@ class ModelReader::Impl {
     return file;
   }
 
-  /// Fills `bytes` with the whole pieces from `offset` on, and compares their checksums.
+  /// Reads whole pieces from `offset` into `bytes`, and verifies their checksums.
   void read_verified(const File& file, std::uint64_t offset, std::span<std::byte> bytes) const {
     file.input->read_at(offset, bytes);
     verify(file, offset, bytes);
@@ -415,7 +418,7 @@ class ModelReader::Impl {
     }
   }
 
-  /// None where the model has no such file.
+  /// Reads and verifies a whole file as an array. Returns an empty array if the model has no such file.
   template <class Number>
   [[nodiscard]] std::vector<Number> whole(std::string_view name) const {
     const auto found = files_.find(name);
@@ -426,7 +429,8 @@ class ModelReader::Impl {
     return numbers;
   }
 
-  /// Rows are read to where they belong as the file has them, and then moved apart for their padding.
+  /// Reads `rows` into `table`, starting at row `place`. They are read unpadded, as in the file, and then spread out in
+  /// place to make room for the padding.
   void read_piece(const model::SideNames& names, RowRange rows, RowIndex place, FactorTable& table) const {
     const std::size_t rank = table.rank();
     const std::span<float> packed(table.row(place).data(), rows.size() * rank);
@@ -462,7 +466,7 @@ class ModelReader::Impl {
   std::uint64_t digest_ = 0;
   model::Manifest manifest_;
   std::map<std::string_view, File> files_;
-  std::array<RowIndex, 2> piece_rows_{};  ///< by Side
+  std::array<RowIndex, 2> piece_rows_{};  ///< Indexed by `Side`.
 };
 
 ModelReader::ModelReader(const std::filesystem::path& folder) : ModelReader(folder, Arrays::kInMemory) {}

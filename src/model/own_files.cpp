@@ -1,4 +1,4 @@
-// See own_files.hpp. The bytes are those that model_writer.cpp writes for a whole model.
+// Splits the writing of a model's files among workers. The result is bit-identical to what model_writer.cpp writes.
 #include "model/own_files.hpp"
 
 #include <algorithm>
@@ -17,7 +17,8 @@ class FileLister {
  public:
   FileLister(data::Team team, std::uint64_t task_bytes) : team_(std::move(team)), task_bytes_(task_bytes) {}
 
-  /// Adds the factors or the biases of a table. With `has_chunks`, each chunk of rows is a piece.
+  /// Adds the file for the factors or the biases of a factor matrix. With `has_chunks`, each chunk of rows gets its own
+  /// checksum.
   void add_table(std::string_view name, const TableShape& shape, std::span<const RowRange> rows, const RowReader& read,
                  bool of_biases, bool has_chunks) {
     const std::uint64_t row_bytes = (of_biases ? 1 : shape.rank) * sizeof(float);
@@ -37,7 +38,8 @@ class FileLister {
     }
   }
 
-  /// Adds the offsets and columns of a matrix with `all_rows`, of which `own` has `rows`. Returns the places of these.
+  /// Adds the files for the offsets and columns of a sparse matrix with `all_rows` rows. `own` holds this worker's
+  /// `rows`. Returns the positions of these rows in the whole matrix.
   std::vector<data::OwnRun> add_matrix(const MatrixNames& names, const CompressedRows& own,
                                        std::span<const RowRange> rows, RowIndex all_rows) {
     std::vector<data::OwnRun> runs = data::place_rows(rows, own, team_);
@@ -57,7 +59,7 @@ class FileLister {
     return runs;
   }
 
-  /// Adds a file with a number for each entry of a matrix, unless no member has any.
+  /// Adds a file with one number for each interaction of a sparse matrix, unless no worker has any numbers.
   template <class Number>
   void add_numbers(std::string_view name, const RowLengths& own, std::span<const data::OwnRun> runs,
                    std::span<const Number> numbers) {

@@ -1,4 +1,4 @@
-// The files of a model that have a part for each user or item, as the member of a team that owns some rows sees them.
+// Lists the model files that have data for each user or item, with the tasks that write one worker's share of each.
 #pragma once
 
 #include <cstdint>
@@ -17,18 +17,20 @@ namespace concerto::model {
 struct OwnFile {
   using Write = std::function<void(std::uint64_t offset, std::span<const std::byte> bytes)>;
 
-  FileRecord record;  ///< It is that of the whole file, without checksums.
-  /// Together, they write the member's bytes in ascending order. They throw Error{kBadInput} for factors that are not
-  /// finite.
+  FileRecord record;  ///< Describes the whole file, without checksums.
+  /// Run in order, these tasks write this worker's bytes at ascending offsets. They throw Error{kBadInput} for factors
+  /// that are not finite.
   std::vector<std::function<void(const Write&)>> tasks;
 };
 
-/// All members call this together, and get the same files. `items` are the rows of the items that this member writes,
-/// and Model::seen has the users of `own`. A task writes about `task_bytes`. The tasks refer to `model`.
+/// Returns the files with this worker's tasks. This is a collective, and all workers get the same list of files.
+/// `items` are the item rows that this worker writes, and `Model::seen` must hold the users of `own`. Each task writes
+/// about `task_bytes`, and refers to `model`.
 [[nodiscard]] std::vector<OwnFile> own_files(const Model& model, bool keeps_seen, const data::OwnUsers& own,
                                              std::span<const RowRange> items, std::uint64_t task_bytes);
 
-/// Returns the size of the pieces of a file that has no chunks of rows, or 0 if it is one piece.
+/// Returns the size of the checksummed pieces of a file that is not divided into chunks of rows, or 0 if it is a single
+/// piece.
 [[nodiscard]] constexpr std::uint64_t piece_bytes_of(std::uint64_t file_bytes) noexcept {
   constexpr std::uint64_t kPieceBytes = std::uint64_t{1} << 20U;
   return file_bytes > kPieceBytes ? kPieceBytes : 0;

@@ -1,4 +1,4 @@
-// Fencing off a lost writer, and completing its work (see succession.hpp).
+// Fences off a lost writer of a model, and completes its work.
 #include "concerto/model/succession.hpp"
 
 #include <algorithm>
@@ -21,7 +21,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-/// Compares the held rows of `table` among `rows` with `batch`, which has just `rows`.
+/// Returns true if `batch`, which holds exactly `rows`, equals `table` in those of the rows that `table` holds.
 bool has_same_rows(const FactorTable& batch, RowRange rows, const FactorTable& table) {
   for (const RowRange held : rows_within(table.held(), rows)) {
     for (RowIndex row = held.begin; row < held.end; ++row) {
@@ -32,7 +32,8 @@ bool has_same_rows(const FactorTable& batch, RowRange rows, const FactorTable& t
   return true;
 }
 
-/// Users that are read on demand may have been lost and computed again since. Equal items then have to do.
+/// Returns true if the model stored at `place` equals `model`. User factors that are read on demand are not compared,
+/// because they may have been lost and recomputed since.
 bool stands_at(const Model& model, const fs::path& place) {
   try {
     const Model there = load_model_lazily(place, SeenPart::kNone);
@@ -46,14 +47,15 @@ bool stands_at(const Model& model, const fs::path& place) {
   }
 }
 
-/// `guarded`: what the holder of the turn stages; empty: nothing.
+/// Removes the lock file `turn` of a lost writer, and the temporaries with which it was replacing `guarded`. `guarded`
+/// may be empty.
 void end_lost_turn(const fs::path& turn, const fs::path& guarded, std::chrono::milliseconds patience) {
   std::error_code ignored;
   if (stays_locked(turn, patience)) {
     if (!guarded.empty()) revoke_staged_for(guarded, {});
     fs::remove(turn, ignored);
   } else if (fs::exists(turn, ignored)) {
-    const LockFile of_the_dead(turn);  // removed with this
+    const LockFile of_the_dead(turn);  // Takes the dead writer's lock. The destructor removes the file.
     if (!guarded.empty()) remove_abandoned(guarded);
   }
 }
@@ -61,7 +63,8 @@ void end_lost_turn(const fs::path& turn, const fs::path& guarded, std::chrono::m
 }  // namespace
 
 void revoke_staged(const fs::path& staged) {
-  // Renamed first, or its maker might put in place what is half removed. With one more digit it is still temporary.
+  // Rename first, so that the creator cannot move a half-removed directory into place. With one more digit, the name is
+  // still that of a temporary.
   const fs::path revoked = staged.string() + "0";
   std::error_code error;
   fs::rename(staged, revoked, error);
@@ -72,9 +75,11 @@ void revoke_staged(const fs::path& staged) {
 }
 
 void revoke_staged_for(const fs::path& target, std::chrono::milliseconds patience) {
-  if (storage::is_remote(target)) return;  // nothing is staged there, and a late upload is complete
+  // Object stores have no temporaries, and a late upload is still a complete file.
+  if (storage::is_remote(target)) return;
   const fs::path real = model::real_place(fs::absolute(target));
-  const std::string prefix = "." + real.filename().string() + ".tmp-";  // as StagedFile and StagedDirectory name them
+  // The prefix that `StagedFile` and `StagedDirectory` use.
+  const std::string prefix = "." + real.filename().string() + ".tmp-";
   std::vector<fs::path> found;
   std::error_code ignored;
   for (const fs::directory_entry& entry : fs::directory_iterator(real.parent_path(), ignored)) {
@@ -84,14 +89,15 @@ void revoke_staged_for(const fs::path& target, std::chrono::milliseconds patienc
     }
   }
   for (const fs::path& staged : found) {
-    (void)stays_locked(staged, patience);  // a living writer leaves nothing to revoke
+    // Gives a live writer time to finish, after which there is nothing to revoke.
+    (void)stays_locked(staged, patience);
     revoke_staged(staged);
   }
 }
 
 void fence_model_writers(const ModelTarget& target, std::chrono::milliseconds patience) {
   const fs::path& directory = target.directory;
-  // The first version stages the directory that is to hold versions.
+  // When the first version is added, the whole directory is staged and replaced.
   end_lost_turn(model::file_of_turn_to_replace(directory), target.tag.empty() ? fs::path() : directory, patience);
   end_lost_turn(model::file_of_turn_to_change(directory), directory / model::kPointerName, patience);
 }

@@ -35,7 +35,7 @@ FactorTable gather_users(const Model& model, std::span<const RowIndex> rows) {
       table.copy_rows(model.users, {rows[place], rows[place] + 1}, place);
     return table;
   }
-  std::vector<std::pair<RowIndex, RowIndex>> wanted(count);  // rows and their places
+  std::vector<std::pair<RowIndex, RowIndex>> wanted(count);  // Pairs of a user's row and its position in the result.
   for (RowIndex place = 0; place < count; ++place) wanted[place] = {rows[place], place};
   std::ranges::sort(wanted);
   const RowIndex size = chunk_rows(model.users.rows());

@@ -1,4 +1,4 @@
-// Adding versions, choosing the current one, and removing them (see versions.hpp).
+// Adds and removes the versions of a model, and selects the current one.
 #include <algorithm>
 #include <cctype>
 #include <exception>
@@ -32,12 +32,14 @@ constexpr std::string_view kHowToTag =
 namespace fs = std::filesystem;
 
 constexpr const char* kUntagged = "untagged";
-/// All versions are staged beside this one name, so that a run finds what a killed run with another tag has left.
+/// All versions are staged under temporary names derived from this one, so that a run also finds the leftovers of a
+/// killed run with another tag.
 constexpr const char* kIncomingVersion = "incoming";
 constexpr const char* kRemovedVersion = ".removed";
 constexpr const char* kTurnFile = ".turn";
 
-/// Within the directory, which may be all that two machines share.
+/// Takes the lock for changing versions. The lock file is inside the directory, because two machines may share nothing
+/// else.
 LockFile turn_to_change(const fs::path& directory) {
   return LockFile(model::file_of_turn_to_change(directory));
 }
@@ -46,7 +48,8 @@ void require_done(const std::error_code& error, const char* action, const fs::pa
   if (error) throw Error(ErrorCode::kIo, fmt::format("cannot {}: {}", action, error.message()), path.string());
 }
 
-/// Capitals make no difference: a copy may come to a file system where they make none.
+/// Returns the existing version whose name equals `name`, if any. Case is ignored, because the model may be copied to a
+/// case-insensitive file system.
 std::optional<std::string> version_named_like(const fs::path& directory, const std::string& name) {
   const auto is_alike = [](unsigned char a, unsigned char b) { return std::tolower(a) == std::tolower(b); };
   std::vector<std::string> names = version_names(directory);
@@ -62,7 +65,8 @@ void require_version_name(const std::string& tag) {
   throw Error(ErrorCode::kBadInput, fmt::format("invalid version name; a name must be {}", kVersionNameRule), tag);
 }
 
-/// MODEL@NAME and MODEL/versions/NAME are no places to write to.
+/// Throws Error{kBadInput} if `path` has the form MODEL@NAME or MODEL/versions/NAME, which must not be written
+/// directly.
 void require_outside_versions(const fs::path& path) {
   const ModelReference named = split_reference(path);
   const fs::path parent = model::real_place(path).parent_path();
@@ -75,7 +79,7 @@ void require_outside_versions(const fs::path& path) {
               path.string());
 }
 
-/// Second names take no room; where the file system has none, copies.
+/// Duplicates a model's files as hard links, which take no space. Copies them if the file system has no hard links.
 void duplicate_model_files(const fs::path& from, const fs::path& to) {
   std::error_code error;
   fs::create_directories(to, error);
@@ -91,7 +95,7 @@ void duplicate_model_files(const fs::path& from, const fs::path& to) {
   sync_directory(to.parent_path());
 }
 
-/// For those who write it anew: a damaged one is empty.
+/// Reads the history, or returns an empty one if it is damaged. This is for callers that are about to rewrite it.
 model::History history_or_none(const fs::path& directory) {
   try {
     return model::read_history(directory);
@@ -107,8 +111,9 @@ model::History without_removed(const fs::path& directory, model::History history
   return history;
 }
 
-/// Makes the first name of the history that `next` returns current. On S3, a removal may overlap with this. Each of the
-/// two looks at the other's change after making its own, so at least one of them notices and undoes it.
+/// Stores the history that `next` returns, and returns its first name, which is the new current version. On S3, that
+/// version may be removed concurrently. Each operation checks for the other's change after making its own, so at least
+/// one of them notices and undoes its change.
 std::string switch_version(const fs::path& directory, const std::function<model::History()>& next) {
   model::History before;
   model::History after;
@@ -130,7 +135,7 @@ model::History history_with(const fs::path& directory, const std::string& name) 
   return history;
 }
 
-/// See `switch_version`.
+/// Removes a version on S3, unless it concurrently becomes current. See `switch_version`.
 void remove_remote_version(const fs::path& directory, const fs::path& folder) {
   storage::withdraw_directory(folder, model::kModelFiles, [&] {
     const model::History history = history_or_none(directory);
@@ -140,12 +145,13 @@ void remove_remote_version(const fs::path& directory, const fs::path& folder) {
   });
 }
 
-/// A new version must not pass for the removed one of its name, which was current once. Removing itself writes nothing,
-/// so that it works on a full disk.
+/// Erases `name` from the history before a new version takes it, so that the new version is not mistaken for a removed
+/// one that was once current. Removal itself does not update the history, so that it works on a full disk.
 void forget_version(const fs::path& directory, const std::string& name) {
   model::change_history(directory, [&]() -> std::optional<model::History> {
     model::History history = history_or_none(directory);
-    if (!history.empty() && history.front() == name) history = {name};  // and no earlier one becomes current unasked
+    // Clears the history, so that no earlier version silently becomes current.
+    if (!history.empty() && history.front() == name) history = {name};
     if (std::erase(history, name) == 0 || version_named_like(directory, name)) return std::nullopt;
     return history;
   });
@@ -166,7 +172,8 @@ bool copy_plain_model(const fs::path& directory, const fs::path& contents) {
   try {
     storage::publish_directory(contents, directory / model::kVersionsFolder / kUntagged, [&] {
       if (is_replaced()) throw Error(ErrorCode::kIo, "another run has replaced the model", directory.string());
-      require_no_history(directory);  // This comes last, because the plain model's pointer goes once a history exists.
+      // Checked last, because the plain model's pointer is removed once a history exists.
+      require_no_history(directory);
     });
     return true;
   } catch (const Error&) {
@@ -176,9 +183,10 @@ bool copy_plain_model(const fs::path& directory, const fs::path& contents) {
   }
 }
 
-/// Until the history is written, readers see the plain model. Afterward they see its copy. Of several runs that do this
-/// at once, the one that writes the history completes it. A writer of a plain model looks for the history after its
-/// switch, and this looks for a newer plain model after writing the history, so one of them notices the other.
+/// Converts a model directory on S3 to a directory of versions. Readers see the plain model until the history is
+/// written, and its copy afterward. If several runs convert at once, the one that writes the history completes the
+/// conversion. A writer of a plain model checks for a history after publishing, and this function checks for a newer
+/// plain model after writing the history, so one of them notices the other.
 void begin_remote_versions(const fs::path& directory) {
   const fs::path untagged = directory / model::kVersionsFolder / kUntagged;
   try {
@@ -205,7 +213,8 @@ void begin_remote_versions(const fs::path& directory) {
   storage::unpublish_directory(directory, model::kModelFiles);
 }
 
-/// Returns false if another run has taken the name meanwhile, which only happens on S3.
+/// Moves `staged` to the version `name`. Returns false if another run has taken the name meanwhile, which can happen
+/// only on S3.
 bool move_into_place(const fs::path& staged, const fs::path& directory, const std::string& name) {
   const fs::path version = directory / model::kVersionsFolder / name;
   if (storage::is_remote(version)) {
@@ -274,7 +283,8 @@ fs::path model::begin_version(const ModelTarget& target) {
     begin_remote_versions(directory);
     return directory / kIncomingVersion;
   }
-  // Made beside the plain model and exchanged with it, so that there is no state between the two.
+  // Build the new directory beside the plain model and exchange the two atomically, so that readers see no intermediate
+  // state.
   StagedDirectory staged(directory, kModelFiles);
   History history;
   if (fs::exists(directory) && !fs::is_empty(directory)) {
@@ -333,7 +343,8 @@ void check_model_target(const ModelTarget& target) {
     check_model_target(directory);
   } catch (const std::exception&) {
     storage::forget_listings();
-    if (!has_versions(directory)) throw;  // asked second, since another run may be making it so
+    // Checked after the failure, because another run may just be converting the directory to versions.
+    if (!has_versions(directory)) throw;
     (void)current_version(directory);
   }
   const std::optional<std::string> taken = version_named_like(directory, target.tag);
@@ -425,7 +436,7 @@ void remove_versions(const fs::path& directory, const std::vector<std::string>& 
   std::error_code error;
   fs::remove_all(removed, error);
   for (const fs::path& folder : folders) {
-    fs::rename(folder, removed, error);  // so that no half of a version bears its name
+    fs::rename(folder, removed, error);  // Rename first, so that a half-removed version never has its name.
     require_done(error, "remove", folder);
     sync_directory(folder.parent_path());
     fs::remove_all(removed, error);

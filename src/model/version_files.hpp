@@ -1,4 +1,4 @@
-// The files of a directory of versions (versions.hpp), and the steps by which StagedModel adds a version.
+// The files of a directory of versions (see versions.hpp), and the steps by which `StagedModel` adds a version.
 #pragma once
 
 #include <filesystem>
@@ -15,36 +15,40 @@ namespace concerto::model {
 inline constexpr std::string_view kVersionsFolder = "versions";
 inline constexpr std::string_view kPointerName = "current_version";
 
-/// What current_version says: the current name, then those that were current before, the latest first.
+/// The contents of the file current_version: the current version's name, followed by the previously current ones,
+/// newest first.
 using History = std::vector<std::string>;
 
-/// Error{kCorrupt} where the file is missing or altered.
+/// Reads the history. Throws Error{kCorrupt} if the file is missing or damaged.
 [[nodiscard]] History read_history(const std::filesystem::path& directory);
-/// Atomic and durable. Error{kIo}.
+/// Writes the history atomically and durably. Throws Error{kIo} on failure.
 void write_history(const std::filesystem::path& directory, const History& history);
 
-/// Writes the result of `next`, if any. On S3, it is called again if another writer comes first. On a disk, the caller
-/// holds a lock.
+/// Writes the history that `next` returns, if any. On S3, `next` is called again if another writer changes the file
+/// first. On a disk, the caller must hold the lock.
 void change_history(const std::filesystem::path& directory, const std::function<std::optional<History>()>& next);
 
-/// Error{kBadInput} unless has_versions.
+/// Throws Error{kBadInput} unless `directory` is a directory of versions.
 void require_versions(const std::filesystem::path& directory);
 
-/// Links followed, and no slash at the end.
+/// Returns `path` with symbolic links resolved and without a trailing slash.
 [[nodiscard]] std::filesystem::path real_place(const std::filesystem::path& path);
-/// The files that are locked to replace the directory, and to change its versions.
+/// These functions return the lock files for replacing the whole directory, and for changing its versions.
 [[nodiscard]] std::filesystem::path file_of_turn_to_replace(const std::filesystem::path& directory);
 [[nodiscard]] std::filesystem::path file_of_turn_to_change(const std::filesystem::path& directory);
-/// Held by whoever replaces a model directory as a whole, while it looks at what stands there and replaces it.
+/// Takes the lock for replacing a whole model directory. Hold it from inspecting the old directory until it is
+/// replaced.
 [[nodiscard]] LockFile turn_to_replace(const std::filesystem::path& directory);
-/// Error{kBadInput} where a plain model at `path` would replace, change or hide versions.
+/// Throws Error{kBadInput} if writing a plain model to `path` would replace, change or hide versions.
 void require_no_versions(const std::filesystem::path& path);
 
-/// Makes the target's directory one of versions, if it is none. Returns the path beside which a version is staged.
+/// Converts the target's directory to a directory of versions if necessary. Returns the path beside which to stage the
+/// new version.
 [[nodiscard]] std::filesystem::path begin_version(const ModelTarget& target);
-/// Gives the whole model in `staged` its name, and makes it current if it is to be. The errors of save_model.
-/// The caller holds the lock of file_of_turn_to_change().
-/// On S3, which has no locks, `require_current` is called before the switch, and may throw ErrorReason::kSuperseded.
+/// Moves the complete model in `staged` to its version name, and makes it current if `target` asks for that. Throws the
+/// same errors as `save_model`. The caller must hold the lock on `file_of_turn_to_change`. On S3, which has no locks,
+/// `require_current` is called before the version becomes current, and may throw an Error with
+/// `ErrorReason::kSuperseded`.
 void place_version(const std::filesystem::path& staged, const ModelTarget& target,
                    const std::function<void()>& require_current);
 

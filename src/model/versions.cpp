@@ -1,4 +1,4 @@
-// Which versions a directory has, and which one a path means. What changes them is in version_changes.cpp.
+// Lists the versions of a model directory, and resolves paths to versions. version_changes.cpp modifies them.
 #include "concerto/model/versions.hpp"
 
 #include <algorithm>
@@ -25,7 +25,8 @@ namespace {
 
 namespace fs = std::filesystem;
 
-/// A name a line, and a last line that is no name. Without a checksum a flipped bit would make v2 of v3.
+/// Formats the history as one name per line, followed by a checksum line that is not a valid name. Without the
+/// checksum, a flipped bit could turn v3 into v2.
 std::string history_text(const model::History& history) {
   std::string text;
   for (const std::string& name : history) text += name + '\n';
@@ -47,10 +48,10 @@ bool is_version_there(const fs::path& directory, const std::string& name) {
   if (!is_version_name(name)) return false;
   const fs::path folder = directory / model::kVersionsFolder / name;
   if (!storage::is_remote(folder)) return storage::is_folder(folder);
-  return storage::is_published(folder) || has_manifest(folder);  // Otherwise it is still being uploaded.
+  return storage::is_published(folder) || has_manifest(folder);  // Without either, the version is still being uploaded.
 }
 
-/// "it has a, b, c"; of many, the last.
+/// Lists the versions for an error message, as "available: a, b, c". If there are many, only the last few are named.
 std::string versions_in_words(const fs::path& directory) {
   constexpr std::size_t kMostNamed = 8;
   const std::vector<std::string> names = version_names(directory);
@@ -153,8 +154,9 @@ std::vector<std::string> version_names(const fs::path& directory) {
   const storage::ListingCache listings;
   std::vector<std::string> names;
   const fs::path folder = directory / model::kVersionsFolder;
-  if (!storage::is_folder(folder)) return names;  // object stores keep no empty folder
-  for (storage::Entry& entry : storage::list(folder, storage::is_remote(folder))) {  // This answers the checks too.
+  if (!storage::is_folder(folder)) return names;  // Object stores have no empty folders.
+  // On S3, this listing also serves the checks in the loop.
+  for (storage::Entry& entry : storage::list(folder, storage::is_remote(folder))) {
     if (is_version_there(directory, entry.name)) names.push_back(std::move(entry.name));
   }
   return names;
@@ -166,7 +168,7 @@ std::optional<std::string> current_version(const fs::path& directory) {
     const model::History history = model::read_history(directory);
     if (history.empty()) return std::nullopt;
     if (is_version_there(directory, history.front())) return history.front();
-    // Between the two looks another may have become current, and this one been removed.
+    // Between the two reads, another version may have become current and this one may have been removed.
     storage::forget_listings();
     if (model::read_history(directory) != history || is_version_there(directory, history.front())) continue;
     throw pointer_error(directory, fmt::format("the current version, {}, does not exist", history.front()));

@@ -39,7 +39,7 @@ struct DataShape {
 [[nodiscard]] Config with_loss(Config config, const std::string& loss);
 
 /// Returns `config` with each unset real-valued key set to the value that `earlier` returns for its name, if any. Such
-/// a key is removed from `config.unnamed`.
+/// a key is removed from `config.unnamed`. `solver.epochs` and `solver.tolerance` are left unchanged.
 [[nodiscard]] Config with_earlier_values(Config config,
                                          const std::function<std::optional<double>(std::string_view key)>& earlier);
 

@@ -1,4 +1,4 @@
-// The random start of a factor table, drawn by several threads.
+// Multithreaded random initialization of a factor matrix.
 #pragma once
 
 #include <cstdint>
@@ -8,7 +8,8 @@
 
 namespace concerto {
 
-/// The values of `initialize` in factors.hpp, for any number of threads.
+/// Fills `table` with random factors in parallel. The values equal those of `initialize` in factors.hpp for any number
+/// of threads.
 void initialize(FactorTable& table, Side side, std::uint64_t seed, double stddev, ThreadPool& pool);
 
 }  // namespace concerto

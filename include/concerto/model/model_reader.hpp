@@ -1,4 +1,4 @@
-// A model directory (model.hpp) of which rows are read when they are wanted: for models that are larger than memory.
+// Reads the rows of a model directory (see model.hpp) on demand, for models that are larger than memory.
 #pragma once
 
 #include <cstdint>
@@ -12,35 +12,38 @@
 
 namespace concerto {
 
-/// Holds all files open, so that it stays one model whatever becomes of the directory. From several threads at once.
-/// All errors are those of load_model.
+/// Keeps all of a model's files open, so it reads the same model even if the directory is replaced or removed. It may
+/// be used from several threads at once. All methods throw the same errors as `load_model`.
 class ModelReader {
  public:
-  /// Of a folder that holds a model's files (model_folder). Verifies the manifest and all lengths.
+  /// Opens a folder that holds a model's files (see `model_folder`), and verifies the manifest and all file lengths.
   explicit ModelReader(const std::filesystem::path& folder);
-  /// With kMapped, ids and seen items stay in their files, unless those are small or encrypted. Nobody may then change
-  /// the files in place; replacing the directory is safe.
+  /// With `kMapped`, ids and seen items are memory-mapped, unless their files are small or encrypted. The files must
+  /// then not be modified in place. Replacing the directory is safe.
   enum class Arrays : std::uint8_t { kInMemory, kMapped };
   ModelReader(const std::filesystem::path& folder, Arrays arrays);
   ~ModelReader();
   ModelReader(ModelReader&&) noexcept;
 
-  /// Tells this model from any other.
+  /// Returns the checksum of the manifest, which identifies this model.
   [[nodiscard]] std::uint64_t digest() const noexcept;
   [[nodiscard]] TableShape shape(Side side) const noexcept;
-  /// So many rows have one checksum; all of them in a model of format 1. At least 1.
+  /// Returns the number of rows in a piece, the unit that one checksum covers. It is at least 1. In format 1, all rows
+  /// form one piece.
   [[nodiscard]] RowIndex piece_rows(Side side) const noexcept;
 
-  /// All but the two tables, which are empty, and the seen items.
+  /// Returns the model with empty factor matrices and without seen items.
   [[nodiscard]] Model without_factors() const;
-  /// Null if the model does not store them.
+  /// Returns the seen items, or null if `part` is `kNone` or the model does not store them.
   [[nodiscard]] std::shared_ptr<const SeenItems> seen(SeenPart part) const;
-  /// Gives a model from without_factors() its seen items, and with SeenPart::kPairsAndValues also SideFeatures::rows.
+  /// Adds the seen items to a model from `without_factors`. With `SeenPart::kPairsAndValues`, also reads
+  /// `SideFeatures::rows`.
   void read_training_data(SeenPart part, Model& model) const;
-  /// The memory that `seen` takes.
+  /// Returns the bytes of memory that the seen items and the adjustments take when they are loaded.
   [[nodiscard]] std::uint64_t seen_bytes(SeenPart part) const;
   [[nodiscard]] IdMap ids(Side side) const;
-  /// Whole pieces as a table of their own, verified. More than 32 MiB are read on several threads.
+  /// Reads and verifies `rows`, which must consist of whole pieces, and returns them as a new matrix. More than 32 MiB
+  /// are read on several threads.
   [[nodiscard]] FactorTable rows(Side side, RowRange rows) const;
 
  private:

@@ -1,8 +1,9 @@
-// Snapshots of a run: what one says of itself, the folder that they stand in, and reading them. snapshot_writer.hpp
-// writes them; src/model/FORMATS.md has the format.
+// Describes, lists and reads the checkpoints of a run. snapshot_writer.hpp writes them, and src/model/FORMATS.md
+// describes the format.
 //
-// A snapshot is named tables of floats, cut into blocks of rows that cover each table exactly once. What the tables
-// mean, and whether a snapshot suits a run, is the trainer's matter. Who wrote which block does not matter to a reader.
+// A checkpoint is a set of named float matrices (tables). Each is divided into blocks of rows that cover it exactly
+// once. The trainer decides what the tables mean and whether a checkpoint suits a run. A reader need not know which
+// worker wrote which block.
 #pragma once
 
 #include <cstddef>
@@ -22,13 +23,13 @@
 namespace concerto {
 
 struct SnapshotTable {
-  std::string name;  ///< such as "users", "users.biases", "best.items"
+  std::string name;  ///< For example "users", "users.biases" or "best.items".
   RowIndex rows = 0;
-  std::uint32_t width = 0;  ///< floats a row, at least 1
+  std::uint32_t width = 0;  ///< The number of floats per row, at least 1.
   bool operator==(const SnapshotTable&) const = default;
 };
 
-/// Rows of a table in one version. Any range, not only whole chunks.
+/// One version of a range of rows of a table. The range need not be aligned with chunks.
 struct SnapshotBlock {
   std::string table;
   RowRange rows;
@@ -38,27 +39,27 @@ struct SnapshotBlock {
   bool operator==(const SnapshotBlock&) const = default;
 };
 
-/// What the trainer says of a snapshot as a whole.
+/// The metadata that the trainer supplies for a checkpoint.
 struct SnapshotHead {
-  std::uint32_t epoch = 0;  ///< epochs that are complete in it
-  Rank ranks = 1;           ///< of the run
-  std::string data{};       ///< a line of text that tells the data from other data
-  std::string config{};     ///< the configuration as JSON
-  std::string record{};     ///< any bytes
+  std::uint32_t epoch = 0;  ///< The number of completed epochs.
+  Rank ranks = 1;           ///< The number of workers in the run.
+  std::string data{};       ///< One line of text that identifies the training data.
+  std::string config{};     ///< The configuration as JSON.
+  std::string record{};     ///< Opaque bytes for the trainer's own use.
   std::vector<SnapshotTable> tables{};
   bool operator==(const SnapshotHead&) const = default;
 };
 
-/// A block as it lies in a file.
+/// A block as it is stored in a file. It is divided into pieces, each with its own checksum.
 struct StoredBlock {
   SnapshotBlock block;
   std::uint32_t width = 0;
-  std::uint32_t piece_rows = 0;            ///< of all pieces but the last
-  std::vector<std::uint64_t> checksums{};  ///< of the pieces
+  std::uint32_t piece_rows = 0;            ///< The number of rows per piece. The last piece may have fewer.
+  std::vector<std::uint64_t> checksums{};  ///< One checksum per piece.
   bool operator==(const StoredBlock&) const = default;
 };
 
-/// One writer's file: its blocks, one after the other.
+/// The file of one writer, which holds its blocks consecutively.
 struct StoredPart {
   Rank writer = 0;
   std::vector<StoredBlock> blocks{};
@@ -66,64 +67,70 @@ struct StoredPart {
   bool operator==(const StoredPart&) const = default;
 };
 
-/// What a manifest says.
+/// A checkpoint as its manifest describes it.
 struct Snapshot {
-  std::filesystem::path path;  ///< of its directory
-  std::uint64_t run = 0;       ///< drawn at each start of a run
-  std::int64_t finished = 0;   ///< seconds since 1970
+  std::filesystem::path path;  ///< The checkpoint's directory.
+  std::uint64_t run = 0;       ///< The id of the run that wrote it, which is chosen at random each time a run starts.
+  std::int64_t finished = 0;   ///< The time of completion in seconds since 1970.
   SnapshotHead head;
   std::vector<StoredPart> parts;
-  [[nodiscard]] std::uint64_t bytes() const noexcept;  ///< of all parts
+  [[nodiscard]] std::uint64_t bytes() const noexcept;  ///< Returns the total size of all parts.
   bool operator==(const Snapshot&) const = default;
 };
 
-/// A directory that bears a snapshot's name; nothing of it has been read.
+/// A directory whose name is that of a checkpoint. Its contents have not been read.
 struct SnapshotEntry {
   std::filesystem::path path;
-  std::string name;           ///< "000007-epoch-12"
-  std::uint64_t number = 0;   ///< rises within a folder, from run to run
-  bool is_set_aside = false;  ///< by a rollback: neither resumed from nor removed
+  std::string name;          ///< For example "000007-epoch-12".
+  std::uint64_t number = 0;  ///< The sequence number in the folder. It keeps increasing from run to run.
+  /// Whether it was set aside, as by a rollback. It is then neither resumed from nor removed.
+  bool is_set_aside = false;
 };
 
-/// The newest first; none where there is no folder. Error{kIo}.
+/// Lists the checkpoints in `folder`, newest first. Returns an empty list if the folder does not exist. Throws
+/// Error{kIo} if it cannot be read.
 [[nodiscard]] std::vector<SnapshotEntry> list_snapshots(const std::filesystem::path& folder);
 
-/// By its name or its number. Error{kBadInput} that says which there are.
+/// Finds a checkpoint by its name or number. Throws Error{kBadInput} with the available names if there is no match.
 [[nodiscard]] SnapshotEntry find_snapshot(const std::filesystem::path& folder, std::string_view name);
 
-/// Reads the manifest, and verifies it, that every row is there exactly once, and the lengths of the parts. Reads no
-/// row. Error{kCorrupt, kIo} naming the file; Error{kUnsupported} for a later format.
+/// Reads and verifies a checkpoint's manifest, without reading any rows. Checks that every row is present exactly once,
+/// and that the parts have the right lengths. Throws Error{kCorrupt} or Error{kIo} naming the file, or
+/// Error{kUnsupported} for a newer format.
 [[nodiscard]] Snapshot read_snapshot(const std::filesystem::path& path);
 
-/// Where a table is read to: row r to `data + r * stride`. Floats between rows stay as they are.
+/// The destination of a table. Row r is written to `data + r * stride`, and padding between rows is left unchanged.
 struct SnapshotTarget {
   SnapshotTable table;
   float* data = nullptr;
   std::size_t stride = 0;
 };
 
-/// Reads and verifies every byte, on all threads; tables without a target are only verified. Error{kCorrupt, kIo}
-/// naming file, table and rows, after which the targets hold anything; Error{kBadInput} where the snapshot has no table
-/// of a target's name and shape. A few MiB of memory a thread.
+/// Reads and verifies the whole checkpoint in parallel, using a few MiB of memory per thread. Tables without a target
+/// are only verified. Throws Error{kCorrupt} naming the file, table and rows, or Error{kIo}, after which the contents
+/// of the targets are unspecified. Throws Error{kBadInput} if the checkpoint has no table with a target's name and
+/// shape.
 void load_snapshot(const Snapshot& snapshot, std::span<const SnapshotTarget> targets, ThreadPool& pool);
 
-/// The same for only these ascending rows of the targets. Only the pieces that have some of them are read.
+/// Works like `load_snapshot`, but loads only `rows` of each target. The ranges must be in ascending order. Only the
+/// pieces that contain these rows are read.
 void load_snapshot_rows(const Snapshot& snapshot, std::span<const SnapshotTarget> targets,
                         std::span<const RowRange> rows, ThreadPool& pool);
 
-/// Says where a snapshot's tables go, or throws where it does not suit the run.
+/// A callback that returns the destinations for a checkpoint's tables, or throws if the checkpoint does not suit the
+/// run.
 using SnapshotTargets = std::function<std::vector<SnapshotTarget>(const Snapshot&)>;
 
-/// Loads the newest snapshot that is whole, with a warning for each newer one. Nothing where the folder has none at
-/// all; Error{kCorrupt} where all are damaged, Error{kIo} where one of them could not be read. What `targets_of` throws
-/// ends the search.
+/// Loads the newest intact checkpoint that is not set aside, with a warning for each newer one that fails. Returns
+/// nothing if the folder has no checkpoints. If none can be loaded, throws Error{kIo} if one of them had an I/O error,
+/// and otherwise Error{kCorrupt}. An exception from `targets_of` ends the search.
 [[nodiscard]] std::optional<Snapshot> restore_snapshot(const std::filesystem::path& folder,
                                                        const SnapshotTargets& targets_of, ThreadPool& pool,
                                                        const Log& log);
 
-/// Verifies the named snapshot and makes it the one that restore_snapshot takes; returns the names of the newer ones
-/// that are set aside for it. Killed at any moment, it has happened or has not. Errors as above; Error{kBadInput} where
-/// a run uses the folder.
+/// Verifies the named checkpoint and makes it the one that `restore_snapshot` loads, by setting the newer ones aside.
+/// Returns their names. The switch is atomic, even if the process is killed. Throws the errors of `find_snapshot`,
+/// `read_snapshot` and `load_snapshot`, and Error{kBadInput} if a run is using the folder.
 std::vector<std::string> roll_back_snapshots(const std::filesystem::path& folder, std::string_view name,
                                              ThreadPool& pool);
 

@@ -1,14 +1,14 @@
-// Writing snapshots (snapshot.hpp), by one process or by several side by side, which need nothing but the folder.
+// Writes checkpoints (see snapshot.hpp) from one process, or from several in parallel that share only the folder.
 //
-//   one process of the run                          each other one
-//   SnapshotFolder folder(path, keep, log);         is told folder.run(); sees_snapshot_folder(path, run)?
+//   the process that holds the folder               every other process
+//   SnapshotFolder folder(path, keep, log);         receives folder.run(), checks sees_snapshot_folder(path, run)
 //   SnapshotWriter writer(folder, 0, log);          SnapshotWriter writer(path, run, rank, log);
 //   writer.write(turn, part);                       writer.write(turn, part);
 //   writer.finish(turn, head, writers);
 //
-// A turn is a number that all writers give the same snapshot, such as its epoch; turns rise within a run. Each part
-// leaves a receipt when it is durable, and the snapshot is finished when all receipts are there. Killed at any moment,
-// a snapshot is there whole or not at all.
+// A turn is a number by which all writers identify the same checkpoint, such as its epoch. Turns increase within a run.
+// Each writer creates a small receipt file once its part is durable, and the checkpoint is finished when all receipts
+// exist. A checkpoint appears atomically, even if a process is killed.
 #pragma once
 
 #include <cstddef>
@@ -31,7 +31,7 @@
 
 namespace concerto {
 
-/// A copy of one writer's blocks, so that training goes on while they are written.
+/// A copy of one writer's blocks, so that training can continue while they are written.
 class SnapshotPart {
  public:
   struct Rows {
@@ -39,19 +39,19 @@ class SnapshotPart {
     std::uint32_t width = 0;
     std::vector<float> values{};
   };
-  /// Copies `width` floats of each row; the block's first row is at `first`, the next `stride` floats on. A block
-  /// without rows is left out.
+  /// Copies `width` floats from each row of `block`. The first row starts at `first`, and rows are `stride` floats
+  /// apart. An empty block is ignored.
   void add(SnapshotBlock block, std::uint32_t width, const float* first, std::size_t stride);
   [[nodiscard]] std::span<const Rows> blocks() const noexcept { return blocks_; }
 
-  SharedKey key{};  ///< under which it is written; null: plain
+  SharedKey key{};  ///< The encryption key, or null to write the part unencrypted.
 
  private:
   std::vector<Rows> blocks_;
 };
 
-/// The upper half of a run's number is drawn at its start. The lower half is a term, from 1, which rises whenever its
-/// writers change.
+/// Returns the run id `run` with its term replaced by `term`. The upper 32 bits of an id are chosen at random when the
+/// run starts. The lower 32 bits are the term, which starts at 1 and increases whenever the set of writers changes.
 [[nodiscard]] constexpr std::uint64_t run_in_term(std::uint64_t run, std::uint32_t term) noexcept {
   return (run >> 32U << 32U) | term;
 }
@@ -60,38 +60,43 @@ class SnapshotPart {
 }
 
 struct SnapshotFinishing {
-  SharedKey key{};                                     ///< that of the parts
-  std::function<void(const Snapshot&)> on_finished{};  ///< on the thread that has put one in place; may be empty
+  SharedKey key{};  ///< The encryption key of the manifest. It must be the key of the parts.
+  /// Called for each finished checkpoint, on the thread that finished it. May be empty.
+  std::function<void(const Snapshot&)> on_finished{};
 };
 
-/// A folder of snapshots in the hands of one run, as long as this lives. From one thread at a time.
+/// Holds a checkpoint folder for one run during this object's lifetime. Use it from one thread at a time.
 class SnapshotFolder {
  public:
-  /// Makes and locks the folder, and clears what killed runs have left. The newest `keep` snapshots stay, whichever run
-  /// took them. Error{kBadInput} where another run uses it or it is no folder; Error{kIo}.
+  /// Creates and locks the folder, and removes what killed runs have left behind. As checkpoints are added, the newest
+  /// `keep` are kept, whichever run wrote them. Throws Error{kBadInput} if another run is using the folder or `path` is
+  /// not a directory, and Error{kIo} on an I/O error.
   SnapshotFolder(const std::filesystem::path& path, std::uint32_t keep, Log log, SnapshotFinishing finishing = {});
-  /// Takes the folder over for a later term of a run. Holders and writers of earlier terms, be they alive or frozen,
-  /// finish nothing from now on. The errors above; Error{kIo} also where a still later term has it.
+  /// Takes over the folder for a later term of a run (see `run_in_term`). From then on, processes of earlier terms
+  /// cannot finish a checkpoint, whether they are running or suspended. Throws the same errors as the other
+  /// constructor, and Error{kIo} if an even later term holds the folder.
   SnapshotFolder(const std::filesystem::path& path, std::uint32_t keep, Log log, std::uint64_t run,
                  SnapshotFinishing finishing = {});
-  /// Removes what is unfinished.
+  /// Removes unfinished checkpoints.
   ~SnapshotFolder();
   SnapshotFolder(const SnapshotFolder&) = delete;
   SnapshotFolder& operator=(const SnapshotFolder&) = delete;
 
   [[nodiscard]] const std::filesystem::path& path() const noexcept { return path_; }
-  /// What other writers must be told.
+  /// Returns the run id, which the other writers need.
   [[nodiscard]] std::uint64_t run() const noexcept { return run_; }
 
-  /// Nothing while fewer than `writers` receipts are there. Else writes the manifest, puts the snapshot in place, and
-  /// removes earlier turns and the oldest snapshots. Error{kIo}, also where a writer has given up; Error{kCorrupt}
-  /// where the parts do not cover the tables exactly once. After an error this turn and earlier ones are removed.
+  /// Finishes the checkpoint of `turn`, or returns nothing if fewer than `writers` receipts exist. Writes the manifest,
+  /// moves the checkpoint into place, and removes earlier turns and the oldest checkpoints. Throws Error{kIo} on an I/O
+  /// error or if a writer has failed, and Error{kCorrupt} if the parts do not cover the tables exactly once. After an
+  /// error, this turn and earlier ones are removed.
   std::optional<Snapshot> finish(std::uint64_t turn, const SnapshotHead& head, Rank writers);
   /// Removes the parts of the turns from `first` to `last`.
   void discard(std::uint64_t first, std::uint64_t last) const;
-  /// The snapshot of this name is not removed for its age, until another is named. From any thread.
+  /// Protects the named checkpoint from being removed as too old, until the next call. May be called from any thread.
   void spare(std::string name);
-  /// As roll_back_snapshots, to one that the caller has verified, while no turn is under way. Error{kIo}.
+  /// Works like `roll_back_snapshots`, for a checkpoint that the caller has verified. No turn may be in progress.
+  /// Throws Error{kIo} on failure.
   void roll_back(const SnapshotEntry& chosen) const;
 
  private:
@@ -104,51 +109,57 @@ class SnapshotFolder {
   SnapshotFinishing finishing_;
   FolderLock lock_;
   std::uint64_t run_;
-  std::set<std::string> verified_;  ///< names of earlier runs' snapshots that were found whole
+  std::set<std::string> verified_;  ///< The names of earlier runs' checkpoints that were verified as intact.
   std::mutex sparing_;
   std::string spared_;
 };
 
-/// Is `folder` the one that this run holds, and may this process write there? Host names say nothing of it.
+/// Returns true if `folder` is the one that `run` holds, and this process can write to it. Comparing host names could
+/// not tell whether a folder is shared.
 [[nodiscard]] bool sees_snapshot_folder(const std::filesystem::path& folder, std::uint64_t run);
 
-/// Writes a part, makes it durable and leaves its receipt, on this thread. Error{kIo}; Error{kBadInput} where a value
-/// is not finite, so that a run that has diverged does not push out its good snapshots.
+/// Writes a part, makes it durable and creates its receipt, on the calling thread. Throws Error{kIo} on failure. Throws
+/// Error{kBadInput} if a value is not finite, so that a diverged run does not displace its good checkpoints.
 void write_snapshot_part(const std::filesystem::path& folder, std::uint64_t run, std::uint64_t turn, Rank writer,
                          const SnapshotPart& part);
 
 struct SnapshotCounts {
-  std::uint64_t finished = 0;  ///< snapshots that this writer has put in place
-  std::uint64_t failed = 0;    ///< turns that this writer knows to have come to nothing
-  std::uint64_t bytes = 0;     ///< of its own parts
-  double seconds = 0.0;        ///< that its thread took to write them
-  std::string newest{};        ///< name of the last one finished
+  std::uint64_t finished = 0;  ///< The number of checkpoints that this writer has finished.
+  std::uint64_t failed = 0;    ///< The number of turns that this writer knows to have failed.
+  std::uint64_t bytes = 0;     ///< The size of this writer's parts in bytes.
+  double seconds = 0.0;        ///< The time that this writer's thread spent writing its parts.
+  std::string newest{};        ///< The name of the last checkpoint that this writer finished.
 };
 
-/// Does the above on a thread of its own, which also logs: a line for each finished snapshot. A snapshot that cannot be
-/// written is a warning and a count, never an exception: the run is worth more. Called from one thread.
+/// Writes parts and finishes checkpoints on a background thread, which also logs a line for each finished checkpoint. A
+/// failed checkpoint is counted and logged as a warning, but never throws, so that training continues. Call the methods
+/// from one thread.
 class SnapshotWriter {
  public:
-  /// Of the process that holds the folder, which must outlive this.
+  /// Creates the writer of the process that holds the folder. `folder` must outlive this object.
   SnapshotWriter(SnapshotFolder& folder, Rank writer, Log log);
-  /// Of another one.
+  /// Creates the writer of a process that does not hold the folder.
   SnapshotWriter(const std::filesystem::path& folder, std::uint64_t run, Rank writer, Log log);
-  /// Begins with wait().
+  /// Waits for pending work, as `wait` does.
   ~SnapshotWriter();
   SnapshotWriter(const SnapshotWriter&) = delete;
   SnapshotWriter& operator=(const SnapshotWriter&) = delete;
 
-  /// Is a part still being written? Who asks, or waits, before it copies the next one never has two in memory.
+  /// Returns true if a part is still being written. To avoid having two parts in memory, check this or call `wait`
+  /// before copying the next one.
   [[nodiscard]] bool is_busy() const;
-  /// Waits for the part before, and returns as this one is begun. One part a turn; it may be empty.
+  /// Waits for the previous part to be written, and then starts writing `part` in the background. Call it once per
+  /// turn. The part may be empty.
   void write(std::uint64_t turn, SnapshotPart part);
-  /// Only of the folder's holder; returns at once. The snapshot is finished when `writers` parts are there, however
-  /// late, unless a later turn is finished first. Of turns that wait, the oldest and the newest few are kept.
+  /// Schedules the checkpoint of `turn` to be finished once `writers` parts exist, however long that takes, unless a
+  /// later turn is finished first. If many turns are pending, only the oldest and the newest few are kept. Only the
+  /// folder's holder may call this. Does not block.
   void finish(std::uint64_t turn, SnapshotHead head, Rank writers);
-  /// Until the own part is durable and every snapshot whose receipts are there is finished; never for other processes.
-  /// At the end of a run: all wait, meet, and the holder waits again.
+  /// Blocks until this writer's part is durable and every checkpoint that has all its receipts is finished. Never waits
+  /// for other processes. At the end of a run, all processes should call this and pass a barrier, and the folder's
+  /// holder should then call it again.
   void wait();
-  /// Its term is over: what comes to nothing from now on is no warning. Returns at once.
+  /// Call this when the writer's term ends. Checkpoints that fail afterwards cause no warning. Does not block.
   void retire();
   [[nodiscard]] SnapshotCounts counts() const;
 

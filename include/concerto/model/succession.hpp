@@ -1,5 +1,5 @@
-// Going on with the writing of a model whose writer is lost. It may have come to any point, and may be frozen rather
-// than dead: then it holds its locks, and will go on from that point when it wakes.
+// Takes over the writing of a model from a writer that was lost. That writer may have stopped at any point. It may also
+// be suspended rather than dead, in which case it still holds its locks and will continue when it wakes up.
 #pragma once
 
 #include <chrono>
@@ -10,22 +10,25 @@
 
 namespace concerto {
 
-/// Removes a temporary file or directory, locked or not, so that its maker's rename fails. Error{kIo}.
+/// Removes a temporary file or directory even if it is locked, so that its creator fails to rename it into place.
+/// Throws Error{kIo} on failure.
 void revoke_staged(const std::filesystem::path& staged);
 
-/// Likewise what is on its way to the small file `target`. Each living writer has `patience` to end: it may be of
-/// another run.
+/// Calls `revoke_staged` for every temporary that is being written to replace `target`, such as a small file. Each live
+/// writer first gets `patience` to finish, because it may belong to another run.
 void revoke_staged_for(const std::filesystem::path& target, std::chrono::milliseconds patience);
 
-/// Breaks the locks of this model directory that are held for longer than `patience`, and revokes what their holder
-/// was about to put in place. Staged models stay, since they may be other runs': the caller revokes its own.
+/// Breaks the locks of this model directory that stay held for longer than `patience`, and revokes what their holder
+/// was about to move into place. Staged models are kept, because they may belong to other runs. The caller must revoke
+/// its own.
 void fence_model_writers(const ModelTarget& target, std::chrono::milliseconds patience);
 
-/// Does `model` stand at `target` already? Then it is made durable, and current if it is to be. Loads what stands
-/// there. Error{kIo}.
+/// Returns true if `model` is already stored at `target`. In that case, makes it durable, and makes it the current
+/// version if `target` asks for that. The check reads the stored model. Throws Error{kIo} on failure.
 [[nodiscard]] bool complete_if_placed(const Model& model, const ModelTarget& target);
 
-/// Whether readers of `target` get this model, for example although an error followed the rename that put it there.
+/// Returns true if readers of `target` get this model. This can hold after a failed write, if the error came after the
+/// rename.
 [[nodiscard]] bool is_in_place(const Model& model, const ModelTarget& target);
 
 }  // namespace concerto

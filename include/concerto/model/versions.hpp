@@ -1,10 +1,11 @@
-// Named versions in a model directory. (The versions of blocks over the time of a run are in version_log.hpp.)
+// Named versions in a model directory. (For the versions of blocks during a run, see version_log.hpp.)
 //
-//   MODEL/versions/NAME/     a plain model directory (model.hpp), which never changes
-//   MODEL/current_version    text: the current name, those that were current before it, and a checksum
+//   MODEL/versions/NAME/     a plain model directory (see model.hpp), which never changes
+//   MODEL/current_version    a text file with the current name, the previously current names, and a checksum
 //
-// Whatever reads a model takes MODEL for the current version and MODEL@NAME for another. Each change is one rename, so
-// readers take no lock, and a kill leaves what was before or what is after it. Writers take turns by a lock file.
+// Wherever a model is read, MODEL means the current version and MODEL@NAME a specific one. Each change is a single
+// rename, so readers need no lock, and a killed writer leaves either the old or the new state. A lock file serializes
+// the writers.
 #pragma once
 
 #include <algorithm>
@@ -20,7 +21,7 @@ namespace concerto {
 
 struct Model;
 
-/// What is_version_name asks for, in words for an error.
+/// Describes the rule of `is_version_name`, for error messages.
 inline constexpr std::string_view kVersionNameRule =
     "1 to 64 letters, digits, dots, hyphens or underscores, starting and ending with a letter or digit, and not "
     "\"current\"";
@@ -34,71 +35,77 @@ inline constexpr std::size_t kLongestVersionName = 64;
          std::ranges::all_of(name, [&](char c) { return is_plain(c) || c == '.' || c == '-' || c == '_'; });
 }
 
-/// Where a model is written. A path alone is the place of a plain model.
+/// The destination of a model. Without a tag it is a plain model, which is a directory without versions.
 struct ModelTarget {
   ModelTarget() = default;
   ModelTarget(std::filesystem::path place) : directory(std::move(place)) {}
   ModelTarget(std::filesystem::path place, std::string name, bool is_to_be_current)
       : directory(std::move(place)), tag(std::move(name)), becomes_current(is_to_be_current) {}
 
-  /// What it is read by afterwards: MODEL, or MODEL@TAG.
+  /// Returns the path by which the model is read afterwards: MODEL, or MODEL@TAG.
   [[nodiscard]] std::filesystem::path reference() const;
 
   std::filesystem::path directory;
-  std::string tag;              ///< the name of a new version; empty: a plain model
-  bool becomes_current = true;  ///< of a version
-  bool keeps_seen = false;      ///< whether Model::seen is written too
+  std::string tag;              ///< The name of the new version, or empty for a plain model.
+  bool becomes_current = true;  ///< Whether the new version becomes the current one.
+  bool keeps_seen = false;      ///< Whether `Model::seen` is written too.
 };
 
-/// Error{kBadInput} where the tag is no name or is taken, where something foreign stands there, or where a plain model
-/// would replace versions; Error{kCorrupt} where it cannot be told which version is current.
+/// Checks that a model can be written to `target`. Throws Error{kBadInput} if the tag is invalid or in use, if the path
+/// holds something other than a model, or if a plain model would replace versions. Throws Error{kCorrupt} if the
+/// current version cannot be determined.
 void check_model_target(const ModelTarget& target);
 
-/// Writes a plain model, or adds a version; a plain model that stands there then becomes the version "untagged". Where
-/// the tag is taken, as by a run that was faster, the model is kept under a free name, which Error{kBadInput} tells:
-/// check_model_target refuses that beforehand. Error{kIo}.
+/// Writes a plain model, or adds a version. When a version is added to a plain model, that model becomes the version
+/// "untagged". If the tag is in use, for example by a faster run, the model is saved under a free name, and
+/// Error{kBadInput} is thrown with that name. Call `check_model_target` to detect this beforehand. Throws Error{kIo} on
+/// an I/O error.
 void save_model(const Model& model, const ModelTarget& target);
 
-/// Is this a directory of versions, be it without any or with a damaged current_version?
+/// Returns true for a directory of versions, even if it has no versions yet or its current_version file is damaged.
 [[nodiscard]] bool has_versions(const std::filesystem::path& directory);
 
-/// MODEL@NAME in its parts.
+/// The two parts of a path MODEL@NAME.
 struct ModelReference {
   std::filesystem::path directory;
-  std::string version;  ///< empty: none is named
+  std::string version;  ///< Empty if the path names no version.
 };
-/// A path is split at its last @ only where nothing has its whole name, and a directory has the name before the @.
+/// Splits MODEL@NAME at the last @. The path is split only if it does not exist as a whole and MODEL is a directory.
 [[nodiscard]] ModelReference split_reference(const std::filesystem::path& path);
 
-/// The folder with the files of the model that `path` means now; `path` itself where it means no version.
-/// Error{kBadInput} where there is no such version, or no current one; those of current_version.
+/// Returns the folder with the files of the model that `path` currently refers to. This is `path` itself if the model
+/// has no versions. Throws Error{kBadInput} if the version does not exist or none is current, and the errors of
+/// `current_version`.
 [[nodiscard]] std::filesystem::path model_folder(const std::filesystem::path& path);
 
-/// In the order of the alphabet; none of what has no versions.
+/// Returns the version names in alphabetical order, or an empty list if `directory` has no versions.
 [[nodiscard]] std::vector<std::string> version_names(const std::filesystem::path& directory);
 
-/// `wanted`; where that is taken or too long, as much of it as fits before a number: NAME-2, NAME-3.
+/// Returns `wanted` if it is free and short enough. Otherwise appends a number, as in NAME-2 or NAME-3, and truncates
+/// the name to fit.
 [[nodiscard]] std::string free_version_name(const std::filesystem::path& directory, const std::string& wanted);
 
-/// Nothing where none has become current yet. Error{kCorrupt} where current_version is missing or altered, or names a
-/// version that is not there. This and the following are for directories of versions: Error{kBadInput} for others.
+/// Returns the name of the current version, or nothing if none has become current yet. Throws Error{kCorrupt} if the
+/// file current_version is missing or damaged, or names a version that does not exist. This function and those below
+/// throw Error{kBadInput} if `directory` is not a directory of versions.
 [[nodiscard]] std::optional<std::string> current_version(const std::filesystem::path& directory);
 
-/// The folder of a version; `name` may be "current". The errors of model_folder.
+/// Returns the folder of a version. `name` may be "current". Throws the same errors as `model_folder`.
 [[nodiscard]] std::filesystem::path version_folder(const std::filesystem::path& directory, const std::string& name);
 
-/// Makes a version current, which also mends a damaged current_version. It is loaded first, with the memory and the
-/// errors of load_model, so that a damaged one never becomes current.
+/// Makes a version current, which also repairs a damaged current_version file. The version is verified first with
+/// `verify_model`, so that a damaged one never becomes current. Throws the same errors as `load_model`.
 void use_version(const std::filesystem::path& directory, const std::string& name);
 
-/// Likewise for the version that was current before this one and is still there; returns its name. Each call goes one
-/// further back. Error{kBadInput} where there is none.
+/// Verifies the most recent previously current version that still exists, makes it current, and returns its name. Each
+/// call goes one step further back. Throws Error{kBadInput} if there is no such version.
 std::string use_earlier_version(const std::filesystem::path& directory);
 
-/// Error{kBadInput}, and none is removed, where one of them is current or is not there. Error{kIo}.
+/// Removes the named versions. Throws Error{kBadInput} without removing any if one of them is current or does not
+/// exist. Throws Error{kIo} on an I/O error.
 void remove_versions(const std::filesystem::path& directory, const std::vector<std::string>& names);
 
-/// Removes what killed processes left of versions that they wrote or removed, and returns the paths.
+/// Removes the leftovers of processes that were killed while writing or removing a version, and returns their paths.
 std::vector<std::filesystem::path> remove_abandoned_versions(const std::filesystem::path& directory);
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// What a new run needs to know about the checkpoints of an earlier one, and how it clears them away.
+// Lets a new run inspect and remove the checkpoints of an earlier run.
 #pragma once
 
 #include <filesystem>
@@ -9,12 +9,13 @@
 
 namespace concerto {
 
-/// Notes in the file `.finished` that the run of the newest checkpoint needs no continuation. Throws Error{kIo}.
+/// Records in the file `.finished` that the run of the newest checkpoint is complete and need not be resumed. Throws
+/// Error{kIo} on failure.
 void mark_run_as_finished(const std::filesystem::path& folder);
 [[nodiscard]] bool is_of_finished_run(const Snapshot& snapshot);
 
-/// Removes the checkpoints, except those that are set aside. The one named `spared`, and any that hold other files too,
-/// are set aside instead. Throws Error{kIo}.
+/// Removes all checkpoints that are not set aside. The one named `spared`, and any that contain unrelated files, are
+/// set aside instead. Throws Error{kIo} on failure.
 void clear_snapshots(const SnapshotFolder& folder, const std::string& spared);
 
 }  // namespace concerto

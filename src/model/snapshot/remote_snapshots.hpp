@@ -12,7 +12,8 @@ namespace concerto::snapshots {
 [[nodiscard]] std::filesystem::path remote_parts(const std::filesystem::path& folder, std::uint64_t run,
                                                  std::uint64_t turn);
 
-/// Gives a name to uploaded parts, or another name to a checkpoint.
+/// Makes `to` a checkpoint that points to the parts at `from`, which is a prefix of uploaded parts or an existing
+/// checkpoint. An existing checkpoint loses its old name.
 void move_remote_snapshot(const std::filesystem::path& from, const std::filesystem::path& to);
 
 /// Removes the parts that `is_chosen(run, turn)` selects, unless a checkpoint points to them.

@@ -1,9 +1,9 @@
-// The folder of snapshots, and all that changes it.
+// Manages the checkpoint folder: creates, finishes, rolls back and removes checkpoints.
 //
-// Whatever is on its way in or out lies in the run's own directory, `.run-ID`, and crosses by one rename: under a
-// snapshot's name there is never half of one. The next run removes that directory, which also fences off writers of
-// this run that are still alive, even where locks do not reach from one machine to another. So does the next
-// term of the same run. remote_snapshots.hpp describes what takes the place of renaming in an object store.
+// A checkpoint that is being written or removed lies in the run's own directory, `.run-ID`, and enters or leaves it by
+// a single rename. A checkpoint's name therefore never refers to partial data. The next run, or the next term of the
+// same run, removes that directory. This also fences off old writers that are still alive, even if locks do not work
+// across machines. remote_snapshots.hpp describes what replaces renaming in an object store.
 #include <algorithm>
 #include <chrono>
 #include <functional>
@@ -42,11 +42,12 @@ constexpr std::string_view kRunPrefix = ".run-";
 constexpr std::string_view kReceiptPrefix = "receipt-";
 constexpr std::string_view kFailedPrefix = "failed-";
 constexpr std::string_view kFinishedMark = ".finished";
-constexpr std::string_view kRemoteMark = "running";  // an object store has no empty directories
+constexpr std::string_view kRemoteMark = "running";  // A marker file, because an object store has no empty directories.
 constexpr const char* kInUse =
     "another run is writing checkpoints to this directory; stop that run, or set output.checkpoints to another "
     "directory";
-constexpr std::uint32_t kPieceFloats = 1U << 16U;  // 256 KiB stay in the cache between checksum and copy
+// A piece of 256 KiB stays in the CPU cache between checksumming and copying.
+constexpr std::uint32_t kPieceFloats = 1U << 16U;
 
 void require_done(const std::error_code& error, std::string_view action, const Path& path) {
   if (error) throw Error(ErrorCode::kIo, fmt::format("cannot {}: {}", action, error.message()), path.string());
@@ -59,7 +60,7 @@ void move_to(const Path& from, const Path& to) {
   require_done(error, "rename", from);
 }
 
-/// What stays is tried again by the next run.
+/// Removes `path` and ignores errors. The next run tries again to remove what is left.
 void remove_quietly(const Path& path) {
   try {
     storage::remove_tree(path);
@@ -68,7 +69,7 @@ void remove_quietly(const Path& path) {
   }
 }
 
-/// None where there is no directory.
+/// Returns the names in `directory`, or an empty list if it does not exist.
 std::vector<std::string> names_in(const Path& directory) {
   std::vector<std::string> names;
   for (storage::Entry& entry : storage::list(directory)) names.push_back(std::move(entry.name));
@@ -89,7 +90,8 @@ bool is_run_name(std::string_view name) {
          name.find_first_not_of("0123456789abcdef", kRunPrefix.size()) == std::string_view::npos;
 }
 
-/// Made by whoever comes first, but never its parent.
+/// Returns the directory of a turn, which the first writer creates. The run's directory is never recreated, so a fenced
+/// writer fails here.
 Path turn_directory(const Path& folder, std::uint64_t run, std::uint64_t turn) {
   const bool is_remote = storage::is_remote(folder);
   Path directory = is_remote ? remote_parts(folder, run, turn) : run_directory(folder, run) / std::to_string(turn);
@@ -131,7 +133,7 @@ FolderLock make_and_lock(const Path& folder) {
   return lock_or_refuse(folder, kInUse);
 }
 
-/// That have a directory there.
+/// Returns the ids of the runs that have a directory in `folder`.
 std::vector<std::uint64_t> runs_in(const Path& folder) {
   std::vector<std::uint64_t> runs;
   for (const std::string& name : names_in(folder)) {
@@ -147,7 +149,8 @@ void require_no_later_term(const Path& folder, std::uint64_t run) {
   throw Error(ErrorCode::kIo, "another worker of this run has taken over the checkpoint directory", folder.string());
 }
 
-/// The holder before may be frozen: it is left with a lock on a file that has no name.
+/// Takes the folder's lock from an earlier term of the same run. Its holder may be suspended, so the lock file is
+/// removed and created again, which leaves that process with a lock on an unlinked file.
 FolderLock take_lock_over(const Path& folder, std::uint64_t run) {
   make_folder(folder);
   require_no_later_term(folder, run);
@@ -168,16 +171,16 @@ void begin_remote_term(const Path& folder, std::uint64_t run) {
   remove_unused_parts(folder, [&](std::uint64_t other, std::uint64_t /*turn*/) { return is_over(other); });
 }
 
-/// Removes the directories of other runs and of earlier terms, and makes that of `run`.
+/// Removes the directories of other runs and of earlier terms, and creates the directory of `run`.
 void begin_term(const Path& folder, std::uint64_t run) {
   if (storage::is_remote(folder)) return begin_remote_term(folder, run);
   const Path fenced = run_directory(folder, run_in_term(run, 0));
   std::error_code error;
   for (const std::uint64_t other : runs_in(folder)) {
     if (is_same_run(run, other) && other >= run) continue;
-    // Renamed first: a run that is still alive must not put in place what is half removed.
+    // Rename first, so that a run that is still alive cannot move a half-removed checkpoint into place.
     std::filesystem::rename(run_directory(folder, other), fenced, error);
-    if (error == std::errc::directory_not_empty) {  // NFS keeps files that somebody has open
+    if (error == std::errc::directory_not_empty) {  // NFS keeps removed files that are still open.
       std::filesystem::rename(run_directory(folder, other), fenced / checksum_text(other), error);
     }
     if (error != std::errc::no_such_file_or_directory) require_done(error, "rename", run_directory(folder, other));
@@ -202,7 +205,8 @@ StoredBlock write_block(StoredStream& file, const SnapshotPart::Rows& rows) {
   return stored;
 }
 
-/// By their writers; nothing while some are missing. Removes the receipts.
+/// Reads and removes the receipts, and returns the parts sorted by writer. Returns nothing if some receipts are still
+/// missing.
 std::optional<std::vector<StoredPart>> collect_receipts(const Path& directory, Rank writers) {
   std::vector<Path> receipts;
   for (const std::string& name : names_in(directory)) {
@@ -221,12 +225,13 @@ std::optional<std::vector<StoredPart>> collect_receipts(const Path& directory, R
   return parts;
 }
 
-/// Gives the parts in `snapshot.path` their manifest, and the next name of the folder.
+/// Writes the manifest for the parts in `snapshot.path`, and renames that directory to the folder's next checkpoint
+/// name.
 void put_in_place(Snapshot& snapshot, const Path& folder, const SharedKey& key) {
   StoredOutput manifest(snapshot.path / kManifestFile, key);
   manifest.write(encode_manifest(snapshot));
   manifest.finish();
-  (void)read_snapshot(snapshot.path);  // what no reader would take must not push out an older one
+  (void)read_snapshot(snapshot.path);  // Verify it, so that an invalid checkpoint cannot displace an older one.
   sync_directory(snapshot.path);
   const std::vector<SnapshotEntry> before = list_snapshots(folder);
   const Path place = folder / directory_name(before.empty() ? 1 : before.front().number + 1, snapshot.head.epoch);
@@ -245,7 +250,7 @@ bool holds_only_a_snapshot(const Path& snapshot) {
 }
 
 std::vector<std::string> set_aside_after(const Path& folder, const SnapshotEntry& chosen) {
-  // The newest goes last: until then it is the one that is resumed from.
+  // Set the newest aside last. Until then a run resumes from it, so the rollback is atomic.
   std::vector<SnapshotEntry> entries = list_snapshots(folder);
   std::ranges::reverse(entries);
   std::vector<std::string> set_aside;
@@ -259,16 +264,17 @@ std::vector<std::string> set_aside_after(const Path& folder, const SnapshotEntry
   return set_aside;
 }
 
-/// Numbers start again in a folder that was emptied, so a name alone does not identify a checkpoint.
+/// Returns the contents of the `.finished` file. It includes the run id, because numbers restart in an emptied folder,
+/// so a name alone does not identify a checkpoint.
 std::string finished_mark_of(const Snapshot& snapshot) {
   return fmt::format("{} {}\n", snapshot.path.filename().string(), checksum_text(snapshot.run));
 }
 
-/// No half of a checkpoint keeps its name.
+/// Removes a checkpoint. It is renamed first, so that a half-removed checkpoint never has its name.
 void remove_snapshot(const Path& snapshot, std::uint64_t run) {
   if (storage::is_remote(snapshot)) return storage::remove_directory(snapshot);
   const Path leaving = run_directory(snapshot.parent_path(), run) / "leaving";
-  remove_quietly(leaving);  // of an attempt that failed
+  remove_quietly(leaving);  // It may be left from a failed attempt.
   move_to(snapshot, leaving);
   sync_directory(snapshot.parent_path());
   remove_quietly(leaving);
@@ -291,7 +297,7 @@ bool is_of_finished_run(const Snapshot& snapshot) {
 
 void clear_snapshots(const SnapshotFolder& folder, const std::string& spared) {
   std::vector<SnapshotEntry> entries = list_snapshots(folder.path());
-  std::ranges::reverse(entries);  // The newest goes last, so that a run after a kill decides the same.
+  std::ranges::reverse(entries);  // Remove the newest last, so that a restart after a kill makes the same decision.
   for (const SnapshotEntry& entry : entries) {
     if (entry.is_set_aside) continue;
     if (entry.name != spared && snapshots::holds_only_a_snapshot(entry.path)) {
@@ -327,7 +333,7 @@ SnapshotEntry find_snapshot(const std::filesystem::path& folder, std::string_vie
 
 std::vector<std::string> roll_back_snapshots(const std::filesystem::path& folder, std::string_view name,
                                              ThreadPool& pool) {
-  (void)find_snapshot(folder, name);  // a mistaken folder gets no lock file
+  (void)find_snapshot(folder, name);  // Fail early, so that no lock file is created in a wrong folder.
   const FolderLock lock = snapshots::lock_or_refuse(folder,
                                                     "a running job is writing checkpoints to this directory; use "
                                                     "`concerto job rollback JOB SNAPSHOT` to roll back a running job");
@@ -351,20 +357,21 @@ void write_snapshot_part(const std::filesystem::path& folder, std::uint64_t run,
     StoredPart stored{writer};
     std::uint64_t bytes = 0;
     for (const SnapshotPart::Rows& rows : part.blocks()) bytes += rows.values.size() * sizeof(float);
-    UncachedFile file(directory / snapshots::part_file(writer), 2 * bytes);  // Encryption adds a little.
+    // A generous upper bound on the size, because encryption adds a little.
+    UncachedFile file(directory / snapshots::part_file(writer), 2 * bytes);
     StoredStream stream(part.key, std::bind_front(&UncachedFile::write, &file));
     for (const SnapshotPart::Rows& rows : part.blocks()) stored.blocks.push_back(snapshots::write_block(stream, rows));
     stream.finish();
     file.finish();
     const std::filesystem::path receipt = snapshots::file_of(directory, snapshots::kReceiptPrefix, writer);
     if (storage::is_remote(folder)) return write_file(receipt, snapshots::encode_receipt(stored));
-    // A receipt appears whole, but need not be durable: it is of no use after its run.
+    // A receipt must appear atomically, but need not be durable, because it is useless after its run.
     const std::filesystem::path draft = snapshots::file_of(directory, "draft-", writer);
     OutputFile(draft).write(snapshots::encode_receipt(stored));
     snapshots::move_to(draft, receipt);
   } catch (const Error&) {
     snapshots::remove_quietly(directory / snapshots::part_file(writer));
-    // Without this mark, the turn waits until a later one is finished.
+    // Mark the part as failed. Otherwise the turn would stay pending until a later one is finished.
     if (std::error_code ignored; !storage::is_remote(folder))
       std::filesystem::create_directory(snapshots::file_of(directory, snapshots::kFailedPrefix, writer), ignored);
     throw;
@@ -397,7 +404,7 @@ SnapshotFolder::SnapshotFolder(const std::filesystem::path& path, std::uint32_t 
 
 SnapshotFolder::~SnapshotFolder() {
   if (storage::is_remote(path_)) discard(0, std::numeric_limits<std::uint64_t>::max());
-  // A writer that was being fenced off may have made one more file there.
+  // A writer may have created another file in this directory while it was being fenced off.
   const std::filesystem::path fenced = snapshots::run_directory(path_, run_in_term(run_, 0));
   if (std::error_code ignored; std::filesystem::exists(fenced, ignored)) snapshots::remove_quietly(fenced);
   snapshots::remove_quietly(snapshots::run_directory(path_, run_));
@@ -452,7 +459,8 @@ void SnapshotFolder::roll_back(const SnapshotEntry& chosen) const {
   snapshots::set_aside_after(path_, chosen);
 }
 
-/// An earlier run's snapshot is read in full before it counts: a damaged one must not push out a good one.
+/// Returns true if the checkpoint is intact. One from an earlier run is read in full, so that a damaged checkpoint
+/// cannot displace a good one.
 bool SnapshotFolder::is_whole(const SnapshotEntry& entry) {
   try {
     const Snapshot snapshot = read_snapshot(entry.path);

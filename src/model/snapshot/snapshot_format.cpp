@@ -1,4 +1,5 @@
-// Manifests and receipts end with a checksum of all before it, which is checked before any value is believed.
+// Serializes checkpoint manifests and receipts. Each ends with a checksum of its contents, which is verified before any
+// value is used.
 #include "model/snapshot/snapshot_format.hpp"
 
 #include <algorithm>
@@ -21,7 +22,7 @@ namespace {
 constexpr std::string_view kManifestMagic = "concerto-snapshot\n";
 constexpr std::string_view kReceiptMagic = "concerto-receipt\n";
 constexpr std::uint32_t kSnapshotFormat = 1;
-constexpr std::int64_t kLastSecond = 253'402'300'799;  // of the year 9999
+constexpr std::int64_t kLastSecond = 253'402'300'799;  // The last second of the year 9999.
 
 std::string seal(std::string_view magic, std::string_view body) {
   std::string bytes(magic);
@@ -69,7 +70,7 @@ void put_list(std::string& out, const std::vector<T>& list, void (*put)(std::str
   for (const T& one : list) put(out, one);
 }
 
-/// Takes memory only for elements that are there.
+/// Reads a list. It reserves no memory for the stored length, which may exceed the elements that are present.
 template <class T>
 std::vector<T> take_list(LittleEndianReader& in, T (*take)(LittleEndianReader&)) {
   std::vector<T> list;
@@ -120,7 +121,7 @@ StoredPart take_part(LittleEndianReader& in) {
   return {writer, take_list(in, take_block)};
 }
 
-/// What is wrong with these as all rows of a table; empty if nothing.
+/// Returns an error message if `ranges` do not cover the rows of `table` exactly once, and otherwise an empty string.
 std::string flaw_of_rows(const SnapshotTable& table, std::vector<RowRange> ranges) {
   std::ranges::sort(ranges, {}, &RowRange::begin);
   ranges.push_back({table.rows, table.rows});
@@ -137,7 +138,8 @@ std::string flaw_of_rows(const SnapshotTable& table, std::vector<RowRange> range
 }
 
 std::string flaw_of(const Snapshot& snapshot) {
-  std::map<std::string_view, std::pair<std::uint32_t, std::vector<RowRange>>> found;  // width and ranges
+  // The width and the row ranges of each table.
+  std::map<std::string_view, std::pair<std::uint32_t, std::vector<RowRange>>> found;
   for (const SnapshotTable& table : snapshot.head.tables) {
     if (found.contains(table.name)) return fmt::format("the checkpoint contains the matrix {} twice", table.name);
     found[table.name].first = table.width;

@@ -1,5 +1,5 @@
-// Manifests and receipts of snapshots as bytes, and the names of their files; src/model/FORMATS.md describes them. It
-// opens no file.
+// Encodes and decodes the manifests, receipts and file names of checkpoints, without doing any I/O.
+// src/model/FORMATS.md describes the format.
 #pragma once
 
 #include <cstdint>
@@ -14,20 +14,20 @@
 namespace concerto::snapshots {
 
 inline constexpr std::string_view kManifestFile = "manifest.bin";
-inline constexpr std::string_view kSetAside = ".set-aside";  ///< at the end of a snapshot's name
+inline constexpr std::string_view kSetAside = ".set-aside";  ///< The suffix of a checkpoint that is set aside.
 inline constexpr std::uint32_t kMostPieceFloats = 1U << 20U;
 
 [[nodiscard]] std::string part_file(Rank writer);
 [[nodiscard]] std::string directory_name(std::uint64_t number, std::uint32_t epoch);
-/// Nothing where the last word of `path` is not the name of a snapshot.
+/// Parses the last component of `path` as a checkpoint name, or returns nothing if it is not one.
 [[nodiscard]] std::optional<SnapshotEntry> entry_named(const std::filesystem::path& path);
-/// N of a text that is `before`, the digits of N, and `after`.
+/// Parses `text` as `before`, a decimal number and `after`. Returns the number, or nothing if `text` has another form.
 [[nodiscard]] std::optional<std::uint64_t> number_between(std::string_view text, std::string_view before,
                                                           std::string_view after);
 
 [[nodiscard]] std::string encode_manifest(const Snapshot& snapshot);
-/// All but the path. Error naming `where`: kCorrupt for what is altered, or does not have each row exactly once;
-/// kUnsupported for a later format.
+/// Decodes a manifest, leaving `Snapshot::path` empty. Throws Error{kCorrupt} if it is damaged or does not have each
+/// row exactly once, and Error{kUnsupported} for a newer format. Both name `where`.
 [[nodiscard]] Snapshot decode_manifest(std::string_view bytes, const std::string& where);
 
 [[nodiscard]] std::string encode_receipt(const StoredPart& part);

@@ -1,4 +1,5 @@
-// Reading a snapshot: its manifest, then its pieces on all threads, each checked while it is in the processor's cache.
+// Reads a checkpoint: first its manifest, and then its pieces in parallel. Each piece is verified while it is in the
+// CPU cache.
 #include <algorithm>
 #include <chrono>
 #include <cstring>
@@ -25,19 +26,20 @@ namespace concerto {
 namespace snapshots {
 namespace {
 
-/// What one checksum is of.
+/// A range of rows that one checksum covers.
 struct Piece {
   Rank writer = 0;
   std::uint64_t offset = 0;
   const StoredBlock* stored = nullptr;
   RowRange rows;
   std::uint64_t sum = 0;
-  const SnapshotTarget* target = nullptr;  ///< null: it is only verified
-  std::vector<RowRange> wanted{};          ///< of its rows
+  const SnapshotTarget* target = nullptr;  ///< Null if the piece is only verified.
+  std::vector<RowRange> wanted{};          ///< The rows to copy to the target.
   [[nodiscard]] std::uint64_t end() const { return offset + sizeof(float) * rows.size() * stored->width; }
 };
 
-/// In the order in which they lie on the disk. With `only`, just those that have some of these rows of a target.
+/// Returns the checkpoint's pieces in file order. With `only`, returns just the pieces that have a target and contain
+/// some of these rows.
 std::vector<Piece> pieces_of(const Snapshot& snapshot, std::span<const SnapshotTarget> targets,
                              std::optional<std::span<const RowRange>> only) {
   std::vector<Piece> pieces;
@@ -60,7 +62,7 @@ std::vector<Piece> pieces_of(const Snapshot& snapshot, std::span<const SnapshotT
   return pieces;
 }
 
-/// Neighbours in a file, as many together as are read at once.
+/// Groups consecutive pieces of a file into transfers, each of which is read with one request.
 std::vector<std::span<const Piece>> transfers_of(std::span<const Piece> pieces) {
   static_assert(kMostPieceFloats * sizeof(float) <= UncachedFile::kTransferBytes);
   std::vector<std::span<const Piece>> transfers;
@@ -91,7 +93,8 @@ void verify_and_place(const Piece& piece, std::span<const std::byte> bytes, cons
   }
 }
 
-/// One thread's. It has one file open at a time: there may be more parts than a process has descriptors.
+/// Reads pieces for one thread. It keeps only one part open at a time, because there may be more parts than available
+/// file descriptors.
 class PieceReader {
  public:
   void read(const std::filesystem::path& directory, std::span<const Piece> transfer) {
@@ -125,7 +128,7 @@ class PieceReader {
 
 void load_pieces(const Snapshot& snapshot, std::span<const SnapshotTarget> targets,
                  std::optional<std::span<const RowRange>> only, ThreadPool& pool) {
-  constexpr unsigned kFewestReaders = 6;  // while some compute, others keep the disk busy
+  constexpr unsigned kFewestReaders = 6;  // Some threads keep the disk busy while others compute checksums.
   for (const SnapshotTarget& target : targets) {
     const SnapshotTable& table = target.table;
     CONCERTO_CHECK(target.stride >= table.width, "the rows of a snapshot's target overlap");
@@ -149,7 +152,8 @@ void load_pieces(const Snapshot& snapshot, std::span<const SnapshotTarget> targe
   });
 }
 
-/// False, and a warning, where `read` finds the snapshot damaged or unreadable. Keeps the first error of the system.
+/// Calls `read`. Logs a warning and returns false if the checkpoint is damaged or unreadable. Stores the first I/O
+/// error in `refusal`.
 template <class Read>
 bool can_be_read(const SnapshotEntry& entry, const Log& log, std::exception_ptr& refusal, const Read& read) {
   try {
@@ -224,7 +228,7 @@ std::optional<Snapshot> restore_snapshot(const std::filesystem::path& folder, co
                          static_cast<double>(snapshot.bytes()) / 1e6, took.count()));
     return snapshot;
   }
-  if (refusal) std::rethrow_exception(refusal);  // that snapshot may well be whole
+  if (refusal) std::rethrow_exception(refusal);  // Report the I/O error, because that checkpoint may be intact.
   throw Error(ErrorCode::kCorrupt,
               std::ranges::any_of(entries, &SnapshotEntry::is_set_aside)
                   ? "every checkpoint is corrupt or set aside; use `concerto checkpoint rollback` to restore one"

@@ -1,4 +1,5 @@
-// The thread that writes a process's parts of snapshots and, in the folder's holder, looks for the others' receipts.
+// The background thread that writes a process's checkpoint parts. In the process that holds the folder, it also polls
+// for the other writers' receipts.
 #include "concerto/model/snapshot_writer.hpp"
 
 #include <algorithm>
@@ -84,7 +85,7 @@ class SnapshotWriter::Impl {
     Rank writers = 0;
   };
   static constexpr std::size_t kMostWaiting = 8;
-  /// No file system tells of what another machine writes.
+  /// The polling interval for receipts. File systems send no notifications about writes from other machines.
   static constexpr std::chrono::milliseconds kLookEvery{50};
 
   template <class Change>
@@ -113,7 +114,8 @@ class SnapshotWriter::Impl {
       auto part = std::exchange(next_part_, std::nullopt);
       lock.unlock();
       if (part) {
-        finish_turns(part->first);  // what is ready does not wait for another part, and makes room for it
+        // Finish complete turns first, so that they are not delayed and disk space is freed for this part.
+        finish_turns(part->first);
         write_part(part->first, part->second);
       }
       finish_turns();
@@ -149,7 +151,7 @@ class SnapshotWriter::Impl {
       given_up_.erase(given_up_.begin(), given_up_.upper_bound(turn->first));
       waiting_.erase(waiting_.begin(), at);
     }
-    // The oldest stays: a writer that is far behind comes to it first.
+    // Drop excess turns but keep the oldest, because a writer that is far behind completes it first.
     while (waiting_.size() > kMostWaiting) {
       const auto dropped = waiting_.extract(std::next(waiting_.begin()));
       held_->discard(dropped.key(), dropped.key());
@@ -157,7 +159,7 @@ class SnapshotWriter::Impl {
     }
   }
 
-  /// Whether the turn has come to an end, good or bad.
+  /// Tries to finish a turn. Returns true if it has succeeded or failed, and false if parts are still missing.
   bool settle(std::uint64_t number, const Turn& turn) {
     if (given_up_.contains(number)) {
       held_->discard(0, number);
@@ -188,18 +190,19 @@ class SnapshotWriter::Impl {
     ++counts_.failed;
   }
 
-  SnapshotFolder* held_;  ///< null: another process holds the folder
+  SnapshotFolder* held_;  ///< Null if another process holds the folder.
   std::filesystem::path folder_;
   std::uint64_t run_;
   Rank writer_;
   Log log_;
   std::atomic<bool> is_retired_ = false;
 
-  // The thread's own.
+  // Only the background thread uses these two members.
   std::map<std::uint64_t, Turn> waiting_;
-  std::set<std::uint64_t> given_up_;  ///< turns whose own part has failed, which was said then
+  /// The turns in which this writer's part failed. The failure has already been reported.
+  std::set<std::uint64_t> given_up_;
 
-  mutable std::mutex mutex_;  ///< of all below
+  mutable std::mutex mutex_;  ///< Guards the members below.
   std::condition_variable changed_;
   std::optional<std::pair<std::uint64_t, SnapshotPart>> next_part_;
   std::map<std::uint64_t, Turn> next_turns_;
