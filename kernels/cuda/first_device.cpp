@@ -1,4 +1,4 @@
-// The functions of compute/backends.hpp that ask GPU 0, with and without CUDA.
+// The overloads in compute/backends.hpp that query GPU 0. This file is built both with and without CUDA.
 #include "concerto/compute/backends.hpp"
 
 namespace concerto {

@@ -7,7 +7,8 @@
 namespace concerto::reference {
 namespace {
 
-/// The minimizer among the vectors that are zero outside `free`, at the places of `free`.
+/// Returns the minimizer if all factors outside `free` are fixed at zero. The result has one element for each index in
+/// `free`.
 std::vector<double> solve_free(std::span<const double> a, std::span<const double> b,
                                const std::vector<std::size_t>& free) {
   std::vector<double> reduced;
@@ -49,7 +50,7 @@ std::vector<double> solve_nonnegative(std::span<const double> a, std::span<const
   const double negligible = 1e-12 * std::max(0.0, *std::ranges::max_element(b));
   std::vector<double> x(size, 0.0);
   std::vector<std::size_t> free;
-  for (std::size_t round = 0; round < 10 * size; ++round) {  // Only rounding could prevent an earlier end.
+  for (std::size_t round = 0; round < 10 * size; ++round) {  // The limit can only be reached through rounding errors.
     std::size_t steepest = size;
     double slope = negligible;
     for (std::size_t c = 0; c < size; ++c) {

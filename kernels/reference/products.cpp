@@ -1,4 +1,4 @@
-// The sums over a row's entries that conjugate gradient needs (see ProductForm).
+// The reference implementation of the sums over a row's interactions that conjugate gradient needs (see `ProductForm`).
 #include <algorithm>
 #include <numeric>
 

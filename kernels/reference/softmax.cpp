@@ -1,4 +1,4 @@
-// The softmax loss, as compute/softmax.hpp specifies it.
+// The reference implementation of the softmax loss, as specified in compute/softmax.hpp.
 #include <algorithm>
 #include <cmath>
 #include <numeric>

@@ -1,8 +1,9 @@
-// Non-negative least squares for the systems of rows: minimizes x.A x / 2 - b.x subject to x >= 0, one warp a row.
+// Non-negative least squares for the systems of rows: minimizes x.A x / 2 - b.x subject to x >= 0, with one warp per
+// row.
 //
 // Each round is a sweep of coordinate descent, which frees the factors that should be positive, followed by conjugate
 // gradient on the positive factors, which drops those that reach zero (after Polyak 1969). No step raises the loss. The
-// method needs only products with A, so A stays in device memory as its summed system, and any rank fits.
+// method needs only products with A, so A is read directly from the summed system in device memory, and any rank fits.
 #include "als/nonnegative.hpp"
 #include "als/systems.cuh"
 #include "device/launch.cuh"
@@ -13,10 +14,10 @@ namespace {
 constexpr unsigned kNonnegativeBlock = 32;
 constexpr unsigned kNonnegativeVectors = 5;
 constexpr unsigned kMostNonnegativeRounds = 100;
-/// A squared residual below this fraction of the squared right side is rounding.
+/// A squared residual below this fraction of the right side's squared norm is treated as rounding error.
 constexpr float kNegligibleResidual = 4e-14F;
 
-/// One row's problem. Its vectors are in shared memory, and a thread writes only the elements that are its own.
+/// Solves one row. The vectors are in shared memory, and each thread writes only its own elements.
 class NonnegativeRow {
  public:
   __device__ NonnegativeRow(const SystemArguments& a, RowIndex row, const float* system)
@@ -51,8 +52,8 @@ class NonnegativeRow {
   }
 
   __device__ void solve() {
-    // Rounding can keep the residual above the threshold. Two rounds with the same positive factors also end the
-    // search.
+    // Rounding can keep the residual above the threshold, so the search also ends after two rounds in which the set of
+    // positive factors did not change.
     unsigned unchanged = 0;
     for (unsigned round = 0; round < kMostNonnegativeRounds && unchanged < 2 && !is_optimal(); ++round) {
       const bool has_changed = sweep();
@@ -66,7 +67,7 @@ class NonnegativeRow {
     for (unsigned c = threadIdx.x; sum_ != nullptr && c < rank_; c += kNonnegativeBlock) product += sum_[c] * x_[c];
     product = total(product);
     if (a.bias_divisors == nullptr || sum_ != nullptr) return write_row(a, row, x_, residual_sum_, product);
-    SystemArguments without_bias = a;  // The row has no entries, and its divisor is 0.
+    SystemArguments without_bias = a;  // The row has no interactions, so its bias divisor is 0.
     without_bias.bias_divisors = nullptr;
     write_row(without_bias, row, x_, 0.0F, 0.0F);
     if (threadIdx.x == 0) a.target_biases[row] = 0.0F;
@@ -91,7 +92,7 @@ class NonnegativeRow {
     return r == c ? value + penalty_ : value;
   }
 
-  /// image = A p
+  /// Computes `image()` = A p.
   __device__ void multiply(const float* p) const {
     __syncthreads();
     for (unsigned c = threadIdx.x; c < rank_; c += kNonnegativeBlock) {
@@ -104,7 +105,7 @@ class NonnegativeRow {
     __syncthreads();
   }
 
-  /// Computes the residual b - A x afresh, and checks the optimality conditions.
+  /// Recomputes the residual b - A x, and returns true if the optimality conditions hold.
   [[nodiscard]] __device__ bool is_optimal() const {
     multiply(x_);
     float violation = 0.0F;
@@ -116,7 +117,7 @@ class NonnegativeRow {
     return !(total(violation) > negligible_);
   }
 
-  /// Returns true if a factor left zero or reached it.
+  /// Runs one sweep of coordinate descent. Returns true if a factor became positive or became zero.
   [[nodiscard]] __device__ bool sweep() const {
     bool has_changed = false;
     for (unsigned k = 0; k < rank_; ++k) {
@@ -135,10 +136,10 @@ class NonnegativeRow {
     return has_changed;
   }
 
-  /// Conjugate gradient, which starts again whenever a factor reaches zero. Returns true if one did.
+  /// Runs conjugate gradient on the positive factors, restarting whenever one reaches zero. Returns true if any did.
   [[nodiscard]] __device__ bool minimize_positive() const {
     bool has_dropped = false;
-    float previous_norm = 0.0F;  // 0: there is no previous direction
+    float previous_norm = 0.0F;  // 0 means that there is no previous direction.
     for (unsigned step = 0; step < 4 * rank_ + 16; ++step) {
       float norm = 0.0F;
       for (unsigned c = threadIdx.x; c < rank_; c += kNonnegativeBlock) {
@@ -162,7 +163,8 @@ class NonnegativeRow {
     return has_dropped;
   }
 
-  /// Moves x along the direction, by `wanted` or until a factor reaches zero. Returns true in the second case.
+  /// Moves x along the direction by the step length `wanted`, or until a factor reaches zero. Returns true if the step
+  /// was cut short.
   [[nodiscard]] __device__ bool advance(float wanted) const {
     float length = wanted;
     for (unsigned c = threadIdx.x; c < rank_; c += kNonnegativeBlock) {
@@ -178,16 +180,16 @@ class NonnegativeRow {
   }
 
   const float* system_;
-  const float* gram_;           ///< null for explicit objectives
-  const float* sum_ = nullptr;  ///< s of row_system.cuh; null without biases
+  const float* gram_;           ///< Y^T Y, or null for explicit objectives.
+  const float* sum_ = nullptr;  ///< The sum of the fixed rows (s in row_system.cuh), or null without biases.
   unsigned gram_stride_;
   unsigned rank_;
   float base_;
   float penalty_;
-  float inverse_ = 0.0F;       ///< 1 / d
-  float residual_sum_ = 0.0F;  ///< q
+  float inverse_ = 0.0F;       ///< The inverse of the bias divisor (1 / d in row_system.cuh).
+  float residual_sum_ = 0.0F;  ///< The sum of the right sides (q in row_system.cuh).
   float negligible_ = 0.0F;
-  float* x_;  ///< The other vectors follow it.
+  float* x_;  ///< The solution. The other vectors follow it in shared memory.
 };
 
 __global__ void __launch_bounds__(kNonnegativeBlock)

@@ -1,7 +1,8 @@
-// The two products of a conjugate gradient step whose entries are spread over workers (see ProductForm).
+// The two products of a conjugate gradient step for rows whose interactions are spread over workers (see
+// `ProductForm`).
 //
-// A warp sums one segment of a row (entry_products.cuh). A second kernel adds the segments of each row in order, so
-// there are no atomics.
+// A warp sums one segment of a row (entry_products.cuh). A second kernel adds the segments of each row in order, so no
+// atomics are needed.
 #include "concerto/compute/system_checks.hpp"
 
 #include "als/rows/entry_products.cuh"
@@ -24,13 +25,13 @@ struct ProductArguments {
   SystemArguments entries;
   const WorkItem* segments = nullptr;
   RowIndex first_row = 0;
-  std::uint32_t floats = 0;  ///< of a segment's sums
+  std::uint32_t floats = 0;  ///< The number of floats in a segment's sums.
   ProductForm form = ProductForm::kProduct;
   const float* vectors = nullptr;
   float* sums = nullptr;
 };
 
-/// A thread block is one warp.
+/// Computes the sums of one segment per thread block. A thread block is a single warp.
 template <unsigned Width, class Element>
 __global__ void __launch_bounds__(32, 16) sum_product_segments(const ProductArguments a) {
   const WorkItem segment = a.segments[blockIdx.x];
@@ -42,7 +43,7 @@ __global__ void __launch_bounds__(32, 16) sum_product_segments(const ProductArgu
     vector[c] = c < rank ? given[c] : 0.0F;
     is_zero = is_zero && vector[c] == 0.0F;
   }
-  // An item that takes no more steps has a direction of zero, so its entries need not be read.
+  // An item that has finished its steps has a zero direction, so its interactions need not be read.
   const bool is_done = __ballot_sync(0xffffffffU, !is_zero) == 0 && a.form != ProductForm::kResidual;
   __syncwarp();
   const EntryProducts<Width, Element> entries(a.entries, is_done ? WorkItem() : segment, vector + Width);
@@ -61,7 +62,8 @@ __global__ void __launch_bounds__(32, 16) sum_product_segments(const ProductArgu
   if (threadIdx.x == 0) sums[a.floats - 1] = ratings;
 }
 
-/// For rows that do not fit the registers of a warp. Each lane writes only the sums of its own columns.
+/// Computes the sums of one segment if the factors do not fit in a warp's registers. Each lane writes only the sums of
+/// its own columns.
 template <class Element>
 __global__ void __launch_bounds__(32) sum_wide_segments(const ProductArguments a) {
   const SystemArguments& in = a.entries;
@@ -105,7 +107,7 @@ auto product_kernel(std::size_t stride) -> void (*)(ProductArguments) {
   return sum_wide_segments<Element>;
 }
 
-/// A thread adds one number of a row.
+/// Adds up the segments of each row in order. Each thread computes one element of `sums`.
 __global__ void add_product_segments(const float* partials, const GiantRow* rows, std::uint32_t floats,
                                      std::uint64_t size, float* sums) {
   const std::uint64_t at = std::uint64_t{blockIdx.x} * blockDim.x + threadIdx.x;
@@ -117,7 +119,7 @@ __global__ void add_product_segments(const float* partials, const GiantRow* rows
   sums[at] = sum;
 }
 
-/// A thread computes one number of a product.
+/// Multiplies each vector by `matrix`. Each thread computes one element of `products`.
 __global__ void multiply_by_matrix(const float* matrix, std::uint32_t rank, const float* vectors, std::uint64_t size,
                                    float* products) {
   const std::uint64_t at = std::uint64_t{blockIdx.x} * blockDim.x + threadIdx.x;

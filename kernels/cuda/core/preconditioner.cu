@@ -1,4 +1,5 @@
-// Gauss-Jordan elimination by one thread block, as compute/preconditioner.hpp does it on the host.
+// Inverts the preconditioner by Gauss-Jordan elimination in one thread block. compute/preconditioner.hpp has the host
+// version.
 #include "core/preconditioner.hpp"
 #include "device/launch.cuh"
 
@@ -7,7 +8,7 @@ namespace {
 
 constexpr unsigned kInverseBlock = 512;
 
-/// Shared memory holds the row and the column of the pivot.
+/// Writes the inverse of I + weight * `gram` to `matrix`. Shared memory holds the pivot row and the pivot column.
 __global__ void __launch_bounds__(kInverseBlock)
     invert_shifted_gram(const float* gram, std::uint64_t size, CgVariant variant, float* matrix) {
   auto* const pivot_row = reinterpret_cast<float*>(dynamic_shared());

@@ -9,7 +9,7 @@ namespace concerto::cuda {
 [[nodiscard]] DeviceArray<float> invert_preconditioner(MemoryPool& pool, const Stream& stream, const float* gram,
                                                        std::size_t size, const CgVariant& variant);
 
-/// Returns M^-1 of a step, or null. It is computed once, and kept with the Gram matrix.
+/// Returns M^-1 for a step, or null if it has no preconditioner. The result is cached with the Gram matrix.
 [[nodiscard]] const float* preconditioner_of(MemoryPool& pool, const Stream& stream, const SolveStep& step);
 
 }  // namespace concerto::cuda

@@ -1,4 +1,4 @@
-// The priors of rows (SolveStep::prior), as kernels see them.
+// The kernels' view of the priors towards which rows are regularized (`SolveStep::prior`).
 #pragma once
 
 #include "concerto/base/ids.hpp"
@@ -7,7 +7,7 @@ namespace concerto::cuda {
 
 /// All pointers are null for a step without priors.
 struct Prior {
-  const float* factors = nullptr;  ///< They have the stride of the target.
+  const float* factors = nullptr;  ///< The prior factors, with the same stride as the target matrix.
   const float* biases = nullptr;
   const float* bias_penalties = nullptr;
 

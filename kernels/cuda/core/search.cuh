@@ -1,4 +1,4 @@
-// Binary search among the ascending columns of a row.
+// Binary search in the sorted column indices of a sparse row.
 #pragma once
 
 #include "concerto/base/ids.hpp"
@@ -7,7 +7,7 @@
 
 namespace concerto::cuda {
 
-/// Returns the first of the entries from `begin` to `end` whose column is at least `column`, or `end`.
+/// Returns the first index in [begin, end) whose column is at least `column`, or `end` if there is none.
 __device__ inline EntryIndex first_entry_from(const RowIndex* columns, EntryIndex begin, EntryIndex end,
                                               RowIndex column) {
   while (begin < end) {

@@ -3,12 +3,12 @@
 
 namespace concerto::cuda {
 
-/// All that an update needs to know of a row beside its vector.
+/// The per-row values that an update needs besides the row's factors.
 struct alignas(16) SgdRowState {
   float accumulator;
   float bias;
-  float decay;       ///< lambda n^(nu - 1)
-  float bias_decay;  ///< lambda_b n^(nu - 1)
+  float decay;       ///< The weight decay of the factors, lambda n^(nu - 1).
+  float bias_decay;  ///< The weight decay of the bias, lambda_b n^(nu - 1).
 };
 
 }  // namespace concerto::cuda

@@ -1,4 +1,4 @@
-// The memory, events and sums that the cuda backend offers to a trainer (compute/device.hpp).
+// Implements the memory, event and summation operations of `Device` (compute/device.hpp) for the CUDA backend.
 #include <numeric>
 
 #include "core/cuda_backend.hpp"

@@ -1,4 +1,5 @@
-// The random start of a table. Each value depends only on the seed, its row and its column, as on the host.
+// Initializes a factor matrix with random values. As on the host, each value depends only on the seed, the side, the
+// row and the column.
 #include "base/random/normal_series.hpp"
 #include "base/random/philox.hpp"
 #include "core/bf16.cuh"

@@ -15,24 +15,25 @@ constexpr unsigned kTileBlock = 128;
 constexpr const char* kTileVectors = "conjugate gradient vectors";
 
 struct Recurrence {
-  double norm;  ///< of the residual, squared; 0 once the item takes no more steps
+  double norm;  ///< The squared residual norm, or 0 once the item has finished its steps.
   double small_enough;
-  double ratings;  ///< the sum of h_k
+  double ratings;  ///< The sum of the right sides h_k.
 };
 
-/// The items of a slice. All arrays but the first three begin with the slice's first item.
+/// The kernel arguments for a slice, the part of a tile that this worker solves. `offsets`, `penalties` and `divisors`
+/// are indexed by item. The other per-item arrays begin at the slice's first item.
 struct SliceArguments {
-  const EntryIndex* offsets = nullptr;  ///< differ by the number of an item's entries
+  const EntryIndex* offsets = nullptr;  ///< The prefix sums of the items' interaction counts.
   const float* penalties = nullptr;
-  const float* divisors = nullptr;  ///< null without biases
-  const float* gram = nullptr;      ///< rank x rank; null for explicit ratings
-  const float* inverse = nullptr;   ///< M^-1, rank x rank; or null
+  const float* divisors = nullptr;  ///< The bias divisors, or null without biases.
+  const float* gram = nullptr;      ///< The rank x rank Gram matrix, or null for explicit ratings.
+  const float* inverse = nullptr;   ///< The rank x rank inverse preconditioner M^-1, or null.
   CgVariant variant;
   RowRange slice;
   std::uint32_t rank = 0;
   ProductForm form = ProductForm::kResidual;
   float base = 0.0F;
-  double tolerance = 0.0;  ///< of the squared norm
+  double tolerance = 0.0;  ///< The tolerance for the squared residual norm, relative to its initial value.
   const float* totals = nullptr;
   const float* solutions = nullptr;
   const float* directions = nullptr;
@@ -43,11 +44,11 @@ struct SliceArguments {
   float* results = nullptr;
 };
 
-/// One item, as the lanes of its warp see it. A lane writes only the columns that equal its number modulo 32.
+/// One item's vectors, which the lanes of a warp share. Lane l writes only the columns c with c % 32 == l.
 struct Item {
   std::uint32_t rank;
   bool has_entries;
-  double divisor;  ///< 0 without biases
+  double divisor;  ///< The bias divisor, or 0 if the item has no bias to solve for.
   const float* total;
   const float* vector;
   float* residual;
@@ -65,7 +66,7 @@ struct Item {
   __device__ void add(float* to, double scale, const float* values) const {
     for (std::uint32_t c = lane(); c < rank; c += 32) to[c] += static_cast<float>(scale) * values[c];
   }
-  /// Sets the image to M^-1 r, and returns its product with r.
+  /// Sets `image` to M^-1 r, and returns its dot product with r.
   [[nodiscard]] __device__ double precondition(const float* inverse) const {
     __syncwarp();
     for (std::uint32_t c = lane(); c < rank; c += 32) {
@@ -76,14 +77,16 @@ struct Item {
     }
     return dot(residual, image);
   }
-  /// The step length, and the image plus `beta` times the last direction; or no direction if it does not go on.
+  /// Writes the step length and the next direction, `image` + `beta` * `vector`, to `result`. The direction is zero
+  /// unless `goes_on` is true.
   __device__ void give_direction(float length, bool goes_on, float beta) const {
     if (lane() == 0) result[0] = length;
     for (std::uint32_t c = lane(); c < rank; c += 32) result[1 + c] = goes_on ? image[c] + beta * vector[c] : 0.0F;
   }
 };
 
-/// Sets the image to the product of the vector with the part of the system that does not come from entries.
+/// Sets `item.image` to the product of `item.vector` with the Gram, penalty and bias terms of the system, which need no
+/// pass over the interactions.
 __device__ void apply_rest(const SliceArguments& a, const Item& item, float penalty) {
   for (std::uint32_t c = Item::lane(); c < a.rank; c += 32) {
     float sum = 0.0F;
@@ -105,7 +108,7 @@ __device__ Recurrence first_direction(const Item& item, double tolerance, const 
   return {goes_on ? norm : 0.0, tolerance * norm, ratings};
 }
 
-/// Returns the next norm.
+/// Takes one step and writes the next direction. Returns the new squared residual norm, or 0 if the item has finished.
 __device__ double next_direction(const Item& item, const Recurrence& state, const float* inverse, bool is_only_step) {
   item.add(item.image, 1.0, item.total);
   const double curvature = item.dot(item.vector, item.image);
@@ -154,7 +157,8 @@ __global__ void __launch_bounds__(kTileBlock, 4) advance_items(SliceArguments a)
                   a.user_sums + at,
                   a.images + at,
                   a.results + k * result_floats(a.form, a.rank, has_biases)};
-  Recurrence state = a.recurrences[k];  // The shuffles below keep lane 0 from writing it before all have read it.
+  // The shuffles below keep lane 0 from overwriting this before all lanes have read it.
+  Recurrence state = a.recurrences[k];
   if (is_first && has_biases) {
     for (std::uint32_t c = Item::lane(); c < a.rank; c += 32) item.user_sum[c] = item.total[a.rank + c];
   }
@@ -170,7 +174,7 @@ __global__ void __launch_bounds__(kTileBlock, 4) advance_items(SliceArguments a)
   if (Item::lane() == 0) a.recurrences[k] = state;
 }
 
-/// The items of a whole tile. All arrays begin with its first item.
+/// The kernel arguments for a whole tile. All arrays begin at the tile's first item.
 struct TileArguments {
   std::uint64_t values = 0;
   std::uint32_t rank = 0;
@@ -178,14 +182,14 @@ struct TileArguments {
   float momentum = 0.0F;
   const float* results = nullptr;
   const float* before = nullptr;
-  const float* biases_before = nullptr;  ///< null without biases
+  const float* biases_before = nullptr;  ///< Null without biases.
   std::uint64_t stride = 0;
   float* solutions = nullptr;
   float* directions = nullptr;
   float* finished = nullptr;
 };
 
-/// The product is exact in double, so the result has the same bits as on a CPU.
+/// Returns to + a * b. The product is exact in double precision, so the result is bit-identical to the CPU's.
 __device__ float add_product(float to, float a, float b) {
   return static_cast<float>(static_cast<double>(to) + static_cast<double>(a) * static_cast<double>(b));
 }
@@ -291,7 +295,8 @@ class GradientTile final : public DeviceTile {
     return pass < problem.cg_steps ? ProductForm::kProduct : ProductForm::kCurvature;
   }
   [[nodiscard]] std::size_t floats_of(RowRange rows) const { return std::size_t{rows.size()} * rank_; }
-  /// The size is the same in all passes over a tile, so the contents stay.
+  /// Returns a buffer with one vector for each of `rows`. The size is the same in all passes over a tile, so the
+  /// contents are preserved between them.
   [[nodiscard]] float* room(Scratch<float>& vectors, RowRange rows) {
     return vectors.at_least(backend_->pool(), floats_of(rows), kTileVectors);
   }

@@ -1,4 +1,5 @@
-// Kernels over scattered runs of rows: packing them for an exchange, unpacking them, and checking them.
+// Kernels that pack, unpack and check scattered ranges of rows. The packed form is used to exchange rows between
+// workers.
 #include <algorithm>
 #include <vector>
 
@@ -10,7 +11,8 @@
 namespace concerto::cuda {
 namespace {
 
-/// A table whose rows are seen in packed form. `Float` is const for kernels that only read.
+/// A view of a factor matrix for packing, in which a row has `floats` values: its factors, then its bias and rate if
+/// present. `Float` is const for kernels that only read.
 template <class Float>
 struct PackedTable {
   Float* master = nullptr;
@@ -31,8 +33,8 @@ auto packed_table(Table& table, bool has_rates) {
       table.shape.rank,          table.shape.rank + (table.shape.biases ? 1U : 0U) + (has_rates ? 1U : 0U)};
 }
 
-/// Calls visit(value, place, rounded) for this thread's values of the run. `place` counts floats from the run's first,
-/// and `rounded` is the value's bf16 copy, or null.
+/// Calls visit(value, place, rounded) for this thread's values in `rows`. `place` is the value's offset in the packed
+/// form of these rows, and `rounded` points to its bf16 copy, or is null.
 template <class Float, class Visit>
 __device__ __forceinline__ void for_each_value(RowRange rows, const PackedTable<Float>& table, std::uint16_t* shadow,
                                                const Visit& visit) {
@@ -59,7 +61,7 @@ __global__ void pack_runs(RunList list, PackedTable<const float> table, float* t
                  [&](float value, std::uint64_t place, std::uint16_t*) { to[run.offset + place] = value; });
 }
 
-/// If `from` is null, all values become `constant`.
+/// Copies packed rows into the matrix. If `from` is null, sets all their values to `constant` instead.
 __global__ void unpack_runs(RunList list, PackedTable<float> table, std::uint16_t* shadow, const float* from,
                             float constant) {
   const RowRun run = list.runs[blockIdx.y];
@@ -76,7 +78,8 @@ __global__ void find_not_finite(RunList list, PackedTable<const float> table, st
   });
 }
 
-/// A run's offset is the number of its digest. The digest is an integer sum, so the order of the terms is irrelevant.
+/// Adds the checksum of each run to digests[run.offset]. The checksum is an integer sum, so the order of the terms is
+/// irrelevant.
 __global__ void digest_runs(RunList list, PackedTable<const float> table, unsigned long long* digests) {
   const RowRun run = list.runs[blockIdx.y];
   unsigned long long sum = 0;

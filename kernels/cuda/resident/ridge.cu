@@ -1,8 +1,8 @@
 // The regression on side features (compute/device_ridge.hpp), one slice of 16 columns at a time.
 //
-// With the features G and the weights W, a product G^T W G v is a pass over the rows and then one over the features.
-// Four lanes share an entry. The columns are independent problems, so one thread block takes the step of each, and the
-// host never reads a norm. All sums have a fixed order.
+// With the features G and the weights W, a product G^T W G v takes a pass over the rows and then a pass over the
+// features. Four lanes share each nonzero of G. The columns are independent problems, so one thread block takes the
+// conjugate gradient step for each, and the host never reads a norm. All sums have a fixed order.
 #include "als/rows/row_system.cuh"
 #include "als/systems.hpp"
 #include "compute/device_ridge.hpp"
@@ -21,7 +21,8 @@ struct FeatureMatrix {
   explicit FeatureMatrix(const RatingsBuffer& matrix)
       : offsets(matrix.offsets.data()), columns(matrix.columns.data()), values(matrix.values.data()) {}
 
-  /// Adds every `step`-th of these entries, times its vector, to the four columns of this lane.
+  /// Adds value * vectors[column] to `sums` for every `step`-th nonzero in [begin, end). Each lane handles four columns
+  /// of the slice.
   __device__ void multiply(EntryIndex begin, EntryIndex end, unsigned step, const float* vectors,
                            float (&sums)[4]) const {
     for (EntryIndex e = begin; e < end; e += step) {
@@ -39,10 +40,11 @@ struct FeatureMatrix {
   const float* values;
 };
 
-/// A slice of a table, in which the bias is the column after the factors. Without pointers, it has no columns.
+/// A view of 16 columns of a factor matrix, with the bias as the column after the factors. A default-constructed view
+/// has no columns.
 template <class Float>
 struct SliceOfRows {
-  /// Calls visit(k, value, scale) for those of this lane's four columns that exist.
+  /// Calls visit(k, value, scale) for each of this lane's four columns that exists in row `place`.
   template <class Visit>
   __device__ __forceinline__ void for_each(std::uint64_t place, const Visit& visit) const {
 #pragma unroll
@@ -63,7 +65,8 @@ struct SliceOfRows {
   float bias_scale = 1.0F;
 };
 
-/// Calls visit(row, place, sums) for this lane's row, with its features times `vectors`, or zeros if that is null.
+/// Calls visit(row, place, sums) for this lane's row. `sums` holds the product of the row's features with `vectors`, or
+/// zeros if `vectors` is null.
 template <class Visit>
 __device__ __forceinline__ void multiply_row(const RowRun& run, const FeatureMatrix& features, const float* vectors,
                                              const Visit& visit) {
@@ -75,7 +78,7 @@ __device__ __forceinline__ void multiply_row(const RowRun& run, const FeatureMat
   visit(row, run.offset + k, sums);
 }
 
-/// Writes W (G vectors + table).
+/// Computes out = W (G vectors + table).
 __global__ void weigh_feature_rows(RunList list, FeatureMatrix features, const float* weights, const float* vectors,
                                    SliceOfRows<const float> table, float* out) {
   multiply_row(list.runs[blockIdx.y], features, vectors, [&](std::uint64_t row, std::uint64_t place, float(&sums)[4]) {
@@ -86,7 +89,7 @@ __global__ void weigh_feature_rows(RunList list, FeatureMatrix features, const f
   });
 }
 
-/// Writes G map to the table, or adds W G map to it if there are weights.
+/// Sets `table` to the scaled prediction G map. If `weights` is not null, adds the scaled W G map to it instead.
 __global__ void predict_feature_rows(RunList list, FeatureMatrix features, const float* weights, const float* map,
                                      SliceOfRows<float> table) {
   multiply_row(list.runs[blockIdx.y], features, map, [&](std::uint64_t row, std::uint64_t place, float(&sums)[4]) {
@@ -96,7 +99,7 @@ __global__ void predict_feature_rows(RunList list, FeatureMatrix features, const
   });
 }
 
-/// One warp sums a segment of a feature's rows.
+/// Computes partial sums of G^T `of_rows`. Each warp sums one segment of a feature's nonzeros.
 __global__ void sum_feature_segments(const WorkItem* segments, FeatureMatrix features, const float* of_rows,
                                      float* partials) {
   const WorkItem segment = segments[blockIdx.x];
@@ -111,7 +114,7 @@ __global__ void sum_feature_segments(const WorkItem* segments, FeatureMatrix fea
 
 /// The vectors of conjugate gradient for one slice.
 struct SliceVectors {
-  /// Returns the sum of term(at, feature) over the column of this thread block.
+  /// Returns the sum of term(at, feature) over all features, where `at` indexes this thread block's column.
   template <class Term>
   [[nodiscard]] __device__ __forceinline__ float sum(const Term& term) const {
     float total = 0.0F;
@@ -123,13 +126,14 @@ struct SliceVectors {
   RowIndex features;
   float ridge;
   const float* inverse_diagonal;
-  const float* image;  ///< G^T W G times the map at first, and then times the direction
+  const float* image;  ///< G^T W G times the map in step 0, and times the direction in later steps.
   float* map;
   float* residual;
   float* direction;
 };
 
-/// Step 0 computes the first residual and direction. `norms` has the squared residual of each step and column.
+/// Takes a conjugate gradient step, with one thread block per column. Step 0 only computes the initial residual and
+/// direction. `norms` holds the squared residual norm for each step and column.
 __global__ void __launch_bounds__(1024)
     advance_map(SliceVectors v, const float* right_side, std::uint32_t step, float* norms) {
   constexpr auto kEnough = static_cast<float>(RidgeProblem::kTolerance * RidgeProblem::kTolerance);
@@ -228,7 +232,8 @@ class CudaRidge final : public DeviceRidge {
                        shape_.rank, 0, penalty_, bias_penalty_});
   }
 
-  /// With the priors p = s G B, the sum of w p (p / s - 2 x) over the rows is s B . G^T W (G B - 2 X).
+  /// Uses the identity that, with the priors p = s G B, the sum of w p . (p / s - 2 x) over the rows equals s B . G^T W
+  /// (G B - 2 X).
   void measure_penalty_change(const Buffer& table, std::span<const RowRun> runs, double& change) override {
     auto* const sums =
         backend_.results().reserve<float>(std::size_t{slices_} * kSlice, [this, &change](std::span<const float> all) {
@@ -262,7 +267,7 @@ class CudaRidge final : public DeviceRidge {
             .shared_bytes = 32 * sizeof(float)};
   }
 
-  /// Writes G^T W (G vectors + table), summed over these rows.
+  /// Computes out = G^T W (G vectors + table), using only the rows in `runs`.
   void multiply(std::span<const RowRun> runs, const float* vectors, const SliceOfRows<const float>& table, float* out) {
     if (features_ == 0) return;
     const auto& by_feature = buffer_as<RatingsBuffer>(by_feature_.get());
@@ -292,10 +297,10 @@ class CudaRidge final : public DeviceRidge {
   TableShape shape_;
   RowIndex features_;
   unsigned slices_ = blocks_for(shape_.rank + (shape_.biases ? 1 : 0), kSlice);
-  std::size_t floats_ = std::size_t{features_} * kSlice;  ///< of a slice of the map
+  std::size_t floats_ = std::size_t{features_} * kSlice;  ///< The size of one slice of the map.
   float ridge_;
   float strength_;
-  float penalty_;  ///< This and the next include the strength.
+  float penalty_;  ///< Both `penalty_` and `bias_penalty_` are multiplied by `strength_`.
   float bias_penalty_;
   std::unique_ptr<Buffer> by_row_;
   std::unique_ptr<Buffer> by_feature_;
@@ -303,7 +308,8 @@ class CudaRidge final : public DeviceRidge {
   DeviceArray<float> weights_;
   DeviceArray<float> inverse_diagonal_;
   DeviceArray<float> map_ = DeviceArray<float>(pool_, (slices_ * floats_), kRegression);
-  DeviceArray<float> vectors_{pool_, 3 * floats_, kRegression};  ///< the image, the residual and the direction
+  /// Holds the image, the residual and the direction of `SliceVectors`.
+  DeviceArray<float> vectors_{pool_, 3 * floats_, kRegression};
   std::unique_ptr<TableBuffer> priors_;
 };
 

@@ -1,5 +1,5 @@
-// Rows in the 16-bit form in which asynchronous workers send them. The bytes are those of
-// compute/quantized_rows.cpp: an exponent, the factors in steps of 2^(exponent - 15), and the bias.
+// Converts rows to and from the 16-bit format in which asynchronous workers send them. The format is that of
+// compute/quantized_rows.cpp: an exponent, the factors as multiples of 2^(exponent - 15), and the bias.
 #include <vector>
 
 #include "core/bf16.cuh"
@@ -14,7 +14,7 @@ constexpr int kNotFiniteExponent = 32767;
 constexpr int kLeastExponent = -100;
 constexpr const char* kRounded = "rounded rows";
 
-/// The offset of a run counts rows in the 16-bit form.
+/// The view of a factor matrix for the kernels in this file. In their runs, `RowRun::offset` counts rows, not floats.
 struct RoundedTable {
   explicit RoundedTable(TableBuffer& table)
       : master(table.master.data()),
@@ -34,7 +34,7 @@ struct RoundedTable {
   float* biases;
   std::uint64_t stride;
   std::uint32_t rank;
-  std::uint32_t halves;  ///< of a row in the 16-bit form
+  std::uint32_t halves;  ///< The number of 16-bit words in an encoded row.
 };
 
 __device__ float power_of_two(int exponent) {
@@ -45,7 +45,8 @@ __device__ float step_of(int exponent) {
   return exponent == kNotFiniteExponent ? __uint_as_float(0x7FC0'0000U) : power_of_two(exponent - kStepBits);
 }
 
-/// The least e with every |factor| < 2^e. All lanes of the warp call it.
+/// Returns the smallest e >= `kLeastExponent` with |factor| < 2^e for all factors, or `kNotFiniteExponent` if one is
+/// not finite. All lanes of the warp must call this.
 __device__ int exponent_of(const float* factors, std::uint32_t rank) {
   unsigned largest = 0;
   for (std::uint32_t c = threadIdx.x % 32; c < rank; c += 32)
@@ -56,7 +57,7 @@ __device__ int exponent_of(const float* factors, std::uint32_t rank) {
   return biased - 126 < kLeastExponent ? kLeastExponent : biased - 126;
 }
 
-/// Ties go away from zero.
+/// Quantizes `value` to a whole number of steps, rounding ties away from zero.
 __device__ std::int16_t steps_of(float value, int exponent) {
   constexpr float kMost = (1 << kStepBits) - 1;
   if (exponent == kNotFiniteExponent) return 0;
@@ -113,7 +114,7 @@ __global__ void expand_runs(RunList list, RoundedTable table, const std::uint16_
   });
 }
 
-/// Returns the number of rows.
+/// Appends a run for each range, with consecutive offsets counted in rows. Returns the total number of rows.
 std::size_t count_runs(std::span<const RowRange> ranges, std::vector<RowRun>& runs) {
   std::size_t rows = 0;
   for (const RowRange range : ranges) runs.push_back({range, std::exchange(rows, rows + range.size())});

@@ -1,6 +1,7 @@
-// Launching a kernel over scattered runs of rows.
+// Launches a kernel over scattered runs (contiguous ranges) of rows.
 //
-// The runs are kernel arguments, so nothing is uploaded. blockIdx.y selects a run, and a warp takes a row at a time.
+// The runs are passed as kernel arguments, so nothing is uploaded. blockIdx.y selects a run, and each warp processes
+// one row at a time.
 #pragma once
 
 #include <algorithm>
@@ -14,13 +15,13 @@ namespace concerto::cuda {
 
 inline constexpr unsigned kRunBlock = 128;
 inline constexpr unsigned kRowsOfWarp = 8;
-inline constexpr std::size_t kRunsOfLaunch = 192;  // The arguments of a kernel may take 4 KiB.
+inline constexpr std::size_t kRunsOfLaunch = 192;  // Kernel arguments are limited to 4 KiB.
 
 struct RunList {
   RowRun runs[kRunsOfLaunch];
 };
 
-/// Calls visit(row, its number within the run) for the rows of this warp.
+/// Calls visit(row, k) for each row of this warp, where k is the row's index within `rows`.
 template <class Visit>
 __device__ __forceinline__ void for_each_row(RowRange rows, const Visit& visit) {
   const std::uint64_t first = (std::uint64_t{blockIdx.x} * blockDim.x + threadIdx.x) / 32 * kRowsOfWarp;

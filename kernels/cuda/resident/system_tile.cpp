@@ -1,4 +1,4 @@
-// A tile of items that is solved from summed linear systems, all of which stay on the device.
+// Solves a tile of items from linear systems that are summed over all workers. All data stays on the device.
 #include <map>
 #include <utility>
 #include <vector>
@@ -17,7 +17,7 @@ class SystemTile final : public DeviceTile {
     backend_->sum_systems_into({problem.ratings, problem.users, tile, problem.objective}, sums.data());
   }
 
-  /// The items' table must not change before all workers have their results, so a copy of the slice is solved.
+  /// Solves a copy of the slice, because the item matrix must not change before all workers have their results.
   void solve(const TileProblem& problem, std::uint32_t /*pass*/, RowRange slice, std::span<const float> totals,
              std::span<float> results) override {
     const TableShape shape = buffer_as<TableBuffer>(problem.items).shape;

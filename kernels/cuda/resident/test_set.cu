@@ -1,5 +1,5 @@
-// Evaluation on a test set that stays on the device. Each warp of a fixed grid adds to sums of its own, and the host
-// adds these in order.
+// Evaluates the model on a test set that stays on the device. Each warp of a fixed grid accumulates its own sums, and
+// the host adds them in order.
 #include "concerto/data/held_out.hpp"
 
 #include "compute/device_ranking.hpp"
@@ -25,7 +25,7 @@ LaunchShape warps_for(std::size_t threads) {
   return {.grid_x = std::min(blocks_for(threads, 32), 512U)};
 }
 
-/// Returns two sums for each warp, which finish() adds to `totals`.
+/// Reserves two sums per warp in device memory. `Device::finish` later adds them to `totals`.
 double* reserve_pairs(Results& results, const LaunchShape& shape, std::array<double, 2>& totals) {
   return results.reserve<double>(2 * std::size_t{shape.grid_x}, [&totals](std::span<const double> sums) {
     for (std::size_t k = 0; k < sums.size(); ++k) totals[k % 2] += sums[k];
@@ -38,7 +38,8 @@ __device__ void add_pair(const double (&own)[2], double* pairs) {
   if (threadIdx.x < 2) pairs[2 * blockIdx.x + threadIdx.x] += threadIdx.x == 0 ? first : second;
 }
 
-/// An entry with an unknown user or item is predicted by the mean and the known bias.
+/// Accumulates the errors of interactions with an unknown user or item. They are predicted by the mean plus the bias of
+/// the known side.
 __global__ void score_unknown(const UnknownEntry* entries, std::uint64_t count, const float* user_biases,
                               const float* item_biases, double mean, ErrorMeasure measure, double* pairs) {
   double sums[2] = {};
@@ -51,9 +52,10 @@ __global__ void score_unknown(const UnknownEntry* entries, std::uint64_t count, 
   add_pair(sums, pairs);
 }
 
-/// One metric of a piece of lists. The arrays of users begin with the first of the piece.
+/// The kernel arguments for one metric over a batch of top-N lists. The per-user arrays begin at the batch's first
+/// user.
 struct ListArguments {
-  const EntryIndex* offsets;  ///< of the test set
+  const EntryIndex* offsets;  ///< The CSR row offsets of the test set.
   const RowIndex* columns;
   const RowIndex* users;
   std::uint32_t user_count;
@@ -64,7 +66,7 @@ struct ListArguments {
   const double* place_divisors;
   const double* user_divisors;
   double* pairs;
-  std::uint32_t* seen;  ///< A bit for each item. It is null except for coverage.
+  std::uint32_t* seen;  ///< One bit per item, set if the item is in a list. Null unless the metric is coverage.
 };
 
 __global__ void measure_lists(ListArguments a) {

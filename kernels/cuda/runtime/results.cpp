@@ -1,4 +1,4 @@
-// See results.hpp.
+// Implements the batched download of small kernel results (see results.hpp).
 #include "runtime/results.hpp"
 
 #include <algorithm>
@@ -20,7 +20,7 @@ Results::Place Results::reserve_bytes(std::size_t bytes) {
 }
 
 void Results::deliver(Downloads& downloads) {
-  if (pages_.empty()) (void)reserve_bytes(0);  // Waiting for its download is waiting for all work.
+  if (pages_.empty()) (void)reserve_bytes(0);  // Ensure a download, because waiting for it also waits for the stream.
   std::list<Page> pages = std::exchange(pages_, {});
   const std::vector<std::function<void()>> takers = std::exchange(takers_, {});
   for (Page& page : pages) downloads.begin(*stream_, page.host.data(), page.device.data(), page.used);

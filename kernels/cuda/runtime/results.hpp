@@ -1,4 +1,4 @@
-// Small results of many kernels, which the host reads with one copy and one wait.
+// Collects the small results of many kernels, so that the host can read them with one copy and one wait.
 #pragma once
 
 #include <cstddef>
@@ -15,10 +15,10 @@ namespace concerto::cuda {
 
 class Results {
  public:
-  /// The pool and the stream outlive this.
+  /// The pool and the stream must outlive this object.
   Results(MemoryPool& pool, const Stream& stream) : pool_(&pool), stream_(&stream) {}
 
-  /// Returns device memory for `count` values, which start as zeros. deliver() passes them to `take`.
+  /// Returns zero-initialized device memory for `count` values. `deliver` later passes the values to `take`.
   template <class T>
   [[nodiscard]] T* reserve(std::size_t count, std::function<void(std::span<const T>)> take) {
     const Place place = reserve_bytes(count * sizeof(T));
@@ -28,7 +28,8 @@ class Results {
     return static_cast<T*>(place.device);
   }
 
-  /// Waits for all work of the stream and for `downloads`, and then calls the takers in order. They may throw.
+  /// Waits for all work in the stream and for `downloads`, and then runs the callbacks in order. The callbacks may
+  /// throw.
   void deliver(Downloads& downloads);
   void forget() noexcept;
 

@@ -1,7 +1,8 @@
-// Builds the grid of SGD (sgd_grid.hpp) on the device, from the entries by user.
+// Builds the block grid for SGD (sgd_grid.hpp) on the device, from the interactions ordered by user.
 //
-// A warp builds one block, 32 users at a time. The columns of a row ascend, so a user's run in the block is found by
-// binary search, and nothing is sorted. A first pass counts the entries and runs, and a second one writes them.
+// A warp builds one block, 32 users at a time. A run is one user's interactions within a block. Each user's items are
+// sorted, so a run is found by binary search, and nothing needs sorting. The first pass counts the interactions and
+// runs, and the second writes them.
 #include "core/search.cuh"
 #include "core/shadow.hpp"
 #include "device/launch.cuh"
@@ -11,31 +12,33 @@ namespace concerto::cuda {
 namespace {
 
 constexpr const char* kGrid = "the SGD block grid";
-/// The kernels of an epoch index the entries of a block with 32 bits, and compute indices slightly past its end.
+/// The SGD kernels index a block's interactions with 32 bits, and compute indices slightly past its end.
 constexpr EntryIndex kMostBlockEntries = EntryIndex{1} << 31;
 
 struct CutArguments {
   const RowRange* user_blocks = nullptr;
   const RowRange* item_blocks = nullptr;
-  const unsigned* parts_used = nullptr;  ///< by block of items
+  const unsigned* parts_used = nullptr;  ///< The number of parts in use, for each item block.
   unsigned parts_per_block = 0;
   const EntryIndex* offsets = nullptr;
-  /// The first pass writes the size of each block. The second one reads where each block begins, and the end.
+  /// The first pass writes each block's size here. In the second pass, it holds each block's start, followed by the end
+  /// of the last block.
   SgdPart* blocks = nullptr;
 
-  // The present batch.
+  // The batch of user blocks that is currently on the device.
   std::uint32_t first_user_block = 0;
   EntryIndex first_entry = 0;
   const RowIndex* columns = nullptr;
   const float* values = nullptr;
 
-  // These are null in the first pass.
+  // The outputs, which are null in the first pass.
   SgdEntry* entries = nullptr;
   SgdRun* runs = nullptr;
   SgdPart* parts = nullptr;
 };
 
-/// Part w of a block begins after the run that completes w / used of its entries. Parts from `used` on are empty.
+/// Counts or writes one grid block per warp. Part w of a block begins after the run that completes the fraction w /
+/// `used` of the block's interactions. Parts from index `used` on are empty.
 __global__ void cut_grid_blocks(CutArguments a) {
   const unsigned lane = threadIdx.x;
   const RowRange users = a.user_blocks[a.first_user_block + blockIdx.y];
@@ -59,7 +62,8 @@ __global__ void cut_grid_blocks(CutArguments a) {
     }
     const unsigned with_runs = __ballot_sync(0xffffffffU, length > 0);
     if (with_runs == 0) continue;
-    EntryIndex through = length + (lane == 0 ? done.entry : 0);  // It becomes the end of this run within the block.
+    // The prefix sum below turns this into the run's end within the block.
+    EntryIndex through = length + (lane == 0 ? done.entry : 0);
     for (unsigned step = 1; step < 32; step *= 2) {
       const EntryIndex earlier = __shfl_sync(0xffffffffU, through, (lane - step) % 32);
       if (lane >= step) through += earlier;
@@ -97,7 +101,8 @@ void pass_over_users(MemoryPool& pool, const Stream& stream, const CompressedRow
   }
 }
 
-/// `whole` has the counts of the whole matrix, or is empty if the grid is all of it.
+/// Fills in each row's interaction count, and whether the row occurs in the grid. `whole` has the counts in the full
+/// dataset, or is empty if `matrix` is the full dataset.
 void count_grid_rows(const CompressedRows& matrix, std::span<const EntryIndex> whole, std::vector<EntryIndex>& counts,
                      std::vector<bool>& is_in_grid) {
   CONCERTO_CHECK(whole.empty() || whole.size() == matrix.rows, "counts of other rows than the grid's");

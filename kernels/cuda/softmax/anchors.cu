@@ -1,4 +1,5 @@
-// See anchors.hpp. The last factor of an anchor is 0, so a product of whole rows is the product of their directions.
+// Implements the anchor kernels (see anchors.hpp). The last factor of an anchor is 0, so its dot product with a whole
+// row equals its dot product with the row's direction.
 #include "core/shadow.hpp"
 #include "device/launch.cuh"
 #include "softmax/anchors.hpp"
@@ -8,7 +9,8 @@
 namespace concerto::cuda {
 namespace {
 
-/// A block takes a tile of rows. One thread for each row scans its scores in the order of the anchors.
+/// Finds the nearest anchors for one tile of rows per thread block. One thread per row scans the scores in anchor
+/// order.
 __global__ void __launch_bounds__(kScoreTileBlock)
     choose_anchors(const float* anchors, std::uint32_t anchor_count, const float* table, std::uint32_t stride,
                    const RowIndex* rows, std::uint32_t count, std::uint32_t* nearest) {
@@ -35,7 +37,7 @@ __global__ void __launch_bounds__(kScoreTileBlock)
   if (threadIdx.x < kSoftmaxTile && first + threadIdx.x < count) nearest[first + threadIdx.x] = found;
 }
 
-/// A block copies the direction of one row.
+/// Initializes each anchor with the direction of one row, using one thread block per anchor.
 __global__ void start_anchors(const float* table, std::uint32_t rank, std::uint32_t stride, const RowIndex* rows,
                               float* anchors) {
   const float* row = table + std::uint64_t{rows[blockIdx.x]} * stride;
@@ -43,7 +45,7 @@ __global__ void start_anchors(const float* table, std::uint32_t rank, std::uint3
     anchors[std::uint64_t{blockIdx.x} * stride + c] = c + 1 < rank ? row[c] : 0.0F;
 }
 
-/// A block of one warp adds the rows that are nearest to its anchor, in their order, and normalizes the anchor.
+/// Adds to each anchor the rows that are nearest to it, in order, and normalizes it. Uses one warp per anchor.
 __global__ void move_anchors(const float* table, std::uint32_t rank, std::uint32_t stride, const RowIndex* rows,
                              const std::uint32_t* nearest, std::uint32_t count, float* anchors) {
   const unsigned lane = threadIdx.x;

@@ -1,8 +1,8 @@
-// Drawing negatives (see NegativeDraw).
+// Samples the negatives for the softmax loss (see `NegativeDraw`).
 //
-// One kernel computes the affinities of all candidates for all anchors, and another samples from them. The running sum
-// of the probabilities is an integer with 32 fractional bits. It is therefore exact however the threads divide the
-// pool, and its whole part is the place of the next drawn row in the sample.
+// One kernel computes the affinities of all candidates to all anchors, and another samples from them. The running sum
+// of the probabilities is a fixed-point number with 32 fractional bits. It is therefore exact however the threads
+// divide the pool, and its integer part is the position of the next drawn row in the sample.
 #include <algorithm>
 #include <bit>
 
@@ -29,15 +29,15 @@ struct DrawArguments {
   const float* offsets = nullptr;
   std::uint32_t anchor_count = 0;
   std::uint32_t negatives = 0;
-  float* masses = nullptr;      ///< by candidate
-  float* affinities = nullptr;  ///< by anchor, then by candidate
+  float* masses = nullptr;      ///< The mass m_j of each candidate.
+  float* affinities = nullptr;  ///< The affinities a_j, indexed by anchor and then by candidate.
   std::uint32_t capacity = 0;
   std::uint32_t* lengths = nullptr;
   RowIndex* rows = nullptr;
   float* weights = nullptr;
 };
 
-/// A block takes a tile of candidates and a tile of anchors.
+/// Computes the masses and affinities. Each thread block handles one tile of candidates and one tile of anchors.
 __global__ void __launch_bounds__(kScoreTileBlock) weigh_candidates(DrawArguments a) {
   auto& tile = *reinterpret_cast<ScoreTile*>(dynamic_shared());
   const std::uint32_t first = blockIdx.x * kSoftmaxTile;
@@ -63,7 +63,7 @@ __global__ void __launch_bounds__(kScoreTileBlock) weigh_candidates(DrawArgument
   }
 }
 
-/// The sum of `value` over the first `threads` threads of the block, in their order.
+/// Returns the sum of `value` over the first `threads` threads of the block, added in thread order.
 template <class Number>
 __device__ __forceinline__ Number sum_of_threads(Number value, unsigned threads) {
   auto* values = reinterpret_cast<Number*>(dynamic_shared());
@@ -75,7 +75,7 @@ __device__ __forceinline__ Number sum_of_threads(Number value, unsigned threads)
   return sum;
 }
 
-/// What the `size` values must be multiplied by to add up to `wanted`.
+/// Returns the factor that scales the `size` values so that they add up to `wanted`.
 __device__ __forceinline__ float scale_to(float wanted, const float* values, std::uint32_t size) {
   float sum = 0.0F;
   for (std::uint32_t j = threadIdx.x; j < size; j += kSampleBlock) sum += values[j];
@@ -86,7 +86,7 @@ __device__ __forceinline__ std::uint64_t fixed_point(float probability) {
   return static_cast<std::uint64_t>(probability * 0x1p32F);
 }
 
-/// A block draws the sample of one anchor. Each thread takes consecutive candidates.
+/// Draws the sample of one anchor per thread block. Each thread handles a consecutive range of candidates.
 __global__ void __launch_bounds__(kSampleBlock) sample_candidates(DrawArguments a) {
   const std::uint64_t anchor = blockIdx.x;
   const float* affinities = a.affinities + anchor * a.pool_size;
@@ -114,7 +114,7 @@ __global__ void __launch_bounds__(kSampleBlock) sample_candidates(DrawArguments 
     a.lengths[anchor] = static_cast<std::uint32_t>(running >> 32U < longest ? running >> 32U : longest);
 }
 
-/// Copies `values` into an array of `size` elements without waiting.
+/// Allocates a device array of `size` elements, and queues the upload of `values` into it without waiting.
 template <class T>
 DeviceArray<T> queue_array(MemoryPool& pool, const Stream& stream, Uploads& uploads, std::span<const T> values,
                            std::size_t size) {
@@ -136,7 +136,7 @@ std::unique_ptr<Buffer> CudaBackend::draw_negatives(const NegativeDraw& draw) {
       std::make_unique<NegativesBuffer>(pool_, anchors, fixed.shape, draw.negatives < size ? draw.negatives + 1 : size);
   place_anchors(pool_, stream_, fixed, queue_array(pool_, stream_, uploads_, draw.clustered, draw.clustered.size()),
                 *negatives);
-  // The number of candidates varies from draw to draw. Rounding it lets the memory pool reuse these arrays.
+  // The number of candidates varies from draw to draw. Rounding it up lets the memory pool reuse these arrays.
   const std::size_t room = std::bit_ceil(draw.pool.size());
   const auto candidates = queue_array(pool_, stream_, uploads_, draw.pool, room);
   const auto candidate_weights = queue_array(pool_, stream_, uploads_, draw.pool_weights, room);

@@ -1,6 +1,7 @@
-// The end of a softmax step: a warp combines the pulls and the push of a row, and moves the row as move_row() does.
+// The last stage of a softmax step. A warp combines the sums over a row's positives and negatives, and updates the row
+// as `move_row` does.
 //
-// A lane reads and writes every 32nd factor, so a row can be changed in place.
+// Each lane reads and writes every 32nd factor, so a row can be updated in place.
 #include "core/shadow.hpp"
 #include "device/launch.cuh"
 #include "softmax/batch.hpp"
@@ -12,7 +13,7 @@ namespace {
 constexpr unsigned kMoveBlock = 128;
 
 struct RowForce {
-  const float* force = nullptr;  ///< without its last factor
+  const float* force = nullptr;  ///< The force defined at `SoftmaxStep`. Its last factor is not used.
   float weight = 0.0F;
   float mass = 0.0F;
 };
@@ -23,13 +24,13 @@ __device__ __forceinline__ float direction_product(const float* a, const float* 
   return lane_sum(sum);
 }
 
-/// The same as last_factor(), which kernels cannot call.
+/// A device version of `last_factor`, which kernels cannot call.
 __device__ __forceinline__ float new_last_factor(const SoftmaxTerms& terms, const RowForce& f) {
   if (terms.side == Side::kItems) return terms.popularity * terms.temperature * logf(f.weight);
   return factor_of_normalizer(f.mass > 0.0F ? logf(f.mass) - logf(f.weight) : kLargestNormalizer);
 }
 
-/// Writes the moved row to `moved`, which may be `row`, and to `shadow` unless that is null.
+/// Writes the updated row to `moved`, which may equal `row`, and its bf16 copy to `shadow` unless that is null.
 __device__ __forceinline__ void move_by_force(const SoftmaxTerms& terms, const RowForce& f, const float* row,
                                               bool is_zero, std::uint32_t rank, float* moved, std::uint16_t* shadow) {
   const bool has_weight = f.weight > kLeastRowWeight;
@@ -47,7 +48,8 @@ __device__ __forceinline__ void move_by_force(const SoftmaxTerms& terms, const R
   }
 }
 
-/// If the row moves, its force takes the place of its push.
+/// Computes each row's force and writes it to `b.sums`. If that is null, updates the row instead, using its part of
+/// `b.pushes` to hold the force.
 __global__ void __launch_bounds__(kMoveBlock) apply_row_forces(SoftmaxBatch b) {
   const std::uint64_t k = (blockIdx.x * kMoveBlock + threadIdx.x) / 32;
   if (k >= b.row_count) return;

@@ -1,4 +1,4 @@
-// The anchors of a draw and their samples, in device memory (see NegativeDraw).
+// The anchors and their sampled negatives in device memory (see `NegativeDraw`).
 #pragma once
 
 #include <cstdint>
@@ -9,15 +9,16 @@ namespace concerto::cuda {
 
 inline constexpr const char* kNegativesName = "negatives of the softmax loss";
 
-/// The kernels take rows, anchors and negatives in tiles of this many.
+/// The tile size in which the kernels process rows, anchors and negatives.
 inline constexpr std::uint32_t kSoftmaxTile = 64;
 
-/// The room for a sample of at most `longest` rows, which is a whole number of tiles.
+/// Returns the capacity for a sample of at most `longest` rows, rounded up to a whole number of tiles.
 [[nodiscard]] constexpr std::uint32_t sample_capacity(std::uint32_t longest) noexcept {
   return longest == 0 ? kSoftmaxTile : (longest + kSoftmaxTile - 1) / kSoftmaxTile * kSoftmaxTile;
 }
 
-/// The samples grow from epoch to epoch. Their arrays have sizes that are powers of 2, so that the pool can reuse them.
+/// The device form of `NegativeSamples`. The samples grow from epoch to epoch, so their array sizes are rounded up to
+/// powers of 2, which lets the memory pool reuse them.
 struct NegativesBuffer final : Buffer {
   NegativesBuffer(MemoryPool& pool, std::uint32_t count, const TableShape& fixed_shape, std::uint32_t longest);
   [[nodiscard]] std::uint64_t bytes() const noexcept override {
@@ -25,11 +26,11 @@ struct NegativesBuffer final : Buffer {
   }
 
   std::uint32_t anchor_count;
-  TableShape fixed;                    ///< of the matrix that the samples are from
+  TableShape fixed;                    ///< The shape of the matrix that was sampled.
   std::uint32_t capacity;              ///< The sample of anchor a begins at a * capacity.
-  DeviceArray<float> anchors;          ///< They are padded like the rows of a table.
-  DeviceArray<std::uint32_t> lengths;  ///< by anchor
-  DeviceArray<RowIndex> rows;          ///< They ascend within a sample.
+  DeviceArray<float> anchors;          ///< The anchors, padded like the rows of a factor matrix.
+  DeviceArray<std::uint32_t> lengths;  ///< The size of each anchor's sample.
+  DeviceArray<RowIndex> rows;          ///< The sampled row indices, ascending within each sample.
   DeviceArray<float> weights;
 };
 

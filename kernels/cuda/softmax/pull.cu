@@ -1,5 +1,5 @@
-// The part of a softmax step that reads entries. A warp sums one segment of a row, and marks those of its entries that
-// are in the row's sample.
+// The stage of a softmax step that reads the interactions (the positives). A warp sums one segment of a row, and marks
+// the positives that are also in the row's sample of negatives.
 #include "core/bf16.cuh"
 #include "core/shadow.hpp"
 #include "device/launch.cuh"
@@ -12,7 +12,8 @@ namespace {
 
 constexpr unsigned kPullBlock = 128;
 
-/// Each lane searches the sample for every 32nd entry.
+/// Sets the mask bits of the segment's positives that are in the row's sample. Each lane looks up every 32nd
+/// interaction by binary search.
 __device__ __forceinline__ void mark_entries(const SoftmaxBatch& b, const WorkItem& segment, std::uint64_t row) {
   const std::uint64_t anchor = b.nearest[row];
   const RowIndex* sample = b.sample_rows + anchor * b.capacity;
@@ -41,8 +42,8 @@ __device__ __forceinline__ void load_factors(const SoftmaxBatch& b, std::uint64_
   }
 }
 
-/// A lane sums four columns at a time. If a row needs only some of the lanes, groups of lanes take turns at the
-/// entries.
+/// Sums one segment per warp, with four columns per lane. If a row needs only some of the lanes, groups of lanes
+/// process different interactions.
 template <bool kBf16>
 __global__ void __launch_bounds__(kPullBlock) pull_segments(SoftmaxBatch b) {
   const std::uint64_t number = (blockIdx.x * kPullBlock + threadIdx.x) / 32;

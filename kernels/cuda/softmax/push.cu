@@ -1,7 +1,7 @@
-// The part of a softmax step that reads negatives, fused like an attention kernel.
+// The stage of a softmax step that reads the negatives, fused like an attention kernel.
 //
-// A block takes a tile of rows that share an anchor. For one part of the sample after another, it computes the scores,
-// their masked exponentials and the weighted sum of the negatives. The scores never leave the multiprocessor.
+// A thread block handles a tile of rows that share an anchor. For each part of the sample in turn, it computes the
+// scores, their masked exponentials and the weighted sum of the negatives. The scores never leave the multiprocessor.
 #include <numbers>
 
 #include "core/shadow.hpp"
@@ -15,7 +15,7 @@ namespace {
 
 constexpr float kLog2E = std::numbers::log2e_v<float>;
 
-/// A thread takes one place of a sample.
+/// Writes `b.exponents`, with one thread per position in a sample.
 __global__ void weigh_negatives(SoftmaxBatch b) {
   const std::uint32_t place = blockIdx.x * blockDim.x + threadIdx.x;
   const std::uint64_t at = std::uint64_t{blockIdx.y} * b.capacity + place;
@@ -28,15 +28,15 @@ __global__ void weigh_negatives(SoftmaxBatch b) {
   reinterpret_cast<float2*>(b.exponents)[at] = terms;
 }
 
-/// The rows of a block, and their sample.
+/// The rows that a thread block handles, and their sample of negatives.
 struct PushTile {
   const std::uint32_t* rows = nullptr;
-  std::uint32_t size = 0;  ///< 0 if the grid has more blocks than there are tiles
+  std::uint32_t size = 0;  ///< The number of rows. It is 0 for surplus thread blocks that have no tile.
   const RowIndex* sample = nullptr;
   const float* exponents = nullptr;
   std::uint32_t length = 0;
 
-  /// A partial tile repeats its last row.
+  /// Returns the row at position `place`. A partial tile repeats its last row.
   [[nodiscard]] __device__ std::uint32_t row(unsigned place) const { return rows[place < size ? place : size - 1]; }
 };
 
@@ -56,14 +56,14 @@ __device__ __forceinline__ PushTile tile_of_block(const SoftmaxBatch& b) {
   return {};
 }
 
-/// Returns e_j from its logarithm to base 2, or 0 if this bit of `mask` is set.
+/// Returns 2^exponent, with the exponent capped, or 0 if bit `bit` of `mask` is set.
 __device__ __forceinline__ float masked_power(float exponent, std::uint32_t mask, unsigned bit) {
   return (mask >> bit & 1U) != 0 ? 0.0F : exp2f(fminf(exponent, kLargestExponent * kLog2E));
 }
 
-// -- fp32 --
+// The fp32 kernel.
 
-/// Writes e_j for the tile of negatives from `first` on to shared memory.
+/// Writes the terms e_j (see `SoftmaxStep`) to shared memory, for the tile of negatives that starts at `first`.
 __device__ __forceinline__ void weigh_tile(const SoftmaxBatch& b, const PushTile& tile, std::uint32_t first,
                                            ScoreTile& shared) {
   const float* row = b.target + std::uint64_t{b.table_rows[tile.row(loaded_row())]} * b.stride;
@@ -85,8 +85,8 @@ __device__ __forceinline__ void weigh_tile(const SoftmaxBatch& b, const PushTile
   __syncthreads();
 }
 
-/// Adds that tile of negatives to the pushes. They stay in device memory, so that rows may have any length. A thread
-/// takes four columns of four rows at a time.
+/// Adds the tile of negatives that starts at `first`, weighted by e_j, to `b.pushes`. These sums stay in global memory,
+/// so any number of factors is supported. Each thread handles four columns of four rows at a time.
 __device__ __forceinline__ void add_tile(const SoftmaxBatch& b, const PushTile& tile, std::uint32_t first,
                                          const ScoreTile& shared) {
   const unsigned first_row = threadIdx.x / 16 * 4;
@@ -119,25 +119,27 @@ __global__ void __launch_bounds__(kScoreTileBlock, 2) push_in_fp32(SoftmaxBatch 
   auto& shared = *reinterpret_cast<ScoreTile*>(dynamic_shared());
   const PushTile tile = tile_of_block(b);
   if (tile.size == 0) return;
-  // An empty sample takes one turn, which writes zeros.
+  // An empty sample still needs one iteration, which writes zeros.
   for (std::uint32_t first = 0; first == 0 || first < tile.length; first += kSoftmaxTile) {
     weigh_tile(b, tile, first, shared);
     add_tile(b, tile, first, shared);
   }
 }
 
-// -- bf16 --
+// The bf16 kernel.
 
-/// Each warp keeps 16 rows and their pushes in registers. device/simt.cuh describes the fragments.
+/// The threads per block. Each warp keeps 16 rows and their sums in registers. device/simt.cuh describes the tensor
+/// core fragments.
 constexpr unsigned kPushBlock = kSoftmaxTile / 16 * 32;
 
-/// The negatives of one word of the masks, in shared memory. The padding avoids bank conflicts.
+/// A shared memory buffer for 32 negatives, which correspond to one word of a mask. The padding avoids bank conflicts.
 template <unsigned kWidth>
 struct NegativeStage {
   static constexpr unsigned kNegatives = 32;
   std::uint16_t rows[kNegatives][kWidth + 8];
 
-  /// Starts to copy the negatives from `first` on. What lies beyond a row or the sample becomes zero.
+  /// Starts an asynchronous copy of the negatives from position `first` on. Elements beyond the end of a row or of the
+  /// sample are set to zero.
   __device__ __forceinline__ void fill(const SoftmaxBatch& b, const PushTile& tile, std::uint32_t first) {
     const unsigned j = threadIdx.x / 4;
     const bool exists = first + j < tile.length;
@@ -152,12 +154,12 @@ struct NegativeStage {
   }
 };
 
-/// A lane's share of its warp's rows, which lies in the rows g and g + 8.
+/// One lane's fragments of its warp's 16 rows. They belong to the rows lane / 4 and lane / 4 + 8.
 template <unsigned kWidth>
 struct WarpRows {
   std::uint32_t directions[kWidth / 16][4];
   float pushes[kWidth / 8][4] = {};
-  float lasts[2];  ///< the last factors, times `scale`
+  float lasts[2];  ///< The rows' last factors, multiplied by `scale`.
   float masses[2] = {};
   std::uint32_t numbers[2];
   float scale;
@@ -182,7 +184,8 @@ struct WarpRows {
     }
   }
 
-  /// Adds the 16 negatives of a stage from `first` on. `exponents` and `masks` are those of the stage.
+  /// Accumulates the 16 negatives that start at position `first` of `stage`. `exponents` and `masks` are indexed by
+  /// position in the stage.
   __device__ __forceinline__ void add(const NegativeStage<kWidth>& stage, unsigned first, const float* exponents,
                                       const std::uint32_t (&masks)[2]) {
     const unsigned lane = threadIdx.x % 32;
@@ -235,7 +238,7 @@ struct WarpRows {
   }
 };
 
-/// One stage is copied while the other is used.
+/// Computes `b.pushes` on tensor cores. It is double-buffered: one stage is loaded while the other is used.
 template <unsigned kWidth>
 __global__ void __launch_bounds__(kPushBlock, 2) push_in_bf16(SoftmaxBatch b) {
   require_bf16_products();
@@ -274,7 +277,8 @@ void prepare_exponents(const Stream& stream, const SoftmaxBatch& batch) {
 }
 
 void push_negatives(const Stream& stream, const SoftmaxBatch& batch) {
-  // The host does not know the sizes of the groups. Each may end with a partial tile.
+  // An upper bound, because the host does not know the sizes of the anchors' groups, and each may end with a partial
+  // tile.
   const unsigned tiles = batch.row_count / kSoftmaxTile + std::min(batch.anchor_count, batch.row_count);
   if (batch.fixed_shadow == nullptr) {
     return launch(stream, "push_in_fp32", push_in_fp32,

@@ -1,6 +1,7 @@
-// The fp32 inner products of one tile of rows with another, computed by a thread block.
+// Computes the fp32 dot products between two tiles of rows in one thread block.
 //
-// Each thread sums 4 x 4 products in registers. The order of a sum does not depend on the rows' places in the tiles.
+// Each thread sums 4 x 4 products in registers. The order of summation does not depend on the rows' positions in the
+// tiles.
 #pragma once
 
 #include <cstdint>
@@ -14,18 +15,20 @@ inline constexpr unsigned kScoreTileBlock = 256;
 
 /// The shared memory of a tile. The padding spreads transposed stores over the banks.
 struct alignas(16) ScoreTile {
-  static constexpr unsigned kDepth = 16;  ///< The stride of a table is a multiple of this.
+  /// The columns loaded at a time. A factor matrix's stride is a multiple of this.
+  static constexpr unsigned kDepth = 16;
   static constexpr unsigned kPitch = kSoftmaxTile + 4;
   float left[kDepth][kPitch];
   float right[kDepth][kPitch];
-  float scores[kSoftmaxTile][kPitch];  ///< by right row, then by left row. This is for the caller.
+  float scores[kSoftmaxTile][kPitch];  ///< Scratch space for the caller, indexed by right row and then by left row.
 };
 
-/// The row of each tile that this thread loads.
+/// Returns the index of the row that this thread loads from each tile.
 __device__ __forceinline__ unsigned loaded_row() {
   return threadIdx.x / 4;
 }
-/// The first of the four left rows, and of the four right rows, whose products this thread gets.
+/// Returns the first of the four left rows whose products this thread computes. `first_right` does so for the right
+/// rows.
 __device__ __forceinline__ unsigned first_left() {
   return threadIdx.x % 16 * 4;
 }
@@ -55,8 +58,9 @@ __device__ __forceinline__ void add_outer_product(const float* outer, const floa
   }
 }
 
-/// Adds the product of right row first_right() + i and left row first_left() + j to sums[i][j]. `left` and `right` are
-/// this thread's loaded_row() of each tile, or null for a row of zeros. All threads pass a barrier before any returns.
+/// Adds the dot product of right row first_right() + i and left row first_left() + j to sums[i][j]. `left` and `right`
+/// point to row loaded_row() of each tile, or are null for a row of zeros. All threads pass a barrier before any
+/// returns.
 __device__ __forceinline__ void score_tile(ScoreTile& tile, const float* left, const float* right, std::uint32_t stride,
                                            float (&sums)[4][4]) {
   const unsigned part = threadIdx.x % 4 * 4;

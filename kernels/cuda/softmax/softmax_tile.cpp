@@ -1,4 +1,4 @@
-// A tile of items that moves by the sum of the workers' softmax gradients, all of which stay on the device.
+// Updates a tile of items with the sum of all workers' softmax gradients. All data stays on the device.
 #include "softmax/batch.hpp"
 
 namespace concerto::cuda {

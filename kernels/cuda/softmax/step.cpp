@@ -1,4 +1,4 @@
-// Cuts the rows of a softmax step into batches, and queues the stages of each (batch.hpp).
+// Splits the rows of a softmax step into batches, and queues the stages for each batch (see batch.hpp).
 #include <algorithm>
 #include <bit>
 
@@ -22,7 +22,7 @@ void check_softmax_step(const SoftmaxStep& step, std::span<const RowRange> range
     CONCERTO_CHECK(rows.begin <= rows.end && rows.end <= std::min(ratings.rows, target.rows), "rows outside the table");
 }
 
-/// The inputs that all batches of a step share.
+/// Returns a batch that has only the inputs that all batches of the step share.
 SoftmaxBatch inputs_of(const SoftmaxStep& step) {
   const auto& ratings = buffer_as<RatingsBuffer>(step.ratings);
   const auto& fixed = buffer_as<TableBuffer>(step.fixed);
@@ -44,7 +44,7 @@ SoftmaxBatch inputs_of(const SoftmaxStep& step) {
           .sample_weights = negatives.weights.data()};
 }
 
-/// Gives `batch` the memory for any batch of the plan that has at most `most` segments.
+/// Allocates scratch memory for `batch` that suffices for any batch of the plan with at most `most` segments.
 void reserve_batch(MemoryPool& pool, SoftmaxScratch& scratch, const DeviceRowPlan& plan, std::size_t most,
                    SoftmaxBatch& batch) {
   const std::size_t segments = std::min(most, plan.segments.size());
@@ -62,7 +62,7 @@ void reserve_batch(MemoryPool& pool, SoftmaxScratch& scratch, const DeviceRowPla
   batch.group_sizes = batch.owners + segments;
 }
 
-/// Gives `batch` as many of the plan's rows from `first` on as have at most `most` segments.
+/// Assigns to `batch` as many of the plan's rows, starting at `first`, as fit in `most` segments.
 void choose_rows(const DeviceRowPlan& plan, std::size_t first, std::uint32_t most, SoftmaxBatch& batch) {
   const std::span<const GiantRow> rest = std::span(plan.host_giants).subspan(first);
   batch.first_segment = rest.front().first_segment;

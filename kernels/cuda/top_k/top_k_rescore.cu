@@ -23,14 +23,16 @@ namespace concerto::cuda {
 namespace {
 
 constexpr unsigned kBlock = 128;
-constexpr unsigned kGroup = 8;  ///< lanes that share a candidate
+constexpr unsigned kGroup = 8;  ///< The number of lanes that share a candidate.
 constexpr unsigned kGroups = kBlock / kGroup;
 static_assert(kLeastScreened % kGroups == 0, "all lanes of a warp take part in every shuffle");
 
 constexpr double kSumErrorPerTerm = 0x1p-21;
-/// Covers adding a bias or multiplying by two scales, in both scores, and storing norms as floats.
+/// A relative error margin for adding a bias or multiplying by two scales in both scores, and for storing norms as
+/// floats.
 constexpr double kRelativeSlack = 0x1p-20;
-/// Times sqrt(f), this is added to every norm. It covers inputs and products that underflow or are flushed to zero.
+/// This value times sqrt(f) is added to every norm. It covers inputs and products that underflow or are flushed to
+/// zero.
 constexpr double kUnderflowNorm = 0x1p-62;
 /// Products of norms below this cannot overflow in fp32.
 constexpr double kLargestProduct = 0x1p126;
@@ -60,12 +62,13 @@ __device__ __forceinline__ RowNorms norms_of(const RoundedRows& table, std::uint
   return {sqrt(squares) + underflow, sqrt(errors) + underflow};
 }
 
-/// The bits of non-negative floats are ordered like their values, with NaN above infinity.
+/// Atomically raises `*largest`, the bit pattern of a float, to at least `value`. The bit patterns of non-negative
+/// floats are ordered like their values, with NaN above infinity.
 __device__ __forceinline__ void raise_to(std::uint32_t* largest, double value) {
   atomicMax(largest, __float_as_uint(static_cast<float>(value)) & 0x7fffffffU);
 }
 
-/// One thread per candidate.
+/// Computes the largest norms over all candidates, with one thread per candidate.
 __global__ void find_largest_norms(RoundedRows candidates, RowIndex count, const float* scales, LargestNorms* largest) {
   const std::uint64_t row = std::uint64_t{blockIdx.x} * blockDim.x + threadIdx.x;
   if (row >= count) return;
@@ -81,7 +84,8 @@ __device__ __forceinline__ float exact_score(const RankBatch& a, RowIndex candid
   return score_of<Terms::kShifts>(product, a.shifts == nullptr ? 0.0F : a.shifts[candidate], 1.0F);
 }
 
-/// One block per query, and kGroup lanes per candidate.
+/// Rescores the screened candidates in fp32 and writes the best k. Uses one thread block per query, and `kGroup` lanes
+/// per candidate.
 __global__ void __launch_bounds__(kBlock) rescore_lists(RankBatch a, ScreenedLists screened) {
   auto* entries = reinterpret_cast<std::uint64_t*>(dynamic_shared());
   const std::uint32_t stride = screened.queries.stride;
@@ -123,7 +127,8 @@ __global__ void __launch_bounds__(kBlock) rescore_lists(RankBatch a, ScreenedLis
   }
 }
 
-/// One thread per query. A comparison with NaN is false, so factors that are not finite leave a list unproven.
+/// Sets the first score of a list to NaN if the error bound cannot prove that the list is exact. Uses one thread per
+/// query. Comparisons with NaN are false, so non-finite factors also leave a list unproven.
 __global__ void mark_unproven_lists(RankBatch a, ScreenedLists screened) {
   const std::uint64_t query = std::uint64_t{blockIdx.x} * blockDim.x + threadIdx.x;
   if (query >= a.queries) return;

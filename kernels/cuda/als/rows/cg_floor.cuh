@@ -1,4 +1,4 @@
-// When a row's conjugate gradient has done enough, as compute/backend.hpp says: the same for all its kernels.
+// The stopping rule and parameters that all conjugate gradient kernels share, as specified in compute/backend.hpp.
 #pragma once
 
 #include "concerto/compute/backend.hpp"
@@ -7,13 +7,13 @@
 
 namespace concerto::cuda {
 
-/// What conjugate gradient needs to know besides the systems of the rows.
+/// The inputs of conjugate gradient other than the rows' linear systems.
 struct CgArguments {
   std::uint32_t most_steps = 0;
   float tolerance = 0.0F;
   CgVariant variant;
-  const float* counts = nullptr;   ///< RowTerms::counts
-  const float* inverse = nullptr;  ///< M^-1, or null
+  const float* counts = nullptr;   ///< The number of interactions of each row (`RowTerms::counts`).
+  const float* inverse = nullptr;  ///< The inverse preconditioner M^-1, or null.
   std::uint32_t inverse_stride = 0;
 
   CgArguments() = default;
@@ -30,8 +30,8 @@ struct CgArguments {
   [[nodiscard]] __device__ std::uint32_t steps(RowIndex row) const { return variant.steps(counts[row], most_steps); }
 };
 
-/// No step is made from a residual whose squared norm is at most this. Of the squared norms of the right side and of
-/// the warm start's residual.
+/// Returns the squared residual norm at or below which conjugate gradient stops. `right_norm` and `first_norm` are the
+/// squared norms of the right side and of the initial residual.
 __device__ inline float cg_floor(float right_norm, float first_norm, float tolerance) {
   const float negligible = static_cast<float>(kCgNegligible) * right_norm;
   const float enough = tolerance * tolerance * first_norm;

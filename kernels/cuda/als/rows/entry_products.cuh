@@ -1,8 +1,8 @@
-// A pass of one warp over the entries of a row, which applies their part of the row's system to a vector without
+// A pass of one warp over the interactions of a row. It multiplies a vector by their part of the row's system without
 // forming a Gram matrix.
 //
-// A group of lanes shares an entry, and each lane holds 16 columns of the vector and of the sums in registers. With 64
-// factors, a warp thus reads eight entries at once, and a score takes two shuffles.
+// A group of lanes shares an interaction, and each lane holds 16 columns of the vector and of the sums in registers.
+// With 64 factors, a warp thus reads eight interactions at once, and a score takes two shuffles.
 #pragma once
 
 #include <bit>
@@ -12,21 +12,22 @@
 
 namespace concerto::cuda {
 
-/// The forms of ProductForm, and the plain sum of the entries' rows, which biases need.
+/// What a pass computes: one of the `ProductForm` values, or the unweighted sum of the fixed rows, which biases need.
 enum class Pass : std::uint8_t { kResidual, kProduct, kCurvature, kPlainSum };
 
-/// The shared memory in which a warp adds up the sums of its groups.
+/// The floats of shared memory in which a warp adds up the sums of its lane groups.
 inline constexpr unsigned kPassFloats = 32 * 16;
 
-/// `Width` is a power of two from 32 to 512, and at least the stride of the fixed side.
+/// `Width` must be a power of two from 32 to 512, and at least the stride of the fixed matrix.
 template <unsigned Width, class Element>
 class EntryProducts {
  public:
   __device__ EntryProducts(const SystemArguments& arguments, const WorkItem& item, float* shared)
       : a_(arguments), item_(item), shared_(shared) {}
 
-  /// `vector` has `Width` floats in shared memory, with zero padding. Returns the curvature for kCurvature, and the sum
-  /// of h_k for kPlainSum. Except after kCurvature, total() then has the sums.
+  /// Runs one pass. `vector` must have `Width` floats in shared memory, padded with zeros. Returns the curvature for
+  /// `kCurvature`, and the sum of the right sides h_k for `kPlainSum`. After any pass but `kCurvature`, `total` returns
+  /// the elements of the resulting vector.
   template <Pass kPass>
   __device__ float run(const float* vector) const {
     float own[kParts][kPartColumns];
@@ -115,7 +116,7 @@ class EntryProducts {
     }
   }
 
-  /// Past the end, this is the last entry with weights of zero.
+  /// Returns the k-th interaction. Beyond the end, returns the last interaction with weights of zero.
   template <Pass kPass>
   [[nodiscard]] __device__ Entry entry_at(std::uint32_t k) const {
     const EntryIndex entry = item_.begin + min(k, item_.length - 1);

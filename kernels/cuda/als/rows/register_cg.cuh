@@ -1,8 +1,9 @@
 // Conjugate gradient for one row with its vectors in registers. All sizes are known at compile time, so a product is
 // straight-line code.
 //
-// The row's system has one of two forms. FormedSystem leaves the Gram matrix in the registers in which it was summed.
-// EntrySystem has no Gram matrix, and passes over the entries for each product. light_entries() chooses between them.
+// The row's system has one of two forms. `FormedSystem` keeps the Gram matrix in the registers in which it was summed.
+// `EntrySystem` has no Gram matrix, and passes over the interactions for each product. `light_entries` chooses between
+// them.
 #pragma once
 
 #include "als/rows/accumulate.cuh"
@@ -70,13 +71,13 @@ struct RowVector {
   float at[kOwn] = {};
 };
 
-/// What the entries and the dense part of a system give for the row's present value, in the terms of row_system.cuh.
+/// The initial residual and the sums that conjugate gradient starts from. The symbols are those of row_system.cuh.
 template <class Vector>
 struct FirstSums {
   Vector residual;
-  Vector sum;                 ///< s
-  float residual_sum = 0.0F;  ///< q
-  float right_norm = 0.0F;    ///< Zero if the right side is not known apart from the residual.
+  Vector sum;                 ///< The sum of the fixed rows, s.
+  float residual_sum = 0.0F;  ///< The sum of the right sides, q.
+  float right_norm = 0.0F;    ///< The squared norm of the right side, or 0 if only the residual was computed.
 };
 
 template <unsigned Width, class Element>
@@ -85,7 +86,8 @@ class FormedSystem {
   using Shape = TileShape<Width, Element>;
   using Vector = RowVector<Width, Shape::kWarps>;
 
-  /// Adds the dense part to `sums`. store_vectors() must have filled `view`, whose matrix serves as scratch.
+  /// Adds the dense term base * Y^T Y to `sums`. `store_vectors` must have filled `view`, whose matrix is used as
+  /// scratch space.
   __device__ FormedSystem(const SystemArguments& a, Accumulators<Shape>& sums, const RowSystemView& view)
       : sums_(sums), view_(view), width_(a.width) {
     if (a.dense_part != nullptr) add_dense_part(a);  // Otherwise the ratings are explicit, and the scale is 1.
@@ -103,7 +105,8 @@ class FormedSystem {
   }
 
   // NOLINTBEGIN(bugprone-implicit-widening-of-multiplication-result): shared memory has 32-bit addresses
-  /// Each square of the lower triangle serves its rows and, transposed, its columns.
+  /// Multiplies `p` by the matrix. Only the 32 x 32 squares of the lower triangle are stored, so each square is applied
+  /// both as it is and transposed.
   [[nodiscard]] __device__ Vector product(const float* p) const {
     for_each_square([&](unsigned slot, unsigned number, Square square) {
       float of_rows[4] = {};
@@ -111,7 +114,7 @@ class FormedSystem {
       for_each_pair(slot, square, [&](unsigned r, unsigned c, float first, float second) {
         const float2 pair = *reinterpret_cast<const float2*>(p + square.column * 32 + 2 * t() + 8 * c);
         of_rows[r] = of_rows[r] + first * pair.x + second * pair.y;
-        // A block on the diagonal has both of its triangles.
+        // A 16 x 16 block on the diagonal holds both triangles, so it is not applied transposed.
         if (kKnowsSquares && square.row == square.column && r / 2 == c / 2) return;
         const float value = (p + square.row * 32 + g())[8 * r];
         of_columns[c] = {of_columns[c].x + first * value, of_columns[c].y + second * value};
@@ -141,10 +144,11 @@ class FormedSystem {
   // NOLINTEND(bugprone-implicit-widening-of-multiplication-result)
 
  private:
-  /// A square has four terms for each of its rows, and eight for each column. This pitch has no bank conflicts.
+  /// The row pitch of a square's partial sums: four per row of the square and eight per column. This pitch has no bank
+  /// conflicts.
   static constexpr unsigned kTerms = 12;
   static_assert(Shape::kSquares * 32 * kTerms <= packed_floats(Width));
-  /// A single warp knows at compile time which of its squares lie on the diagonal.
+  /// True if it is known at compile time which squares lie on the diagonal, which is the case for a single warp.
   static constexpr bool kKnowsSquares = Shape::kWarps == 1;
 
   __device__ static unsigned g() {
@@ -171,7 +175,7 @@ class FormedSystem {
   __device__ __forceinline__ void for_each_pair(unsigned slot, Square square, const Visit& visit) const {
 #pragma unroll
     for (unsigned block = 0; block < 4; ++block) {
-      if (kKnowsSquares && block == 1 && square.row == square.column) continue;  // It lies above the diagonal.
+      if (kKnowsSquares && block == 1 && square.row == square.column) continue;  // This block is above the diagonal.
 #pragma unroll
       for (unsigned k = 0; k < 4; ++k) {
         float* const pair = sums_.squares[slot][block / 2][block % 2][k / 2] + k % 2 * 2;
@@ -191,7 +195,7 @@ class FormedSystem {
     });
   }
 
-  /// Makes each square on the diagonal add up with its transpose, so that products can treat all squares alike.
+  /// Rewrites each diagonal square S so that S + S^T equals the original. `product` can then treat all squares alike.
   __device__ void halve_diagonal() const {
     for_each_square([&](unsigned slot, unsigned, Square square) {
       if (square.row != square.column) return;
@@ -233,7 +237,7 @@ class EntrySystem {
     entries_.template run<Pass::kProduct>(p);
     return totals().add(1.0F, dense(p));
   }
-  /// Multiplies by the dense part or the preconditioner.
+  /// Multiplies `p` by the dense term or the preconditioner. In the eigenbasis, `matrix` is only the diagonal.
   [[nodiscard]] __device__ Vector times(const float* matrix, const float* p) const {
     if (std::is_same_v<Element, float> && a_.is_turned)
       return Vector::of([&](unsigned column) { return matrix[column] * p[column]; });
@@ -252,7 +256,8 @@ class EntrySystem {
   EntryProducts<kPadded, Element> entries_;
 };
 
-/// Takes the row's steps and writes it. `shared` has room for a vector, and `scratch` is that of block_sum().
+/// Runs conjugate gradient for a row and writes the result. `shared` must have room for one vector, and `scratch` is
+/// passed to `block_sum`.
 template <class System>
 __device__ __forceinline__ void solve_in_registers(const SystemArguments& a, RowIndex row, const System& system,
                                                    float* shared, float* scratch) {

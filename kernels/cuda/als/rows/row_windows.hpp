@@ -1,8 +1,9 @@
-// The rows that go into one dense product, so that a row's result does not depend on which others a step has.
+// Fixed row ranges ("windows") for dense products, which make a row's result independent of the other rows in a step.
 //
-// cuBLAS chooses its kernel, and with it the order of each sum, by the shape of a product, and need not treat all rows
-// of one alike. So a table is cut into windows by its own size alone, and a product is always that of a whole window,
-// each row at its place. What comes out for rows that were not asked for is not read.
+// cuBLAS chooses its kernel, and thus the order of summation, by the shape of a product, and may treat rows differently
+// depending on their position. A factor matrix is therefore divided into windows that depend only on its size. Every
+// product covers a whole window, with each row at a fixed position. Results for rows that were not requested are
+// ignored.
 #pragma once
 
 #include <algorithm>
@@ -13,14 +14,14 @@ namespace concerto::cuda {
 
 struct RowWindows {
   RowIndex table_rows = 0;
-  RowIndex window_rows = 1;  ///< of all but the last
+  RowIndex window_rows = 1;  ///< The size of every window except the last.
 
-  /// The window in which a row of the table lies.
+  /// Returns the window that contains `row`.
   [[nodiscard]] constexpr RowRange of(RowIndex row) const noexcept {
     const RowIndex begin = row - row % window_rows;
     return {begin, begin + std::min(window_rows, table_rows - begin)};
   }
-  /// All windows in which `rows` lie, which are not none.
+  /// Returns the union of the windows that overlap `rows`, which must not be empty.
   [[nodiscard]] constexpr RowRange around(RowRange rows) const noexcept {
     return {of(rows.begin).begin, of(rows.end - 1).end};
   }

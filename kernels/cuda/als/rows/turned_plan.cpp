@@ -1,4 +1,4 @@
-// Whether a sweep uses the eigenbasis, and how much memory it then takes (turned_rows.hpp).
+// Decides whether a sweep uses the eigenbasis, and predicts the memory that it then needs (see turned_rows.hpp).
 #include <algorithm>
 #include <bit>
 
@@ -16,12 +16,14 @@ RowIndex turned_batch_rows(RowIndex rows, std::size_t stride) noexcept {
 std::uint64_t turning_bytes(const SweepShape& sweep) noexcept {
   const std::size_t row_bytes = sweep.stride * sizeof(float);
   const std::size_t batch_bytes = turned_batch_rows(sweep.moved.all_rows, sweep.stride) * row_bytes;
-  // A fourth batch covers the basis and the terms of the rows, and a fifth the widened fixed rows.
+  // The solver uses three batch buffers. A fourth covers the basis and the per-row terms, and a fifth holds fixed rows
+  // converted to fp32.
   return MemoryPool::rounded(sweep.fixed_rows * row_bytes) + MemoryPool::rounded(4 * batch_bytes) +
          MemoryPool::rounded(turned_batch_rows(sweep.fixed_rows, sweep.stride) * row_bytes);
 }
 
-/// The rates are from data sheets, in cycles of one multiprocessor. They have not been measured on a GPU.
+/// The rates in this cost model are per cycle of one multiprocessor. They come from data sheets, and have not been
+/// measured on a GPU.
 bool pays_to_turn(const DeviceFacts& facts, const SweepShape& sweep) noexcept {
   constexpr double kCyclesPerSecond = 1.5e9;
   constexpr double kSecondLevelBytes = 24.0;
@@ -29,7 +31,7 @@ bool pays_to_turn(const DeviceFacts& facts, const SweepShape& sweep) noexcept {
   constexpr double kBatchSeconds = 12e-6;  // The device idles between the five launches of a batch.
   constexpr double kWaitSeconds = 100e-6;
   constexpr double kHostFlopsPerSecond = 1e10;
-  constexpr double kWorkers = 8.0;  // So many may share the gain, while each of them repeats the preparation.
+  constexpr double kWorkers = 8.0;  // Assume that this many workers share the gain, while each repeats the preparation.
   const auto width = static_cast<double>(sweep.stride);
   const double row_bytes = width * sizeof(float);
   const double matrix_bytes = width * row_bytes;
@@ -42,7 +44,8 @@ bool pays_to_turn(const DeviceFacts& facts, const SweepShape& sweep) noexcept {
   const double batch_rate = are_batches_near ? kSecondLevelBytes : kMemoryBytes;
 
   const double saved = std::min(sweep.products, SweepShape().products) * matrix_bytes / matrix_rate;
-  // A row crosses the batches eight times, and with bf16 the rows that it gathers become twice as large.
+  // Each row is read from or written to a batch buffer eight times. With bf16, the fixed rows that it reads also double
+  // in size, because the rotated copy is in fp32.
   const double more_rows = 8 + (facts.major < 8 ? 0 : sweep.moved.mean_length / 2);
   const double spent = 2 * rotation + more_rows * row_bytes / batch_rate;
   const double cycles_per_second = kCyclesPerSecond * facts.multiprocessors;

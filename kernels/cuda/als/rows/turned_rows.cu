@@ -1,4 +1,4 @@
-// See turned_rows.hpp.
+// Implements conjugate gradient for short rows in the eigenbasis of Y^T Y (see turned_rows.hpp).
 #include <algorithm>
 #include <cmath>
 #include <numeric>
@@ -21,18 +21,18 @@ __global__ void widen_values(const std::uint16_t* from, unsigned count, float* t
   if (at < count) to[at] = bf16_value(from[at]);
 }
 
-/// The rows of a batch. `items`, `penalties` and `counts` are indexed by the place in the batch.
+/// A batch of rows to solve. `items`, `penalties` and `counts` are indexed by position in the batch.
 struct TurnedBatch {
-  const WorkItem* listed = nullptr;  ///< with their numbers in the table
+  const WorkItem* listed = nullptr;  ///< The batch's work items, with row indices that refer to the factor matrix.
   unsigned count = 0;
   unsigned stride = 0;
-  float* rows = nullptr;  ///< in the model's basis
+  float* rows = nullptr;  ///< The rows' factors in the model's basis.
   WorkItem* items = nullptr;
   float* penalties = nullptr;
   float* counts = nullptr;
 };
 
-/// Fills a batch from a table. Here and in store_batch, a thread takes four values.
+/// Fills a batch from a factor matrix. Each thread copies four values, as in `store_batch`.
 __global__ void gather_batch(const TurnedBatch batch, const float* table, const float* penalties, const float* counts) {
   const unsigned at = 4 * (blockIdx.x * blockDim.x + threadIdx.x);
   const unsigned k = at / batch.stride;
@@ -95,7 +95,7 @@ void CudaBackend::turn_fixed_side(const SolveStep& step) {
   }
   gram.inverted_weight = step.variant.gram_weight;
 
-  // The turned rows stay in fp32, because rounding them again would make them disagree with the Gram matrix.
+  // The rotated rows stay in fp32, because rounding them again would make them inconsistent with the Gram matrix.
   turned.rows = DeviceArray<float>(pool_, fixed.master.size(), "rows in the eigenbasis");
   for (RowRange rows; rows.end < fixed.shape.rows;) {
     rows = windows.of(rows.end);
