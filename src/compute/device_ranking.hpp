@@ -8,33 +8,33 @@
 
 namespace concerto {
 
-/// A user's value is a sum over the hits of the list, divided by the user's divisor. A hit adds its count, divided by
-/// the divisor of its place.
+/// Defines a ranking metric. Each hit in a user's list contributes a count (see `Count`) divided by the divisor of its
+/// position. The user's value is the sum of these contributions, divided by the user's divisor.
 struct ListMetric {
   enum class Count : std::uint8_t { kOne, kHitsSoFar, kFirstOnly };
 
   Count count = Count::kOne;
-  std::vector<double> place_divisors;  ///< One for each place that the metric looks at.
+  std::vector<double> place_divisors;  ///< One divisor for each list position up to the metric's cutoff.
   std::vector<double> user_divisors;
 };
 
-/// All of this is in host memory.
+/// The users to rank items for and the metrics to compute, in host memory.
 struct RankingTask {
   std::vector<RowIndex> users;
-  std::uint32_t length = 0;  ///< of the lists; at most the number of items
+  std::uint32_t length = 0;  ///< The length of the lists. At most the number of items.
   std::vector<ListMetric> metrics;
 };
 
 struct ListTotals {
-  std::array<double, 2> sums{};  ///< of the values and of their squares
-  std::vector<bool> seen{};      ///< Whether each item is in a list. Only coverage has this, instead of sums.
+  std::array<double, 2> sums{};  ///< The sum of the users' values, and the sum of their squares.
+  std::vector<bool> seen{};      ///< Whether each item is in some list. Only coverage uses this, instead of `sums`.
 };
 
 class DeviceRanking {
  public:
   virtual ~DeviceRanking() = default;
-  /// Ranks for the users at these `positions` of the task, without the entries of `exclude` unless that is null.
-  /// Device::finish() adds the results to the `totals` of each metric.
+  /// Ranks items for the users at `positions` in `RankingTask::users`, leaving out the interactions in `exclude` unless
+  /// it is null. `Device::finish` adds the results to `totals`, which has one element per metric.
   virtual void measure(const Buffer& users, const Buffer& items, const Buffer* exclude, RowRange positions,
                        std::span<ListTotals* const> totals) = 0;
 };

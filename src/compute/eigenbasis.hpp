@@ -1,4 +1,4 @@
-// The eigenvectors of a Gram matrix. The cpu backend computes them, also for a GPU.
+// The eigendecomposition of a Gram matrix. It is computed on the CPU, even for the GPU backend.
 #pragma once
 
 #include <cstddef>
@@ -11,8 +11,8 @@ struct Eigenbasis {
   std::vector<float> vectors;  ///< Each row is an eigenvector.
 };
 
-/// `matrix` is symmetric, and has `width` rows of `width` floats. It and the result are zero beyond the `rank`. One
-/// thread does about 9 rank^3 flops.
+/// Returns the eigenvalues and eigenvectors of a symmetric `width` x `width` matrix. The input and the result are zero
+/// beyond `rank`. Takes about 9 rank^3 flops on one thread.
 [[nodiscard]] Eigenbasis eigenbasis_of(const float* matrix, std::size_t rank, std::size_t width);
 
 }  // namespace concerto::cpu

@@ -10,8 +10,8 @@
 
 namespace concerto {
 
-/// Turns Y^T Y, of rank x rank values, into M^-1 by Gauss-Jordan elimination. M is positive definite, so no rows are
-/// exchanged. The result is empty if the variant has no preconditioner.
+/// Returns M^-1 for the `rank` x `rank` Gram matrix Y^T Y in `matrix`, or an empty vector if the variant has no
+/// preconditioner. Uses Gauss-Jordan elimination without pivoting, because M is positive definite.
 template <class Real>
 [[nodiscard]] std::vector<Real> inverse_preconditioner(std::vector<Real> matrix, std::size_t rank,
                                                        const CgVariant& variant) {
@@ -35,7 +35,8 @@ template <class Real>
   return matrix;
 }
 
-/// Returns the symmetric matrix whose upper triangle is given row by row, or nothing if that is empty.
+/// Returns the full symmetric matrix for an upper triangle that is packed row by row. The result is empty if `upper` is
+/// empty.
 template <class Real>
 [[nodiscard]] std::vector<Real> unpack_symmetric(std::span<const float> upper, std::size_t rank) {
   std::vector<Real> matrix(upper.empty() ? 0 : rank * rank);

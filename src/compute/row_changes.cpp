@@ -1,4 +1,5 @@
-// An encoded row consists of the upper 16 bits of its step, the multiples, and the values that travel exactly.
+// Implements the delta encoding of rows (see row_changes.hpp). An encoded row consists of the upper 16 bits of its
+// step, the 8-bit multiples, and the unquantized values.
 #include "compute/row_changes.hpp"
 
 #include <algorithm>
@@ -18,7 +19,8 @@ float widen_step(std::uint16_t step) {
   return std::bit_cast<float>(std::uint32_t{step} << 16U);
 }
 
-/// Rounds up, so that no multiple exceeds 127. Comparing bit patterns lets the loop vectorize, and finds NaN too.
+/// Returns the upper 16 bits of a row's quantization step, rounded up so that no multiple exceeds 127. Comparing bit
+/// patterns lets the loop vectorize, and also detects NaN.
 std::uint16_t step_between(const float* before, const float* after, std::size_t count) {
   constexpr std::uint16_t kNotANumber = 0x7FC0;
   constexpr float kSmallestStep = 0x1p-100F;
@@ -74,7 +76,7 @@ void RowChanges::apply(std::span<const std::byte> changes, std::span<float> rows
   }
 }
 
-/// The sums are by column, so that the loop vectorizes.
+/// Accumulates one sum per column, so that the loop vectorizes.
 std::pair<double, double> distance_and_norm(std::span<const float> before, std::span<const float> after,
                                             std::size_t values, std::size_t floats) {
   std::vector<float> distances(values);

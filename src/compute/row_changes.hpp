@@ -1,8 +1,8 @@
-// Encodes how rows have changed in 8 bits per value, for a receiver that has the rows as they were.
+// Delta-encodes rows in 8 bits per value, for a receiver that has their previous version.
 //
 // The change of a value is a signed 8-bit multiple of the row's step, which is about 1/127 of the row's largest change.
 // The sender keeps the rounded rows, so its next change starts from what all receivers have, and errors do not add up.
-// A step has 8 significant bits, so its multiples are exact, and every processor decodes the same bits.
+// A step has 8 significant bits, so its multiples are exact, and decoding is bit-identical on every processor.
 #pragma once
 
 #include <cstddef>
@@ -14,10 +14,11 @@
 
 namespace concerto {
 
-/// Works on whole rows without padding in host memory: the factors, and then the bias if there is one.
+/// Encodes and decodes the changes of unpadded rows in host memory. A row consists of the factors, followed by the bias
+/// if there is one.
 class RowChanges {
  public:
-  /// A bias and the last column of a softmax model have scales of their own, so they travel exactly.
+  /// Biases and the last column of a softmax model differ in scale from the other values, so they are sent unquantized.
   RowChanges(std::uint32_t rank, const Objective& objective, bool is_nonnegative)
       : floats_(rank + (objective.biases ? 1U : 0U)),
         rounded_(objective.is_softmax() ? rank - 1 : rank),
@@ -27,7 +28,8 @@ class RowChanges {
     return sizeof(std::uint16_t) + rounded_ + (floats_ - rounded_) * sizeof(float);
   }
 
-  /// Writes row_bytes() for each row. The sender must then replace `after` by what apply() makes of `before`.
+  /// Writes `row_bytes()` bytes per row to `changes`. The sender must then replace `after` by the result of applying
+  /// the changes to `before`.
   void encode(std::span<const float> before, std::span<const float> after, std::span<std::byte> changes) const;
   /// Adds the changes to the rows. A row whose change was not finite becomes NaN.
   void apply(std::span<const std::byte> changes, std::span<float> rows) const;
@@ -38,7 +40,8 @@ class RowChanges {
   bool is_nonnegative_;
 };
 
-/// Returns the Frobenius norms of the change and of `after`, over the first `values` of each row's `floats`.
+/// Returns the Frobenius norms of `after` - `before` and of `after`. Rows have `floats` elements, of which only the
+/// first `values` count.
 [[nodiscard]] std::pair<double, double> distance_and_norm(std::span<const float> before, std::span<const float> after,
                                                           std::size_t values, std::size_t floats);
 

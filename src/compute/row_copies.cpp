@@ -1,4 +1,4 @@
-// See row_copies.hpp.
+// Implements the copying of selected rows and columns (see row_copies.hpp).
 #include "compute/row_copies.hpp"
 
 #include <algorithm>

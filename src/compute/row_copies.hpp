@@ -13,18 +13,20 @@ namespace concerto {
 
 /// Copies a row's factors, and its bias if `to` has biases.
 void copy_factors(const FactorTable& from, RowIndex row, FactorTable& to, RowIndex place);
-/// Copies rows into a table of their own. kNoRow gives a row of zeros.
+/// Returns a new matrix with the given rows. An index of `kNoRow` gives a row of zeros.
 [[nodiscard]] FactorTable gather_factors(const FactorTable& from, std::span<const RowIndex> rows);
 [[nodiscard]] std::unique_ptr<Buffer> upload_table(const FactorTable& table, Backend& backend);
-/// A GPU reads these two in fp32 whatever its setting, so that fold-in gives the same users everywhere.
+/// These two create a matrix that a GPU reads in fp32 even if it is set to use bf16, so that fold-in gives the same
+/// results on every backend.
 [[nodiscard]] std::unique_ptr<Buffer> create_fp32_table(const TableShape& shape, Backend& backend);
 [[nodiscard]] std::unique_ptr<Buffer> upload_fp32_table(const FactorTable& table, Backend& backend);
 
-/// Appends a row of `from` to `to`. A row that lies beyond `from`, such as kNoRow, is empty.
+/// Appends a row of `from` to `to`. An index that is out of range, such as `kNoRow`, appends an empty row.
 void append_row(const CompressedRows& from, RowIndex row, CompressedMatrix& to);
 [[nodiscard]] CompressedMatrix gather_rows(const CompressedRows& from, std::span<const RowIndex> rows);
 
-/// Moves each entry to the column `column_of(row, column)`, or drops it if that is kNoRow. The columns ascend again.
+/// Returns a copy in which each nonzero has moved to the column `column_of(row, column)`, or is dropped if that is
+/// `kNoRow`. Each row of the result is sorted by column.
 template <class ColumnOf>
 CompressedMatrix select_entries(const CompressedRows& from, RowIndex columns, ColumnOf column_of) {
   CompressedMatrix to{from.rows, columns, {0}, {}, {}};
@@ -46,12 +48,13 @@ CompressedMatrix select_entries(const CompressedRows& from, RowIndex columns, Co
   return to;
 }
 
-/// The same with the new place of each column.
+/// Returns a copy in which column c has moved to column places[c], or is dropped if that is `kNoRow`.
 [[nodiscard]] CompressedMatrix select_columns(const CompressedRows& from, std::span<const RowIndex> places,
                                               RowIndex columns);
-/// Returns the row in `to` of each id of `from`, or kNoRow.
+/// Returns, for each row of `from`, the row of `to` that has the same ID, or `kNoRow` if there is none.
 [[nodiscard]] std::vector<RowIndex> rows_of_ids(const IdMap& from, const IdMap& to);
-/// Returns the ascending columns that occur in the matrices, and replaces each column by its place among them.
+/// Returns the sorted list of the columns that occur in the matrices, and replaces each column index by its position in
+/// that list.
 [[nodiscard]] std::vector<RowIndex> compact_columns(std::initializer_list<CompressedMatrix*> matrices);
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// Dense matrices of items by items, for baselines; by the cpu backend.
+// Operations on dense item-by-item matrices for the baseline models. The CPU backend implements them.
 #pragma once
 
 #include <cstddef>
@@ -8,9 +8,11 @@
 
 namespace concerto {
 
-/// Puts the inverse of a symmetric positive definite matrix of `size` rows in its place; all of it is written, the
-/// lower half of rows is read. In fp32, size^3 flops, two panels of 128 columns beside it. The same whatever the number
-/// of threads. False where it is not positive definite; the matrix is then lost.
+/// Inverts a symmetric positive definite `size` x `size` matrix in place. Reads the lower triangle and writes the whole
+/// matrix. Returns false if the matrix is not positive definite, in which case its contents are destroyed.
+///
+/// Takes size^3 flops in fp32, and scratch memory for two panels of 128 columns. The result does not depend on the
+/// number of threads.
 [[nodiscard]] bool invert_positive_definite(std::span<float> matrix, std::size_t size, ThreadPool& pool);
 
 }  // namespace concerto

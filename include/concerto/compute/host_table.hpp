@@ -1,4 +1,4 @@
-// A backend's table that lies in host memory, so that its caller needs no copy of it.
+// A backend's factor matrix in host memory, which the caller can access without a copy.
 #pragma once
 
 #include <cstdint>
@@ -9,14 +9,15 @@
 
 namespace concerto {
 
-/// What create_table() may return. Rows that no operation under way uses may be read and written in place.
+/// The buffer that `Backend::create_table` may return. Rows may be read and written in place while no running operation
+/// uses them.
 struct HostTable final : Buffer {
   explicit HostTable(const TableShape& shape) : factors(shape), accumulators(shape.rows, 1.0F) {}
   [[nodiscard]] std::uint64_t bytes() const noexcept override {
     return FactorTable::bytes(factors.shape()) + accumulators.size() * sizeof(float);
   }
   FactorTable factors;
-  AlignedVector<float> accumulators;  ///< AdaGrad's, one a row (see SgdStep)
+  AlignedVector<float> accumulators;  ///< The AdaGrad accumulator of each row (see `SgdStep`).
 };
 
 }  // namespace concerto

@@ -1,5 +1,5 @@
-// Rankings by the cpu backend without a Buffer: of an array where it lies, and of a table that is ranked again and
-// again. Lists and scores are those of its Backend::top_k, to the bit.
+// Top-k ranking on the CPU without a `Buffer`: either directly on the caller's array, or with an index for a factor
+// matrix that is queried repeatedly. Exact searches are bit-identical to `Backend::top_k` of the CPU backend.
 #pragma once
 
 #include <cstddef>
@@ -12,54 +12,59 @@
 
 namespace concerto {
 
-/// A ranking of candidates that stay in the caller's array. The lists are those of a RankingIndex.
+/// The arguments for ranking candidates in the caller's array without copying them. The results equal those of a
+/// `RankingIndex`.
 struct ArrayRanking {
-  std::span<const float> candidates;        ///< rows of the queries' rank, without padding or alignment
-  std::span<const std::uint8_t> is_listed;  ///< as in RankingIndex::Candidates
-  const CompressedRows* exclude = nullptr;  ///< as in TopKQuery, like the rest
+  /// Consecutive rows with the queries' number of factors. Needs no padding or alignment.
+  std::span<const float> candidates;
+  std::span<const std::uint8_t> is_listed;  ///< See `RankingIndex::Candidates::is_listed`.
+  const CompressedRows* exclude = nullptr;  ///< `exclude`, `k` and `cosine` are as in `TopKQuery`.
   std::uint32_t k = 10;
   bool cosine = false;
 };
 
-/// Fewer multiplications are done sooner than another thread wakes up.
+/// The minimum number of multiplications that justifies another thread. Less work is done sooner than a thread wakes
+/// up.
 inline constexpr std::size_t kProductsOfThread = 400'000;
 
-/// Ranks for all rows of `queries`.
+/// Returns the top k candidates for each row of `queries`.
 [[nodiscard]] TopKResult rank_array(const FactorTable& queries, const ArrayRanking& array, ThreadPool& pool);
 
 class RankingIndex {
  public:
-  /// What is referred to outlives the index.
+  /// The candidates to index. The referenced data must outlive the index.
   struct Candidates {
     const FactorTable* table = nullptr;
-    std::span<const RowIndex> tie_order;      ///< as in TopKQuery, like `cosine`
-    std::span<const std::uint8_t> is_listed;  ///< by row: 0 keeps it out of all lists; empty: all are
+    std::span<const RowIndex> tie_order;  ///< `tie_order` and `cosine` are as in `TopKQuery`.
+    /// One flag per row. A 0 excludes the row from all results. If empty, all rows are allowed.
+    std::span<const std::uint8_t> is_listed;
     bool cosine = false;
-    /// With a pool and without `cosine`, the candidates are divided into so many clusters for approximate search.
+    /// The number of clusters for approximate search. Ignored if `cosine` is set or the index is built without a pool.
     RowIndex clusters = 0;
   };
-  /// No two cosines differ by this much.
+  /// The `Search::margin` that gives exact results, because no two cosines differ by this much.
   static constexpr float kExact = 2.01F;
   struct Search {
     const CompressedRows* exclude = nullptr;
     std::uint32_t k = 10;
-    std::span<const std::uint8_t> is_listed{};  ///< Unless it is empty, it replaces that of the candidates.
-    /// A cluster is skipped unless its center could enter the list with a cosine to the query that is higher by this
-    /// much.
+    std::span<const std::uint8_t> is_listed{};  ///< If not empty, overrides `Candidates::is_listed`.
+    /// Trades speed for recall. A cluster is skipped if its members could not enter the list even with a cosine to the
+    /// query that exceeds the center's cosine by this margin.
     float margin = kExact;
-    ThreadPool* pool = nullptr;  ///< Without it, the calling thread does the work.
+    ThreadPool* pool = nullptr;  ///< If null, the calling thread does all the work.
   };
 
-  /// With a pool it keeps a copy in bytes, a quarter of the table, by which most candidates need not be scored. Making
-  /// that takes as long as some thirty queries without it.
+  /// Builds the index. With a `pool`, it keeps an 8-bit copy of the matrix (a quarter of its size), which rules out
+  /// most candidates without scoring them. Building that copy takes about as long as thirty queries without it.
   RankingIndex(const Candidates& candidates, ThreadPool* pool);
   ~RankingIndex();
   RankingIndex(const RankingIndex&) = delete;
   RankingIndex& operator=(const RankingIndex&) = delete;
 
-  /// For all rows of `queries`, on the calling thread; from several at once. `exclude` may be null.
+  /// Returns the top `k` candidates for each row of `queries`, computed on the calling thread. Several threads may call
+  /// this concurrently. `exclude` may be null.
   [[nodiscard]] TopKResult top_k(const FactorTable& queries, const CompressedRows* exclude, std::uint32_t k) const;
-  /// The same with more options.
+  /// Returns the top candidates for each row of `queries`, with the options in `how`.
   [[nodiscard]] TopKResult search(const FactorTable& queries, const Search& how) const;
 
  private:
