@@ -1,4 +1,4 @@
-// How a training takes up the epochs of an asynchronous one, and the best of them (see adopted_course.hpp).
+// Lets `Training` take over the epoch history and the best epoch of an asynchronous run (see adopted_course.hpp).
 #include "concerto/train/adopted_course.hpp"
 
 #include <algorithm>
@@ -42,7 +42,7 @@ EpochFactors take_best(TrainingState& state) {
   return best;
 }
 
-/// The host's tables stay those of the last epoch, and so do the backend's.
+/// Makes the adopted best epoch the kept epoch. The matrices on the host and in the backend still hold the last epoch.
 void Training::keep_adopted_best(AdoptedCourse& adopted) {
   kept_ = {};
   kept_.epoch = adopted.best_epoch;
@@ -88,7 +88,7 @@ bool Training::take_adopted_course(std::uint32_t epoch) {
   stopped_early_ = adopted.stopped_early;
   was_stopped_ = !stopped_early_;
   phase_ = Phase::kOver;
-  run_.users.is_finite = run_.items.is_finite = true;  // the best epoch was
+  run_.users.is_finite = run_.items.is_finite = true;  // The factors of the best epoch were finite.
   if (was_stopped_ || measures_.is_state_wanted()) show_state();
   return false;
 }

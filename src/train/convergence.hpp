@@ -13,9 +13,10 @@
 
 namespace concerto {
 
-/// Returns the first epoch that lowered the loss by less than `tolerance` times its value, and by no more than the
-/// epoch before it. The second condition waits out the plateau on which small random factors begin. Only the last
-/// two epochs are candidates: if training went on for longer, the loss had only paused with one of the workers.
+/// Returns the first epoch that changed the loss by less than `tolerance` times its value, and by no more than the
+/// epoch before it. The second condition avoids stopping on the plateau on which small random factors begin. Only the
+/// last two epochs are candidates. If training continued beyond such an epoch, the loss had only stalled because a
+/// worker had.
 [[nodiscard]] inline std::optional<std::uint32_t> converged_epoch(std::span<const EpochRecord> epochs,
                                                                   double tolerance) {
   for (std::size_t k = std::max<std::size_t>(epochs.size(), 5) - 2; k < epochs.size() && tolerance > 0.0; ++k) {
@@ -23,15 +24,15 @@ namespace concerto {
     const std::optional<double> second = epochs[k - 1].loss;
     const std::optional<double> third = epochs[k].loss;
     if (!first || !second || !third) continue;
-    // The loss can rise when a job has lost a worker, which is no sign of convergence.
+    // The loss can rise when a job has lost a worker, and a large rise must not count as convergence.
     const double change = std::fabs(*second - *third);
     if (change < tolerance * *third && change <= std::fabs(*first - *second)) return epochs[k].epoch;
   }
   return std::nullopt;
 }
 
-/// Applies the rule to a job that misses deadlines. Its losses are uneven and arrive about an epoch late, so this
-/// predicts the next change from the changes over two epochs, and leaves a margin.
+/// Applies the convergence rule to a job whose workers miss deadlines. Such a job's losses are noisy and arrive about
+/// an epoch late, so this predicts the next change from the changes over two epochs, with a safety margin.
 [[nodiscard]] inline bool is_about_to_converge(std::span<const EpochRecord, 4> epochs, double tolerance) {
   constexpr double kFastestDecay = 0.4;
   constexpr double kMargin = 0.45;
@@ -45,8 +46,8 @@ namespace concerto {
   return recent * decay * decay / (1.0 + decay) < kMargin * tolerance;
 }
 
-/// Removes the losses that look like convergence from the history of a job with deadlines that has not converged, so
-/// that a resumed run does not stop because a worker once stood still.
+/// Erases the losses that look like convergence from the history of a job with deadlines that has not converged. A
+/// resumed run then does not stop merely because a worker once stalled.
 inline void drop_false_convergence(std::span<EpochRecord> epochs, double tolerance) {
   while (const auto epoch = converged_epoch(epochs, tolerance))
     std::ranges::find(epochs, *epoch, &EpochRecord::epoch)->loss.reset();

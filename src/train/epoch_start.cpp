@@ -1,4 +1,4 @@
-// See epoch_start.hpp.
+// Implements the GPU copy of the factors at the start of an epoch (see epoch_start.hpp).
 #include "train/epoch_start.hpp"
 
 #include <algorithm>

@@ -1,8 +1,9 @@
-// The factors with which a worker on a GPU began an epoch, in a copy on the GPU.
+// A copy, in GPU memory, of the factors with which a worker began an epoch.
 //
-// Kernels and collectives are queued before their inputs have arrived. After a lost worker, everything that the epoch
-// wrote may therefore be wrong, and the worker returns to this copy. Partitioned users are not copied, because they can
-// be solved again or have replicas. The copy also lets the host read a checkpoint while the GPU trains the next epoch.
+// Kernels and collectives are queued before their inputs have arrived. After a worker is lost, everything that the
+// epoch wrote may therefore be wrong, and the surviving worker rolls back to this copy. Partitioned users are not
+// copied, because they can be solved again or have replicas. The copy also lets the host read a checkpoint while the
+// GPU trains the next epoch.
 #pragma once
 
 #include <array>
@@ -18,14 +19,16 @@ namespace concerto {
 
 class EpochStart {
  public:
-  /// The run has a device, and outlives this.
+  /// Copies the current factors. `run` must have a device, and must outlive this object.
   explicit EpochStart(TrainingRun& run);
-  /// Whether the device has room for one, beside all that an epoch needs.
+  /// Returns true if the device has room for the copy, in addition to everything that an epoch needs.
   [[nodiscard]] static bool fits(const TrainingRun& run);
 
-  /// Returns the tables and their clocks to the start. Partitioned users that were changed belong to no epoch.
+  /// Restores the factor matrices and their block clocks to the start of the epoch. Blocks of partitioned users that
+  /// have changed cannot be restored, and get `kNoClock`.
   void roll_back();
-  /// The table as it was, with its rates. The side is not partitioned. It does not wait for the work of the epoch.
+  /// Downloads the saved factors and rates of `side`, which must not be partitioned. Does not wait for the work of the
+  /// current epoch.
   [[nodiscard]] TableState read(Side side) const;
   [[nodiscard]] const std::vector<std::uint32_t>& clocks(Side side) const { return of(side).clocks; }
   [[nodiscard]] const std::vector<std::uint32_t>& kept_clocks(Side side) const { return of(side).kept_clocks; }

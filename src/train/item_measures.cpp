@@ -1,4 +1,5 @@
-// See item_measures.hpp. In this file, users and items are those of the model.
+// Implements the metrics for partitioned items (see item_measures.hpp). In this file, "users" and "items" mean those of
+// the model, so `run.users` holds the items.
 #include "train/item_measures.hpp"
 
 #include <algorithm>
@@ -13,7 +14,8 @@
 namespace concerto {
 namespace {
 
-/// The entries of unknown items go to the first worker.
+/// Returns the held-out interactions of `items`, transposed. Interactions with unknown items are assigned to the first
+/// worker.
 HeldOut entries_of_items(const SharedHeldOut& whole, std::span<const RowRange> items, const LocalRows& numbers,
                          bool is_first) {
   const HeldOutFacts& facts = whole.facts();
@@ -39,7 +41,7 @@ HeldOut entries_of_items(const SharedHeldOut& whole, std::span<const RowRange> i
   return own;
 }
 
-/// The best items so far for the users that one worker has asked for.
+/// The best items found so far for the users in one worker's request.
 class BestLists {
  public:
   explicit BestLists(const data::Message& request) {
@@ -86,7 +88,8 @@ RowStore copy_of_items(TrainingRun& run, RowRange batch) {
   return copy;
 }
 
-/// The items are copied a batch at a time, because their table has gaps where other workers' items are.
+/// Ranks this worker's items for every request in `asked`. The items are copied one batch at a time, because their
+/// matrix has gaps for other workers' items.
 void rank_own_items(TrainingRun& run, std::span<const RowIndex> tie_order, std::vector<BestLists>& asked) {
   constexpr RowIndex kLeastBatch = 4096;
   constexpr RowIndex kBatches = 16;
@@ -114,7 +117,8 @@ void rank_own_items(TrainingRun& run, std::span<const RowIndex> tie_order, std::
   }
 }
 
-/// Serves one query of each worker. Returns the answer to this worker's, or nothing if no worker had one.
+/// Answers one query from each worker, as a collective call. `query` may be null. Returns the answer to this worker's
+/// query, or nullopt if no worker had a query.
 std::optional<TopKResult> rank_together(TrainingRun& run, std::span<const RowIndex> tie_order, const TopKQuery* query) {
   const data::Team& team = run.team;
   data::Message request;
@@ -161,7 +165,7 @@ void measure_with_own_items(TrainingRun& run, const MeasuredPart& part, Scorer s
   scorer.user_numbers = {};
   scorer.top_k = [&](const TopKQuery& query) { return rank_together(run, scorer.item_order, &query).value(); };
   sums.measure_rankings(scorer, *part.own, part.seen.view(), one_in);
-  while (rank_together(run, scorer.item_order, nullptr)) continue;  // Other workers may have more users.
+  while (rank_together(run, scorer.item_order, nullptr)) continue;  // Keep serving workers that have more users.
 }
 
 }  // namespace concerto

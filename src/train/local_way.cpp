@@ -1,4 +1,4 @@
-// Steps over all rows in one process (see local_way.hpp).
+// Implements the training strategies for a single process (see local_way.hpp).
 #include "train/local_way.hpp"
 
 #include <algorithm>
@@ -15,9 +15,11 @@
 namespace concerto {
 namespace {
 
-/// Threads wait for each other after each step, so none is cut shorter than anybody would wait for a stop.
+/// Returns the number of steps for a sweep. Threads synchronize after each step, so steps are made no shorter than an
+/// acceptable delay for a stop request.
 std::uint32_t steps_over(const TrainingRun& run, const CompressedRows& entries) {
-  // At the backend's guarded rate, which ALS exceeds about fivefold. Its long rows share more memory in longer steps.
+  // These times assume the backend's conservative work rate, which ALS exceeds about fivefold. In longer steps, the
+  // long rows of ALS also share more memory reads.
   const double shortest_seconds = run.options.solver == SolverKind::kAls ? 1.25 : 0.25;
   if (run.options.steps_per_half_sweep > 0) return run.options.steps_per_half_sweep;
   const WorkModel model = run.solver()->work();
@@ -26,7 +28,8 @@ std::uint32_t steps_over(const TrainingRun& run, const CompressedRows& entries) 
   return static_cast<std::uint32_t>(std::min<double>(most, run.backend.steps_per_half_sweep()));
 }
 
-/// als, subspace and softmax: a half-sweep is cut into steps of equal work, so that a stop request is met between two.
+/// The strategy for ALS, iALS++ and softmax. A sweep is split into steps of equal work, so that a stop request can be
+/// handled between them.
 class LocalSweeps final : public LocalWay {
  public:
   explicit LocalSweeps(TrainingRun& run) : LocalWay(run) {
@@ -77,11 +80,11 @@ class LocalSweeps final : public LocalWay {
   }
 
   ReadAhead disk_;
-  std::array<std::vector<RowRange>, 2> steps_;  ///< by Side
+  std::array<std::vector<RowRange>, 2> steps_;  ///< The rows of each step, indexed by `Side`.
   std::unique_ptr<RowSweep> sweep_;
 };
 
-/// sgd: an epoch is one step, a pass over all entries in the order that the backend's grid gives.
+/// The strategy for SGD. An epoch is a single step, which visits all interactions in the order of the backend's grid.
 class LocalPasses final : public LocalWay {
  public:
   explicit LocalPasses(TrainingRun& run) : LocalWay(run) {

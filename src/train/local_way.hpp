@@ -1,5 +1,5 @@
-// The ways of one process, which owns all rows: nothing travels, and the host's tables are those of the last complete
-// epoch, whatever steps have done since.
+// The training strategies for a single process, which owns all rows and exchanges nothing. A matrix with a separate
+// host copy keeps the last complete epoch there, regardless of the steps taken since.
 #pragma once
 
 #include <cstdint>
@@ -11,7 +11,7 @@ namespace concerto {
 
 class LocalWay : public TrainingWay {
  public:
-  /// How many steps a sweep has, numbered from 0 as rounds.
+  /// Returns the number of steps in a sweep over `side`. `StepId::round` numbers them from 0.
   [[nodiscard]] virtual std::uint32_t steps(Side side) const = 0;
   void end_epoch() override;
 
@@ -20,7 +20,8 @@ class LocalWay : public TrainingWay {
   TrainingRun& run_;
 };
 
-/// Loads the run's entries as the solver wants them: both orientations, or for sgd one grid of the whole matrix.
+/// Creates the strategy for the run's solver, and loads the interactions in the form that it needs: CSR and CSC, or a
+/// single block grid for SGD.
 [[nodiscard]] std::unique_ptr<LocalWay> make_local_way(TrainingRun& run);
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// See lost_rows.hpp.
+// Implements the recomputation of lost rows (see lost_rows.hpp).
 #include "train/lost_rows.hpp"
 
 #include <algorithm>
@@ -52,7 +52,8 @@ RowIndex LostRows::solve_batch(RowRange batch, std::span<const RowRange> rows, F
     sweep_->solve(moved, {&local, 1});
     store.download(local);
     for (RowIndex r = local.begin; r < local.end; ++r) {
-      if (is_nonnegative_) solver_->constrain(side_, true, table.row(r));  // The kernel is limited to 1,024 factors.
+      // The non-negative kernel is limited to 1,024 factors, so the constraint is enforced here.
+      if (is_nonnegative_) solver_->constrain(side_, true, table.row(r));
       std::ranges::copy(table.row(r), into.row(batch.begin + r - first).begin());
       if (into.shape().biases) into.biases()[batch.begin + r - first] = table.bias(r);
       solved += entries.count(r) > 0 ? 1 : 0;
@@ -78,7 +79,7 @@ RowReader complete_rows_of(Backend& backend, const Dataset& data, const TrainOpt
                            FactorTable held, FactorTable fixed) {
   struct Sources {
     FactorTable held;
-    FactorTable other;  ///< until the first row is missing
+    FactorTable other;  ///< The fixed matrix. It moves to `fixed` when the first missing row is requested.
     RowStore fixed{};
     std::optional<RowPriors> priors{};
     std::optional<LostRows> solver{};

@@ -1,4 +1,4 @@
-// Computing rows of which no copy is left, from their interactions and the other matrix.
+// Recomputes factor rows of which no copy is left, from their interactions and the other factor matrix.
 #pragma once
 
 #include <memory>
@@ -13,20 +13,23 @@
 
 namespace concerto {
 
-/// Works for any solver, and on a few megabytes of rows at a time.
+/// Solves lost rows. It works for any solver, and processes a few megabytes of rows at a time.
 class LostRows {
  public:
-  /// Solves rows of `side` against `fixed`, whose rows are the same in both places. The objective in `options` has the
-  /// mean.  All that is referred to outlives this.
+  /// Prepares to solve rows of `side` against `fixed`, which must be current both on the host and in the backend. The
+  /// objective in `options` must include the mean rating. `backend`, `data`, `fixed` and `priors` must outlive this
+  /// object.
   LostRows(Backend& backend, const Dataset& data, const TrainOptions& options, Side side, const RowStore& fixed,
            RowPriors& priors);
 
-  /// Writes ascending `rows` into a table that holds them, and whose row 0 is row `first` of the matrix. Returns how
-  /// many of them have entries. Error{kCorrupt} if those are damaged.
+  /// Solves `rows`, which must be ascending, and writes them to `into`. That matrix must hold these rows, and its row 0
+  /// corresponds to global row `first`. Returns the number of solved rows that have interactions. Throws
+  /// Error{kCorrupt} if the stored interactions are damaged.
   RowIndex solve(std::span<const RowRange> rows, FactorTable& into, RowIndex first = 0) const;
 
-  /// Sets the rates of such rows, if the solver has any. An entry is taken to have added as much to its user's rate as
-  /// to its item's. With the rate of a new row, the first steps would undo the solution.
+  /// Estimates the adaptive learning rate state of `rows`, if the solver has any. Each interaction is assumed to have
+  /// added as much to its user's accumulator as to its item's. With the learning rate of a new row, the first updates
+  /// would undo the solution.
   void estimate_rates(std::span<const RowRange> rows, std::span<float> rates) const;
 
  private:
@@ -42,8 +45,8 @@ class LostRows {
   std::unique_ptr<RowSweep> sweep_;
 };
 
-/// Reads the rows of a side of which `held` has some, and solves the others against `fixed` when they are asked for.
-/// The backend and the data outlive the result.
+/// Returns a reader for all rows of `side`. It copies the rows that `held` has, and solves the others against `fixed`
+/// on demand. `backend` and `data` must outlive the reader.
 [[nodiscard]] RowReader complete_rows_of(Backend& backend, const Dataset& data, const TrainOptions& options, Side side,
                                          FactorTable held, FactorTable fixed);
 

@@ -1,4 +1,4 @@
-// See row_store.hpp.
+// Implements the storage of a factor matrix on the host and in the backend (see row_store.hpp).
 #include "train/row_store.hpp"
 
 #include <algorithm>
@@ -35,7 +35,7 @@ const float* unpack_rows(const float* from, RowRange rows, FactorTable& table, s
 }
 
 LocalRows local_numbers(Backend& backend, std::vector<RowRange> own, RowIndex rows, bool has_rates) {
-  if (own.empty()) own.push_back({0, std::min<RowIndex>(rows, 1)});  // Backends need no tables without rows.
+  if (own.empty()) own.push_back({0, std::min<RowIndex>(rows, 1)});  // Avoids a backend matrix with no rows.
   if (dynamic_cast<HostTable*>(backend.create_table({1, 1, false}).get()) == nullptr) return LocalRows(std::move(own));
   return has_rates ? LocalRows() : LocalRows(std::vector{RowRange{own.front().begin, own.back().end}});
 }
@@ -47,7 +47,8 @@ RowStore::RowStore(Backend& backend, const TableShape& shape, bool has_rates, Ho
       numbers_(std::move(numbers)),
       local_rows_(numbers_.count(shape.rows)) {
   if (host == HostRows::kShared) {
-    buffer_ = backend.create_table({1, shape.rank, shape.biases});  // One row tells where the backend keeps tables.
+    // A one-row matrix reveals whether the backend uses host memory.
+    buffer_ = backend.create_table({1, shape.rank, shape.biases});
     shared_ = dynamic_cast<HostTable*>(buffer_.get());
   }
   create_buffer();
@@ -59,7 +60,7 @@ void RowStore::create_buffer() {
     CONCERTO_CHECK(numbers_.ranges().size() == 1, "a window has no gaps");
     return;
   }
-  // The old table is freed first, because a device may not have room for both. The table of one row keeps `buffer_`
+  // The old matrix is freed first, because a device may not have room for both. The one-row matrix keeps `buffer_`
   // valid if the allocation fails.
   buffer_ = backend_->create_table({1, shape_.rank, shape_.biases});
   buffer_ = backend_->create_table({local_rows_, shape_.rank, shape_.biases});
@@ -92,7 +93,8 @@ RowStore::RowStore(Backend& backend, FactorTable factors) : RowStore(backend, fa
 
 void RowStore::assign(FactorTable factors, std::span<const float> rates) {
   CONCERTO_CHECK(factors.shape() == shape_ && rates.size() <= host_rates().size(), "the state of another training");
-  if (!has_rates() || !rates.empty()) stale_.clear();  // Otherwise the rates stay, and must be current.
+  // If the old rates are kept, the pending download must still happen.
+  if (!has_rates() || !rates.empty()) stale_.clear();
   this->factors() = std::move(factors);
   std::ranges::copy(rates, this->rates().begin());
   show_rows();

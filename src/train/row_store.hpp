@@ -1,4 +1,5 @@
-// The rows of one factor matrix, in the backend and on the host. Both trainers keep their matrices in it.
+// Stores the rows of one factor matrix in the backend and on the host. Both the synchronous and the asynchronous
+// trainer use it. A row's "rate" is its accumulator for the adaptive learning rate of SGD.
 #pragma once
 
 #include <algorithm>
@@ -17,48 +18,54 @@
 
 namespace concerto {
 
-/// Floats of a row as it travels or is saved: the factors, the bias if there is one, and the rate if there is one.
+/// Returns the number of floats in a packed row, the form in which rows are sent and saved: the factors, then the bias
+/// and the rate if present.
 [[nodiscard]] constexpr std::size_t packed_floats(const TableShape& shape, bool has_rates) noexcept {
   return std::size_t{shape.rank} + (shape.biases ? 1 : 0) + (has_rates ? 1 : 0);
 }
-/// Copies rows into that form and back, and returns the end. `rates` is by row, and may be empty.
+/// These two copy rows to and from the packed form, and return the end of the packed data. `rates` is indexed by row,
+/// and may be empty.
 float* pack_rows(const FactorTable& table, std::span<const float> rates, RowRange rows, float* to);
 const float* unpack_rows(const float* from, RowRange rows, FactorTable& table, std::span<float> rates);
 
-/// The numbers under which a backend gets the rows that a worker owns of a partitioned matrix with this many `rows`. A
-/// backend with memory of its own gets just these rows. One that computes in host memory sees a window of the host's
-/// table, which includes the rows between them; with rates, that is the whole table.
+/// Returns the mapping from global to backend row indices for a worker that owns the rows `own` of a partitioned matrix
+/// with `rows` rows. A backend with its own memory gets only the owned rows. A backend that computes in host memory
+/// sees a window of the host's matrix, which includes the rows between the owned ranges. If `has_rates` is true, that
+/// window is the whole matrix.
 [[nodiscard]] LocalRows local_numbers(Backend& backend, std::vector<RowRange> own, RowIndex rows, bool has_rates);
 
-/// A single process keeps a second copy of each matrix, so that it can stop within an epoch and return the one before.
-/// This returns the side that is too large for that, if there is one.
+/// Returns the side whose matrix is too large to keep a second copy of, if any. A single process normally keeps a
+/// second copy of each matrix, so that it can stop within an epoch and return the previous one.
 [[nodiscard]] inline std::optional<Side> side_without_copy(RowIndex users, RowIndex items, std::uint32_t rank) {
   constexpr std::uint64_t kMostCopiedBytes = std::uint64_t{64} << 20U;
   if (FactorTable::bytes({std::max(users, items), rank, false}) <= kMostCopiedBytes) return std::nullopt;
   return users >= items ? Side::kUsers : Side::kItems;
 }
 
-/// The host has rows under their global numbers, and the buffer under local ones.
+/// A factor matrix on the host and in a backend buffer. The host uses global row indices, and the buffer uses local
+/// ones.
 ///
-/// On a GPU, rows that note_changed() or unpack() names are downloaded when factors() or rates() is next called.
+/// On a GPU, rows passed to `note_changed` or `unpack` are downloaded on the next call to `factors` or `rates`.
 class RowStore {
  public:
   enum class HostRows : std::uint8_t {
     kShared,    ///< If the backend computes in host memory, there is only one copy, and transfers do nothing.
-    kSeparate,  ///< Steps never change the rows of the host.
+    kSeparate,  ///< The host has its own copy, which training steps never change.
   };
 
   RowStore() = default;
-  /// Has no rows on the host until assign(). Rates start at 1. The backend outlives this.
+  /// Creates a store that has no rows on the host until `assign` is called. Rates start at 1. `backend` must outlive
+  /// the store.
   RowStore(Backend& backend, const TableShape& shape, bool has_rates, HostRows host = HostRows::kShared,
            LocalRows numbers = {});
-  /// A store without rates that has these rows in both places.
+  /// Creates a store without rates, with `factors` both on the host and in the backend.
   RowStore(Backend& backend, FactorTable factors);
 
-  /// Replaces the rows of the host, which may be a partial table, and the rates unless `rates` is empty.
+  /// Replaces the host's matrix, which may be partial. Also replaces the rates unless `rates` is empty.
   void assign(FactorTable factors, std::span<const float> rates = {});
 
-  /// Gives the backend other rows, from the host. Changes that were not downloaded are lost.
+  /// Changes which rows the backend has, and uploads them from the host. Changes that were neither downloaded nor
+  /// reported to `note_changed` are lost.
   void renumber(LocalRows numbers);
 
   [[nodiscard]] bool exists() const noexcept { return buffer_ != nullptr; }
@@ -74,12 +81,12 @@ class RowStore {
     fetch();
     return host_table();
   }
-  /// The host's table, of which only the biases are sure to be current.
+  /// Returns the host's matrix, in which only the biases are guaranteed to be current.
   [[nodiscard]] const FactorTable& with_biases() const;
-  /// The host's table, of which only these rows are sure to be current.
+  /// Returns the host's matrix, in which only the rows in `ranges` are guaranteed to be current.
   [[nodiscard]] const FactorTable& with_rows(std::span<const RowRange> ranges) const;
   [[nodiscard]] bool holds(RowRange rows) const noexcept { return host_table().holds(rows); }
-  /// Of all rows; empty if the solver has none.
+  /// Returns the rates of all rows, or an empty span if the solver has none.
   [[nodiscard]] std::span<float> rates() {
     fetch();
     return host_rates();
@@ -91,39 +98,42 @@ class RowStore {
   [[nodiscard]] bool has_rates() const noexcept { return !host_rates().empty(); }
   [[nodiscard]] std::size_t row_floats() const noexcept { return packed_floats(shape_, has_rates()); }
 
-  /// The backend has changed these rows. They are downloaded now, or from a GPU on demand.
+  /// Records that the backend has changed `rows`. They are downloaded immediately, or on demand if the backend is a
+  /// GPU.
   void note_changed(RowRange rows);
 
-  /// Appends runs that lay out these rows one after another from `offset`, and returns their end.
+  /// Appends runs that pack `ranges` consecutively, starting at `offset`. Returns the offset of their end.
   std::size_t add_runs(std::span<const RowRange> ranges, std::size_t offset, std::vector<RowRun>& runs) const;
-  /// Copies rows of a table without local numbers to and from the memory that the backend computes in.
+  /// These two pack rows into, and unpack them from, a buffer in the backend's memory. The local row indices must equal
+  /// the global ones.
   void pack(std::span<const RowRun> runs, float* to) const;
   void unpack(const float* from, std::span<const RowRun> runs);
 
-  /// Copies rows with their rates from the host to the backend; without an argument, all rows that the host holds.
-  /// Transfers skip rows without local numbers.
+  /// Copies `rows` and their rates from the host to the backend. The overload without arguments copies all rows that
+  /// the host holds. Transfers skip rows that have no local index.
   void upload(RowRange rows);
   void upload();
   void download(RowRange rows);
-  /// The host has the rows after Backend::finish_reads().
+  /// Starts a download of `rows`, which `Backend::finish_reads` completes.
   void begin_download(RowRange rows) const;
 
-  /// Makes these rows of the backend nearly zero. Random users serve only the first sweep. Over-relaxation would keep a
-  /// trace of them, which outweighs the solution of a user with tiny weights. Exact zeros would mark a user without
-  /// interactions.
+  /// Sets `rows` to nearly zero in the backend. The random initial users are needed only for the first sweep.
+  /// Over-relaxation would keep a trace of them, which outweighs the solution of a user with tiny weights. Exact zeros
+  /// are avoided because they mark a user without interactions.
   void forget(RowRange rows);
 
-  /// As note_changed(), and returns whether the rows are finite.
+  /// Calls `note_changed` for `rows`, and returns true if all their values are finite.
   [[nodiscard]] bool take_changed(RowRange rows);
   /// Makes `copy` equal to factors().
   void copy_to(FactorTable& copy) const;
-  /// Copies the factors within a GPU, and returns a function that downloads the copy. It returns an empty function if
-  /// there is no GPU, or if that lacks the room or some of the rows.
+  /// Copies the factors within the GPU, and returns a function that downloads the copy. Returns an empty function if
+  /// there is no GPU, if it has no room, or if it lacks some of the host's rows.
   [[nodiscard]] std::function<FactorTable()> copy_on_device() const;
 
-  /// A checksum of these rows on the host, with their rates.
+  /// Returns a checksum of the host's copy of `rows`, including their rates.
   [[nodiscard]] std::uint64_t digest(RowRange rows) const;
-  /// Visits parts that cover `rows`, on the threads of the backend if it has some and there is enough to do.
+  /// Splits `rows` into parts and calls `visit` for each. Uses the backend's threads if it has any and there are enough
+  /// rows.
   void for_each_part(RowRange rows, const std::function<void(RowRange)>& visit) const;
 
  private:
@@ -136,7 +146,7 @@ class RowStore {
   void fetch_stale() const;
   [[nodiscard]] bool is_in_buffer() const noexcept { return is_shared() && local_rows_ == shape_.rows; }
   void create_buffer();
-  /// The window of the host's table in which the global `row` has its local number.
+  /// Returns a window of the host's matrix that is shifted so that the global `row` is at its local index.
   [[nodiscard]] FactorTable window_at(RowIndex row) const;
   /// Points a shared buffer to the host's rows.
   void show_rows();
@@ -147,10 +157,11 @@ class RowStore {
   LocalRows numbers_;
   RowIndex local_rows_ = 0;
   std::unique_ptr<Buffer> buffer_;
-  HostTable* shared_ = nullptr;          ///< `buffer_`, if it is in host memory
-  mutable FactorTable factors_;          ///< unless is_in_buffer()
-  mutable AlignedVector<float> rates_;   ///< unless is_shared()
-  mutable std::vector<RowRange> stale_;  ///< the rows of which the device has newer values
+  /// Equals `buffer_` if the host and the backend share their rows, and is null otherwise.
+  HostTable* shared_ = nullptr;
+  mutable FactorTable factors_;          ///< The host's matrix, unless `is_in_buffer()`.
+  mutable AlignedVector<float> rates_;   ///< The host's rates, unless `is_shared()`.
+  mutable std::vector<RowRange> stale_;  ///< The rows for which the device has newer values than the host.
 };
 
 }  // namespace concerto

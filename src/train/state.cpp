@@ -1,4 +1,4 @@
-// The arrays of a state, and its course as bytes (see state.hpp).
+// Allocates the arrays of a training state, and serializes its epoch history (see state.hpp).
 #include "concerto/train/state.hpp"
 
 #include <utility>

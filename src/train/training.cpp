@@ -1,4 +1,4 @@
-// Measuring, deciding and keeping (see training.hpp).
+// Evaluates epochs, decides when to stop, and keeps the best epoch (see training.hpp).
 #include "train/training.hpp"
 
 #include <algorithm>
@@ -21,7 +21,7 @@ namespace {
 
 using Clock = std::chrono::steady_clock;
 
-/// Keeps several minima and maxima, so that the loop vectorizes.
+/// Returns the minimum and maximum of `values`. Keeps several running minima and maxima, so that the loop vectorizes.
 ValueRange range_of_values(std::span<const float> values) {
   constexpr std::size_t kLanes = 64;
   std::vector lows(kLanes, std::numeric_limits<float>::infinity());
@@ -45,8 +45,8 @@ double seconds_between(Clock::time_point begin, Clock::time_point end) {
 Training::Training(TrainingRun& run, TrainingWay& way)
     : run_(run), way_(&way), measures_(run), stop_metrics_(stop_metrics(run.options)) {}
 
-/// Doubles: the sum of the values of each chunk of users, for the mean that explicit objectives have; then of each rank
-/// its least and its greatest value.
+/// The buffer holds doubles. It starts with the sum of the values in each chunk of users, from which explicit
+/// objectives get their mean. Each worker's minimum and maximum value follow.
 Exchange Training::facts() {
   const TableShards& users = run_.plan.users;
   const CompressedRows& entries = run_.users.entries;
@@ -97,7 +97,7 @@ void Training::take_facts(double mean, ValueRange values) {
   highest_loss_ = highest_loss(run_.objective, values_, run_.data.entries());
 }
 
-/// Of the facts, what stands behind the sums of `chunks`.
+/// Returns the overall range from the workers' minima and maxima, which follow the `chunks` sums in `facts_`.
 ValueRange Training::range_of_facts(std::size_t chunks) const {
   double low = std::numeric_limits<double>::infinity();
   double high = -low;
@@ -166,8 +166,8 @@ bool Training::decide(std::uint32_t epoch) {
   record_.loss = measures_.loss();
   if (record_.loss && !std::isfinite(*record_.loss)) throw diverged_error(options, values_, epoch);
   course_.loss_rose = record_.loss && course_.last_loss && *record_.loss > *course_.last_loss;
-  const bool may_recover =
-      stops_early() || (!course_.loss_rose && epoch < options.epochs);  // the former keeps a better one
+  // Early stopping keeps a better epoch, so it tolerates a high loss.
+  const bool may_recover = stops_early() || (!course_.loss_rose && epoch < options.epochs);
   if (record_.loss.value_or(0.0) > highest_loss_ && !may_recover) throw diverged_error(options, values_, epoch);
   if (record_.loss) course_.last_loss = record_.loss;
   std::optional<MetricValues> test = measures_.test();
@@ -191,7 +191,7 @@ bool Training::decide(std::uint32_t epoch) {
 
   record_.eval_seconds = seconds_between(measure_begin_, Clock::now());
   if (options.momentum > 0.0 || (options.tolerance > 0.0 && !is_evaluated_epoch(options, epoch))) {
-    // The method itself needs the loss.
+    // The algorithm itself needs the loss, so computing it counts as training time.
     record_.seconds += measures_.loss_seconds();
     record_.eval_seconds -= measures_.loss_seconds();
   }
@@ -214,7 +214,8 @@ bool Training::has_waited_in_vain() const {
          epochs_without_gain(course_.epochs, kept_.epoch, course_.epoch) >= run_.options.stop_after;
 }
 
-/// Also within the next epoch of one process: its steps leave the host's tables alone, and that of sgd is one step.
+/// Passes the state to the `StateTaker`. A single process may also call this within the next epoch, as long as its
+/// steps have not changed the host's matrices. An SGD epoch is a single step, so it is never interrupted.
 void Training::show_state() {
   is_state_deferred_ = false;
   const auto view = [this](Side side) {
@@ -226,7 +227,8 @@ void Training::show_state() {
 }
 
 bool Training::can_defer_state() const {
-  // Users that are apart are gathered right after the decision, and early stopping has copied the tables already.
+  // Users that are current only on their owners are gathered right after the decision. With early stopping, the
+  // matrices have already been copied.
   if (run_.device == nullptr || taker_ == nullptr || run_.are_users_apart || stops_early()) return false;
   return next_epoch() <= most_epochs_ && !is_adjourned() && (has_others() || EpochStart::fits(run_));
 }
@@ -259,7 +261,7 @@ void Training::tie(Continuity continuity) {
   if (continuity.from) resume(*std::move(continuity.from));
 }
 
-/// What was measured of the kept epoch is measured again, should it be the result.
+/// Resumes from `state`. The metrics of the kept epoch are recomputed if it becomes the result.
 void Training::resume(TrainingState state) {
   if (run_.sharding.is_transposed) std::swap(state.users, state.items);
   for (const Side side : {Side::kUsers, Side::kItems}) {
@@ -281,7 +283,8 @@ void Training::resume(TrainingState state) {
     kept_.users = std::move(state.users.best);
     kept_.items = std::move(state.items.best);
   }
-  kept_.is_mixed = course_.is_unsettled;  // the options cannot tell: this epoch may have become the last one since
+  // This cannot be derived from the options, because the epoch may have become the last one since it was saved.
+  kept_.is_mixed = course_.is_unsettled;
   stopped_early_ = has_waited_in_vain();
 }
 
@@ -299,7 +302,8 @@ void Training::keep(std::uint32_t epoch, double score, std::optional<MetricValue
   kept_.is_sampled = record_.ranked_one_in > (test ? test->ranked_one_in : 1);
   kept_.test = std::move(test);
   kept_.validation = std::move(validation);
-  // The stop metric may have been measured alone, or beside those that were asked for.
+  // Keep the validation metrics only if they are exactly the requested ones. The stop metric may have been computed
+  // alone or in addition.
   if (kept_.validation && !std::ranges::equal(kept_.validation->values, run_.options.metrics, {},
                                               &std::pair<std::string, double>::first, &Metric::name)) {
     kept_.validation.reset();
@@ -307,8 +311,8 @@ void Training::keep(std::uint32_t epoch, double score, std::optional<MetricValue
   has_backend_kept_ = true;
   kept_.is_aside = false;
   for (TrainedTable* table : {&run_.users, &run_.items}) table->kept_clocks = table->clocks;
-  // On a worker, the next epoch changes the host's tables, and another worker may be lost during it. A GPU has
-  // EpochStart for that.
+  // A worker needs a copy, because the next epoch changes the host's matrices, and another worker may be lost during
+  // it. A GPU uses `EpochStart` instead.
   const bool goes_on = epoch < run_.options.epochs && phase_ != Phase::kUnmeasured;
   if (stops_early() || (has_others() && goes_on && run_.device == nullptr)) set_kept_aside();
 }
@@ -338,7 +342,7 @@ void Training::stop_within_epoch() {
 
 MeasurePlan Training::plan_of_result() const {
   MeasurePlan plan;
-  // Whoever asked to stop is not kept waiting for all users.
+  // After a stop request, only a sample of the users is ranked, to finish sooner.
   if (was_stopped_) plan.test_one_in = sampled_one_in(run_.options, run_.test.whole);
   const bool has_test = kept_.test && (!kept_.is_sampled || was_stopped_);
   if (run_.test.own != nullptr && !has_test) plan.test = run_.options.metrics;
@@ -354,8 +358,8 @@ void Training::take_kept_back() {
   kept_.is_aside = false;
 }
 
-/// An epoch that was not the last one may have moved rows past their solutions: as after a last epoch, what is kept is
-/// one.
+/// Returns true if the kept users must be solved once more. In epochs other than the last, momentum may have moved them
+/// past their solutions, but a result must hold actual solutions.
 bool Training::is_kept_unsettled() const {
   return kept_.is_mixed || (run_.options.momentum > 0.0 && kept_.epoch < run_.options.epochs) ||
          run_.solver()->scheduled_momentum(kept_.epoch, Side::kUsers) > 0.0;

@@ -1,9 +1,9 @@
-// What surrounds the steps of a training, in one process or on a rank of several: what is measured and decided after
-// each epoch, whether it has momentum, what is kept, and the result. Every rank decides from the same numbers, so that
-// all decide alike.
+// The control logic around the training steps, for a single process or for one worker of a job. It evaluates each
+// epoch, decides whether to continue and whether to use momentum, keeps the best epoch, and builds the result. Every
+// worker decides from the same numbers, so all decide alike.
 //
-// Buffers to be exchanged are laid out here and exchanged by whoever drives the training. One process has nobody to
-// exchange them with, and calls the same functions in the same order.
+// This class lays out the buffers that workers must exchange, and the caller exchanges them. A single process calls the
+// same functions in the same order, and skips the exchanges.
 #pragma once
 
 #include <array>
@@ -36,73 +36,82 @@ struct Standing;
 
 class Training {
  public:
-  /// Both outlive this.
+  /// `run` and `way` must outlive this object.
   Training(TrainingRun& run, TrainingWay& way);
 
-  /// What all must know of the data before the first epoch: the mean and the range of its values.
+  /// Returns the buffer that workers exchange before the first epoch, to learn the mean and the range of the data's
+  /// values. Call `take_facts` after the exchange.
   [[nodiscard]] Exchange facts();
   void take_facts();
-  /// Instead, from a rank that has them.
+  /// Sets the mean and the range directly, with values from a worker that already has them.
   void take_facts(double mean, ValueRange values);
   [[nodiscard]] bool has_facts() const noexcept { return has_facts_; }
 
-  /// Before the first epoch.
+  /// Sets the receiver of checkpoints, and resumes from a saved state if there is one. Call this before the first
+  /// epoch.
   void tie(Continuity continuity);
-  /// The epoch that is to be trained next; one after the last where none is.
+  /// Returns the next epoch to train, or the maximum number of epochs plus one if training is over.
   [[nodiscard]] std::uint32_t next_epoch() const noexcept {
     return (stopped_early_ || has_converged() || phase_ == Phase::kOver ? most_epochs_ : course_.epoch) + 1;
   }
-  /// Of epochs that were trained elsewhere.
+  /// Replaces the history with the records of epochs that were trained elsewhere.
   void adopt_records(std::vector<EpochRecord> epochs) { course_.epochs = std::move(epochs); }
-  /// Where they were measured: for decide() or salvage(), whichever comes.
+  /// Provides the history and the best epoch of an asynchronous run. The next call to `decide` or `salvage` uses them.
   void adopt_measured(AdoptedCourse course) { adopted_ = std::move(course); }
 
-  /// Items come first in an epoch.
+  /// Starts a sweep over `side`. Each epoch begins with the items.
   void begin_sweep(std::uint32_t epoch, Side side);
-  /// The steps of the epoch are done: own rows go to the host, or a GPU is waited for.
+  /// Ends the steps of an epoch. Copies this worker's rows to the host, or waits for the GPU.
   void end_steps();
-  /// In place: all workers have ended their steps without a failure. Until then, the rows that arrived may be wrong,
-  /// because an aborted NCCL kernel lets those of its peers finish.
+  /// Confirms that all workers have ended their steps without a failure. This is needed if NCCL exchanges the factors
+  /// in device memory. Until then, received rows may be wrong, because an aborted NCCL kernel lets its peers' kernels
+  /// finish.
   void confirm_steps() noexcept { is_epoch_complete_ = true; }
-  /// Begins with that. `stop`: this rank has been asked to stop; then all do, after this epoch. `adjourn` likewise.
+  /// Calls `end_steps` if necessary, and computes this worker's sums for the epoch. If any worker passes `stop`, all
+  /// stop after this epoch. If any passes `adjourn`, all pause for a change of membership.
   void measure(std::uint32_t epoch, bool stop, bool adjourn = false);
   [[nodiscard]] Exchange sums() { return measures_.exchange(); }
-  /// Does training go on after this epoch? Error on divergence, and where copies differ.
+  /// Processes the exchanged sums, and returns true if training continues after this epoch. Throws Error if training
+  /// has diverged or if replicas differ.
   [[nodiscard]] bool decide(std::uint32_t epoch);
   [[nodiscard]] bool is_adjourned() const { return measures_.does_anyone_adjourn(); }
   [[nodiscard]] std::span<const EpochRecord> epochs() const noexcept { return course_.epochs; }
-  /// The record of the last decided epoch.
+  /// Returns the record of the last epoch that `decide` has processed.
   [[nodiscard]] const EpochRecord& last_epoch() const noexcept { return record_; }
-  /// Training was stopped within an epoch, of which nothing is kept. Error{kCancelled} if it was the first.
+  /// Handles a stop in the middle of an epoch, whose work is discarded. Throws Error{kCancelled} if no epoch has been
+  /// completed.
   void stop_within_epoch();
 
-  /// What is kept goes into the host's tables. True where users were solved once more, each rank its own.
+  /// Moves the kept epoch into the host's matrices. Returns true if the users had to be solved once more, which each
+  /// worker does for its own users.
   [[nodiscard]] bool restore_kept();
-  /// Does the same, and calls `before_solving` if users are about to be solved once more.
+  /// Restores the kept epoch like the other overload, and calls `before_solving` if the users are about to be solved
+  /// once more.
   [[nodiscard]] bool restore_kept(const std::function<void()>& before_solving);
-  /// Measures what is kept, where that has not been done; then come sums() and take_result().
+  /// Computes the metrics that are still missing for the kept epoch. Then exchange `sums` and call `take_result`.
   void measure_result();
   void take_result();
-  /// Once.
+  /// Returns the result. May be called only once.
   [[nodiscard]] TrainResult finish();
 
-  /// The host's tables are blocks of different sweeps, each of `epoch` at least. They may yet be measured.
+  /// Keeps the host's current matrices as the result for `epoch`. Their blocks may come from different sweeps, but each
+  /// has completed at least `epoch`. They can still be evaluated later.
   void keep_unmeasured(std::uint32_t epoch);
-  /// Declares that all of these blocks have completed that epoch as the last one.
+  /// Declares that all blocks kept by `keep_unmeasured` have completed that epoch, and that it was the last one.
   void close_unmeasured() {
     kept_.is_mixed = false;
     run_.options.epochs = kept_.epoch;
     is_closed_ = true;
   }
-  /// 0: none.
+  /// Returns the epoch that would become the result, or 0 if there is none.
   [[nodiscard]] std::uint32_t kept_epoch() const noexcept {
     if (adopted_ && adopted_->best_epoch > 0) return adopted_->best_epoch;
     return has_facts_ ? kept_.epoch : 0;
   }
 
-  // Only the workers of a job call the following, as sharded.hpp describes. They are defined with the cluster code, in
-  // training_recovery.cpp.
-  /// Instead of whatever is left to do, on a rank of several: the result, without the others. Error on divergence.
+  // Only the workers of a job call the following functions, as sharded.hpp describes. They are defined with the cluster
+  // code, in training_recovery.cpp.
+  /// Abandons the remaining work, and builds a result without the other workers. Throws Error if training has diverged.
   [[nodiscard]] Salvage salvage();
   struct Progress {
     double mean = 0.0;
@@ -111,37 +120,39 @@ class Training {
     TrainingCourse course;
   };
   [[nodiscard]] std::string encode_progress() const;
-  /// Error{kCorrupt} for other bytes.
+  /// Parses the output of `encode_progress`. Throws Error{kCorrupt} if it is malformed.
   [[nodiscard]] static Progress parse_progress(std::string_view bytes);
   [[nodiscard]] Standing standing() const;
-  /// Copies the kept epoch of one side to the holdings.
+  /// Copies the kept epoch's blocks of one side into the run's `Holdings`.
   void save_kept(Side side);
   void suspend();
   void recompute(std::span<const EpochBlock> users);
   void restore(const RecoveryPlan& plan, Rank place, Progress progress);
-  /// Before finish(), where users are partitioned: the table holds all blocks of the result that are here, and no
-  /// others.
+  /// Leaves the user matrix with exactly those blocks of the kept epoch that this worker has. Call this before `finish`
+  /// if users are partitioned.
   void collect_kept_users();
   void go_by(TrainingWay& way) noexcept { way_ = &way; }
 
  private:
-  /// Has the values of Standing::Phase.
+  /// Must have the same values as `Standing::Phase`.
   enum class Phase : std::uint8_t { kTraining, kUnmeasured, kOver };
 
-  /// The epoch that is kept. Its factors are in the host's tables, or here where a later epoch may be the worse one, or
-  /// may never be complete.
+  /// The epoch that will become the result. Its factors are in the host's matrices. They are copied here if a later
+  /// epoch may be worse or may never complete.
   struct Kept {
     std::uint32_t epoch = 0;
-    double score = 0.0;       ///< the stop metric
-    bool is_sampled = false;  ///< rankings of the test part are of some users
-    bool is_aside = false;    ///< its factors are the next two, as far as they can_be_aside()
-    bool is_mixed = false;    ///< users were solved against other items than these
+    double score = 0.0;       ///< The early stopping metric.
+    bool is_sampled = false;  ///< True if the test ranking metrics cover only a sample of the users.
+    /// True if the factors are in `users` and `items` below, for each side for which `can_be_aside` is true.
+    bool is_aside = false;
+    bool is_mixed = false;  ///< True if the users were solved against a different version of the items.
     FactorTable users;
     FactorTable items;
     std::optional<MetricValues> test;
     std::optional<MetricValues> validation;
 
-    /// By side. While one is set, the table is on the GPU instead, and of() downloads it.
+    /// Indexed by side. While a function is set, that side's copy is on the GPU, and `of` calls the function to
+    /// download it.
     std::array<std::function<FactorTable()>, 2> downloads;
 
     [[nodiscard]] FactorTable& of(Side side) {
@@ -163,17 +174,19 @@ class Training {
   [[nodiscard]] bool is_best(double score) const;
   void resume(TrainingState state);
   void show_state();
-  /// Whether the state can be shown during the next epoch, from `start_`, so that the GPU does not wait for the copy.
+  /// Returns true if the checkpoint can be read from `start_` during the next epoch, so that the GPU need not wait for
+  /// the copy.
   [[nodiscard]] bool can_defer_state() const;
   void show_deferred_state();
   void show(std::array<TableView, 2> tables);
   [[nodiscard]] bool has_waited_in_vain() const;
-  /// Once the loss has converged, the options of the run name the next epoch as the last one.
+  /// Sets `run_.options.epochs` so that, once the loss has converged, the next epoch is the last.
   void find_last_epoch();
   [[nodiscard]] bool has_converged() const noexcept {
     return course_.epoch == run_.options.epochs && course_.epoch < most_epochs_;
   }
-  /// Partitioned users are not copied merely because a worker may be lost. They can be solved again, or have replicas.
+  /// Returns true if a copy of this side's kept factors may be made. Partitioned users are copied only for early
+  /// stopping. If a worker is lost, they can be solved again or have replicas.
   [[nodiscard]] bool can_be_aside(Side side) const { return !run_.is_partitioned(side) || stops_early(); }
   [[nodiscard]] bool is_aside(Side side) const { return kept_.is_aside && can_be_aside(side); }
   [[nodiscard]] bool has_others() const { return run_.sharding.ranks > 1 || run_.sharding.is_elastic; }
@@ -183,20 +196,22 @@ class Training {
   void keep(std::uint32_t epoch, double score, std::optional<MetricValues> test,
             std::optional<MetricValues> validation);
 
-  // training_recovery.cpp
-  /// Leaves the tables and the kept epoch of a GPU as those of a CPU would be after an epoch that was not decided.
+  // Defined in training_recovery.cpp.
+  /// Abandons an undecided epoch on a GPU. Leaves the matrices and the kept epoch in the state that a CPU worker would
+  /// have.
   void leave_epoch();
   void suspend(Side side);
   void restore(Side side, std::span<const std::uint32_t> clocks);
-  /// Moves the blocks of the kept epoch that the host's table lacks there from the holdings.
+  /// Moves the kept epoch's blocks that the host's matrix lacks from the run's `Holdings` into that matrix.
   void load_kept(Side side);
-  /// One more half-sweep over the users of `owner`, without momentum.
+  /// Solves the users of `owner` once more, without momentum.
   void settle_users_of(Rank owner);
 
   void require_no_collapse() const;
 
-  // adopted_course.cpp
-  /// Is `epoch`, which has just been measured, still to be decided? Else training had ended before it.
+  // Defined in adopted_course.cpp.
+  /// Applies `adopted_`. Returns true if `epoch`, which has just been measured, must still be decided, and false if the
+  /// adopted history already ends training.
   [[nodiscard]] bool take_adopted_course(std::uint32_t epoch);
   void keep_adopted_best(AdoptedCourse& adopted);
 
@@ -204,9 +219,9 @@ class Training {
   TrainingWay* way_;
   std::uint32_t most_epochs_ = run_.options.epochs;
   EpochMeasures measures_;
-  std::vector<Metric> stop_metrics_;  ///< the one that decides
+  std::vector<Metric> stop_metrics_;  ///< The first element is the early stopping metric.
   std::vector<std::byte> facts_;
-  ValueRange values_;  ///< of all training entries
+  ValueRange values_;  ///< The range of the values of all training interactions.
 
   std::chrono::steady_clock::time_point epoch_begin_ = std::chrono::steady_clock::now();
   std::chrono::steady_clock::time_point measure_begin_;
@@ -214,19 +229,20 @@ class Training {
   TrainingCourse course_;
   StateTaker* taker_ = nullptr;
   bool has_facts_ = false;
-  double highest_loss_ = 0.0;  ///< a loss that still grows above it has no bound
+  double highest_loss_ = 0.0;  ///< A loss above this that is still rising counts as divergence.
   Kept kept_;
-  std::optional<EpochStart> start_;  ///< on the GPU of a worker, until the epoch is decided
-  bool is_epoch_complete_ = false;   ///< the GPU has finished its steps, with all exchanges
+  /// The GPU copy for rolling back or for a deferred checkpoint. It is kept until the epoch is decided.
+  std::optional<EpochStart> start_;
+  bool is_epoch_complete_ = false;  ///< True once the GPU has finished the epoch's steps, including all exchanges.
   bool is_state_deferred_ = false;
   std::optional<AdoptedCourse> adopted_;
-  RowIndex remade_users_ = 0;      ///< of its best epoch
-  bool has_backend_kept_ = false;  ///< the backend's tables are those of the kept epoch
+  RowIndex remade_users_ = 0;      ///< The number of users that were recomputed for the adopted best epoch.
+  bool has_backend_kept_ = false;  ///< True if the backend's matrices hold the kept epoch.
   bool was_stopped_ = false;
   bool is_closed_ = false;
   bool stopped_early_ = false;
   bool have_steps_ended_ = false;
-  bool is_suspended_ = false;  ///< all is in the holdings, and the tables mean nothing
+  bool is_suspended_ = false;  ///< True while all blocks are in the run's `Holdings`, and the matrices are invalid.
   Phase phase_ = Phase::kTraining;
 };
 

@@ -1,4 +1,4 @@
-// The beginning of a run (see training_run.hpp).
+// Sets up a training run, and runs its solver steps (see training_run.hpp).
 #include "train/training_run.hpp"
 
 #include <algorithm>
@@ -57,14 +57,15 @@ void TrainingRun::create_tables(const std::optional<WarmStart>& warm_start, std:
   starts_warm = warm_start.has_value();
   for (const Side side : {Side::kUsers, Side::kItems}) {
     TrainedTable& mine = table(side);
-    // Items are drawn on the host, because the CPUs and GPUs of a job must begin with the same bits of them.
+    // Items are always initialized on the host, because the CPUs and GPUs of a job must start with bit-identical items.
     if (device != nullptr && side == Side::kUsers && !starts_warm && can_start_on_device(options)) {
       create_store(side, RowStore::HostRows::kSeparate);
       mine.store.assign(is_partitioned(side) ? FactorTable::partial(shape(side)) : FactorTable(shape(side)));
       for (const RowRange rows : mine.own) mine.store.factors().hold(rows);
       start_on_device(backend, options, model_side(side), lengths(side), mine.store);
     } else {
-      // Beside the backend, which waits for fresh memory meanwhile. Where no thread can be had, afterwards.
+      // Generate the values on another thread while the backend allocates its memory. If no thread can be started, they
+      // are generated afterwards.
       auto values = std::async(std::launch::async | std::launch::deferred, [&] {
         const WorkingThread working;
         return start_values(options, model_side(side), lengths(side), warm_start,
@@ -75,7 +76,8 @@ void TrainingRun::create_tables(const std::optional<WarmStart>& warm_start, std:
       mine.store.upload();
     }
     mine.stamp(mine.all_rows(), 0);
-    // This loads the kernels that cuBLAS chooses for the table. Loading one beside an exchange could block the abort.
+    // This loads the kernels that cuBLAS chooses for this matrix. Loading one during an exchange could block an abort
+    // of the exchange.
     if (device != nullptr && sharding.ranks > 1 && objective.needs_gram()) (void)backend.gram(mine.store.buffer());
   }
 }
@@ -112,7 +114,7 @@ void TrainingRun::forget_start(Side side, std::span<const RowRange> ranges) {
   TrainedTable& mine = table(side);
   for (const RowRange rows : ranges) {
     mine.store.forget(rows);
-    if (sharding.is_transposed) mine.store.note_changed(rows);  // Tiles may begin with the rows of the host.
+    if (sharding.is_transposed) mine.store.note_changed(rows);  // Tile solvers may start from the host's rows.
   }
 }
 
@@ -121,7 +123,7 @@ void TrainingRun::solve(RowSweep& sweep, Side side, std::span<const RowRange> ra
   forget_start(side, ranges);
   MovedSide moved{&mine.store.buffer(), mine.ratings.get(), mine.entries, nullptr, step_momentum, true};
   priors(side).give_to(moved, mine.own, mine.numbers);
-  // The loss of the last epoch is measured on the model itself.
+  // Take the loss from the sweep only if that is possible. The last epoch's loss is measured directly on the model.
   if (side == Side::kItems || sharding.is_transposed || device != nullptr || !options.preconditions ||
       epoch >= options.epochs)
     return sweep.solve(moved, mine.local(ranges));

@@ -1,4 +1,5 @@
-// The way in which factors move during an epoch: what differs between solvers, and between one process and several.
+// The interface of a training strategy, which runs the steps of an epoch. It covers what differs between solvers, and
+// between a single process and a distributed job.
 #pragma once
 
 #include "concerto/base/ids.hpp"
@@ -12,9 +13,9 @@ class TrainingWay {
   virtual ~TrainingWay() = default;
   virtual void begin_sweep(Side side) = 0;
   virtual void run_step(const StepId& step) = 0;
-  /// The epoch's steps are done: it has called TrainingRun::note_solved() for all own rows when it returns.
+  /// Finishes the epoch's steps. Must call `TrainingRun::note_solved` for all of this worker's rows before it returns.
   virtual void end_epoch() = 0;
-  /// Solves own users once more, without momentum; they are on the host when it returns.
+  /// Solves this worker's users once more, without momentum. The results are on the host when this returns.
   virtual void settle() = 0;
 };
 

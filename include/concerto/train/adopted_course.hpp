@@ -1,4 +1,5 @@
-// What an asynchronous training has found of its epochs, for the trainer that makes its result (sharded.hpp).
+// The epoch history and best factors of an asynchronous run, which are handed to the trainer that produces the final
+// result (sharded.hpp).
 #pragma once
 
 #include <cstdint>
@@ -11,29 +12,30 @@
 
 namespace concerto {
 
-/// A copy of some rows of the tables, as they were when an epoch was measured.
+/// A copy of some rows of the factor matrices, as they were when an epoch was evaluated.
 struct EpochFactors {
-  /// Runs of rows that do not overlap, by their first row. A row is its factors, then the bias if there is one.
+  /// Disjoint ranges of rows, keyed by their first row. Each row is stored as its factors, followed by the bias if
+  /// there is one.
   using Rows = std::map<RowIndex, std::vector<float>>;
   Rows users;
-  Rows items;               ///< all
-  bool is_settled = false;  ///< the users were solved against just these items
+  Rows items;               ///< Covers all items.
+  bool is_settled = false;  ///< True if the users were solved against exactly these items.
 };
 
-/// The rows `range` of a table, as a run of EpochFactors.
+/// Returns the rows `range` of `table`, packed as a value of `EpochFactors::Rows`.
 [[nodiscard]] std::vector<float> run_of_rows(const FactorTable& table, RowRange range);
-/// And back; returns which rows that has written, in order.
+/// Copies `runs` into `table`, and returns the ranges that were written, in ascending order.
 std::vector<RowRange> put_runs(const EpochFactors::Rows& runs, FactorTable& table);
-/// The factors of its best epoch. `state` is left with those of its last.
+/// Returns the factors of the best epoch in `state`. Afterwards, `state` holds only the factors of its last epoch.
 [[nodiscard]] EpochFactors take_best(TrainingState& state);
 
 struct AdoptedCourse {
-  std::vector<EpochRecord> epochs;  ///< from 1 without a gap
-  std::uint32_t diverged_in = 0;    ///< 0: in none
-  bool stopped_early = false;       ///< after the last of `epochs`
-  std::uint32_t best_epoch = 0;     ///< 0: none is kept, and the rest means nothing
+  std::vector<EpochRecord> epochs;  ///< The records of consecutive epochs, starting at epoch 1.
+  std::uint32_t diverged_in = 0;    ///< The epoch in which training diverged, or 0 if it did not.
+  bool stopped_early = false;       ///< True if early stopping ended training after the last of `epochs`.
+  std::uint32_t best_epoch = 0;     ///< 0 if no epoch was kept, in which case the fields below are unused.
   double best_score = 0.0;
-  EpochFactors best;  ///< users that are missing are solved against its items
+  EpochFactors best;  ///< Users that are missing here are solved against these items.
 };
 
 }  // namespace concerto

@@ -1,8 +1,8 @@
-// Why an item is recommended: what each entry of a user adds to its score.
+// Explains a recommendation by splitting an item's score into the contributions of the user's interactions.
 //
-// With the items fixed, a user's factors solve a linear system whose right side is a sum over their entries, so a score
-// is such a sum too: entry k adds right_k y' A^-1 y_k, y and y_k the factors of the item and of the entry's item
-// (objective.hpp; Hu, Koren and Volinsky 2008, section 5).
+// With the items fixed, a user's factors solve a linear system A x = b, where b is a sum over the user's interactions.
+// The score is therefore such a sum too. Interaction k contributes right_k y^T A^-1 y_k, where y holds the factors of
+// the explained item, and y_k those of the interaction's item (objective.hpp; Hu, Koren and Volinsky 2008, section 5).
 #pragma once
 
 #include <span>
@@ -15,20 +15,24 @@
 namespace concerto {
 
 struct Explanation {
-  double base = 0.0;          ///< explicit: the mean and the item's bias; else 0
-  std::vector<double> parts;  ///< of each entry, in the order given
+  double base = 0.0;          ///< The mean rating plus the item's bias for explicit models, and 0 otherwise.
+  std::vector<double> parts;  ///< The contribution of each interaction, in the order given.
   [[nodiscard]] double score() const noexcept;
 };
 
-/// `history`: rows of `items`; `values` one for each, or empty where each is 1. The score is that of the user folded in
-/// from these entries (fold_in.hpp), to rounding. O(items * rank^2) where unobserved pairs count, and O(rank^3).
-/// With the softmax loss, the parts are cosine similarities to the item, and score() has no meaning.
+/// Explains the score of `item` for a user who interacted with the rows of `items` listed in `history`. `values` has
+/// one value per interaction, or is empty if all are 1. Up to rounding, the score equals that of a user folded in from
+/// these interactions (fold_in.hpp). With the softmax loss, the parts are cosine similarities to the item, and
+/// `Explanation::score` is meaningless.
+///
+/// Takes O(rank^3) time, plus O(items * rank^2) if the objective includes unobserved pairs.
 [[nodiscard]] Explanation explain(const FactorTable& items, const Objective& objective,
                                   std::span<const RowIndex> history, std::span<const float> values, RowIndex item,
                                   ThreadPool& pool);
 
-/// The same for items among which some are cold. These stay out of the sums over all items, of which training had
-/// `trained_rows`. `cold_rows` ascend.
+/// Explains the score of `item` in a model that has cold items. `cold_rows` lists them in ascending order, and they are
+/// left out of the sums over all items. `trained_rows` is the number of item rows during training. The other arguments
+/// are as in the overload without cold items.
 [[nodiscard]] Explanation explain(const FactorTable& items, const Objective& objective,
                                   std::span<const RowIndex> history, std::span<const float> values, RowIndex item,
                                   ThreadPool& pool, std::span<const RowIndex> cold_rows, RowIndex trained_rows);

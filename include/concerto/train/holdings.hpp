@@ -1,5 +1,6 @@
-// Versions of blocks that a rank holds beside its tables, in host memory: while it trains what a loss would call for,
-// and during a recovery all that it has (node/recovery.hpp).
+// Block versions that a worker keeps in host memory in addition to its factor matrices. During training, these are the
+// versions needed to survive the loss of a worker. During a recovery, they are all versions that the worker has
+// (node/recovery.hpp).
 #pragma once
 
 #include <cstddef>
@@ -17,7 +18,8 @@
 
 namespace concerto {
 
-/// Blocks one after another, as they travel: of each row its factors, then its bias and its rate if it has them.
+/// Consecutive blocks in the format in which they are sent. Each row consists of its factors, followed by its bias and
+/// its learning rate state if it has them.
 struct BlockParcel {
   std::vector<EpochBlock> blocks;
   std::shared_ptr<std::vector<float>> values;
@@ -25,33 +27,35 @@ struct BlockParcel {
   [[nodiscard]] std::span<std::byte> bytes() const noexcept { return std::as_writable_bytes(std::span(*values)); }
 };
 
-/// From one thread at a time. What is held never changes, so a parcel may be sent meanwhile.
+/// A store of block versions. Not thread-safe. Stored data never changes, so a parcel may be sent while the store is in
+/// use.
 class Holdings {
  public:
-  /// Holds nothing. Of `plan` only the cut matters.
+  /// Creates an empty store. Only the block boundaries of `plan` are used.
   Holdings(const ShardPlan& plan, const TrainOptions& options);
 
-  /// In order.
+  /// Returns the stored blocks in sorted order.
   [[nodiscard]] std::vector<EpochBlock> blocks() const;
   [[nodiscard]] bool has(const EpochBlock& block) const { return held_.contains(block); }
   [[nodiscard]] std::size_t bytes_of(const EpochBlock& block) const { return floats_of(block) * sizeof(float); }
 
-  /// Holds a copy of these blocks of `table`, and returns it. `rates`: of all rows; empty: 1.
+  /// Stores a copy of `blocks` from `table`, and returns the copy. `rates` covers all rows of the matrix. If it is
+  /// empty, every rate is 1.
   BlockParcel save(std::vector<EpochBlock> blocks, const FactorTable& table, std::span<const float> rates);
-  /// Copies a block that is held to its rows of `table`, and of `rates` unless that is empty.
+  /// Copies a stored block into its rows of `table`, and into `rates` unless that is empty.
   void load(const EpochBlock& block, FactorTable& table, std::span<float> rates) const;
 
-  /// A copy of blocks that are held.
+  /// Returns a copy of `blocks`, which must all be stored.
   [[nodiscard]] BlockParcel pack(std::vector<EpochBlock> blocks);
-  /// Room to receive into. It is held only by put(), when all of it has come.
+  /// Returns a buffer in which to receive `blocks`. Call `put` to store it once all data has arrived.
   [[nodiscard]] BlockParcel room_for(std::vector<EpochBlock> blocks);
   void put(const BlockParcel& parcel);
 
-  /// Frees what `is_dropped` names.
+  /// Removes and frees the blocks for which `is_dropped` returns true.
   void drop(const std::function<bool(const EpochBlock&)>& is_dropped);
   void drop_block(const EpochBlock& block) { held_.erase(block); }
-  /// The same as drop(), but until the next call its memory serves parcels of the same size: fresh pages cost more than
-  /// a copy.
+  /// Removes the blocks for which `is_dropped` returns true, but keeps their memory until the next call, to reuse it
+  /// for parcels of the same size. Faulting in fresh pages costs more than the copy itself.
   void recycle(const std::function<bool(const EpochBlock&)>& is_dropped);
 
  private:

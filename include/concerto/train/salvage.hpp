@@ -1,4 +1,4 @@
-// What one rank can make alone of a training that cannot go on (ShardedTrainer::salvage).
+// The result that a single worker can produce from a training run that cannot continue (`ShardedTrainer::salvage`).
 #pragma once
 
 #include <string_view>
@@ -9,12 +9,13 @@
 namespace concerto {
 
 struct Salvage {
-  TrainResult result;         ///< with metrics only where they are of these very factors
-  RowIndex remade_users = 0;  ///< that only other ranks had, and that were solved from the items and the data
-  // Where users are partitioned, `result.users` is partial, and the remade users are still to be solved.
+  TrainResult result;  ///< Has metrics only if they were computed on exactly these factors.
+  /// The number of users that only other workers had, and that are recomputed from the items and the data.
+  RowIndex remade_users = 0;
+  // If users are partitioned, `result.users` is partial, and the missing users have yet to be solved.
 };
 
-/// These words begin the messages of two errors. Only older programs search for them; new code tests Error::reason().
+/// The prefixes of two error messages. Only older programs search for them. New code should test `Error::reason`.
 inline constexpr std::string_view kTrainingDiverged = "training diverged";
 inline constexpr std::string_view kCopiesDiffer = "copies differ";
 

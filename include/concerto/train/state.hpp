@@ -1,5 +1,6 @@
-// All that a training is at the end of an epoch, as a value from which one process or any number of ranks go on. What
-// follows from data, options and the epoch's number is not in it, nor who owned which rows. It knows nothing of files.
+// The complete state of training at the end of an epoch, from which a single process or any number of workers can
+// resume. It omits the ownership of rows, and anything that follows from the data, the options and the epoch number. It
+// is independent of any file format.
 #pragma once
 
 #include <cstddef>
@@ -18,25 +19,26 @@
 
 namespace concerto {
 
-/// What is the same on all ranks, but for the seconds of epochs.
+/// The progress and history of a run. It is the same on all workers, except for the epochs' timings.
 struct TrainingCourse {
-  std::uint32_t epoch = 0;       ///< complete ones
-  std::uint32_t best_epoch = 0;  ///< `epoch`, unless training stops early
-  double best_score = 0.0;       ///< its stop metric
+  std::uint32_t epoch = 0;       ///< The number of completed epochs.
+  std::uint32_t best_epoch = 0;  ///< Equals `epoch` unless early stopping is enabled.
+  double best_score = 0.0;       ///< The early stopping metric of the best epoch.
   std::optional<double> last_loss;
-  bool loss_rose = false;     ///< then the next epoch has no momentum
-  bool is_unsettled = false;  ///< the users of the best epoch must be solved once more to be a result
+  bool loss_rose = false;     ///< True if the loss rose in the last epoch, which disables momentum in the next.
+  bool is_unsettled = false;  ///< True if the users of the best epoch must be solved once more before they are final.
   std::vector<EpochRecord> epochs;
 };
 
-/// Some 100 bytes an epoch; every number keeps its bits.
+/// Serializes `course` losslessly, in about 100 bytes per epoch.
 [[nodiscard]] std::string encode_course(const TrainingCourse& course);
-/// Nothing for bytes that encode_course has not made of a complete epoch.
+/// Parses the output of `encode_course`. Returns nullopt if the bytes are malformed or describe no completed epoch.
 [[nodiscard]] std::optional<TrainingCourse> parse_course(std::string_view bytes);
 
-/// A view of floats that belong to the rows of one side: `width` of row r at `data + r * stride`. Host memory.
+/// A view of per-row values of one side, in host memory. Row r has `width` floats at `data + r * stride`.
 struct StateArray {
-  std::string name;  ///< "users", "users.biases", "users.rates", "best.users", "best.users.biases"; items alike
+  /// One of "users", "users.biases", "users.rates", "best.users" and "best.users.biases", or the same with "items".
+  std::string name;
   Side side = Side::kUsers;
   RowIndex rows = 0;
   std::uint32_t width = 0;
@@ -44,20 +46,21 @@ struct StateArray {
   std::size_t stride = 0;
 };
 
-/// Appends the arrays of one side; `rates` and `best` may be empty.
+/// Appends views of the arrays of one side to `to`. `rates` and `best` may be empty.
 void append_arrays(Side side, FactorTable& factors, std::span<float> rates, FactorTable& best,
                    std::vector<StateArray>& to);
 
 struct TableState {
   FactorTable factors;
-  std::vector<float> rates;  ///< sgd: what a row's adaptive rate follows from
-  FactorTable best;          ///< where the best epoch is an earlier one
+  std::vector<float> rates;  ///< For SGD, the accumulator of each row's adaptive learning rate.
+  FactorTable best;          ///< The factors of the best epoch. Empty unless that is an earlier epoch.
 };
 
 struct TrainingState {
-  /// Zeros in the shapes that such a training has, to be filled through arrays().
+  /// Allocates zeroed arrays of the right shapes for this data and these options. Fill them through `arrays`.
   TrainingState(TrainingCourse its_course, const Dataset& data, const TrainOptions& options);
-  /// With `is_partitioned`, the tables of the users, or of the given side, are partial, and hold no rows yet.
+  /// If `is_partitioned` is true, the matrices of the partitioned side are partial, and hold no rows yet. That side is
+  /// the users unless `partitioned` is given.
   TrainingState(TrainingCourse its_course, const Dataset& data, const TrainOptions& options, bool is_partitioned);
   TrainingState(TrainingCourse its_course, const Dataset& data, const TrainOptions& options, bool is_partitioned,
                 Side partitioned);
@@ -69,41 +72,42 @@ struct TrainingState {
   TableState items;
 };
 
-/// Returns the newest checkpoint, if there is one, with all items and only these users.
+/// Returns the newest checkpoint, if there is one, with all items but only the given users.
 using ReadState = std::function<std::optional<TrainingState>(std::span<const RowRange> users)>;
 
-/// The state of a training that runs, with the arrays of TrainingState in their order. To be copied from, during the
-/// call that shows it.
+/// A view of the state of a running training, with the arrays in the order of `TrainingState::arrays`. It is valid only
+/// during the call that receives it, so the receiver must copy what it needs.
 struct StateView {
   const TrainingCourse& course;
   std::vector<StateArray> arrays;
-  bool are_users_apart = false;  ///< of users only this rank's own rows mean anything
+  bool are_users_apart = false;  ///< If true, only the user rows that this worker owns are valid.
 };
 
-/// Ranks exchange their wishes. All show their state where it is due on any and none is busy, and when they are
-/// stopped.
+/// One worker's vote on taking a checkpoint. All workers pass their state to `StateTaker::take` if it is due on any
+/// worker and none is busy. They also do so when training is stopped.
 struct StateWish {
   bool is_due = false;
   bool is_busy = false;
 };
 
-/// Called from the thread that trains.
+/// Receives the training state, for example to write checkpoints. Its methods are called on the training thread.
 class StateTaker {
  public:
   virtual ~StateTaker() = default;
   [[nodiscard]] virtual StateWish wish(std::uint32_t epoch) = 0;
-  /// After a stop perhaps of an epoch that was shown before.
+  /// Receives the state at the end of an epoch. After a stop, this may be an epoch that was already passed before.
   virtual void take(const StateView& state) = 0;
 };
 
-/// What ties a training to those before and after it.
+/// Connects a run to earlier and later runs, through a state to resume from and a receiver for new states.
 struct Continuity {
-  std::optional<TrainingState> from;  ///< of the same data and options, but that there may be more epochs
-  StateTaker* taker = nullptr;        ///< outlives the training
+  /// The state to resume from. The data and options must be the same, except that there may be more epochs.
+  std::optional<TrainingState> from;
+  StateTaker* taker = nullptr;  ///< Must outlive the training run.
 };
 
-/// train() of trainer.hpp. From a state it gives the bytes of a training that was never interrupted, on backends that
-/// repeat theirs; the result has the earlier epochs' records too.
+/// Trains like `train` in trainer.hpp, with support for checkpoints. On deterministic backends, a resumed run is
+/// bit-identical to one that was never interrupted. The result includes the records of the earlier epochs.
 [[nodiscard]] TrainResult train(Backend& backend, const Dataset& data, const HeldOut* test, const HeldOut* validation,
                                 const TrainOptions& options, const std::optional<WarmStart>& warm_start,
                                 const TrainObserver& observer, const std::stop_token& stop, Continuity continuity);

@@ -1,6 +1,6 @@
-// Loss and metrics of an asynchronous training, by shares of the users (node/epoch_ledger.hpp). What is measured in
-// which epoch, and how, is as under strong. A share's loss has the penalties of an equal part of the items, so that
-// shares which have every user once add up to the objective.
+// Computes the loss and metrics of an asynchronous run in shares, each of which covers some of the users
+// (node/epoch_ledger.hpp). The schedule and the method are the same as with strong consistency. A share's loss includes
+// the penalties of a proportional part of the items, so shares that cover every user once add up to the objective.
 #pragma once
 
 #include <cstddef>
@@ -19,7 +19,7 @@ namespace concerto {
 
 class SweepMeasures {
  public:
-  /// What is referred to outlives the measures.
+  /// The referenced objects must outlive the `SweepMeasures`.
   struct Setup {
     AsynchronousTrainer& trainer;
     const BlockPlan& plan;
@@ -29,29 +29,35 @@ class SweepMeasures {
     SharedHeldOut validation;
   };
 
-  /// `data_facts`: of ShardedTrainer::encode_progress(); Error{kCorrupt} for other bytes. Reads no entries yet.
+  /// `data_facts` is the output of `ShardedTrainer::encode_progress`. Throws Error{kCorrupt} if it is malformed. Does
+  /// not read any interactions yet.
   SweepMeasures(Setup setup, std::string_view data_facts);
   ~SweepMeasures();
 
   [[nodiscard]] std::span<const BlockId> user_blocks() const noexcept { return user_blocks_; }
-  /// What early stopping watches, where it does.
+  /// Returns the metric for early stopping, or nullopt if early stopping is off.
   [[nodiscard]] const std::optional<Metric>& stop_metric() const noexcept { return stop_metric_; }
-  /// Has the epoch a loss and all metrics?
+  /// Returns true if the loss and all metrics are computed for `epoch`.
   [[nodiscard]] bool is_evaluated(std::uint32_t epoch) const;
 
-  /// On the thread of steps, before the next: a share's sums; unless `evaluates`, of the validation part alone. One
-  /// pass over the users' entries, of which the held-out ones are read where the share is new. `copy`, unless null,
-  /// gets the users and all items. Error{kCorrupt} where they are damaged.
+  /// Measures the share that consists of the blocks `users`, and returns its serialized sums. Call this between steps,
+  /// on the thread that runs them. If `evaluates` is false, the test set is skipped, and so is the loss unless the
+  /// convergence test needs it. If `copy` is not null, it receives these users and all items.
+  ///
+  /// Takes one pass over the users' interactions. Their held-out interactions are loaded if the share differs from the
+  /// previous one. Throws Error{kCorrupt} if the stored interactions are damaged.
   [[nodiscard]] std::vector<std::byte> measure(std::span<const BlockId> users, bool evaluates, EpochFactors* copy);
-  /// The same after this epoch, whose temperature the softmax loss has.
+  /// Measures a share like the other overload, but computes the softmax loss with the temperature of `epoch` instead of
+  /// the last epoch's.
   [[nodiscard]] std::vector<std::byte> measure(std::span<const BlockId> users, bool evaluates, EpochFactors* copy,
                                                std::uint32_t epoch);
-  /// Gives up all entries.
+  /// Frees the cached interactions.
   void release();
 
-  /// The length of all sums.
+  /// Returns the size in bytes of the sums that `measure` returns.
   [[nodiscard]] std::size_t bytes() const noexcept;
-  /// The record, but for `seconds`, of shares that have every user once. Nothing: training has diverged.
+  /// Combines shares that cover every user exactly once into the epoch's record, leaving `seconds` unset. Returns
+  /// nullopt if training has diverged.
   [[nodiscard]] std::optional<EpochRecord> add_up(std::uint32_t epoch, std::span<const MeasuredShare> shares,
                                                   std::optional<double> last_loss) const;
   [[nodiscard]] bool has_hot_users() const noexcept { return !hot_users_.empty(); }
@@ -70,10 +76,11 @@ class SweepMeasures {
   Setup setup_;
   std::vector<BlockId> user_blocks_;
   std::vector<BlockId> item_blocks_;
-  std::vector<BlockId> hot_users_;  ///< their rows are measured with their home blocks
+  /// The blocks of hot users (see `HotRows`). Their rows are measured with the blocks whose ranges contain them.
+  std::vector<BlockId> hot_users_;
   std::optional<Metric> stop_metric_;
   std::unique_ptr<Rules> rules_;
-  std::unique_ptr<Entries> entries_;  ///< of the last share
+  std::unique_ptr<Entries> entries_;  ///< The cached data of the most recently measured share.
 };
 
 }  // namespace concerto

@@ -1,4 +1,5 @@
-// See ridge.hpp. The passes are bound by the memory that they gather from, so they are plain loops with prefetching.
+// Implements the ridge regression on side features (see ridge.hpp). The passes are limited by random memory reads, so
+// they are plain loops with prefetching.
 #include "train/features/ridge.hpp"
 
 #include <algorithm>
@@ -31,7 +32,8 @@ void write_slice(const Slice& values, FactorTable& table, RowIndex row, std::siz
     table.biases()[row] = values.at[table.rank() - first];
 }
 
-/// The compiler does not vectorize this loop by itself.
+/// Returns one row of `matrix * vectors`. Uses vector types, because the compiler does not vectorize this loop by
+/// itself.
 Slice row_product(const CompressedRows& matrix, RowIndex row, const Slice* vectors) {
   using Four = float __attribute__((vector_size(16)));
   constexpr EntryIndex kAhead = 24;
@@ -145,7 +147,7 @@ void Ridge::descend(Slices& map, Slices& residual, Slices& direction, Slices& of
   };
   const Sums first = sum_over(features, kRidgeGrain, add_norm);
   Sums norm = first;
-  Slice kept;  // of the last direction
+  Slice kept;  // The coefficient of the previous direction (beta).
   for (std::uint32_t step = 0; step < steps; ++step) {
     Sums curvature = sum_over(features, kRidgeGrain, [&](RowIndex feature, Slice& sums) {
       for (std::size_t c = 0; c < kWidth; ++c) {

@@ -1,8 +1,8 @@
-// Ridge regression from sparse features to factors: B minimizes sum_i w_i |y_i - B g_i|^2 + ridge * |B|^2.
+// Ridge regression from sparse features to factors. The map B minimizes sum_i w_i |y_i - B g_i|^2 + ridge * |B|^2.
 //
-// It runs conjugate gradient with a diagonal preconditioner, from the last solution. A step takes two passes over the
-// features for each slice of 16 columns, and never forms a features x features matrix. Besides B, it needs three arrays
-// as wide as one slice. Results do not depend on the number of threads.
+// It runs conjugate gradient with a diagonal preconditioner, starting from the previous solution. A step takes two
+// passes over the features for each slice of 16 columns, and never forms a features x features matrix. Besides B, it
+// needs three arrays as wide as one slice. Results do not depend on the number of threads.
 #pragma once
 
 #include <array>
@@ -20,11 +20,12 @@
 
 namespace concerto {
 
-/// The encoded features of all rows of a side, in both orientations. Rows without interactions have none.
+/// The encoded features of all rows of a side, in CSR and CSC form. Rows without interactions have no features.
 struct RowFeatures {
   CompressedMatrix by_row;
   CompressedMatrix by_feature;
-  bool has_only_likes = false;  ///< All interactions are known to be positive, so the lengths of the rows count them.
+  /// True if all interactions are known to be positive, so a row's length equals its count of positives.
+  bool has_only_likes = false;
 };
 
 class Ridge {
@@ -34,30 +35,31 @@ class Ridge {
     std::array<float, kWidth> at{};
   };
 
-  /// `shape` is that of the factors; their bias is one more column. The ridge is `regularization` times the mean of the
-  /// positive `weights`. `on_pass` is called after each pass over the features.
+  /// `shape` is the shape of the factor matrix, whose bias counts as one more column. The ridge coefficient is
+  /// `regularization` times the mean of the positive `weights`. `on_pass` is called after each pass over the features.
   Ridge(std::shared_ptr<const RowFeatures> features, std::vector<float> weights, const TableShape& shape,
         double regularization, unsigned threads, std::function<void()> on_pass = {});
 
-  /// Takes up to `steps` steps towards the solution for these rows.
+  /// Takes up to `steps` conjugate gradient steps, with `rows` as the regression targets.
   void fit(const FactorTable& rows, std::uint32_t steps);
-  /// The same from the right side of the normal equations, to which add_right_side has added all rows.
+  /// Takes up to `steps` conjugate gradient steps for a precomputed right side, to which `add_right_side` has added all
+  /// rows.
   void fit(std::span<const float> right_side, std::uint32_t steps);
   [[nodiscard]] std::size_t right_side_floats() const noexcept;
-  /// Adds `rows`, of which the first is row `place` of `table`.
+  /// Adds the contribution of `rows` to `right_side`. Their factors are in `table`, starting at row `place`.
   void add_right_side(const FactorTable& table, RowIndex place, RowRange rows, std::span<float> right_side);
 
-  /// Writes scale * B g of `rows` into `table`, from row `place` on.
+  /// Writes scale * B g for `rows` into `table`, starting at row `place`.
   void predict(RowRange rows, FactorTable& table, RowIndex place, float scale);
-  /// Returns the same regression on a GPU, with a map of zeros.
+  /// Returns a copy of this regression on a GPU, with B set to zero.
   [[nodiscard]] std::unique_ptr<DeviceRidge> copy_to(Device& device, float strength, const Objective& objective) const;
-  /// Replaces B by the map of such a copy.
+  /// Replaces B by the map of `from`, which must come from `copy_to`.
   void download_map(Backend& backend, DeviceRidge& from);
   /// Returns B with a row for each feature, and leaves this object empty.
   [[nodiscard]] FactorTable take_map() &&;
 
   [[nodiscard]] std::span<const float> weights() const noexcept { return weights_; }
-  /// ridge * |B|^2, where the column of the biases has the weight `of_biases` and the others `of_factors`.
+  /// Returns ridge * |B|^2, with the bias column weighted by `of_biases` and the other columns by `of_factors`.
   [[nodiscard]] double penalty(double of_factors, double of_biases) const;
 
  private:
@@ -66,7 +68,8 @@ class Ridge {
 
   void fit(const FactorTable* rows, std::span<const float> right_side, std::uint32_t steps);
   void descend(Slices& map, Slices& residual, Slices& direction, Slices& of_rows, std::uint32_t steps);
-  /// Calls `visit(row, product, sums)` with each row of `matrix * vectors`, and returns the total of the sums.
+  /// Calls `visit(row, product, sums)` for each of `rows` of `matrix * vectors`, and returns the total that the calls
+  /// add to `sums`.
   template <class Visit>
   Sums multiply(const CompressedRows& matrix, RowRange rows, const Slices& vectors, const Visit& visit);
   template <class Visit>
@@ -77,7 +80,7 @@ class Ridge {
   TableShape shape_;
   float ridge_ = 0.0F;
   std::vector<float> inverse_diagonal_;
-  std::vector<Slices> map_;  ///< by slice and feature
+  std::vector<Slices> map_;  ///< B, indexed by slice and then by feature.
   ThreadPool pool_;
   std::function<void()> on_pass_;
 };

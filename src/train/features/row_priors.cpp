@@ -1,4 +1,4 @@
-// See row_priors.hpp.
+// Implements the priors from side features (see row_priors.hpp).
 #include "train/features/row_priors.hpp"
 
 #include <cmath>
@@ -38,7 +38,7 @@ std::vector<float> regression_weights(const Dataset& data, Side side, const RowF
 }
 
 std::uint64_t priors_device_bytes(const TrainOptions& options, RowIndex users, RowIndex items) {
-  constexpr std::uint64_t kMaps = 6;  // The map and its right side have copies, and a job exchanges the right side.
+  constexpr std::uint64_t kMaps = 6;  // The map, its right side, copies of both, and a job's exchange buffers.
   const std::uint64_t row_bytes = FactorTable::bytes({1, options.rank + (options.objective.biases ? 1 : 0), false});
   std::uint64_t bytes = 0;
   for (const Side side : {Side::kUsers, Side::kItems}) {
@@ -70,7 +70,8 @@ std::uint32_t RowPriors::begin_fit(std::uint32_t epoch) {
   predicted_.clear();
   device_priors_ = nullptr;
   is_host_map_stale_ = gpu_ != nullptr;
-  if (FactorTable::bytes(priors_.shape()) > kLargePriorBytes) priors_ = {};  // The fit needs about as much.
+  // Frees memory for the fit, which needs about as much.
+  if (FactorTable::bytes(priors_.shape()) > kLargePriorBytes) priors_ = {};
   return std::exchange(is_fitted_, true) || epoch == 2 ? kRidgeStepsOfSweep : kRidgeStepsToCatchUp;
 }
 
@@ -126,7 +127,7 @@ void RowPriors::fit(std::uint32_t epoch) {
 }
 
 void RowPriors::fit_shared(std::span<const RowRange> own, Rank workers, std::uint32_t epoch) {
-  // Without an exchange so far, own rows serve as a sample, because rows are in random order.
+  // Before the first exchange, this worker's rows serve as a sample of all rows, because rows are in random order.
   if (sums_.empty() && !is_fitted_) sum_over(own, new_sums(), static_cast<float>(workers));
   if (!sums_.empty()) fit_to_sums(epoch);
 }

@@ -1,10 +1,12 @@
-// ALS with side features: each row is regularized towards a linear map of its features, its prior, instead of zero.
+// ALS with side features. Each row is regularized towards its prior, a linear function of its features, instead of
+// zero.
 //
-// With the strength s and the prior p = s B g, a row y has the penalty |y - p|^2 + (1 / s - 1) |p|^2. The second term
-// keeps factors that follow frequent features from being almost free, which would crowd out what is known of each row.
+// With the strength s and the prior p = s B g, a row y has the penalty |y - p|^2 + (1 / s - 1) |p|^2. Without the
+// second term, factors that follow frequent features would be almost unpenalized, and would crowd out the information
+// specific to each row.
 //
-// The map of a side is refitted at the start of the side's sweep. It is only a cache of the regression of the rows on
-// their features, so checkpoints and recovery do not carry it. A worker that has none fits it with more steps.
+// The map B of a side is refitted at the start of the side's sweep. It is only a cache of the regression of the rows on
+// their features, so checkpoints and recovery do not carry it. A worker that has no map yet fits it with more steps.
 #pragma once
 
 #include <span>
@@ -18,61 +20,66 @@
 
 namespace concerto {
 
-/// The weight of each row of a side in the regression. For ALS it is proportional to the row's penalty.
+/// Returns the weight of each row of a side in the regression. For ALS, it is proportional to the row's penalty.
 [[nodiscard]] std::vector<float> regression_weights(const Dataset& data, Side side, const RowFeatures& features,
                                                     const TrainOptions& options);
 
-/// The GPU memory that the priors of a run take, if the backend has so many rows of each side. It is 0 without priors.
+/// Returns the GPU memory in bytes that the priors need if the backend has `users` and `items` rows. It is 0 without
+/// priors.
 [[nodiscard]] std::uint64_t priors_device_bytes(const TrainOptions& options, RowIndex users, RowIndex items);
 
-/// If a side has no features, or the solver takes no priors, every method does nothing and the tables are null.
+/// The priors of one side. If the side has no features, or the solver does not support priors, every method does
+/// nothing and the returned matrices are null.
 class RowPriors {
  public:
-  /// Returns the present rows on the host. It is called only if they are needed, because a GPU must download them.
+  /// Returns the current factors on the host. It is called only if they are needed, because a GPU must download them.
   using HostRows = std::function<const FactorTable&()>;
 
-  /// The map is not fitted to `lost` rows. Until it is fitted, all priors are zero.
+  /// The rows in `lost` are excluded from the regression. All priors are zero until the map is fitted.
   RowPriors(const Dataset& data, Side side, const TrainOptions& options, HostRows rows,
             std::span<const RowRange> lost = {}, std::function<void()> on_pass = {});
 
   [[nodiscard]] bool is_used() const noexcept { return ridge_ != nullptr; }
 
-  /// The rows as the backend has them.
+  /// The backend's factor matrix and its local row indices.
   struct BackendRows {
     const Buffer& table;
     const LocalRows& numbers;
   };
-  /// If the backend is a GPU, the regression runs there from now on, and all sums are in its memory.
+  /// If `backend` is a GPU, moves the regression there. All spans of sums must then be in device memory.
   void use_backend(Backend& backend, std::function<BackendRows()> rows);
-  /// Returns a function that restores the present map of a GPU, which a failed exchange can spoil.
+  /// Saves the GPU's current map, which a failed exchange can corrupt, and returns a function that restores it.
   [[nodiscard]] std::function<void()> save_map();
 
-  /// Refits the map to all rows before the sweep of `epoch`, or with 0 outside a sweep.
+  /// Refits the map to all rows. `epoch` is the epoch whose sweep is about to start, or 0 outside a sweep.
   void fit(std::uint32_t epoch = 0);
-  /// Refits the map if each of `workers` has only its `own` rows. It uses the totals that take_sums() has received.
+  /// Refits the map in a job where each of `workers` has only its `own` rows. Uses the totals that were passed to
+  /// `take_sums`.
   void fit_shared(std::span<const RowRange> own, Rank workers, std::uint32_t epoch);
   [[nodiscard]] std::size_t sum_floats() const noexcept { return ridge_ ? ridge_->right_side_floats() : 0; }
   void sum_over(std::span<const RowRange> own, std::span<float> sums, float scale = 1.0F);
   void take_sums(std::span<const float> sums);
 
-  /// Returns a partial table that holds the priors of `own` rows under the backend's `numbers`, until the next call.
+  /// Returns a partial matrix with the priors of the rows `own`, at the local indices given by `numbers`. It is valid
+  /// until the next call.
   [[nodiscard]] const FactorTable* of(const std::vector<RowRange>& own, const LocalRows& numbers = {});
 
-  /// Gives a step of training the priors of `own` rows, until the next call.
+  /// Attaches the priors of the rows `own` to `moved`. They are valid until the next call.
   void give_to(MovedSide& moved, const std::vector<RowRange>& own, const LocalRows& numbers = {});
-  /// Adds the priors of some items to their sums, which have `floats` floats each. The right side begins at `right`,
-  /// and that of the bias is the last float.
+  /// Adds the priors of `items` to their summed systems, which have `floats` floats each. In each system, the right
+  /// side begins at offset `right`, and the right side of the bias is the last float.
   void add_to_sums(RowRange items, std::span<float> sums, std::size_t floats, std::size_t right);
-  /// Returns what the priors add to the penalty of `rows`, which are among `own`. Row 0 also accounts for the map.
-  /// A GPU instead returns the total of all `own` rows for those that come first.
+  /// Returns the amount by which the priors change the penalty of `rows`, which must lie within `own`. The range with
+  /// row 0 also includes the penalty of the map. On a GPU, the range that begins `own` gets the total for all of `own`,
+  /// and other ranges get 0.
   [[nodiscard]] double penalty_change(RowRange rows, const std::vector<RowRange>& own, const LocalRows& numbers = {});
 
  private:
-  /// Returns the number of steps to take.
+  /// Invalidates the cached priors, and returns the number of conjugate gradient steps to take.
   std::uint32_t begin_fit(std::uint32_t epoch);
   [[nodiscard]] DeviceRidge& on_device();
   [[nodiscard]] std::vector<RowRun> runs_of(std::span<const RowRange> ranges) const;
-  /// Makes room for the sums to which fit_to_sums() will fit the map.
+  /// Allocates and returns the buffer for the right side that `fit_to_sums` will use.
   [[nodiscard]] std::span<float> new_sums();
   void fit_to_sums(std::uint32_t epoch);
 
@@ -82,11 +89,12 @@ class RowPriors {
   HostRows rows_;
   std::unique_ptr<Ridge> ridge_;
   bool is_fitted_ = false;
-  std::span<float> sums_;  ///< in one of the next two, until they are used
+  /// The pending right side, stored in `host_sums_` or `device_sums_`. Empty once it has been used.
+  std::span<float> sums_;
   std::vector<float> host_sums_;
   std::unique_ptr<DeviceMemory> device_sums_;
   FactorTable priors_;
-  std::vector<RowRange> predicted_;  ///< the rows in `priors_` that are current
+  std::vector<RowRange> predicted_;  ///< The rows of `priors_` that are up to date.
 
   Backend* gpu_ = nullptr;
   std::function<BackendRows()> backend_rows_;
