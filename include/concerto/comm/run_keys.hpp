@@ -95,8 +95,8 @@ inline constexpr std::string_view kReaders = "run/readers/";
 /// "replicas/RANK/INCARNATION" holds the address at which that worker listens for readers. With etcd, a space and the
 /// fingerprint of the certificate authority that it uses there follow.
 inline constexpr std::string_view kReplicas = "replicas/";
-/// Followed by a `name_in_keys`. Holds the expiry time of that identity's certificate in seconds since 1970. The first
-/// launcher writes these keys.
+/// Followed by a `name_in_keys`. For an operator or a reader, the first launcher writes the expiry time of its
+/// certificate, in seconds since 1970. A joining launcher writes its own key, with 0 followed by its node and host.
 inline constexpr std::string_view kGranted = "granted/";
 
 // -- For the audit log --

@@ -1,5 +1,6 @@
-// Questions, answers and copies of blocks (see block_snapshots.hpp). A question is a formation, an epoch and a subject;
-// its answer repeats them, and has of a block its term, serial, clock and state.
+// Implements the requests and replies of block_snapshots.hpp. A request consists of `Roster::formed`, an epoch and a
+// subject, which is a block id or one of the constants below. The reply repeats these. For a block, it adds the term,
+// serial, clock and state.
 #include "cluster/checkpoint/block_snapshots.hpp"
 
 #include <algorithm>
@@ -15,9 +16,9 @@
 namespace concerto {
 namespace {
 
-/// The subject that is no block: has the rank written its own, whose ids follow?
+/// The subject that asks a worker to write its own blocks, whose ids follow. The worker replies once it has.
 constexpr BlockId kOwnBlocksWritten = std::numeric_limits<BlockId>::max();
-/// Another: does it see the folder, whose path follows? The answer has a byte.
+/// The subject that asks whether a worker can access the folder, whose path follows. The reply is one byte.
 constexpr BlockId kSeesFolder = kOwnBlocksWritten - 1;
 
 constexpr Tick kRepeatShortQuestion{20};
@@ -65,7 +66,7 @@ void BlockSnapshots::tick(Tick now, const AsynchronousNode& node, const Send& se
 }
 
 void BlockSnapshots::begin_if_due(const AsynchronousNode& node) {
-  if (node.is_holding()) return;  // clocks may include skips that are not known yet
+  if (node.is_holding()) return;  // Clocks may include skips that are not known here yet.
   const auto& blocks = setup_.plan.blocks;
   const Replicator& replicator = node.replicator();
   SweepClock clock = std::numeric_limits<SweepClock>::max();
@@ -75,7 +76,7 @@ void BlockSnapshots::begin_if_due(const AsynchronousNode& node) {
   const SweepClock despite_misses = clock > 0 && node.position().missed > 0 ? node.position().completed : 0;
   const std::uint32_t reached = setup_.epochs_before + std::max(node.epoch_of(clock), despite_misses);
   const std::uint32_t epoch = setup_.history.epoch_of_snapshot(reached);
-  // That of the last epoch is taken when replicas have settled.
+  // The last epoch's checkpoint is taken later, once the replicas have settled.
   if (reached >= setup_.options.epochs || !setup_.snapshots.is_due(epoch) || setup_.snapshots.is_busy()) return;
   epoch_ = epoch;
   owners_.clear();

@@ -1,13 +1,14 @@
-// Snapshots under the levels but strong, where ranks have no common end of an epoch: a published state of every block,
-// with its version and clock. The snapshot's epoch is the one that all blocks have reached. Deltas on their way are not
-// in it.
+// Checkpoints for asynchronous training, in which workers do not finish an epoch together. A checkpoint holds a
+// published state of every block, with its version and clock. Its epoch is the one that all blocks have reached. Deltas
+// in transit are not included.
 //
-// The first member says when. Where all see the folder it asks each rank to write its own blocks, until that says it
-// has. Else it takes its replicas, and asks the owners for the blocks of which it has none: the users of sgd. After a
-// change of members it first asks who sees the folder. Nobody waits.
+// The first member decides when to take a checkpoint. If all workers can access the checkpoint folder, it asks each of
+// them to write its own blocks, and repeats the request until the worker confirms. Otherwise it writes its own
+// replicas, and requests the blocks that it lacks (the user blocks of SGD) from their owners. After a membership
+// change, it first asks which workers can access the folder. Training never waits for any of this.
 //
-// Own blocks are those that a rank had when the snapshot was begun, since leases may move while it is taken. Hot rows
-// are stored with their home blocks.
+// A worker writes the blocks that it owned when the checkpoint began, because blocks may move while it is being taken.
+// Hot rows are stored with the contiguous blocks that they lie in.
 #pragma once
 
 #include <cstddef>
@@ -27,29 +28,30 @@
 
 namespace concerto {
 
-/// On the node's thread.
+/// Must be used on the node's thread.
 class BlockSnapshots {
  public:
-  /// What is referred to outlives this.
+  /// Everything that is referenced must outlive the `BlockSnapshots`.
   struct Setup {
     RunSnapshots& snapshots;
     const AsynchronousTrainer& trainer;
     const BlockPlan& plan;
     const TrainOptions& options;
     const EpochHistory& history;
-    std::uint32_t epochs_before = 0;  ///< of a run that was resumed: its clocks count from there
+    std::uint32_t epochs_before = 0;  ///< The epoch that a resumed run started from, which clocks are relative to.
     Rank rank = 0;
   };
-  /// May lose the message.
+  /// Sends a message, which may be lost.
   using Send = std::function<void(Rank peer, std::vector<std::byte> message)>;
 
   explicit BlockSnapshots(const Setup& setup);
 
-  /// Before the first tick, and with every later roster. What was begun under an earlier formation is dropped.
+  /// Call this before the first `tick`, and for every later membership view. If the members have changed, an unfinished
+  /// checkpoint is dropped.
   void follow(const Roster& roster);
-  /// Often, while the run trains.
+  /// Starts a checkpoint if one is due, and sends pending requests. Call this frequently while the run trains.
   void tick(Tick now, const AsynchronousNode& node, const Send& send);
-  /// False: it makes no sense.
+  /// Handles a message from another worker. Returns false if the message is invalid.
   [[nodiscard]] bool receive(Rank peer, std::span<const std::byte> message, const AsynchronousNode& node,
                              const Send& send);
 
@@ -61,7 +63,7 @@ class BlockSnapshots {
   void begin_if_due(const AsynchronousNode& node);
   void answer(std::uint32_t epoch, BlockId subject, std::span<const BlockId> own, const AsynchronousNode& node,
               const Send& send);
-  /// What a row of a block's state consists of, in its order.
+  /// Returns the checkpoint tables that the values of a state's row belong to, in their order within the row.
   [[nodiscard]] std::vector<SnapshotTable> tables_of(Side side, RowIndex rows) const;
   void copy(BlockId block, const Version& version, SweepClock clock, std::span<const float> state);
   void copy_held(BlockId block, const AsynchronousNode& node);
@@ -70,11 +72,11 @@ class BlockSnapshots {
   Setup setup_;
   std::uint32_t formed_ = 0;
   std::vector<Rank> members_;
-  Rank blind_ = 0;  ///< members that have said that they do not see the folder
+  Rank blind_ = 0;  ///< The number of members that reported that they cannot access the folder.
   SnapshotRound round_;
   Tick looked_at_{0};
-  std::uint32_t epoch_ = 0;   ///< of the last one that was begun
-  std::vector<Rank> owners_;  ///< by block, then
+  std::uint32_t epoch_ = 0;   ///< The epoch of the last checkpoint that was begun.
+  std::vector<Rank> owners_;  ///< The owner of each block when that checkpoint began.
   SnapshotPart part_;
 };
 

@@ -1,5 +1,5 @@
-// Taking snapshots (see run_snapshots.hpp). How a run begins with them is in run_snapshots_start.cpp, how they
-// follow its members in run_snapshots_terms.cpp.
+// Takes checkpoints (see run_snapshots.hpp). Reading them is in run_snapshots_start.cpp, and handling membership
+// changes is in run_snapshots_terms.cpp.
 #include "cluster/checkpoint/run_snapshots.hpp"
 
 #include <algorithm>
@@ -16,9 +16,9 @@
 namespace concerto {
 namespace {
 
-/// The first rank holds about so much of the rows that it writes for others.
+/// The approximate limit on the rows that the first worker buffers when it writes for the others.
 constexpr std::uint64_t kBatchBytes = std::uint64_t{32} << 20U;
-/// Parts that it writes early bear the numbers of writers from here on.
+/// Parts that the first worker writes early get writer numbers starting from this one.
 constexpr Rank kFirstSpilledPart = Rank{1} << 20U;
 
 }  // namespace
@@ -78,7 +78,7 @@ RunSnapshots::Taken& RunSnapshots::begin_turn(std::uint64_t turn, const Training
 void RunSnapshots::take(const StateView& state) {
   const std::uint32_t epoch = state.course.epoch;
   if (turn_of(epoch, true) <= last_turn_) return;
-  if (ranks_ == 1 && is_busy()) wait();  // rather than hold two copies
+  if (ranks_ == 1 && is_busy()) wait();  // Waiting avoids holding two copies.
   Taken& taken = begin_turn(turn_of(epoch, true), state.course);
   std::vector<StateArray> of_owners;
   for (const StateArray& array : state.arrays) {
@@ -102,7 +102,8 @@ void RunSnapshots::take(const StateView& state) {
   }
   if (!of_owners.empty()) copy_for_gather(of_owners);
   if (!do_all_write_ && place_ != 0) taken_.reset();
-  // Only the snapshot of a stop finds the writer busy. It is left to wait(), where nobody is taken for stalled.
+  // The writer is busy here only for the checkpoint of a stopped run. That one is left to `wait`, in which the worker
+  // does not appear stalled.
   if (gather_.tables.empty() && !is_busy()) hand_over();
 }
 

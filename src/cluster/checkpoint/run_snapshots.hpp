@@ -1,9 +1,10 @@
-// The snapshots of a run, as one of its processes has to do with them: the state that it begins with, when the next
-// one is due, and which rows it writes. The first process holds the folder. Where all ranks see that, each writes its
-// own rows; else the first writes all, and is sent the users that it does not have, a batch at a time.
+// Manages the checkpoints of a run for one of its processes: the state to resume from, when the next checkpoint is due,
+// and which rows this process writes. The first process holds the lock on the checkpoint folder. If all workers can
+// access the folder, each writes its own rows. Otherwise the first worker writes all rows, and receives the users that
+// it lacks in batches.
 //
-// Each formation of the members is a term of the folder (snapshot_writer.hpp): its first member takes the folder over,
-// and what was unfinished is dropped and due again.
+// Each change of members starts a new term of the folder (snapshot_writer.hpp). The new first member takes the folder
+// over, and an unfinished checkpoint is dropped and becomes due again.
 #pragma once
 
 #include <atomic>
@@ -34,96 +35,110 @@
 
 namespace concerto {
 
-/// From one thread at a time. What is given outlives this.
+/// Must be used from one thread at a time, unless a method says otherwise. Arguments that are kept by reference must
+/// outlive this object.
 class RunSnapshots final : public StateTaker {
  public:
-  /// `config` names a folder, and has what follows from the data.
+  /// `config` must name a checkpoint folder, and its data-dependent settings must already be resolved.
   RunSnapshots(const Config& config, const TrainOptions& options, const Dataset& train, bool resumes, ThreadPool& pool,
                const Log& log, Rank rank = 0, const AuditSink& audit = {});
 
-  /// With a value, taking the folder removes its checkpoints, except that the one of that name is set aside.
+  /// If `spared` has a value, the folder's existing checkpoints are removed when the run takes the folder. The
+  /// checkpoint named `spared` is set aside instead.
   void replace_earlier_run(std::optional<std::string> spared) { spared_of_earlier_run_ = std::move(spared); }
-  /// Checkpoints then record the model that the run started from.
+  /// Sets the model that the run started from, which checkpoints then record.
   void set_lineage(std::shared_ptr<const Lineage> lineage) { lineage_ = std::move(lineage); }
 
   /// If the items are partitioned, what this class says about users applies to them instead.
   void set_partitioned_side(Side side) noexcept { apart_ = side; }
-  /// The users that this worker needs of a state if they are partitioned; nothing if it needs all.
+  /// The user rows of a state that this worker needs if users are partitioned, or nullopt if it needs all.
   using NeededUsers = std::optional<std::vector<RowRange>>;
 
-  /// One of the three comes first. Takes the folder, and returns the state to go on from, if any. The errors of
-  /// snapshot_fit.hpp, SnapshotFolder and restore_snapshot.
+  /// Begins a single-process run. Takes the folder, and returns the state to resume from, if any. Throws the errors of
+  /// snapshot_fit.hpp, `SnapshotFolder` and `restore_snapshot`. One of the three `begin_` methods must be called before
+  /// checkpoints are read or taken.
   [[nodiscard]] std::optional<TrainingState> begin_alone(const HeldOut* validation);
-  /// By all ranks. The first one reads, and all get its state or its error.
+  /// Begins a distributed run, and must be called by all workers. The first worker reads the checkpoint, and all
+  /// workers get its state or its error.
   [[nodiscard]] std::optional<TrainingState> begin_together(const LoadedData& data, const RankShare& share,
                                                             RankSteps& steps, const NeededUsers& needed = {});
-  /// By a rank that joins, with the origin() of one that began. Touches no file.
+  /// Begins on a joining worker, given the `origin()` of an initial worker. Accesses no files.
   void begin_late(SnapshotOrigin origin);
   [[nodiscard]] const SnapshotOrigin& origin() const noexcept { return origin_; }
-  /// When this process last finished a snapshot, in seconds since 1970, or 0. From any thread.
+  /// Returns when this process last finished a checkpoint, in seconds since 1970, or 0 if it has not. Thread-safe.
   [[nodiscard]] std::int64_t last_finished() const noexcept { return last_finished_; }
 
-  /// Why the run cannot go back to that snapshot. Empty: it can, and the snapshot stays until it has. Reads all of it.
-  /// From any thread, once begun.
+  /// Returns why the run cannot roll back to this checkpoint. Returns an empty string if it can, and then protects the
+  /// checkpoint from removal until the rollback. Reads the whole checkpoint. May be called from any thread once the run
+  /// has begun.
   [[nodiscard]] std::string refuse_rollback(const std::string& name);
-  /// By all members of `roster`: all get the state of its snapshot from the first that can read it, else an error, and
-  /// newer snapshots are set aside. May be repeated under a later roster.
+  /// Rolls back to the checkpoint that `roster` names, and sets newer checkpoints aside. All members must call this.
+  /// They get the state from the first member that can read it, or else an error. May be repeated under a later
+  /// membership view.
   [[nodiscard]] TrainingState roll_back_together(const Roster& roster, RankSteps& steps,
                                                  const NeededUsers& needed = {});
 
-  /// Waits for nobody. A folder that cannot be taken over is a warning, and costs the snapshots of this formation.
+  /// Applies a membership view without waiting for other workers. If the folder cannot be taken over, logs a warning
+  /// and takes no checkpoints until the members change again.
   void follow(const Roster& roster);
-  /// By all members of `roster`, before they train or conclude under it by collectives. `plan` is by places.
-  /// Unfinished snapshots of an earlier formation are dropped. The errors of `steps`.
+  /// Applies a membership view. All its members must call this before they use collectives to train or finish under it.
+  /// The owners in `plan` are positions in the view. Unfinished checkpoints of earlier members are dropped. Throws the
+  /// errors of `steps`.
   void follow_together(const Roster& roster, const ShardPlan& plan, RankSteps& steps);
-  /// A ReadState for the newest whole snapshot of this run that this process sees. Reads all of it. From any thread.
+  /// Implements `ReadState` with the newest complete checkpoint of this run that this process can access. Reads the
+  /// whole checkpoint. Thread-safe.
   [[nodiscard]] std::optional<TrainingState> last_state(std::span<const RowRange> users) const;
 
-  /// Where snapshots go by epochs, this waits for the one before, but not so long that a rank seems stalled.
+  /// If checkpoints are scheduled by epochs, waits for the previous checkpoint, but not so long that the worker appears
+  /// stalled.
   [[nodiscard]] StateWish wish(std::uint32_t epoch) override;
   void take(const StateView& state) override;
-  /// The next batch that the last take() has left to be gathered by rank 0, on all ranks or none. gathered() follows
-  /// when it has arrived.
+  /// Returns the next batch of rows that rank 0 must gather after the last `take`. Either all workers or none get a
+  /// batch. Call `gathered` once it has arrived.
   [[nodiscard]] std::optional<PartialGather> gathering();
   [[nodiscard]] bool is_last_batch() const noexcept { return gather_.batches.size() <= 1; }
   void gathered();
 
-  // For snapshots amid epochs (block_snapshots.hpp).
+  // For checkpoints in the middle of epochs (block_snapshots.hpp).
   [[nodiscard]] bool is_due(std::uint32_t epoch) const;
   [[nodiscard]] bool is_busy() const;
   [[nodiscard]] bool are_writers_known() const noexcept { return are_writers_known_; }
   [[nodiscard]] bool do_all_write() const noexcept { return do_all_write_; }
-  /// As an absolute path, for the first member to tell the others.
+  /// Returns the absolute path of the folder, which the first member sends to the others.
   [[nodiscard]] std::string folder() const;
-  /// Of those: whether this rank sees it, and so can write its own rows.
+  /// Returns true if this worker can access the first member's `folder`, and then prepares to write its own rows there.
   [[nodiscard]] bool look_at(const std::string& folder);
-  /// So many members do not.
+  /// Decides which workers write, given that `blind` members cannot access the folder.
   void choose_writers(std::uint64_t blind);
-  /// Of the first member while it collects the rows of all for write_blocks(): writes and empties a large `part` now.
+  /// Writes and empties `part` now if it is large. Called on the first member while it collects all rows for
+  /// `write_blocks`.
   void spill_blocks(std::uint32_t epoch, SnapshotPart& part) { spill(turn_of(epoch, false), part); }
-  /// While not busy. Of ranks but the first only the epoch and the part matter.
+  /// Starts writing this worker's part of a checkpoint. Call this only if `is_busy` is false. On workers other than the
+  /// first, only the epoch and `part` are used.
   void write_blocks(const TrainingCourse& course, std::vector<SnapshotTable> tables, SnapshotPart part);
 
-  /// Until this process's parts are durable.
+  /// Waits until this process's parts are durable.
   void wait();
-  /// By all members: until what they have taken is a whole snapshot. The errors of `steps`.
+  /// Waits until the checkpoint that the members have taken is complete. All members must call this. Throws the errors
+  /// of `steps`.
   void complete_together(RankSteps& steps);
-  /// Of the first process, once all others have waited: finishes what they have written.
+  /// Finishes the checkpoint that the workers have written, and returns the statistics. Call this on the first process
+  /// once all others have called `wait`.
   [[nodiscard]] SnapshotFacts finish();
 
  private:
-  /// A snapshot that the writer has not been given yet.
+  /// A checkpoint that has been copied but not yet passed to the writer.
   struct Taken {
     std::uint64_t turn = 0;
     SnapshotHead head;
     SnapshotPart part;
   };
-  /// What writes under one formation.
+  /// The folder and the writer for one set of members.
   struct Term {
-    std::optional<SnapshotFolder> folder;  ///< of the first member
+    std::optional<SnapshotFolder> folder;  ///< Set only on the first member.
     std::optional<SnapshotWriter> writer;
   };
-  /// Rows of users on their way to the first rank. Those of a batch lie by rank, then by table.
+  /// User rows that are being gathered on the first worker. The rows of a batch are ordered by worker, then by table.
   struct Gather {
     struct Batch {
       RowRange rows;
@@ -133,7 +148,8 @@ class RunSnapshots final : public StateTaker {
     std::deque<Batch> batches;
     std::vector<float> all;
   };
-  /// Blocks that are in `epoch` at least are taken before the run ends with that epoch.
+  /// Returns the sequence number of a checkpoint. An asynchronous checkpoint of `epoch` is ordered before the
+  /// checkpoint at the end of that epoch.
   [[nodiscard]] static std::uint64_t turn_of(std::uint32_t epoch, bool is_at_its_end) {
     return 2 * std::uint64_t{epoch} + (is_at_its_end ? 1 : 0);
   }
@@ -142,16 +158,18 @@ class RunSnapshots final : public StateTaker {
   void count_from_newest();
   void forget_past_terms();
   void require_own(const Snapshot& snapshot) const;
-  /// The errors of require_fit.
+  /// Returns the epoch history of a checkpoint. Throws the errors of `require_fit`, and Error{kUnsupported} if the
+  /// history cannot be parsed.
   [[nodiscard]] TrainingCourse course_of(const Snapshot& snapshot) const;
-  /// Returns the targets of all tables, or with `is_partitioned` only those of the items.
+  /// Allocates `state` for a checkpoint, and returns the targets to load it into. These are all tables, or with
+  /// `is_partitioned` only those of the items.
   [[nodiscard]] std::vector<SnapshotTarget> make_room(const Snapshot& snapshot, bool is_partitioned,
                                                       std::optional<TrainingState>& state) const;
   void spread(Rank root, const std::string& name, const NeededUsers& needed, std::optional<TrainingState>& state,
               RankSteps& steps);
   void spread_users(Rank root, const std::string& name, std::span<const RowRange> needed, TrainingState& state,
                     RankSteps& steps);
-  /// Nothing, and a warning, where this process cannot read it.
+  /// Reads the checkpoint `name`. Logs a warning and returns nullopt if this process cannot read it.
   [[nodiscard]] std::optional<TrainingState> state_of(const std::string& name, bool is_partitioned) const;
   void set_newer_aside(const std::string& name) const;
   void find_writers(RankSteps& steps);
@@ -173,27 +191,29 @@ class RunSnapshots final : public StateTaker {
   SnapshotFinishing finishing_;
   SnapshotInterval interval_;
   Rank rank_;
-  Rank place_ = 0;  ///< in the roster
+  Rank place_ = 0;  ///< This worker's position in the membership view.
   std::uint32_t formed_ = kFirstMembership;
   Rank ranks_ = 1;
-  ShardPlan plan_;  ///< of ranks
+  ShardPlan plan_;  ///< The assignment of rows to workers.
   Side apart_ = Side::kUsers;
   bool do_all_write_ = false;
   bool are_writers_known_ = false;
   SnapshotOrigin origin_;
   std::uint64_t last_turn_ = 0;
   std::chrono::steady_clock::time_point last_time_;
-  std::uint64_t begun_ = 0;  ///< as the first member
-  SnapshotFacts facts_;      ///< of terms that are forgotten
+  std::uint64_t begun_ = 0;  ///< The number of checkpoints that this worker began as the first member.
+  SnapshotFacts facts_;      ///< The statistics of terms that are no longer in `terms_`, and of early writes.
   std::optional<Taken> taken_;
   Gather gather_;
   std::uint64_t spilled_turn_ = 0;
-  Rank spilled_parts_ = 0;  ///< of that turn
+  Rank spilled_parts_ = 0;  ///< The number of parts written early for `spilled_turn_`.
 
-  mutable std::mutex mutex_;  ///< held to change what follows, and by other threads to read it
-  std::string path_;          ///< of the folder, where this process has last seen it
-  std::string spared_;        ///< for a rollback
-  std::list<Term> terms_{1};  ///< the present one last; nobody waits for the disk when one ends
+  mutable std::mutex mutex_;  ///< Held to change the members below, and by other threads to read them.
+  std::string path_;          ///< The path at which this process last found the folder.
+  std::string spared_;        ///< The checkpoint that is protected for a rollback.
+  /// The current term is last. Earlier terms stay until their writers are idle, so that ending a term never waits for
+  /// the disk.
+  std::list<Term> terms_{1};
 };
 
 }  // namespace concerto

@@ -1,4 +1,5 @@
-// The states that a run reads from snapshots (see run_snapshots.hpp): to begin with, to go back to, and for lost rows.
+// Reads training states from checkpoints (see run_snapshots.hpp), in order to resume, to roll back, or to restore lost
+// rows.
 #include <algorithm>
 #include <cstddef>
 #include <ctime>
@@ -18,7 +19,8 @@
 namespace concerto {
 namespace {
 
-/// The first rank's work. All end with its error, so that the job's exit status does not depend on who ends first.
+/// Runs `work` on the first worker only. If it fails, all workers throw its error, so that the job's exit status does
+/// not depend on which worker exits first.
 template <class Work>
 void do_for_all_ranks(RankSteps& steps, const Work& work) {
   ErrorCode code = ErrorCode::kIo;
@@ -36,7 +38,7 @@ void do_for_all_ranks(RankSteps& steps, const Work& work) {
   if (!message.empty()) steps.fail_together(Error(code, message));
 }
 
-/// In pieces, each of which has the time limit of an operation.
+/// Broadcasts the rows in pieces, so that the time limit of an operation applies to each piece separately.
 void spread_rows(RankSteps& steps, Rank root, TrainingState& state, Side side, RowRange rows) {
   constexpr std::size_t kPieceFloats = std::size_t{4} << 20U;
   for (const StateArray& array : state.arrays()) {
@@ -98,7 +100,7 @@ std::optional<TrainingState> RunSnapshots::take_folder(bool is_partitioned) {
   SnapshotFolder& held = term.folder.emplace(output.snapshots, output.snapshot_keep, log_, finishing_);
   term.writer.emplace(held, rank_, log_);
   if (const auto spared = std::exchange(spared_of_earlier_run_, std::nullopt)) clear_snapshots(held, *spared);
-  require_own_snapshots(output, resumes_);  // once more, now that no other run can write there
+  require_own_snapshots(output, resumes_);  // Check again, now that no other run can write there.
   origin_.run = held.run();
   origin_.began = std::time(nullptr);
   std::optional<TrainingState> state;
@@ -195,7 +197,7 @@ std::string RunSnapshots::refuse_rollback(const std::string& name) {
     const Snapshot snapshot = read_snapshot(entry.path);
     (void)course_of(snapshot);
     require_own(snapshot);
-    ThreadPool alone(1);  // the run's threads are training
+    ThreadPool alone(1);  // The run's threads are busy training.
     load_snapshot(snapshot, {}, alone);
     return "";
   } catch (const std::exception& error) {
@@ -207,10 +209,11 @@ std::string RunSnapshots::refuse_rollback(const std::string& name) {
 TrainingState RunSnapshots::roll_back_together(const Roster& roster, RankSteps& steps, const NeededUsers& needed) {
   {
     const std::scoped_lock lock(mutex_);
-    spared_.clear();  // the term that begins removes nothing before it is the newest
+    spared_.clear();  // The new term removes no checkpoints before this one has become the newest.
   }
   follow(roster);
-  // The member that has granted it may be lost, and its successor on another machine.
+  // Try each member in turn. The one that granted the rollback may be lost, and its successor may be on another
+  // machine.
   for (Rank reader = 0; reader < steps.ranks(); ++reader) {
     std::optional<TrainingState> state;
     steps.work_together([&] {

@@ -1,4 +1,5 @@
-// How snapshots follow the members of a run (see run_snapshots.hpp): who holds the folder, and who writes.
+// Adapts checkpointing to membership changes (see run_snapshots.hpp) by deciding which worker holds the folder and
+// which workers write.
 #include <algorithm>
 #include <chrono>
 #include <ctime>
@@ -26,7 +27,7 @@ void add_writers_counts(const std::optional<SnapshotWriter>& writer, SnapshotFac
   if (!counts.newest.empty()) facts.newest = counts.newest;
 }
 
-/// The newest that is not set aside and whose manifest can be read.
+/// Returns the newest checkpoint that is not set aside and has a readable manifest.
 std::optional<Snapshot> newest_manifest(const std::string& folder) {
   for (const SnapshotEntry& entry : list_snapshots(folder)) {
     try {
@@ -70,7 +71,8 @@ void RunSnapshots::forget_past_terms() {
   }
 }
 
-/// On another machine than the founder's, the folder's name may mean that of another run.
+/// Rejects a checkpoint of a different run. On another machine than that of the initial first worker, the same path may
+/// lead to another run's folder.
 void RunSnapshots::require_own(const Snapshot& snapshot) const {
   if (is_same_run(snapshot.run, origin_.run)) return;
   if (origin_.resumed_from.empty()) {
@@ -90,7 +92,8 @@ void RunSnapshots::take_folder_over() {
   count_from_newest();
 }
 
-/// By what is on the disk, or changes that come faster than snapshots would put them off for ever.
+/// Measures the interval to the next checkpoint from the newest one on disk. Otherwise, frequent membership changes
+/// could postpone checkpoints forever.
 void RunSnapshots::count_from_newest() {
   const std::optional<Snapshot> newest = newest_manifest(path_);
   count_from(turn_of(newest ? newest->head.epoch : 0, !newest || !config_.replication.is_asynchronous()));
@@ -138,11 +141,12 @@ SnapshotFacts RunSnapshots::finish() {
   wait();
   SnapshotFacts all = facts_;
   for (const Term& term : terms_) add_writers_counts(term.writer, all);
-  all.failed = begun_ - all.finished;  // a full disk may not even take another rank's word that it has failed
+  // Failures are inferred, because a worker may not even be able to record its failure on a full disk.
+  all.failed = begun_ - all.finished;
   all.resumed_from = origin_.resumed_from;
   all.resumed_epoch = origin_.resumed_epoch;
   if (formed_ == kFirstMembership || !terms_.back().folder) return all;
-  try {  // the numbers in the folder count what other holders have finished
+  try {  // The checkpoint numbers in the folder also count those that earlier holders finished.
     const std::vector<SnapshotEntry> entries = list_snapshots(path_);
     if (entries.empty() || entries.front().number <= origin_.last_number) return all;
     all.finished = std::max(all.finished, entries.front().number - origin_.last_number);

@@ -1,4 +1,4 @@
-// Comparing a snapshot with a run (see snapshot_fit.hpp).
+// Compares a checkpoint with a run (see snapshot_fit.hpp).
 #include "cluster/checkpoint/snapshot_fit.hpp"
 
 #include <algorithm>
@@ -40,7 +40,7 @@ std::uint64_t sum_of_row_digests(const CompressedRows& rows, const LocalRows& nu
 
 bool shapes_the_state(const std::string& key, const Config& config) {
   if (key == "evaluate.clip" || key == "model.repeats")
-    return config.solver.stop_after > 0;  // the best score was measured so
+    return config.solver.stop_after > 0;  // They affect how the best score was measured.
   if (key == "solver.epochs" || key == "solver.tolerance" || key == "solver.refit" || key == "model.warm_start")
     return false;
   if (key == "model.calibrate" || key.starts_with("model.cold_") || key == "model.trend" || key == "model.recency")
@@ -56,14 +56,14 @@ bool shapes_the_state(const std::string& key, const Config& config) {
 
 std::vector<std::string> differing_settings(const Snapshot& snapshot, const Config& config) {
   std::map<std::string, std::pair<std::string, std::string>> values;
-  // A key that is newer than the checkpoint had its default.
+  // A key that was added after the checkpoint was written counts as having its default value.
   for (const auto& [key, value] : json_leaves(config_to_json(Config{}), "configuration")) values[key].first = value;
   for (const auto& [key, value] : json_leaves(snapshot.head.config, snapshot.path.string())) values[key].first = value;
   for (const auto& [key, value] : json_leaves(config_to_json(config), "configuration")) values[key].second = value;
   const auto shown = [](const std::string& value) { return value.empty() || value == "null" ? "not set" : value; };
   std::vector<std::string> found;
   for (const auto& [key, both] : values) {
-    // A feature file may move or grow, because the map is fitted again.
+    // A feature file may move or grow, because the mapping from features to factors is fitted again.
     const bool has_other_features =
         key.ends_with("_features") && (shown(both.first) == shown("")) != (shown(both.second) == shown(""));
     if (!has_other_features && (shown(both.first) == shown(both.second) || !shapes_the_state(key, config))) continue;

@@ -1,5 +1,5 @@
-// Whether the snapshots in a folder are of this training: the same data, and the same settings of model and solver.
-// Paths, machines, ranks, level and what is measured may differ.
+// Checks whether the checkpoints in a folder belong to this training, which requires the same data and the same model
+// and solver settings. Paths, machines, workers, the consistency level and the evaluation settings may differ.
 #pragma once
 
 #include <cstdint>
@@ -14,25 +14,26 @@
 
 namespace concerto {
 
-/// Error{kBadInput} where there is no folder to resume from, or where a run that begins anew would push out the
-/// snapshots of another.
+/// Throws Error{kBadInput} if the run resumes but no checkpoint folder is set, or if a new run would displace the
+/// checkpoints of another run.
 void require_own_snapshots(const OutputConfig& output, bool resumes);
 
-/// Of the users that have entries here; those of ranks add up to that of one process. `validation` may be null. One
-/// pass over the entries.
+/// Returns a digest of the users that have interactions here. The digests of all workers add up to that of a single
+/// process. `validation` may be null. Makes one pass over the interactions.
 [[nodiscard]] std::uint64_t digest_of_users(const CompressedRows& train, const HeldOut* validation,
                                             const LocalRows& numbers, ThreadPool& pool);
 
-/// SnapshotHead::data.
+/// Returns the description of the data that is stored in `SnapshotHead::data`.
 [[nodiscard]] std::string data_line(const Dataset& train, EntryIndex validation_entries, std::uint64_t digest);
 
-/// The same from a pass over all of the data, a part at a time.
+/// Returns the description for `SnapshotHead::data`, and computes the digest by reading all the data in batches.
 [[nodiscard]] std::string data_line(const Dataset& train, const SharedHeldOut& validation, ThreadPool& pool);
 
-/// A sentence for each setting that shapes the state and differs. The number of epochs is not among them.
+/// Returns a sentence for each setting that affects the training state and differs from the checkpoint. The number of
+/// epochs is not compared.
 [[nodiscard]] std::vector<std::string> differing_settings(const Snapshot& snapshot, const Config& config);
 
-/// Error{kBadInput} that names all that differs.
+/// Throws Error{kBadInput}, naming all differences, if the checkpoint does not match this run's data and settings.
 void require_fit(const Snapshot& snapshot, const std::string& data, const Config& config);
 
 }  // namespace concerto

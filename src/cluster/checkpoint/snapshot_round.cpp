@@ -1,4 +1,4 @@
-// Questions and their repetition (see snapshot_round.hpp).
+// Tracks the open requests of a checkpoint, and repeats those that are unanswered (see snapshot_round.hpp).
 #include "concerto/node/snapshot_round.hpp"
 
 namespace concerto {

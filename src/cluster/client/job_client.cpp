@@ -1,4 +1,5 @@
-// An operator's certificate for the secret of the control file; then reads, and one key for each request.
+// The client exchanges the control file's secret for an operator's certificate. It then reads from the store, and
+// writes one key for each request.
 #include "cluster/client/job_client.hpp"
 
 #include <algorithm>
@@ -24,9 +25,9 @@
 namespace concerto {
 namespace {
 
-/// Outlasts an election of etcd, and a launcher 0 that is busy.
+/// Long enough to outlast a leader election in etcd or a busy launcher 0.
 constexpr std::chrono::milliseconds kOperatorPatience{10'000};
-/// After so long without news the job is asked whether it lives.
+/// After this time without events, the client checks whether the job is still alive.
 constexpr std::chrono::milliseconds kOperatorStep{1'000};
 
 template <class Call>
@@ -40,7 +41,7 @@ auto answer_of_job(const std::string& job, const Call& call) {
   return std::move(result).value();
 }
 
-/// A file without its lock is tried too: it may be a copy.
+/// Requests credentials with the control file's secret. An unlocked file is tried too, because it may be a copy.
 JoinedCredentials credentials_for_owner(const FoundJob& found, const JoinApplicant& applicant) {
   const JobContact& contact = found.contact;
   const JoinToken token{contact.job, contact.address_from(machine_name()), contact.fingerprint, contact.secret};
@@ -99,7 +100,7 @@ Result<bool> JobClient::is_running() const {
   for (const char* prefix : {"job/", "launchers/"}) {
     const Result<Store::Listing> listing = store_->list(prefix);
     if (!listing) return listing.failure();
-    if (network_) return true;  // a launcher has answered
+    if (network_) return true;  // The built-in store answered, so its launcher is alive.
     if (std::ranges::any_of(listing.value().entries, [](const StoreEntry& one) { return one.lease != 0; })) return true;
   }
   return false;
@@ -158,7 +159,7 @@ std::vector<Roster> JobClient::rosters() const {
 }
 
 std::vector<MemberStatus> JobClient::members(const Roster& roster) const {
-  const bool may_look = may_read_any_key();  // a reader is told who they are, and no more
+  const bool may_look = may_read_any_key();  // A reader may see only the list of members.
   std::vector<MemberStatus> all;
   for (const RosterMember& member : roster.members) {
     MemberStatus& status = all.emplace_back(MemberStatus{member});
@@ -191,7 +192,7 @@ RequestOutcome JobClient::request(const std::string& what, const std::stop_token
   const Revision before = answer_of_job(job_, [&] { return store_->list(key); }).revision;
   (void)answer_of_job(job_, [&] { return store_->compare_and_swap(key, 0, what); });
   std::optional<RequestOutcome> outcome = await_outcome(name, before, stop);
-  store_->limit_calls(2 * kOperatorStep);  // the job may just have ended
+  store_->limit_calls(2 * kOperatorStep);  // The job may have just ended.
   const bool is_withdrawn = store_->erase(key).ok();
   if (outcome) return *std::move(outcome);
   throw Error(
@@ -209,7 +210,8 @@ std::optional<RequestOutcome> JobClient::await_outcome(const std::string& name, 
   RequestTracker tracker(name);
   while (!stop.stop_requested()) {
     std::vector<StoreEvent> events = answer_of_job(job_, [&] { return watch->next(kOperatorStep); }).events;
-    std::ranges::sort(events, {}, [](const StoreEvent& event) { return event.entry.modified; });  // after a reset
+    // The events of a reset may be in any order.
+    std::ranges::sort(events, {}, [](const StoreEvent& event) { return event.entry.modified; });
     for (const StoreEvent& event : events) {
       if (event.is_deletion) continue;
       if (auto outcome = tracker.take(event.entry)) return outcome;

@@ -1,4 +1,5 @@
-// A running job as an operator or a reader reaches it: through its store, without being a member.
+// A client through which an operator or a reader accesses a running job. It uses the job's store, and is not a member
+// of the run.
 #pragma once
 
 #include <chrono>
@@ -26,49 +27,55 @@ struct MemberStatus {
   RosterMember member;
   std::string host{};
   std::uint64_t process = 0;
-  std::optional<std::uint32_t> epoch{};  ///< of training, as of its last heartbeat in the store
+  std::optional<std::uint32_t> epoch{};  ///< The training epoch in its last heartbeat in the store.
 };
 
-/// An operator, reader or launcher that is, or was, let in.
+/// An operator, reader or launcher that has or had access to the job.
 struct AccessStatus {
   Identity identity;
-  std::int64_t expires_s = 0;  ///< since 1970; 0: not known
-  std::string revoked{};       ///< why; empty: it is not
-  std::string place{};         ///< of a launcher, as it says
+  std::int64_t expires_s = 0;  ///< The expiry time in seconds since 1970, or 0 if unknown.
+  std::string revoked{};       ///< The reason for the revocation, or empty if not revoked.
+  std::string place{};         ///< The node and host that a launcher has reported.
 };
 
-/// By the job's owner: a new operator or reader, for `life`. The errors of JobClient(found).
+/// Creates access for a new operator or reader that is valid for `life`. Only the job's owner can do this. Throws the
+/// same errors as `JobClient(found)`.
 [[nodiscard]] JobAccess grant_access(const FoundJob& found, Role role, std::chrono::seconds life);
 
-/// All calls throw Error{kIo} where the store does not answer, kBadInput where it refuses.
+/// Methods that do not return a `Result` throw Error{kIo} if the store does not answer, and Error{kBadInput} if it
+/// denies a request.
 class JobClient {
  public:
-  /// Of an embedded store. Error{kBadInput} where the file is stale or its secret is wrong.
+  /// Connects to a job's built-in store. Throws Error{kBadInput} if the control file is stale or its secret is wrong.
   explicit JobClient(const FoundJob& found);
   explicit JobClient(const JobAccess& access);
-  /// The errors of open_etcd_store(), and kBadInput where no launcher of the job lives.
+  /// Connects to a job in etcd. Throws the errors of `open_etcd_store`, and Error{kBadInput} if no launcher of the job
+  /// is alive.
   explicit JobClient(const EtcdConfig& config);
 
   [[nodiscard]] const std::string& job() const noexcept { return job_; }
   [[nodiscard]] Store& store() const noexcept { return *store_; }
-  /// Nothing with etcd.
+  /// Returns this client's credentials, or nullopt with etcd.
   [[nodiscard]] const std::optional<Credentials>& credentials() const noexcept { return credentials_; }
-  /// Whether a launcher holds a lease: etcd keeps the other keys of a job that was killed.
+  /// Returns true if a launcher is alive. With etcd, this checks for a lease, because the other keys of a killed job
+  /// remain.
   [[nodiscard]] Result<bool> is_running() const;
-  /// A reader may not. Its role in etcd is known only by trying.
+  /// Returns false for a reader. With etcd, the client's role can only be found out by trying a read.
   [[nodiscard]] bool may_read_any_key() const;
-  /// With etcd, which tells the audit log nothing, an operator says there what they do.
+  /// Reports an operator's action to the audit log, on a best-effort basis. This is needed only with etcd, which does
+  /// not log requests there, and does nothing otherwise.
   void audit(const std::string& kind, const std::string& what) const;
   [[nodiscard]] std::vector<AccessStatus> access() const;
   void revoke(const Identity& identity) const;
-  /// All, in order; none until ranks have met.
+  /// Returns all membership views in order. There are none before the rendezvous is complete.
   [[nodiscard]] std::vector<Roster> rosters() const;
-  /// Up to three calls of the store for each.
+  /// Returns the status of each member, using up to three store calls per member.
   [[nodiscard]] std::vector<MemberStatus> members(const Roster& roster) const;
-  /// The workers' last reports. A reader gets none.
+  /// Returns the workers' latest progress reports. A reader gets none.
   [[nodiscard]] std::vector<monitor::WorkerProgress> progress(const Roster& roster) const;
-  /// Asks for `what` (run_keys::request) and waits for as long as the job lives. Error{kCancelled} on `stop`: the
-  /// request is then withdrawn, but may have been granted. The last use of this client.
+  /// Submits the request `what` (see `run_keys::request`), and waits for its outcome as long as the job is alive. On
+  /// `stop`, withdraws the request and throws Error{kCancelled}, but the request may already have been granted. The
+  /// client must not be used afterwards.
   [[nodiscard]] RequestOutcome request(const std::string& what, const std::stop_token& stop) const;
 
  private:
@@ -78,7 +85,7 @@ class JobClient {
 
   std::string job_;
   std::optional<Credentials> credentials_;
-  std::unique_ptr<Network> network_;  ///< null with etcd
+  std::unique_ptr<Network> network_;  ///< Null with etcd.
   std::unique_ptr<Store> store_;
 };
 

@@ -1,4 +1,5 @@
-// An answer refuses; a roster that names the request grants it, and a later one completes it.
+// An answer key rejects a request or says that nothing needs to change. A membership view that names the request grants
+// it, and that view or a later one completes it.
 #include "cluster/client/request_tracker.hpp"
 
 #include <fmt/format.h>

@@ -1,4 +1,4 @@
-// What has become of an operator's request, as the keys of the run tell it. Pure.
+// Derives the outcome of an operator's request from the store keys of the run. Does no I/O.
 #pragma once
 
 #include <cstdint>
@@ -13,19 +13,20 @@ namespace concerto {
 
 struct RequestOutcome {
   enum class Kind : std::uint8_t {
-    kDone,       ///< the rank is gone, the level is set, or training goes on from the snapshot
-    kRefused,    ///< nothing has changed
-    kOvertaken,  ///< by the end of the run, or by the loss of the rank
+    kDone,       ///< The worker has left, the level is set, or training has resumed from the checkpoint.
+    kRefused,    ///< The request was rejected, and nothing has changed.
+    kOvertaken,  ///< The run ended or a worker was lost before the request completed.
   };
   Kind kind = Kind::kDone;
-  std::string words;  ///< one line
+  std::string words;  ///< A one-line description.
 };
 
 class RequestTracker {
  public:
-  /// Of run_keys::request(name).
+  /// Tracks the request at the key `run_keys::request(name)`.
   explicit RequestTracker(std::string name) : name_(std::move(name)) {}
-  /// Takes entries under run_keys::kAll in the order of their writing, also again from the first, until one decides.
+  /// Processes an entry under `run_keys::kAll`, and returns the outcome once it is known. Entries must be passed in the
+  /// order in which they were written, but may be replayed from the beginning.
   [[nodiscard]] std::optional<RequestOutcome> take(const StoreEntry& entry);
 
  private:

@@ -1,4 +1,4 @@
-// The rules of the automatic choice (see auto_dial.hpp).
+// The rules for choosing the consistency level automatically (see auto_dial.hpp).
 #include "concerto/node/auto_dial.hpp"
 
 #include <algorithm>
@@ -14,23 +14,23 @@
 namespace concerto {
 namespace {
 
-constexpr double kGainMargin = 0.1;        ///< of the time: the model is no better than that
-constexpr double kPriceOfLoosening = 0.2;  ///< sweeps, beside the messages of a change
+constexpr double kGainMargin = 0.1;        ///< The fraction of time below which the cost model cannot predict a gain.
+constexpr double kPriceOfLoosening = 0.2;  ///< The cost of a change in sweeps, in addition to its messages.
 constexpr double kPriceOfTightening = 0.5;
-constexpr double kShortestRest = 2.0;  ///< sweeps
-constexpr double kFreeChanges = 3.0;   ///< before rests double
+constexpr double kShortestRest = 2.0;  ///< The minimum number of sweeps between changes.
+constexpr double kFreeChanges = 3.0;   ///< The number of changes before that minimum starts doubling.
 constexpr double kSecondsToForgetAChange = 1200.0;
 constexpr double kSecondsThatFiguresHold = 5.0;
 constexpr double kSweepsUntilAChangeHolds = 2.0;
-constexpr double kBudgetOfTheEnd = 0.25;  ///< of the time so far, that strong may add
+constexpr double kBudgetOfTheEnd = 0.25;  ///< The time that a strong finish may add, as a fraction of the time so far.
 constexpr double kNotableDrift = 0.02;
-constexpr double kNotableRise = 0.05;  ///< of the loss
+constexpr double kNotableRise = 0.05;  ///< A relative increase of the loss.
 constexpr double kNotableFall = 1e-4;
 constexpr double kEpochsWorthATrial = 10.0;
 constexpr double kEpochsOfLargeDeltas = 4.0;
 constexpr double kSweepsOfATrial = 8.0;
 constexpr double kGainOfATrial = 0.03;
-constexpr double kShortStepSeconds = 0.0005;  ///< its messages and the change of threads count
+constexpr double kShortStepSeconds = 0.0005;  ///< Below this, a step's messages and thread switches matter.
 constexpr std::uint32_t kFewestSteps = 4;
 
 constexpr TableLevel kStrongLevel{Level::kStrong, 0};
@@ -52,18 +52,20 @@ double delay_in_sweeps(const RunConditions& run) {
   return run.mean.delay / run.mean.sweep_seconds();
 }
 
-/// Sweeps that a table's copies may be on their way. Old copies do less harm where they hardly differ.
+/// Returns the tolerated delay of a matrix's replicas, in sweeps. Stale replicas do less harm if they have hardly
+/// drifted.
 std::uint32_t tolerated_lag(const RunConditions& run, std::size_t table) {
   return run.mean.drift[table] > kNotableDrift ? 4 : 8;
 }
 
-/// Of sgd. Longer steps cross more often, and where the first, large deltas do, they overshoot and the final error is
-/// higher. And a change would make a rank that is far behind skip to a lower learning rate.
+/// Returns true if SGD can tolerate longer steps. Longer steps of different workers overlap more often. If the large
+/// deltas of the first epochs overlap, they overshoot and the final error is higher. Also, a change would make a worker
+/// that is far behind skip ahead to a lower learning rate.
 bool bears_longer_steps(const RunConditions& run, const AutoMoment& now) {
   return now.progress >= kEpochsOfLargeDeltas && run.mean.lag < 1.0;
 }
 
-/// Why ranks wait.
+/// Describes why workers wait.
 std::string obstacle_in_words(const RunConditions& run) {
   const double sweep = run.mean.sweep_seconds();
   const double others = (sweep * run.ranks - run.slowest) / (run.ranks - 1);
@@ -82,14 +84,14 @@ std::string gain_in_words(double expected, double now) {
 
 }  // namespace
 
-// ---- events ----
+// ---- Events ----
 
 void AutoDial::set_members(const std::vector<Rank>& ranks) {
   figures_.clear();
   if (!planted(AutoDialBug::kAwaitsTheLost)) heard_at_.clear();
   for (const Rank rank : ranks) heard_at_[rank] = std::numeric_limits<double>::lowest();
-  trial_.reset();  // half-sweeps are of other blocks now
-  loss_.reset();   // and a loss of blocks may raise it
+  trial_.reset();  // Half-sweeps now cover different blocks.
+  loss_.reset();   // Losing blocks may raise the training loss.
   rises_ = 0;
 }
 
@@ -112,7 +114,7 @@ void AutoDial::follow(const DialChange& change) {
 std::optional<DialWish> AutoDial::decide(const AutoMoment& now) {
   const double elapsed = now.seconds - std::exchange(weighed_at_, now.seconds).value_or(now.seconds);
   watch_loss(now);
-  // A change would hold all up for a rank that is silent.
+  // Make no change while a worker is silent, because all others would have to wait for it.
   const auto is_silent = [&](const auto& member) { return member.second < now.seconds - kSecondsThatFiguresHold; };
   RunConditions run = conditions_of(figures_, first_sweep_);
   if (run.ranks < 2 || options_.always_takes_turns || std::ranges::any_of(heard_at_, is_silent)) return std::nullopt;
@@ -124,7 +126,7 @@ std::optional<DialWish> AutoDial::decide(const AutoMoment& now) {
   const double left = options_.epochs - now.progress;
   if (left <= last_sweeps() + kSweepsUntilAChangeHolds) return finish_strong(run, now);
   DialWish wish = choose_level(run, now).value_or(DialWish{setting_, DialCause::kAuto, ""});
-  // Steps go with a change of the level for nothing.
+  // Changing the steps together with the level costs nothing extra.
   if (options_.may_change_steps && (wish.setting != setting_ || has_rested(run, now.seconds))) {
     if (has_tried_steps_) {
       judge_trial(run, wish);
@@ -136,7 +138,7 @@ std::optional<DialWish> AutoDial::decide(const AutoMoment& now) {
   return wish;
 }
 
-// ---- evidence and hysteresis ----
+// ---- Evidence and hysteresis ----
 
 void AutoDial::watch_loss(const AutoMoment& now) {
   if (!now.loss || now.loss == loss_) return;
@@ -146,14 +148,14 @@ void AutoDial::watch_loss(const AutoMoment& now) {
   if (rises_ == 0) least_loss_ = loss;
   loss_ = loss;
   const bool diverges = rises_ >= 2 && loss - least_loss_ > kNotableRise * std::abs(least_loss_);
-  // As long again as the run has lasted, so that this happens a few times at most.
+  // Stay strong until the progress has doubled, so that this happens only a few times.
   if (diverges) strong_until_ = 2.0 * now.progress + kSweepsUntilAChangeHolds;
 }
 
 void AutoDial::weigh(const RunConditions& run, double elapsed) {
   const double cost = observed_cost(run, level(), options_.is_adding);
   const double margin = planted(AutoDialBug::kNoMargin) ? 0.0 : kGainMargin;
-  // Sums are capped, so that what was long ago does not decide when a rest ends.
+  // The sums are capped, so that old evidence does not decide once the minimum interval has passed.
   const double most = 2.0 * (run.slowest + run.mean.delay);
   const auto add = [&](double& sum, double rate) { sum = std::clamp(sum + rate * elapsed, 0.0, most); };
   add(saved_by_eventual_, 1.0 - predicted_cost(run, kEventualLevel, options_.is_adding) / cost - margin);
@@ -170,7 +172,7 @@ bool AutoDial::has_rested(const RunConditions& run, double seconds) const {
   return run.mean.sweeps >= kShortestRest * std::exp2(doublings) || planted(AutoDialBug::kNoRest);
 }
 
-// ---- settings ----
+// ---- Settings ----
 
 bool AutoDial::is_read(std::size_t table) const {
   return !options_.is_adding || static_cast<Side>(table) == Side::kItems;
@@ -196,13 +198,14 @@ DialWish AutoDial::wish_for(Level level, std::string reason) const {
   return wish;
 }
 
-/// A table that no step reads goes with the other, so that the setting has one name.
+/// Sets the level of one matrix. If steps never read the other matrix, it gets the same level, so that the setting has
+/// a single name.
 void AutoDial::set_level(DialSetting& setting, std::size_t table, const TableLevel& level) const {
   setting.levels[table] = level;
   if (!is_read(1 - table)) setting.levels[1 - table] = level;
 }
 
-// ---- levels ----
+// ---- Levels ----
 
 std::optional<DialWish> AutoDial::finish_strong(const RunConditions& run, const AutoMoment& now) const {
   const double left = options_.epochs - now.progress;
@@ -257,7 +260,8 @@ std::optional<DialWish> AutoDial::bound_stale_tables(const RunConditions& run) c
   return wish;
 }
 
-/// To eventual; but a table that would soon have to be bounded again is not let go.
+/// Returns a change to eventual if that is faster. If the delay is so long that a matrix would soon have to be bounded
+/// again, only a change from strong to bounded is considered.
 std::optional<DialWish> AutoDial::loosen(const RunConditions& run) const {
   const double cost = observed_cost(run, level(), options_.is_adding);
   const bool is_timely = delay_in_sweeps(run) <= 0.75 * std::min(tolerated_lag(run, 0), tolerated_lag(run, 1));
@@ -273,7 +277,7 @@ std::optional<DialWish> AutoDial::widen_lag(const RunConditions& run) const {
   DialWish wish{setting_, DialCause::kAuto, ""};
   for (std::size_t t = 0; t < 2; ++t) {
     const TableLevel& its = setting_.levels[t];
-    // A change goes to its owner and comes back, and may just miss a step.
+    // An update travels to its owner and back, and may just miss a step.
     const double needed = std::ceil(2.0 * delay_in_sweeps(run)) + 1.0;
     const bool waits = run.mean.waiting[t] > 2.0 * kGainMargin * run.mean.sweep_seconds();
     const bool helps = needed > its.max_lag && needed <= tolerated_lag(run, t);
@@ -286,17 +290,18 @@ std::optional<DialWish> AutoDial::widen_lag(const RunConditions& run) const {
   return wish;
 }
 
-// ---- steps ----
+// ---- Steps ----
 
 void AutoDial::try_fewer_steps(const RunConditions& run, DialWish& wish) {
-  // What a step sends should fit the window, to travel during the next one; sgd's ranks each need items to themselves.
+  // A step's output should fit the send window, so that it is transferred during the next step. With SGD, each worker
+  // also needs item blocks that no other worker is updating.
   const double windows = std::ceil(run.mean.bytes / (run.ranks - 1) / options_.window_bytes);
   const double fewest = std::max<double>(windows, std::max(kFewestSteps, options_.is_adding ? 2 * run.ranks : 0));
   for (std::size_t t = 0; t < 2; ++t) {
     const std::uint32_t steps = setting_.steps[t];
     if (run.fastest[t] == 0.0 || steps < 2.0 * fewest) continue;
     if (!options_.has_step_overhead && run.fastest[t] / steps > kShortStepSeconds) continue;
-    // Where the network is what takes time, short steps hide it.
+    // If the network is the bottleneck, short steps hide its delay.
     if (!options_.is_adding && run.mean.delay > run.fastest[t] / fewest) continue;
     wish.setting.steps[t] = static_cast<std::uint32_t>(fewest);
     trial_ = Trial{setting_.steps, run.fastest};
@@ -311,7 +316,7 @@ void AutoDial::judge_trial(const RunConditions& run, DialWish& wish) {
   for (std::size_t t = 0; t < 2; ++t) {
     const bool has_paid = run.fastest[t] < (1.0 - kGainOfATrial) * trial_->seconds_before[t];
     if (has_paid) trial_->steps_before[t] = setting_.steps[t];
-    // Other load only ever lengthens steps, so one slow sweep proves nothing.
+    // Other load can only make steps slower, so one slow sweep proves nothing.
     if (run.mean.sweeps < kSweepsOfATrial || setting_.steps[t] == trial_->steps_before[t]) continue;
     wish.setting.steps[t] = trial_->steps_before[t];
     add_reason(wish, fmt::format("using {} steps for {} did not help: they take {}, while {} steps took {}",

@@ -1,4 +1,4 @@
-// Mistakes that one could make in the automatic choice, for the simulation to find.
+// Deliberate bugs in the automatic choice of level, which the simulation must detect.
 #pragma once
 
 #include <cstdint>
@@ -7,9 +7,9 @@ namespace concerto {
 
 enum class AutoDialBug : std::uint8_t {
   kNone,
-  kNoMargin,       ///< any gain is worth a change
-  kNoRest,         ///< a change may follow another at once
-  kAwaitsTheLost,  ///< ranks that are gone must still be heard
+  kNoMargin,       ///< Any predicted gain triggers a change.
+  kNoRest,         ///< A change may follow another immediately.
+  kAwaitsTheLost,  ///< Decisions still wait for reports from workers that are gone.
 };
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// Measures, reports to the coordinator, and there decides (see auto_service.hpp).
+// Each worker measures itself and reports to the coordinator, which makes the decisions (see auto_service.hpp).
 #include "cluster/control/auto/auto_service.hpp"
 
 #include <algorithm>
@@ -17,14 +17,14 @@ namespace concerto {
 namespace {
 
 constexpr double kFiguresASweep = 4.0;
-constexpr double kMostFiguresASecond = 400.0;  ///< at the coordinator
+constexpr double kMostFiguresASecond = 400.0;  ///< The limit on the reports that the coordinator receives.
 
 AutoDialOptions auto_dial_options(const ServiceSetup& setup) {
   return {.start = {setup.node.levels, setup.node.steps},
           .epochs = setup.node.epochs,
           .is_adding = setup.node.is_adding,
           .always_takes_turns = setup.node.is_adding && setup.node.is_leased,
-          // A step of sgd visits all own users, and one of an implicit objective makes a Gram matrix.
+          // An SGD step visits all of the worker's users, and a step of an implicit objective computes a Gram matrix.
           .has_step_overhead = setup.node.is_adding || setup.options.objective.is_implicit(),
           .may_change_steps = setup.config.replication.rounds == 0,
           .window_bytes = static_cast<double>(setup.node.replicator.window_bytes)};

@@ -1,5 +1,5 @@
-// The automatic choice at work (node/auto_dial.hpp): every rank tells the coordinator its figures, and the coordinator
-// asks the dial for what the controller wishes.
+// The service that chooses the consistency level automatically (node/auto_dial.hpp). Every worker sends its
+// measurements to the coordinator, which requests the changes that `AutoDial` proposes.
 #pragma once
 
 #include <functional>
@@ -13,13 +13,14 @@
 
 namespace concerto {
 
-/// What it needs of the other services. Called on the node's thread.
+/// Callbacks into the other services. They are called on the node's thread.
 struct AutoLinks {
-  /// Begins a change. False: not now, because another is under way or an operator holds the dial.
+  /// Starts a change of the setting. Returns false if another change is in progress or an operator has fixed the
+  /// setting.
   std::function<bool(ServiceHost&, DialWish)> ask;
-  /// Has an operator chosen the setting, and not given the dial back?
+  /// Returns true if an operator has fixed the setting and has not re-enabled automatic selection.
   std::function<bool()> is_held;
-  /// How far the others' copies of this rank's blocks are from them, as a share of their norm.
+  /// Returns the drift of other workers' replicas of this worker's blocks, relative to the norm of the blocks.
   std::function<std::optional<double>(Side)> drift;
   /// The training loss of the last epoch that has been measured.
   std::function<std::optional<double>()> loss;

@@ -1,4 +1,4 @@
-// What each level costs (see level_costs.hpp).
+// The cost model of the consistency levels (see level_costs.hpp).
 #include "concerto/node/level_costs.hpp"
 
 #include <algorithm>
@@ -7,10 +7,10 @@
 namespace concerto {
 namespace {
 
-/// Merging damps the items' half of an update only.
+/// Merging damps only the item half of an update, not the user half.
 constexpr double kCostOfDamping = 0.5;
 
-/// What a sweep of so many seconds costs where it reads stale copies.
+/// Returns the effective cost of a sweep that takes `seconds` if it reads stale replicas.
 double with_staleness(double seconds, const RunConditions& conditions) noexcept {
   const RankFigures& mean = conditions.mean;
   return conditions.stale_epochs * std::max(seconds, mean.sweep_seconds() + mean.delay / 2.0) *
@@ -54,7 +54,7 @@ double predicted_cost(const RunConditions& conditions, const TableLevel& level, 
   const RankFigures& mean = conditions.mean;
   switch (level.level) {
     case Level::kStrong:
-      // With sgd a block visits every rank in turn, and is at work for half of that round.
+      // With SGD, a block visits every worker in turn, and is being updated for half of that round.
       return std::max(conditions.lockstep + mean.delay,
                       is_adding ? conditions.lockstep / 2.0 + conditions.ranks * mean.delay : 0.0);
     case Level::kBounded:
@@ -69,7 +69,7 @@ double observed_cost(const RunConditions& conditions, const TableLevel& level, b
   const RankFigures& mean = conditions.mean;
   const double seconds = mean.sweep_seconds() + mean.waiting[0] + mean.waiting[1];
   const double predicted = predicted_cost(conditions, level, is_adding);
-  // What eventual waits for, as hot rows, every level would.
+  // Ignore waiting under eventual, such as for hot rows, because every level would have it.
   if (level.level == Level::kEventual) return predicted;
   return std::max(predicted, level.level == Level::kStrong ? seconds : with_staleness(seconds, conditions));
 }

@@ -1,4 +1,4 @@
-// A rank's moving averages, and their bytes.
+// Computes the moving averages of a worker's measurements, and encodes them for sending.
 #include "concerto/node/rank_figures.hpp"
 
 #include <algorithm>
@@ -10,7 +10,8 @@
 namespace concerto {
 namespace {
 
-// Sweeps after which a measurement counts 1/e. Pace and delay show in every step; waiting comes in lumps.
+// The number of sweeps after which a measurement's weight has decayed to 1/e. Speed and delay show in every step, so
+// they use the short memory. Waiting comes in bursts.
 constexpr double kShortMemory = 0.5;
 constexpr double kLongMemory = 2.0;
 constexpr double kLargestFigure = 1e18;
@@ -27,7 +28,7 @@ std::vector<std::byte> encode_rank_figures(RankFigures figures) {
   std::vector<std::byte> bytes;
   append_numbers(bytes, figures.setting);
   for (const double* number : numbers_of(figures)) {
-    // The drift of a model that diverges is no number, and no reason to cut a connection.
+    // The drift of a diverging model is NaN, which the receiver would reject by cutting the connection.
     append_numbers(bytes, std::isnan(*number) ? kLargestFigure : std::clamp(*number, 0.0, kLargestFigure));
   }
   return bytes;
@@ -77,7 +78,7 @@ void RankMeter::stepped(const StepSample& step, double seconds) {
   bytes_.add(0.0, of_sweep, kept);
   lag_.add(step.lag * of_sweep, of_sweep, kept);
   damped_.add(0.0, 0.0, kept);
-  // What a setting's first sweep waits for is the cost of the change, not of the setting.
+  // Waiting in a setting's first sweep is a cost of the change, not of the setting.
   if (sweeps_ < 1.0) waiting_.fill({0.0, 1.0});
   for (Ratio& waiting : waiting_) waiting.add(0.0, of_sweep, kept);
   sweeps_ += of_sweep;
