@@ -1,4 +1,4 @@
-// Applying the rules for lists to a model.
+// Applies the rules for lists to a model (see catalog.hpp).
 #include "recommend/catalog.hpp"
 
 #include <algorithm>

@@ -1,4 +1,5 @@
-// What decides which items a list may contain: a model's ids, the listed items, and what users have seen.
+// Determines which items a top-N list may contain. It holds a model's ids, the listed items (those that are eligible
+// for lists), and the items that each user has seen.
 #pragma once
 
 #include <atomic>
@@ -26,20 +27,20 @@
 
 namespace concerto {
 
-/// The options of `recommend` and `serve` that apply to every list.
+/// The options of `recommend` and `serve` that apply to every list. Copies share `has_warned`, so that a server warns
+/// only once that no seen items are excluded.
 struct ListRules {
   ItemChoice items{};
-  std::string exclude{};       ///< a file of interactions that are never recommended; empty: none
-  DataConfig layout{};         ///< of that file and of the lists of items
-  unsigned threads = 1;        ///< that load a model
-  bool include_seen = false;   ///< whether the seen items that a model stores are ignored
-  bool is_strict = false;      ///< whether a file that does not fit the model is an error
-  bool has_histories = false;  ///< whether the lists are for the users of a history file instead of the model's
-  std::string catalog{};       ///< the file of an ItemTable, or empty
-  ItemFilter where{};          ///< Only the items that pass are listed.
+  std::string exclude{};       ///< A file of user-item pairs that are never recommended, or empty.
+  DataConfig layout{};         ///< The format options for `exclude` and the item files.
+  unsigned threads = 1;        ///< The number of threads for loading a model and these files.
+  bool include_seen = false;   ///< Whether the seen items that a model stores may be recommended.
+  bool is_strict = false;      ///< Whether a file that does not match the model is an error.
+  bool has_histories = false;  ///< Whether the users come from a history file instead of the model.
+  std::string catalog{};       ///< The path of the `ItemTable`, or empty.
+  ItemFilter where{};          ///< Only the items that pass this filter are listed.
   std::vector<ItemCap> caps{};
-  double overlap = 1.0;  ///< with exact lists. Below 1, the search is approximate.
-                         /// Copies share it, so that a server says only once that nothing is excluded.
+  double overlap = 1.0;  ///< The target overlap with the exact lists. Below 1, the search is approximate.
   std::shared_ptr<std::atomic<bool>> has_warned = std::make_shared<std::atomic<bool>>(false);
 
   [[nodiscard]] SeenPart seen_part() const noexcept {
@@ -47,62 +48,64 @@ struct ListRules {
   }
 };
 
-/// The const functions are thread-safe.
+/// A model together with the rules for its lists. The const functions are thread-safe.
 class Catalog {
  public:
-  /// Lists every item that has training interactions. `model` need not have its factors.
+  /// Lists every item that has training interactions. `model` may lack its factors.
   Catalog(Model model, std::uint32_t rank);
-  /// The same, followed by `apply`.
+  /// Constructs the catalog of `model`, and calls `apply` with `rules`.
   Catalog(Model model, std::uint32_t rank, const ListRules& rules, const Log& log, const Catalog* before = nullptr);
 
-  /// Reads the files of the rules. Throws the errors of choose_items and load_into_rows.
-  /// If `before` is of the same model and rules, large files that have not changed since are not read again.
+  /// Reads the files that `rules` names, and applies the rules. Throws the errors of `choose_items` and
+  /// `load_into_rows`. If `before` is given, it must have the same model and rules, and large files that are unchanged
+  /// are not read again.
   void apply(const ListRules& rules, IdFiles& files, const Log& log, const Catalog* before = nullptr);
-  /// `table` may be null.
+  /// Sets the table of item attributes. `table` may be null.
   void set_table(std::shared_ptr<const ItemTable> table);
 
   [[nodiscard]] const Model& model() const noexcept { return model_; }
   [[nodiscard]] const IdMap& ids(Side side) const noexcept {
     return side == Side::kUsers ? model_.user_ids : model_.item_ids;
   }
-  /// Of a table of so many rows.
+  /// Returns the shape of a factor matrix of this model with this many rows.
   [[nodiscard]] TableShape shape(std::size_t rows) const noexcept {
     return {static_cast<RowIndex>(rows), rank_, model_.objective.biases};
   }
-  /// Returns nothing for an id without training interactions.
+  /// Returns the row of an id, or nothing if it has no training interactions.
   [[nodiscard]] std::optional<RowIndex> find(Side side, std::string_view id) const;
   [[nodiscard]] std::span<const std::uint8_t> is_listed() const noexcept { return is_listed_; }
   [[nodiscard]] RowIndex listed_count() const noexcept { return listed_count_; }
-  /// Returns the ascending rows of the listed items, among `allow` unless that is null.
+  /// Returns the rows of the listed items in ascending order, restricted to `allow` unless that is null.
   [[nodiscard]] std::vector<RowIndex> listed(const std::vector<RowIndex>* allow = nullptr) const;
-  /// Calls `hide` with each ascending set of items that a user must not get. If `row` is kNoRow, `id` identifies the
-  /// user.
+  /// Calls `hide` with each sorted set of items that must not be recommended to a user. If `row` is `kNoRow`, `id`
+  /// identifies the user.
   void for_each_hidden(RowIndex row, std::string_view id, bool include_seen,
                        const std::function<void(std::span<const RowIndex>)>& hide) const;
-  /// About how many items that visits for an average user.
+  /// Estimates the number of items that `for_each_hidden` visits for an average user.
   [[nodiscard]] std::uint64_t hidden_per_user() const noexcept;
-  /// How the interactions of a history count.
+  /// Returns the rules by which the interactions of a history are filtered, weighted and merged.
   [[nodiscard]] const DatasetOptions& entry_rules() const noexcept { return entry_rules_; }
-  /// How a request's interactions add to the own counts. It is missing unless the lists have such counts.
+  /// Returns how a request's interactions add to the user's own item counts, or nothing if the lists do not use such
+  /// counts.
   [[nodiscard]] const std::optional<data::DayCounting>& days() const noexcept { return days_; }
-  /// The listed items by popularity, which the first call sorts.
+  /// Returns the listed items ranked by popularity. The first call sorts them.
   [[nodiscard]] const PopularItems& popular() const;
 
   [[nodiscard]] const std::shared_ptr<const ItemTable>& table() const noexcept { return table_; }
-  /// Throws Error{kBadInput} if there is none.
+  /// Returns the item table. Throws Error{kBadInput} if there is none.
   [[nodiscard]] const ItemTable& required_table() const;
   [[nodiscard]] RowIndex table_row(RowIndex item) const noexcept { return table_rows_[item]; }
   [[nodiscard]] std::string_view title(RowIndex item) const noexcept {
     return table_ ? table_->title(table_rows_[item]) : "";
   }
-  /// Adds warnings about the values of a filter. Throws Error{kBadInput} if it cannot be applied.
+  /// Appends warnings about the values in `filter`. Throws Error{kBadInput} if the filter cannot be applied.
   void check(const ItemFilter& filter, std::vector<std::string>& warnings) const;
   /// Warns if the table lacks some of these items.
   void warn_of_missing_items(std::span<const RowIndex> items, const Log& log) const;
   /// Removes the items that do not pass the filter.
   void keep_passing(const ItemFilter& filter, std::vector<RowIndex>& items) const;
   [[nodiscard]] bool includes_seen() const noexcept { return includes_seen_; }
-  /// The caps of all lists.
+  /// Returns the caps that apply to all lists.
   [[nodiscard]] std::span<const ItemCap> caps() const noexcept { return caps_; }
 
  private:
@@ -126,8 +129,8 @@ class Catalog {
   mutable std::optional<PopularItems> popular_;
 };
 
-/// Says how the excluded pairs, called `name`, match the model. If they must stand in for the seen items, warns
-/// unless they are the training data.
+/// Logs how well the excluded `pairs` match the model, using `name` in the messages. If they have to stand in for the
+/// seen items, warns unless they are the training data.
 void check_excluded(const std::string& name, const HeldOut& pairs, const Model& model, bool include_seen,
                     ThreadPool& pool, const FitLog& log);
 

@@ -1,4 +1,4 @@
-// See cold_rows.hpp.
+// Adds cold users and items to a model, and computes priors from features (see cold_rows.hpp).
 #include "recommend/cold_rows.hpp"
 
 #include <algorithm>
@@ -31,7 +31,7 @@ const char* noun_of(Side side) {
   return side == Side::kUsers ? "user" : "item";
 }
 
-/// Extends `ids`, and returns the row of each of `added`. Integers keep no spelling such as "15.0".
+/// Extends `ids`, and returns the row of each of `added`. With `are_integers`, a spelling such as "15.0" is normalized.
 std::vector<RowIndex> add_ids(IdMap& ids, std::vector<std::string> added, bool are_integers) {
   std::string scratch;
   for (std::string& id : added) {
@@ -49,7 +49,7 @@ std::vector<RowIndex> add_ids(IdMap& ids, std::vector<std::string> added, bool a
   return rows;
 }
 
-/// Replaces the stored features of the rows `places`, if the model stores any.
+/// Replaces the stored features of the rows in `places` by `added`, if the model stores features.
 void store_features(SideFeatures& features, RowIndex rows, std::span<const RowIndex> places,
                     const CompressedRows& added) {
   if (!features.rows.owner || places.empty()) return;
@@ -61,7 +61,7 @@ void store_features(SideFeatures& features, RowIndex rows, std::span<const RowIn
   features.rows = SharedRows(std::move(all));
 }
 
-/// `appended` are the rows that the model did not have.
+/// Adds cold rows to the unadjusted copies of the factors. `appended` are the rows that the model did not have before.
 void add_to_trained_rows(Adjustments& adjustments, Side side, RowRange appended, const ChangedRows& cold) {
   if (side == Side::kUsers) {
     if (RowReader& users = adjustments.trained_users) users = with_changed_rows(users, appended.begin, cold);
@@ -156,7 +156,7 @@ void add_feature_file(Model& model, Side side, const std::filesystem::path& path
   std::vector<RowIndex> rows;
   std::vector<RowIndex> warm_rows;
   std::vector<RowIndex> warm_places;
-  // An update may have brought an item before its features were known. These say more than its first interactions.
+  // An update may have added an item before its features were known. They say more than its first few interactions.
   const auto is_still_new = [&, stored = model.features_of(side).rows](RowIndex item) {
     return side == Side::kItems && item < std::min<std::size_t>(stored.rows.rows, model.item_counts.size()) &&
            stored.rows.count(item) == 0 && model.item_counts[item] < kInteractionsOfWarmItem;

@@ -1,4 +1,4 @@
-// Which of a user's entries speak for an item, and how much (train/explain.hpp).
+// Explains the score of an item as contributions of the user's interactions (see train/explain.hpp).
 #pragma once
 
 #include <span>
@@ -17,16 +17,17 @@ struct ExplainedScore {
     double adds;
   };
   double score = 0.0;
-  double base = 0.0;           ///< of it, whoever the user is
-  std::vector<Entry> entries;  ///< what each adds, most first
+  double base = 0.0;           ///< The part of the score that is the same for every user.
+  std::vector<Entry> entries;  ///< The contribution of each interaction, largest first.
 };
 
-/// `history`: a user's items, as rows of the model; `values` one for each, or empty where each is 1.
+/// Explains the score of `item`. `history` holds a user's items as rows of the model. `values` has one value per item,
+/// or is empty if all are 1.
 [[nodiscard]] ExplainedScore explain_score(const Model& model, std::span<const RowIndex> history,
                                            std::span<const float> values, RowIndex item, ThreadPool& pool);
 
-/// Returns what each entry of one row adds to the score of an item, without reading other items. `user` was folded in
-/// from that row, and `gram` returns the Gram matrix of the trained items.
+/// Returns the contribution of each interaction in the single row of `history` to the score of `item`, without reading
+/// any other items. `user` must have been folded in from that row. `gram` returns the Gram matrix of the trained items.
 [[nodiscard]] std::vector<double> explain_entries(const FactorSource& source, const CompressedRows& history,
                                                   std::span<const float> user, RowIndex item,
                                                   const std::function<std::vector<double>()>& gram);

@@ -1,4 +1,4 @@
-// Translating between the rows of a model and the places in a part of its items.
+// Translates between model rows and indices within a part of the items, and caches subsets (see factor_source.hpp).
 #include "recommend/factor_source.hpp"
 
 #include <algorithm>
@@ -23,7 +23,7 @@ std::optional<RowIndex> Candidates::place_of(RowIndex item) const noexcept {
 
 TopKResult Candidates::best(PartRanking task) const {
   const CompressedRows exclude = task.exclude;
-  if (size() == exclude.column_count) return rank(task);  // Places and rows are the same.
+  if (size() == exclude.column_count) return rank(task);  // The part has all items, so its indices are the rows.
   CompressedMatrix places{exclude.rows, size(), {0}, {}, {}};
   for (RowIndex query = 0; query < exclude.rows; ++query) {
     const std::span<const RowIndex> items = exclude.row_columns(query);

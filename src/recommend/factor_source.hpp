@@ -1,4 +1,5 @@
-// Where the factors for lists come from: a model in a backend, or one of the server's views.
+// The interface that provides the factors for top-N lists, either from a model in a backend or from one of the server's
+// views.
 #pragma once
 
 #include <cstdint>
@@ -18,26 +19,27 @@
 
 namespace concerto {
 
-/// Items are rows of the model in Candidates::best, and places in the part in Candidates::rank.
+/// A top-k query against one `Candidates` object. Items are identified by model rows in `Candidates::best`, and by
+/// their indices among the candidates in `Candidates::rank`.
 struct PartRanking {
   const FactorTable& queries;
   CompressedRows exclude;
   std::uint32_t k = 0;
   bool cosine = false;
-  std::span<const std::uint8_t> is_listed{};  ///< If it is empty, all items are.
+  std::span<const std::uint8_t> is_listed{};  ///< Marks the eligible items. Empty if all are eligible.
   bool may_approximate = false;
 };
 
-/// Some of a model's items, ready to be ranked.
+/// A subset of a model's items, ready to be ranked. It is also called a part.
 class Candidates {
  public:
-  /// `rows` of the model's items ascend.
+  /// `rows` are rows of the model's items, in ascending order.
   Candidates(std::vector<RowIndex> rows, const Catalog& catalog);
   virtual ~Candidates() = default;
 
   [[nodiscard]] RowIndex size() const noexcept { return static_cast<RowIndex>(rows_.size()); }
   [[nodiscard]] std::optional<RowIndex> place_of(RowIndex item) const noexcept;
-  /// Backend::top_k for all queries.
+  /// Returns the best items for each query like `Backend::top_k`, as rows of the model.
   [[nodiscard]] TopKResult best(PartRanking task) const;
 
  protected:
@@ -50,42 +52,46 @@ class Candidates {
   std::vector<RowIndex> tie_order_;
 };
 
-/// The listed items among which a list chooses.
+/// The subset of the listed items from which a list is chosen.
 struct ItemSubset {
-  std::vector<RowIndex> rows;                ///< ascending
+  std::vector<RowIndex> rows;                ///< In ascending order.
   std::unique_ptr<const Candidates> part{};  ///< A copy of their factors, or null.
-  std::vector<std::uint8_t> is_listed{};     ///< Without that copy, this marks them among all items.
+  std::vector<std::uint8_t> is_listed{};     ///< If `part` is null, this marks the subset among all items.
 };
 
 class FactorSource {
  public:
-  /// `cache_bytes` is the memory for subsets.
-  /// Those with an allow list are kept only if such lists are likely to repeat.
+  /// `cache_bytes` limits the memory for cached subsets. Subsets with an allow list are cached only with
+  /// `keeps_allowed`, which suits callers whose allow lists are likely to repeat.
   explicit FactorSource(std::uint64_t cache_bytes = 0, bool keeps_allowed = false)
       : subsets_(cache_bytes), keeps_allowed_(keeps_allowed) {}
   virtual ~FactorSource() = default;
   [[nodiscard]] virtual const Catalog& catalog() const noexcept = 0;
-  /// Returns the model with the values and the times of its seen items and the features of its rows, if it has them.
+  /// Returns the model including the values and timestamps of its seen items and the features of its rows, if it has
+  /// them.
   [[nodiscard]] virtual const Model& with_histories() const { return catalog().model(); }
-  /// Returns the rows in their order.
+  /// Returns the factors of `rows`, in the same order.
   [[nodiscard]] virtual FactorTable factors(Side side, std::span<const RowIndex> rows) const = 0;
-  /// Visits parts that together have each listed item once.
+  /// Visits disjoint parts that together cover all listed items.
   virtual void for_each_part(const std::function<void(const Candidates&)>& visit) const = 0;
-  /// Makes a part of ascending, listed items. It takes time and memory by their number, not by the model's.
+  /// Makes a part from listed `items` in ascending order. Its time and memory grow with their number, not with the size
+  /// of the model.
   [[nodiscard]] virtual std::unique_ptr<const Candidates> part_of(std::vector<RowIndex> items,
                                                                   FactorTable factors) const = 0;
-  /// Returns all listed items with their trained factors, for a model whose items were adjusted.
+  /// Returns all listed items with their unadjusted factors. Only for a model whose item factors were adjusted after
+  /// training.
   [[nodiscard]] virtual const Candidates& trained_part() const;
-  /// Returns the listed items that pass a filter and are in `allow`, unless that is null. `side` is as in make_lists.
-  /// The most recently used subsets are kept, with their screens. Throws Error{kBadInput} for an unknown column.
+  /// Returns the listed items that pass `filter`, restricted to `allow` unless that is null. `side` is as in
+  /// `make_lists`. The most recently used subsets are cached with their ranking indexes. Throws Error{kBadInput} for an
+  /// unknown column.
   [[nodiscard]] std::shared_ptr<const ItemSubset> subset(Side side, const ItemFilter& filter,
                                                          const std::vector<RowIndex>* allow) const;
   void forget_subsets() { subsets_.clear(); }
-  /// Whether a subset of so many items gets a copy of their factors.
+  /// Returns whether a subset of this many items gets its own copy of their factors.
   [[nodiscard]] virtual bool copies(std::size_t items) const noexcept = 0;
-  /// The most queries to rank at a time.
+  /// Returns the maximum number of queries to rank at a time.
   [[nodiscard]] virtual std::size_t batch_size() const noexcept = 0;
-  /// The threads that may prepare a batch and collect its lists, or null.
+  /// Returns the threads that may prepare a batch and collect its lists, or null.
   [[nodiscard]] virtual ThreadPool* threads() const noexcept { return nullptr; }
 
  private:
@@ -96,7 +102,7 @@ class FactorSource {
   bool keeps_allowed_;
 };
 
-/// A cache of this size holds the subsets for all values of one column.
+/// Returns a cache size in bytes that holds the subsets for all values of one catalog column.
 [[nodiscard]] std::uint64_t bytes_for_subsets(const TableShape& items) noexcept;
 
 }  // namespace concerto

@@ -14,15 +14,15 @@ namespace concerto {
 
 class IdFiles {
  public:
-  /// `layout` holds the input file options of the command line. They may describe either a list or one of the command's
-  /// `interaction_files`, in which empty names are ignored. `model` and `log` must outlive the object.
+  /// `layout` holds the input file options of the command line. They may describe either a list of ids or one of the
+  /// command's `interaction_files`, in which empty names are ignored. `model` and `log` must outlive the object.
   IdFiles(const Model& model, DataConfig layout, std::vector<std::string> interaction_files, const Log& log);
 
   /// Reads a list and logs how it was read. `has_sibling` says that the command has another list of the same side.
   [[nodiscard]] IdList read(const std::string& file, Side side, bool has_sibling = false, bool must_be_certain = false);
 
-  /// The files of which one must fit the input file options, for file_rules. There are none if the lists that were read
-  /// have all the given columns.
+  /// Returns the files to pass to `file_rules`, of which at least one must match the input file options. The result is
+  /// empty if the lists read so far had all the columns that these options name.
   [[nodiscard]] std::vector<std::string> files_to_check() const;
 
  private:
@@ -30,7 +30,7 @@ class IdFiles {
   DataConfig layout_;
   std::vector<std::string> interaction_files_;
   const Log& log_;
-  ColumnNames found_;  // the given columns that a list had
+  ColumnNames found_;  // The columns from the options that were found in a list.
 };
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// Choosing by lists of ids and by counts.
+// Selects items by files of ids and by interaction counts (see item_choice.hpp).
 #include "recommend/item_choice.hpp"
 
 #include <algorithm>

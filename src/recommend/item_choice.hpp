@@ -1,4 +1,4 @@
-// The items that a list may hold.
+// Selects the items that lists may contain.
 #pragma once
 
 #include <cstdint>
@@ -12,19 +12,19 @@
 
 namespace concerto {
 
-/// As `recommend` and `similar` are asked.
+/// The item options of `recommend` and `similar`.
 struct ItemChoice {
-  std::string items_file;          ///< only these; empty: all that have training entries
-  std::string exclude_items_file;  ///< none of these
-  std::uint32_t min_count = 1;     ///< with at least so many training entries
+  std::string items_file;          ///< A file of the allowed items. If empty, all trained items are allowed.
+  std::string exclude_items_file;  ///< A file of items to leave out, or empty.
+  std::uint32_t min_count = 1;     ///< The minimum number of training interactions of an item.
 };
 
-/// Rows of items, of which there is at least one. Error{kBadInput} naming the option that leaves none.
+/// Returns the rows of the selected items. Throws Error{kBadInput}, naming the responsible option, if none is left.
 [[nodiscard]] std::vector<RowIndex> choose_items(const Model& model, const ItemChoice& choice, IdFiles& files,
                                                  const Log& log);
 
-/// Removes the items with fewer than `min_count` training interactions. Throws Error{kBadInput} at `option` if none is
-/// left.
+/// Removes the items with fewer than `min_count` training interactions. Throws Error{kBadInput}, naming `option`, if
+/// none is left.
 void drop_rare_items(const Model& model, std::uint32_t min_count, const std::string& option,
                      std::vector<RowIndex>& items);
 

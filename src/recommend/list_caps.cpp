@@ -1,4 +1,5 @@
-// A longer ranking usually fills a capped list. Otherwise the items are ranked again without the full categories.
+// Builds lists with category caps (see list_caps.hpp). A longer ranking usually fills a capped list. Otherwise the
+// items are ranked again without the categories that are full.
 #include "recommend/list_caps.hpp"
 
 #include <algorithm>
@@ -8,7 +9,7 @@
 namespace concerto {
 namespace {
 
-/// An approximate ranking may find a better item in a later pass.
+/// Sorts a list by descending score. An approximate ranking may find a better item in a later pass.
 void sort_by_score(ItemList& list) {
   std::vector<std::pair<float, RowIndex>> pairs(list.items.size());
   for (std::size_t k = 0; k < pairs.size(); ++k) pairs[k] = {list.scores[k], list.items[k]};
@@ -64,7 +65,7 @@ class ListFiller {
     if (list.items.size() < requests_[k].top && ranked.items.size() >= deeper_[k].top) unfinished_.push_back(k);
   }
 
-  /// Returns the ascending items that a list has or cannot take.
+  /// Returns, in ascending order, the items that list `k` already has or may not take.
   [[nodiscard]] std::vector<RowIndex> closed_items(std::size_t k) const {
     std::vector<bool> is_excluded(items());
     for (const RowIndex item : requests_[k].exclude) is_excluded[item] = true;
@@ -79,8 +80,8 @@ class ListFiller {
   }
 
   void rank_again(const MakeLists& rank) {
-    constexpr std::uint32_t kSecondDepth = 2000;                // A GPU would sort all items for more than 2,048.
-    constexpr std::size_t kMostPlaces = std::size_t{1} << 22U;  // This counts the lists and their exclusions.
+    constexpr std::uint32_t kSecondDepth = 2000;  // For more than 2,048 results, a GPU would sort all items.
+    constexpr std::size_t kMostPlaces = std::size_t{1} << 22U;  // Limits the list items plus exclusions of a batch.
     std::vector<std::size_t> batch;
     std::vector<ListRequest> again;
     std::deque<std::vector<RowIndex>> exclusions;
@@ -106,7 +107,7 @@ class ListFiller {
 
   const Catalog& catalog_;
   std::span<const ListRequest> requests_;
-  std::vector<ListRequest> deeper_;  ///< What was last ranked for each list. Its exclusions last only for that round.
+  std::vector<ListRequest> deeper_;  ///< The latest request for each list. Its exclusions are valid for one round.
   std::vector<ItemList> lists_;
   std::deque<std::size_t> unfinished_;
 };

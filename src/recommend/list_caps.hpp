@@ -17,7 +17,7 @@ class CapCounter {
     }
   }
 
-  /// Returns for each row of the table whether one of its values is full.
+  /// Returns, for each row of the item table, whether one of its values has reached its cap.
   [[nodiscard]] std::vector<std::uint8_t> full_rows() const {
     std::vector<std::uint8_t> is_full(columns_.front().values.rows);
     for (const auto& [values, room] : columns_) {
@@ -29,7 +29,7 @@ class CapCounter {
     return is_full;
   }
 
-  /// Counts an item unless one of its values is full.
+  /// Counts an item and returns true, unless one of its values has reached its cap.
   [[nodiscard]] bool take(RowIndex item) {
     bool is_full = false;
     for_each_room(item, [&](std::uint32_t room) { is_full = is_full || room == 0; });
@@ -41,7 +41,7 @@ class CapCounter {
  private:
   struct Column {
     CompressedRows values;
-    std::vector<std::uint32_t> room;  // by value
+    std::vector<std::uint32_t> room;  // The number of items that each value still allows.
   };
 
   void for_each_room(RowIndex item, const auto& visit) {
@@ -55,8 +55,8 @@ class CapCounter {
   std::vector<Column> columns_;
 };
 
-/// Each list takes the items in the order that `rank` gives them, and skips those with a value that has reached its
-/// cap.
+/// Returns a list for each request. A list takes the items in the order in which `rank` returns them, and skips those
+/// with a value that has reached its cap.
 [[nodiscard]] std::vector<ItemList> capped_lists(const Catalog& catalog, std::span<const ListRequest> requests,
                                                  const MakeLists& rank);
 

@@ -1,4 +1,5 @@
-// Requests that choose among the same items are ranked together, so that a batch reads those items once.
+// Computes top-N lists (see lists.hpp). Requests with the same candidates are ranked together, so that a batch reads
+// those items once.
 #include "recommend/lists.hpp"
 
 #include <algorithm>
@@ -45,7 +46,8 @@ class ListMaker {
         trained_(side == Side::kItems ? adjustments_of(catalog_.model()).trained_items.get() : nullptr) {}
 
   std::vector<ItemList> make() && {
-    // Lists of one length go together. A longer one would slow down the others, and change approximate results.
+    // Only lists of the same length are grouped. A longer one would slow down the others, and change approximate
+    // results.
     std::map<std::tuple<const void*, ItemFilter, unsigned>, std::vector<RowIndex>> groups;
     for (RowIndex place = 0; place < requests_.size(); ++place) {
       const ListRequest& request = requests_[place];
@@ -67,7 +69,7 @@ class ListMaker {
     return request.where != nullptr ? *request.where : ItemFilter();
   }
 
-  /// Returns null for all listed items.
+  /// Returns the candidates of a request, or null if they are all listed items.
   [[nodiscard]] std::shared_ptr<const ItemSubset> subset_of(const ListRequest& request) const {
     const ItemFilter filter = filter_of(request);
     return filter.empty() && request.allow == nullptr ? nullptr : source_.subset(side_, filter, request.allow);
@@ -83,7 +85,8 @@ class ListMaker {
     pool != nullptr&& count > kPlacesOfTask ? pool->parallel_for(count, kPlacesOfTask, task) : task(0, count, 0);
   }
 
-  /// For each of these requests, the ascending items that its list must not contain. They last until the next call.
+  /// Returns a row for each of the requests at `places`, with the sorted items that its list must not contain. The
+  /// result is valid until the next call.
   CompressedRows hidden_items(std::span<const RowIndex> places) {
     hidden_offsets_.assign(places.size() + 1, 0);
     for_each_place(places.size(), [&](RowIndex k) {
@@ -188,7 +191,7 @@ class ListMaker {
   std::vector<ItemList> lists_;
   std::vector<EntryIndex> hidden_offsets_;
   std::vector<RowIndex, UninitializedAllocator<RowIndex>> hidden_;
-  const FactorTable* trained_;  // Similar items are found among these rows, if the model has adjusted ones.
+  const FactorTable* trained_;  // The unadjusted item factors for finding similar items, or null.
   std::pair<const std::vector<RowIndex>*, ItemFilter> popular_among_;
   std::optional<PopularItems> popular_;
 };
@@ -244,7 +247,7 @@ Subjects subjects_of(const FactorSource& source, Side side, std::span<const List
   }
   const FactorTable known = source.factors(side, rows);
   for (RowIndex k = 0; k < known.rows(); ++k) copy_factors(known, k, subjects.factors, places[k]);
-  // The scores of a user whose factors are zero would all be equal, or the biases of the items.
+  // A user with all-zero factors counts as having none, because the scores would be all equal or just the item biases.
   for (RowIndex place = 0; place < requests.size() && side == Side::kUsers; ++place) {
     const auto is_zero = [](float value) { return value == 0.0F; };
     const bool has_none =
@@ -261,7 +264,7 @@ std::vector<ItemList> make_lists(const FactorSource& source, Side side, std::spa
   };
   const bool has_caps = !source.catalog().caps().empty() ||
                         std::ranges::any_of(requests, [](const ListRequest& one) { return !one.caps.empty(); });
-  std::vector<ListRequest> longer;  // They include the places that are skipped.
+  std::vector<ListRequest> longer;  // The requests, extended by the items that they skip.
   if (std::ranges::any_of(requests, &ListRequest::skipped)) {
     longer.assign(requests.begin(), requests.end());
     for (ListRequest& request : longer) request.top += std::min(request.skipped, UINT32_MAX - request.top);
@@ -317,7 +320,7 @@ void warn_of_rare_items(const FactorSource& source, const std::vector<RowIndex>*
   const std::vector<RowIndex> listed = source.catalog().listed(allow);
   if (std::ranges::none_of(listed, is_rare)) return;
   const auto top = static_cast<std::uint32_t>(std::clamp<std::size_t>(listed.size() / 10, 1, 10));
-  std::vector<ListRequest> sample;  // Rows are in random order.
+  std::vector<ListRequest> sample;  // Rows are in random order, so the first users are a random sample.
   for (RowIndex user = 0; sample.size() < kSampledUsers; ++user) {
     if (model.user_ids.is_used(user)) sample.push_back({.row = user, .allow = allow, .top = top});
   }

@@ -15,27 +15,29 @@
 
 namespace concerto {
 
-/// One list. All sets of items are ascending rows of the model.
+/// The request for one list. All sets of items are rows of the model in ascending order.
 struct ListRequest {
-  RowIndex row = kNoRow;                ///< of the user, or of the item that others are to be similar to
-  std::string_view id{};                ///< identifies a user without a row, whose seen items may still be known
-  const FactorTable* folded = nullptr;  ///< if set, its row `folded_row` replaces the user's factors
+  RowIndex row = kNoRow;                ///< The row of the user, or of the item whose similar items are wanted.
+  std::string_view id{};                ///< The id of a user without a row, whose seen items may still be known.
+  const FactorTable* folded = nullptr;  ///< If set, its row `folded_row` replaces the user's factors.
   RowIndex folded_row = 0;
-  std::span<const RowIndex> history{};  ///< left out, like `exclude`
+  std::span<const RowIndex> history{};  ///< Items to leave out, in addition to `exclude`.
   std::span<const RowIndex> exclude{};
   const std::vector<RowIndex>* allow =
-      nullptr;  ///< the candidates; null for all. Requests that share it are ranked together.
+      nullptr;  ///< The candidates, or null for all items. Requests that share this pointer are ranked together.
   std::uint32_t top = 10;
   bool include_seen = false;
-  bool falls_back = false;  ///< whether a request without factors gets the most popular items
+  bool falls_back = false;  ///< Whether a request without factors gets the most popular items.
   const ItemFilter* where = nullptr;
-  std::span<const ItemCap> caps{};  ///< in addition to those of the catalog
-  std::uint32_t skipped = 0;  ///< The list is what follows so many places of a longer one, which the caps apply to.
-  std::span<const WeightedItem> counts{};  ///< The own counts of a history and of recent interactions, in any order.
-  bool has_stored_counts = true;           ///< Whether those that the model has of the user count too.
+  std::span<const ItemCap> caps{};  ///< Caps in addition to those of the catalog.
+  std::uint32_t skipped = 0;        ///< The number of best items to skip. The caps count the skipped items too.
+  /// The user's own item counts from a history and from recent interactions, in any order.
+  std::span<const WeightedItem> counts{};
+  bool has_stored_counts = true;  ///< Whether the user's counts in the model are used too.
 };
 
-/// Replaces `own` with all own counts of a request, ascending by item. An item may repeat.
+/// Replaces `own` with all of the user's own item counts for a request, sorted by item. An item may occur several
+/// times.
 void own_counts_of(const Model& model, const ListRequest& request, std::vector<WeightedItem>& own);
 
 /// Returns the id of the user or item of a request.
@@ -43,13 +45,13 @@ void own_counts_of(const Model& model, const ListRequest& request, std::vector<W
   return request.row != kNoRow ? ids.text(request.row) : std::string(request.id);
 }
 
-/// Returns the ascending items that the list of a request must not contain, whatever its filter.
+/// Returns, in ascending order, the items that the list of a request must not contain, regardless of its filter.
 [[nodiscard]] std::vector<RowIndex> hidden_items(const Catalog& catalog, Side side, const ListRequest& request);
 
 /// Why a request has no factors.
 enum class Lack : std::uint8_t { kNone, kUnknownId, kNoInteractions };
 
-/// The factors that requests are about, a row for each.
+/// The factors of the users or items that lists are requested for, with one row per request.
 struct Subjects {
   FactorTable factors;
   std::vector<Lack> lacks;
@@ -57,34 +59,35 @@ struct Subjects {
 [[nodiscard]] Subjects subjects_of(const FactorSource& source, Side side, std::span<const ListRequest> requests);
 
 struct ItemList {
-  Lack lack = Lack::kNone;      ///< If there is one, the list is empty or the popularity fallback.
-  std::vector<RowIndex> items;  ///< best first; equal scores are in the order of ids
+  Lack lack = Lack::kNone;      ///< Unless this is `kNone`, the list is empty or the popularity fallback.
+  std::vector<RowIndex> items;  ///< Best first. Equal scores are ordered by id.
   std::vector<float> scores;
-  double offset = 0.0;  ///< the mean and the user's bias, which are to be added to every score
+  double offset = 0.0;  ///< The mean plus the user's bias, which must be added to every score.
 
-  /// Merges the places from `next` to `end` of a result into the list. `order` decides ties.
+  /// Merges the results at the indices [next, end) of `best` into the list, and keeps the `top` best. `order` breaks
+  /// ties.
   void merge(const TopKResult& best, std::size_t next, std::size_t end, std::uint32_t top,
              std::span<const RowIndex> order);
 };
 
-/// Returns a list for each request: recommendations for Side::kUsers, and neighbors by cosine for Side::kItems.
-/// `before_step` is called before each piece of work, and may throw to end it.
+/// Returns a list for each request: recommendations for `Side::kUsers`, and the most similar items by cosine for
+/// `Side::kItems`. `before_step` is called before each piece of work, and may throw to cancel.
 [[nodiscard]] std::vector<ItemList> make_lists(const FactorSource& source, Side side,
                                                std::span<const ListRequest> requests,
                                                const std::function<void()>& before_step = {});
 
 using MakeLists = std::function<std::vector<ItemList>(std::span<const ListRequest>)>;
 
-/// Makes `count` lists in batches of about 8 MiB. `request_of` returns each request, which needs at most `places`
-/// items, and `visit` gets each batch with the number of its first list. With `make`, they are the lists of users that
-/// it returns.
+/// Makes `count` lists in batches of about 8 MiB. `request_of` returns the request with a given index, which may need
+/// memory for at most `places` items. `visit` gets each batch with the index of its first list. If `make` is set, it
+/// replaces `make_lists` and must return lists of users.
 void for_each_batch_of_lists(
     const FactorSource& source, Side side, std::size_t count, std::size_t places,
     const std::function<ListRequest(std::size_t)>& request_of,
     const std::function<void(std::size_t, std::span<const ListRequest>, std::span<ItemList>)>& visit,
     const MakeLists& make = {});
 
-/// Says that `count` users have no interactions that the model can use. It is a warning unless they get the fallback.
+/// Logs that `count` users have no interactions that the model can use. This is a warning unless they get the fallback.
 void log_users_without_factors(std::size_t count, bool falls_back, const Log& log);
 
 /// Warns if a rating model puts items with very few ratings into most lists, judging by a sample of users.

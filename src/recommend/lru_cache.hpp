@@ -24,7 +24,7 @@ class LruCache {
     return found->second.value;
   }
 
-  /// `bytes` is what the key and the value have allocated.
+  /// Inserts or replaces a value. `bytes` is the heap memory of the key and the value.
   void put(const Key& key, Value value, std::uint64_t bytes) {
     constexpr std::uint64_t kBookkeeping = 96 + sizeof(Key) + sizeof(Value);
     const std::scoped_lock lock(mutex_);

@@ -1,4 +1,4 @@
-// See model_factors.hpp.
+// Ranks the items of a whole model on a backend (see model_factors.hpp).
 #include "recommend/model_factors.hpp"
 
 #include <algorithm>
@@ -8,7 +8,7 @@
 namespace concerto {
 namespace {
 
-/// It has only listed items.
+/// Candidates whose factors are uploaded to a backend. They must all be listed, because `is_listed` is ignored.
 class BackendCandidates final : public Candidates {
  public:
   BackendCandidates(std::vector<RowIndex> items, const FactorTable& factors, const Catalog& catalog, Backend& backend)

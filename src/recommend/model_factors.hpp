@@ -1,19 +1,19 @@
-// The factors of the commands and the library.
+// The `FactorSource` that the commands and the library use.
 #pragma once
 
 #include "recommend/segment.hpp"
 
 namespace concerto {
 
-/// A whole model, which a backend ranks with all its threads. Not thread-safe.
+/// Provides the factors of a whole model, which a backend ranks with all its threads. Not thread-safe.
 class ModelFactors final : public FactorSource {
  public:
-  /// The catalog's model has its items. Both arguments outlive this.
+  /// The catalog's model must have its item factors. Both arguments must outlive this object.
   ModelFactors(const Catalog& catalog, Backend& backend)
       : FactorSource(bytes_for_subsets(catalog.model().items.shape()), true), catalog_(catalog), backend_(backend) {}
 
-  /// Makes recommendations approximate, or exact again with an overlap of 1. See Segment::approximate. A GPU stays
-  /// exact.
+  /// Makes recommendations approximate, or exact again with an overlap of 1. See `Segment::approximate`. On a GPU, they
+  /// stay exact.
   void set_overlap(double overlap, std::uint32_t top, const Log& log);
 
   [[nodiscard]] const Catalog& catalog() const noexcept override { return catalog_; }
@@ -27,8 +27,9 @@ class ModelFactors final : public FactorSource {
   [[nodiscard]] std::size_t batch_size() const noexcept override;
   [[nodiscard]] ThreadPool* threads() const noexcept override { return backend_.host_threads(); }
 
-  /// If the model reads its users on demand, each read is a pass over its file. This reads those that are about to be
-  /// asked for, in that order and in place of the last ones; `users_at_a_time` of them take a few hundred megabytes.
+  /// Reads the factors of `users` ahead of time, replacing the previous preload. They should then be requested in the
+  /// same order. This only matters if the model reads its users on demand, because each read is a pass over its file.
+  /// `users_at_a_time()` users take a few hundred megabytes.
   void preload(std::span<const RowIndex> users);
   [[nodiscard]] std::size_t users_at_a_time() const noexcept;
 
@@ -36,13 +37,13 @@ class ModelFactors final : public FactorSource {
   [[nodiscard]] Segment& segment() const;
 
   std::vector<RowIndex> preloaded_rows_;
-  mutable RowIndex batch_begin_ = 0;  // the place of the last batch in the preloaded rows
+  mutable RowIndex batch_begin_ = 0;  // The index in `preloaded_rows_` at which the last batch began.
   FactorTable preloaded_;
   const Catalog& catalog_;
   Backend& backend_;
   std::pair<double, std::uint32_t> calibrated_{1.0, 0};
-  mutable std::unique_ptr<Segment> segment_;          // on a CPU, in place of the next
-  mutable std::unique_ptr<const Candidates> listed_;  // made when it is first needed
+  mutable std::unique_ptr<Segment> segment_;          // The listed items on a CPU. Created on first use.
+  mutable std::unique_ptr<const Candidates> listed_;  // The listed items on a GPU. Created on first use.
 };
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// Filtering and merging one user's interactions, and solving for the user's factors.
+// Filters and merges one user's interactions, and solves for the user's factors (see one_history.hpp).
 #include "recommend/one_history.hpp"
 
 #include <algorithm>
@@ -21,7 +21,8 @@
 namespace concerto {
 namespace {
 
-/// Returns the times of a history, or none unless it has them and they are wanted or the model needs them.
+/// Returns the timestamps of a history. The result is empty if it has none, or if neither the model nor the caller
+/// (`are_wanted`) needs them.
 std::vector<std::int64_t> times_of_history(const Model& model, std::span<const HistoryEntry> history, bool are_wanted) {
   const auto undated = std::ranges::count(history, "", &HistoryEntry::time);
   if (undated == std::ssize(history) || !(weighs_times(model) || (are_wanted && undated == 0))) return {};
@@ -31,7 +32,7 @@ std::vector<std::int64_t> times_of_history(const Model& model, std::span<const H
   return read_times(std::span<const std::string_view>(texts), "history");
 }
 
-/// Returns the weight of each interaction's age, or nothing unless the model has a half-life.
+/// Returns the time-decay weight of each interaction, or an empty vector if the model has no half-life.
 std::vector<float> age_weights_of(const Model& model, const std::vector<std::int64_t>& times) {
   std::vector<float> weights;
   const double half_life = times.empty() ? 0.0 : history_rules(model, {}).half_life_seconds;
@@ -77,7 +78,7 @@ FoldedUser fold_in_one(const Catalog& catalog, std::span<const HistoryEntry> his
   std::map<RowIndex, float> returned;
   for (const std::size_t k : order) {
     auto [id, value, time] = history[k];
-    if (value && rules.shows_events()) value = EventWeights::marked(*value, false);  // It has no event type.
+    if (value && rules.shows_events()) value = EventWeights::marked(*value, false);  // A history has no event types.
     if (!value && !catalog.model().objective.is_implicit()) {
       throw Error(ErrorCode::kBadInput,
                   R"(this model requires ratings; POST a history whose elements are {"item": ID, "value": NUMBER})");
@@ -108,7 +109,7 @@ FoldedUser fold_in_one(const Catalog& catalog, std::span<const HistoryEntry> his
       throw Error(ErrorCode::kBadInput,
                   "history contains a duplicate item, which this model's data.duplicates setting does not allow");
     } else if (!rules.use_values) {
-      row.values.back() = std::max(row.values.back(), value);  // The newest counts.
+      row.values.back() = std::max(row.values.back(), value);  // Keep the newest one's weight.
     } else {
       row.values.back() = rules.duplicates == Duplicates::kSum ? row.values.back() + value : value;
     }

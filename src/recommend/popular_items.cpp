@@ -1,4 +1,4 @@
-// Ranking by counts that the model keeps.
+// Ranks items by the counts that the model stores (see popular_items.hpp).
 #include "recommend/popular_items.hpp"
 
 #include <algorithm>

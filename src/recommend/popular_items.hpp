@@ -1,4 +1,4 @@
-// The items with the most training entries: what is recommended to those of whom nothing is known.
+// Ranks items by their number of training interactions. This is the fallback for unknown users.
 #pragma once
 
 #include <cstdint>
@@ -10,26 +10,27 @@
 
 namespace concerto {
 
-/// Error{kBadInput} at `option` for a model that does not know how many entries its items have: one of before format 3.
+/// Throws Error{kBadInput}, naming `option`, if the model has no interaction counts of its items. Imported models and
+/// those older than format 3 lack them.
 void require_item_counts(const Model& model, const std::string& option);
 
 class PopularItems {
  public:
-  /// `items`: rows of the model's items, each once. `model` outlives this. `option` asks for it, in errors.
+  /// `items` are distinct rows of the model's items. `model` must outlive this object. Errors name `option`.
   PopularItems(const Model& model, std::span<const RowIndex> items, const std::string& option);
 
-  /// The most popular item comes first.
+  /// Returns the items, most popular first.
   [[nodiscard]] std::span<const RowIndex> ranking() const noexcept { return ranking_; }
 
   struct List {
     std::vector<RowIndex> items;
-    std::vector<float> scores;  ///< training entries for each user
+    std::vector<float> scores;  ///< Each item's interaction count divided by the number of users.
   };
-  /// The first `k` that are not in `seen`, which ascends.
+  /// Returns the `k` most popular items that are not in `seen`, which must be sorted.
   [[nodiscard]] List best(std::span<const RowIndex> seen, std::uint32_t k) const;
 
  private:
-  /// Follows the trend if the model has one.
+  /// Returns the item's trend count if the model has a trend, and its interaction count otherwise.
   [[nodiscard]] double count_of(RowIndex item) const;
 
   const Model& model_;

@@ -1,4 +1,4 @@
-// The scores of a list as thresholds, between which all other scores are counted.
+// Computes percentiles by using the scores of a list as the bin edges of a histogram of all items' scores.
 #include "recommend/score_shares.hpp"
 
 #include <algorithm>
@@ -23,14 +23,14 @@ void put_shares(const FactorSource& source, std::span<const ListRequest> request
   const FactorTable users = subjects_of(source, Side::kUsers, requests).factors;
   const std::vector<RowIndex> all = model.item_ids.used_rows();
   pool.parallel_for(lists.size(), 1, [&](std::size_t begin, std::size_t end, unsigned /*worker*/) {
-    std::vector<float> listed;               // scores of the list, ascending
-    std::vector<std::uint64_t> first_above;  // items by the first of these that is above them
+    std::vector<float> listed;               // The scores of the list, in ascending order.
+    std::vector<std::uint64_t> first_above;  // Counts the items by the first of these scores that exceeds theirs.
     for (std::size_t i = begin; i < end; ++i) {
       if (lists[i].lack != Lack::kNone) continue;
       const std::span<const float> user = users.row(static_cast<RowIndex>(i));
       const std::size_t count = lists[i].items.size();
       lists[i].offset = 0.0;
-      if (source.catalog().days()) {  // Own counts give no score to the other items, so the places stand in.
+      if (source.catalog().days()) {  // With own counts, unlisted items have no score, so use list positions.
         for (std::size_t place = 0; place < count; ++place)
           lists[i].scores[place] =
               1.0F - static_cast<float>(requests[i].skipped + place + 1) / static_cast<float>(all.size());

@@ -1,4 +1,5 @@
-// Scores that can be read: the share of all items that score lower for the same user.
+// Converts scores to percentiles, which are easier to interpret: the fraction of all items that score lower for the
+// same user.
 #pragma once
 
 #include <span>
@@ -9,8 +10,8 @@
 
 namespace concerto {
 
-/// Replaces each score of the lists that were made from factors with the fraction of the model's used items that have a
-/// lower one. O(lists * items * rank).
+/// Replaces each score with the fraction of the model's used items that have a lower one. Fallback lists are left
+/// unchanged. Takes O(lists * items * rank) time.
 void put_shares(const FactorSource& source, std::span<const ListRequest> requests, std::span<ItemList> lists,
                 ThreadPool& pool);
 

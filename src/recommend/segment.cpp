@@ -1,4 +1,4 @@
-// See segment.hpp.
+// Ranks a segment of items on a CPU, and calibrates approximate search (see segment.hpp).
 #include "recommend/segment.hpp"
 
 #include <algorithm>
@@ -13,13 +13,14 @@
 namespace concerto {
 namespace {
 
-/// After so many queries a screen has cost what it would have saved: blocks of a running job may never get there.
+/// Building the quantized index costs about as much as it saves in this many queries. The blocks of a running job may
+/// be replaced before they get that many.
 constexpr std::uint64_t kQueriesWorthAScreen = 32;
 
-/// Some users with their exact lists.
+/// A sample of users with their exact lists.
 class OverlapSample {
  public:
-  /// Takes every second user from `first` on. Rows are in random order.
+  /// Takes every second user, starting at `first`. Rows are in random order, so this is a random sample.
   OverlapSample(const FactorSource& source, const Candidates& items, std::uint32_t top, RowIndex first)
       : items_(items), top_(top) {
     constexpr std::size_t kSampledUsers = 1000;
@@ -41,7 +42,7 @@ class OverlapSample {
 
   [[nodiscard]] RowIndex size() const noexcept { return users_.rows(); }
 
-  /// Returns the mean overlap of the approximate lists, less so many standard errors.
+  /// Returns the mean overlap of the approximate lists with the exact ones, minus `errors` standard errors.
   [[nodiscard]] double overlap(double errors) const {
     const TopKResult found = items_.best({users_, hidden_.view(), top_, false, {}, true});
     double mean = 0.0;
@@ -74,7 +75,7 @@ Segment::Segment(std::vector<RowIndex> items, const FactorTable* factors, const 
 
 std::uint64_t Segment::bytes(const TableShape& shape) noexcept {
   constexpr std::uint64_t kBesideARow = 40;
-  return FactorTable::bytes(shape) * 49 / 32 + shape.rows * kBesideARow;  // a screen has 17 bytes for 64
+  return FactorTable::bytes(shape) * 49 / 32 + shape.rows * kBesideARow;  // Each of two indexes adds 17/64.
 }
 
 std::shared_ptr<const RankingIndex> Segment::make_index(bool cosine, ThreadPool* pool) const {
@@ -96,7 +97,7 @@ std::shared_ptr<const RankingIndex> Segment::index_for(std::size_t queries, bool
   const std::uint64_t before = std::exchange(ranking.queries, ranking.queries + queries);
   if (!ranking.index) ranking.index = make_index(cosine, nullptr);
   if (before >= kQueriesWorthAScreen || ranking.queries < kQueriesWorthAScreen) return ranking.index;
-  lock.unlock();  // others go on without
+  lock.unlock();  // Other threads keep using the plain index meanwhile.
   ThreadPool alone(1);
   std::shared_ptr<const RankingIndex> screened = make_index(cosine, pool_ != nullptr ? pool_ : &alone);
   lock.lock();

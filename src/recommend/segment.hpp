@@ -1,4 +1,5 @@
-// Some items with their factors, which never change: what a list is made of, one segment after another.
+// An immutable set of items with their factors, ranked on a CPU. A list is computed by ranking one segment after
+// another.
 #pragma once
 
 #include <array>
@@ -13,31 +14,33 @@
 
 namespace concerto {
 
-/// Thread-safe. Once it has been asked often enough it makes a screen (ranking_index.hpp), on the thread that asks.
+/// Thread-safe. After enough queries, the calling thread builds a quantized index that speeds up ranking (see
+/// ranking_index.hpp).
 class Segment final : public Candidates {
  public:
-  /// `items` are ascending rows of the model; `factors` has one row for each.
-  /// With a `pool`, it ranks on all of its threads, for one caller at a time.
+  /// `items` are rows of the model in ascending order, and `factors` has one row for each. With a `pool`, ranking uses
+  /// all its threads, and only one caller may rank at a time.
   Segment(std::vector<RowIndex> items, FactorTable factors, const Catalog& catalog, ThreadPool* pool = nullptr);
-  /// The same for factors that outlive it.
+  /// Refers to `factors` instead of owning them. They must outlive this object.
   Segment(std::vector<RowIndex> items, const FactorTable* factors, const Catalog& catalog, ThreadPool* pool);
-  /// The most that one of so many items takes, with all that it makes when it is asked.
+  /// Returns an upper bound on the memory of a segment of this shape, including the indexes that it builds on demand.
   [[nodiscard]] static std::uint64_t bytes(const TableShape& shape) noexcept;
 
   [[nodiscard]] const FactorTable& factors() const noexcept { return factors_; }
-  /// Makes the screen now.
+  /// Builds the quantized index now.
   void prepare(ThreadPool& pool, bool cosine) const;
-  /// Builds an inverted file, and finds the smallest effort at which lists of `top` items for sampled users of `source`
-  /// share the fraction `overlap` with their exact lists. Returns the overlap on other users. Not thread-safe.
+  /// Clusters the items for approximate search (an inverted file). Then finds the smallest search effort at which the
+  /// lists of `top` items for sampled users of `source` share the fraction `overlap` with their exact lists. Returns
+  /// the overlap measured on other users. Not thread-safe.
   double approximate(const FactorSource& source, double overlap, std::uint32_t top, ThreadPool& pool, const Log& log);
-  /// gram_of_items without the model's `cold_items`; made by the first call.
+  /// Returns the Gram matrix of the items without `cold_items`, as `gram_of_items` does. The first call computes it.
   [[nodiscard]] const std::vector<double>& gram(Backend& backend, std::span<const RowIndex> cold_items) const;
 
  private:
   struct Ranking {
     std::mutex mutex;
     std::shared_ptr<const RankingIndex> index;
-    std::uint64_t queries = 0;  ///< so far
+    std::uint64_t queries = 0;  ///< The number of queries so far.
   };
   [[nodiscard]] TopKResult rank(const PartRanking& task) const override;
   [[nodiscard]] std::shared_ptr<const RankingIndex> make_index(bool cosine, ThreadPool* pool) const;
@@ -48,7 +51,7 @@ class Segment final : public Candidates {
   ThreadPool* pool_;
   RowIndex clusters_ = 0;
   float margin_ = RankingIndex::kExact;
-  mutable std::array<Ranking, 2> rankings_;  ///< by scores, by cosines
+  mutable std::array<Ranking, 2> rankings_;  ///< One for dot products and one for cosines.
   mutable std::once_flag summing_;
   mutable std::vector<double> gram_;
 };

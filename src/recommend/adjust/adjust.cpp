@@ -1,4 +1,4 @@
-// See adjust.hpp.
+// Applies the trend, recency and own counts to a trained model (see adjust.hpp).
 #include "recommend/adjust/adjust.hpp"
 
 #include <utility>
@@ -15,7 +15,7 @@
 namespace concerto {
 namespace {
 
-/// Folds in the users of a model with the weights of recency. It keeps what it needs of the model.
+/// Folds in the users of a model with recency weights. It copies the parts of the model that it needs.
 class RecentUsers {
  public:
   RecentUsers(const Model& model, DatedRows data, const RowLengths& wanted, std::shared_ptr<Backend> backend,
@@ -31,11 +31,11 @@ class RecentUsers {
     model_.features = model.features;
     FixedItems items = fixed_items(model_);
     items.loaded = &loaded_;
-    // The CPU draws the negatives of the softmax loss, so that they are those of every later fold-in.
+    // Sample the softmax negatives on the CPU, so that they match those of every later fold-in.
     solve_ = make_row_solver(fold_in_options_of(model))->fold_in(*make_cpu_backend(pool), items);
   }
 
-  /// Overwrites the wanted users of `rows` in a table whose row 0 is the user `first`.
+  /// Recomputes the wanted users among `rows`, and writes them to `table`, whose row 0 is the user `first`.
   void compute(RowRange rows, FactorTable& table, RowIndex first) {
     std::vector<RowIndex> users;
     for (RowIndex user = rows.begin; user < rows.end; ++user) {
@@ -47,7 +47,7 @@ class RecentUsers {
     for (RowIndex k = 0; k < solved.rows(); ++k) table.copy_rows(solved, {k, k + 1}, users[k] - first);
   }
 
-  /// Returns a row for each of `users`, who must have entries.
+  /// Returns the factors of `users`, each of which must have interactions.
   [[nodiscard]] FactorTable of(std::span<const RowIndex> users) {
     const CompressedRows& all = data_.by_user.rows;
     std::vector<double> seconds;
@@ -96,7 +96,7 @@ void count_recent(Model& model, const DatedRows& data) {
   change_adjustments(model).recent = data::recent_counts(data.by_user.rows, *data.seconds, data.end.seconds, data.own);
 }
 
-/// Applies the trend if the model has one.
+/// Applies the trend if the model has one, and stores the timestamps if the model uses them.
 void apply_times_to_items(Model& model, const DatedRows& data, double least_weight = 0.0) {
   Adjustments& adjustments = change_adjustments(model);
   if (adjustments.uses_times()) adjustments.seconds = data.seconds;
@@ -154,7 +154,7 @@ void adjust_update(Model& model, const Model& old, const DatedRows& data, const 
     }
     if (!users.rows.empty()) users.factors = RecentUsers(model, data, added, backend, pool).of(users.rows);
   }
-  // After a pause, a few new interactions must not decide the trend alone.
+  // After a pause in the log, a few new interactions must not determine the trend alone.
   const double usual_weight =
       static_cast<double>(data.end.last_week) * std::min(adjustments.trend_half_life / data::kWeekInSeconds, 1.0);
   if (data.seconds) {

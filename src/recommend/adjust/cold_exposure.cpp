@@ -1,4 +1,4 @@
-// See cold_exposure.hpp.
+// Measures the share of new items in the lists of sampled users (see cold_exposure.hpp).
 #include "recommend/adjust/cold_exposure.hpp"
 
 #include <algorithm>
@@ -16,7 +16,7 @@ namespace concerto {
 namespace {
 
 constexpr std::size_t kCalibratedPlaces = 20;
-constexpr float kCosineOfListedItem = 0.5F;  // with its user, typically
+constexpr float kCosineOfListedItem = 0.5F;  // The typical cosine between a user and a recommended item.
 
 float product_of_rows(std::span<const float> first, std::span<const float> second) {
   constexpr std::size_t kLanes = 8;  // Separate sums let the compiler use vector instructions.
@@ -39,7 +39,7 @@ struct UserOfSample {
   std::vector<RowIndex> hidden;
 };
 
-/// Returns the first trained users of the whole team. Rows are in random order, so they are a sample.
+/// Returns the first trained users over all workers. Rows are in random order, so they are a random sample.
 std::vector<UserOfSample> first_users(const Model& model, std::size_t wanted,
                                       const std::function<bool(RowIndex)>& is_trained, const CompressedRows& seen,
                                       const data::OwnUsers& own) {

@@ -1,4 +1,5 @@
-// Measures how much of the lists new items would fill, if their cold factors were multiplied by some scale.
+// Measures what fraction of the top-N lists new items would fill if their cold factors, which are predicted from their
+// features, were multiplied by a given scale.
 #pragma once
 
 #include <functional>
@@ -14,22 +15,23 @@ namespace concerto {
 struct RareItem {
   RowIndex row;
   float coldness;         ///< Falls from 1 to 0 as the item gets interactions.
-  bool is_cold;           ///< The item has no trained factors.
-  bool is_counted;        ///< Its places in lists count towards the share of new items.
-  bool is_fixed = false;  ///< It is a cold item that keeps its present factors.
+  bool is_cold;           ///< Whether the item has no trained factors.
+  bool is_counted;        ///< Whether its appearances in lists count toward the share of new items.
+  bool is_fixed = false;  ///< Whether it is a cold item that keeps its current factors.
 };
 
-/// The cold factors of rare items, and their weights against the trained ones.
+/// The cold factors of rare items, and the weights for blending them with the trained factors.
 class ColdBlend {
  public:
   ColdBlend(const Model& model, std::vector<RareItem> rare);
 
-  /// Cold factors only raise an item: their weight is 0 if the trained ones reach equally high scores.
+  /// Returns the weight of each item's cold factors at `scale`. Cold factors may only raise an item, so their weight is
+  /// 0 if the trained factors reach equally high scores.
   [[nodiscard]] std::vector<float> weights_at(float scale) const;
 
   std::vector<RareItem> items;
   FactorTable cold;
-  float popularity;  ///< The term of a cold score that is not scaled.
+  float popularity;  ///< The popularity term of a cold score, which is not scaled.
 
  private:
   std::vector<float> cold_lengths_;
@@ -38,22 +40,22 @@ class ColdBlend {
 
 class ColdExposure {
  public:
-  /// Scores all items for a sample of the users that `is_trained` accepts. `seen` may have no rows. The members of a
+  /// Scores all items for a sample of the users that `is_trained` accepts. `seen` may have no rows. All workers of a
   /// team make all calls together, and each scores a part of the sample.
   ColdExposure(const Model& model, std::vector<RareItem> rare, const std::function<bool(RowIndex)>& is_trained,
                const CompressedRows& seen, const data::OwnUsers& own = {});
 
-  /// Whether the model has so few items that a share of a list means little.
+  /// Returns whether the model has so few items that a share of a list means little.
   [[nodiscard]] static bool lists_have_most_items(const Model& model);
 
-  /// Returns the fraction of all places that the counted items owe to their cold factors.
+  /// Returns the fraction of all list positions that the counted items gain through their cold factors at `scale`.
   [[nodiscard]] double share_at(float scale) const;
-  /// Returns the largest scale up to `limit` at which they get at most `share`.
+  /// Returns the largest scale up to `limit` at which `share_at` is at most `share`.
   [[nodiscard]] float largest_scale(double share, float limit) const;
 
  private:
   struct RareScore {
-    RowIndex place;  ///< in ColdBlend::items
+    RowIndex place;  ///< An index into `ColdBlend::items`.
     float trained;
     float cold;
   };
@@ -65,7 +67,7 @@ class ColdExposure {
   ColdBlend blend_;
   std::size_t top_;
   data::Team team_;
-  std::size_t sampled_ = 0;  ///< The number of users of all members.
+  std::size_t sampled_ = 0;  ///< The number of sampled users over all workers.
   std::vector<SampledUser> users_;
 };
 

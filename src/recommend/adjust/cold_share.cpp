@@ -1,4 +1,5 @@
-// See cold_share.hpp. The constants were chosen on validation sets of CiteULike-t and Online Retail.
+// Calibrates the share of new items in lists (see cold_share.hpp). The constants were chosen on validation sets of
+// CiteULike-t and Online Retail.
 #include "recommend/adjust/cold_share.hpp"
 
 #include <algorithm>
@@ -21,12 +22,14 @@
 namespace concerto {
 namespace {
 
-/// Unless the user sets a share, cold items are at most this much longer than the average warm item.
+/// Unless the user sets a share, the norm of a cold item is at most this multiple of the average norm of the warm
+/// items.
 constexpr double kLongestCold = 1.35;
-/// Even a catalog that seems never to change gives new items a chance.
+/// The minimum estimated share, so that new items get a chance even in a catalog that seems never to change.
 constexpr double kLeastColdShare = 0.01;
 
-/// 1 if there are many features and no two items have the same ones, and 0 if there are only a few.
+/// Returns how well the features distinguish items. It is 1 if there are many features and no two items have the same
+/// ones, and 0 if there are only a few features.
 double resolution_of(const CompressedRows& features, const FeatureEncoding& encoding) {
   const bool has_embedding = std::ranges::count(encoding.columns, FeatureRole::kEmbedding, &ColumnEncoding::role) > 0;
   std::vector<std::uint64_t> rows;
@@ -42,8 +45,9 @@ double resolution_of(const CompressedRows& features, const FeatureEncoding& enco
          (has_embedding ? 1.0 : std::clamp(std::log2(features.column_count / 16.0) / 2.0, 0.0, 1.0));
 }
 
-/// Gives cold items the size of the average warm item. Coarse features, such as a few genres, give many items the same
-/// direction, and these would fill a list together. Such items stay closer to their predicted length.
+/// Calibrates `map` so that the norms of cold items are comparable to that of the average warm item. Coarse features,
+/// such as a few genres, give many items the same direction, and these would fill a list together. Such items stay
+/// closer to their predicted norm.
 void match_warm_items(const Model& model, bool calibrates, FeatureMap& map) {
   const std::uint32_t reserved = loss_of(model.objective).reserved_factors;
   double items = 0.0;
@@ -68,10 +72,11 @@ void match_warm_items(const Model& model, bool calibrates, FeatureMap& map) {
 struct DemandForNewItems {
   double share;
   const char* evidence;
-  std::vector<RowIndex> young_items{};  ///< They have interactions only in the latest period.
+  std::vector<RowIndex> young_items{};  ///< The items that have interactions only in the latest period.
 };
 
-/// Without times, the chance that the next interaction has a new item is estimated as by Good (1953).
+/// Estimates the probability that the next interaction is with a new item. Without timestamps, this is the Good-Turing
+/// estimate (Good 1953).
 DemandForNewItems demand_for_new_items(const Model& model, const DatedRows& data) {
   const CompressedRows& by_user = data.by_user.rows;
   const data::Team& team = data.own.team;
@@ -98,10 +103,10 @@ DemandForNewItems demand_for_new_items(const Model& model, const DatedRows& data
   return demand;
 }
 
-/// Returns the cold items, and the warm ones that their features still count for.
+/// Returns the cold items, and the warm items that have so few interactions that their features still count.
 std::vector<RareItem> rare_items(const Model& model) {
   constexpr float kCountOfGrownItem = 20.0F;
-  constexpr float kCountOfUsualItem = 5.0F;  // An item that is not known to be new is more likely unpopular.
+  constexpr float kCountOfUsualItem = 5.0F;  // A rare item that is not known to be new is more likely just unpopular.
   std::vector<RareItem> rare;
   const CompressedRows& features = model.features_of(Side::kItems).rows.rows;
   for (RowIndex item = 0; item < features.rows; ++item) {
@@ -114,7 +119,7 @@ std::vector<RareItem> rare_items(const Model& model) {
   return rare;
 }
 
-/// Computes cold rows with this map, in both the adjusted and the trained table.
+/// Recomputes the cold `items` with `map`, in both the adjusted and the unadjusted item factors.
 void set_cold_items(Model& model, const FeatureMap& map, std::span<const RowIndex> items) {
   for (const RowIndex item : items) {
     apply_map(map, model.features_of(Side::kItems).rows.rows, item, model.items, item);
@@ -132,7 +137,7 @@ void note_new_items(Model& model, std::span<const RowIndex> items) {
   change_adjustments(model).new_items = std::move(all);
 }
 
-/// Returns the scale at which new items get their share.
+/// Returns the scale of the cold factors at which new items get their share of the lists.
 float scale_for_share(Model& model, const Config& config, const DatedRows& data, const Log& log) {
   constexpr float kLargestScale = 16.0F;
   const std::vector<RowIndex>& cold = model.features_of(Side::kItems).cold_rows;
@@ -147,7 +152,8 @@ float scale_for_share(Model& model, const Config& config, const DatedRows& data,
   if (!given && ColdExposure::lists_have_most_items(model)) return 1.0F;
 
   std::vector<RareItem> rare = rare_items(model);
-  for (RareItem& item : rare) item.is_counted = item.is_counted || cold.empty();  // They stand in for later ones.
+  // Rare items stand in for future cold ones.
+  for (RareItem& item : rare) item.is_counted = item.is_counted || cold.empty();
   const CompressedRows& by_user = data.by_user.rows;
   const auto is_trained = [&](RowIndex user) { return by_user.count(data.own.numbers.local(user)) > 0; };
   const ColdExposure exposure(model, std::move(rare), is_trained, config.model.repeats ? CompressedRows() : by_user,
@@ -214,10 +220,10 @@ void limit_added_items(Model& model, const Model& before) {
         model, std::move(cold), [&model](RowIndex user) { return is_warm(model, Side::kUsers, user); },
         model.seen && !recommends_repeats(model) ? model.seen->trained.rows : CompressedRows());
   };
-  // The share is that of the items before model.cold_scale multiplies them.
+  // The share applies before model.cold_scale multiplies the factors.
   const auto given = static_cast<float>(json_number(model.config_json, "/model/cold_scale").value_or(1.0));
   const float usual = given * exposure_of(std::move(all_scaled)).largest_scale(*share, 1.0F / given);
-  // The earlier items may already fill the share, so each call may take a part of a small reserve.
+  // The earlier cold items may already fill the share, so each call may use a part of a small reserve beyond it.
   constexpr double kWithReserve = 1.25;
   constexpr double kPartOfReserve = 0.25;
   const ColdExposure exposure = exposure_of(std::move(added_scaled));

@@ -1,4 +1,4 @@
-// The interactions from which a model is adjusted.
+// The timestamped training interactions from which a model is adjusted.
 #pragma once
 
 #include <memory>
@@ -9,13 +9,14 @@
 
 namespace concerto {
 
-/// The training set of the users that `own` has, with the columns of a model's items.
+/// The training set of the users in `own`. Its columns are the model's item rows.
 struct DatedRows {
   SharedRows by_user;
-  std::shared_ptr<const std::vector<double>> seconds;  ///< The time of each entry, or null.
+  std::shared_ptr<const std::vector<double>> seconds;  ///< The timestamp of each interaction, or null.
   data::OwnUsers own{};
   data::LogEnd end{};
-  std::shared_ptr<const std::vector<data::EarlierTime>> earlier{};  ///< It is null unless own counts are wanted.
+  /// The earlier timestamps of repeated pairs. Null unless own counts are needed.
+  std::shared_ptr<const std::vector<data::EarlierTime>> earlier{};
 };
 
 }  // namespace concerto

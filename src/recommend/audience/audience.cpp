@@ -1,4 +1,4 @@
-// See audience.hpp.
+// Finds the users who score highest for an item (see audience.hpp).
 #include "recommend/audience/audience.hpp"
 
 #include <algorithm>
@@ -9,10 +9,10 @@
 namespace concerto {
 namespace {
 
-/// Returns for each request the users that it leaves out, counted from the first of `users`.
+/// Returns, for each request, the users in the range `users` that it leaves out, numbered from the start of the range.
 CompressedMatrix hidden_users(const Catalog& catalog, std::span<const ListRequest> requests, RowRange users) {
   std::vector<bool> is_asked(catalog.ids(Side::kItems).size());
-  std::array<std::map<RowIndex, std::vector<RowIndex>>, 2> by_item;  // without and with `include_seen`
+  std::array<std::map<RowIndex, std::vector<RowIndex>>, 2> by_item;  // Indexed by `include_seen`.
   for (const ListRequest& request : requests) {
     if (request.row != kNoRow) is_asked[request.row] = true;
   }

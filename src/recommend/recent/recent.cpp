@@ -1,4 +1,5 @@
-// See recent.hpp. The constants were chosen with `bench/recent-clicks --validate`.
+// Blends users with their recent interactions (see recent.hpp). The constants were chosen with `bench/recent-clicks
+// --validate`.
 #include "recommend/recent/recent.hpp"
 
 #include <algorithm>
@@ -19,7 +20,8 @@
 namespace concerto {
 namespace {
 
-/// Notes which items `entries` hide or bring back, and adds up their own counts. They are in the order of time.
+/// Records which items `entries` hide or allow again, and adds up the user's own item counts. `entries` must be sorted
+/// by time.
 void note_recent_items(const Catalog& catalog, std::span<const RecentEntry> entries, RecentUser& blend) {
   const DatasetOptions& rules = catalog.entry_rules();
   std::set<RowIndex> hidden(blend.user.items.begin(), blend.user.items.end());
@@ -42,7 +44,7 @@ void note_recent_items(const Catalog& catalog, std::span<const RecentEntry> entr
   if (const auto& days = catalog.days()) blend.user.counts = count_days(std::move(dated), *days);
 }
 
-/// Fills everything but the factors.
+/// Fills in everything in `blend` except the factors and their weights.
 void merge_recent(const Catalog& catalog, std::vector<RecentEntry> entries, RecentUser& blend) {
   constexpr std::size_t kMostRecentItems = 100;
   FoldedUser& user = blend.user;
@@ -51,7 +53,7 @@ void merge_recent(const Catalog& catalog, std::vector<RecentEntry> entries, Rece
   user.unknown_items = std::erase_if(entries, [](const RecentEntry& entry) { return entry.item == kNoRow; });
   std::ranges::stable_sort(entries, {}, &RecentEntry::seconds);
   note_recent_items(catalog, entries, blend);
-  std::map<RowIndex, std::pair<float, double>> merged;  // the value and the place in time, by item
+  std::map<RowIndex, std::pair<float, double>> merged;  // Each item's value and position in time.
   double place = 0.0;
   for (std::size_t k = entries.size(); k-- > 0;) {
     const auto& [item, value, seconds, may_hide, is_learned, is_folded] = entries[k];
@@ -101,8 +103,8 @@ RecentUser blend_recent(const Catalog& catalog, FactorTable earlier, std::span<c
     blend.of_recent = 1.0F;
     return blend;
   }
-  // Ratings pull the user away from the earlier factors, which keeps the scores on the scale of the ratings. For
-  // clicks, the two directions are added, and the user keeps their length.
+  // Ratings are folded in with the earlier factors as the prior, which keeps the scores on the scale of the ratings.
+  // For implicit feedback, the two directions are added, and the user's vector keeps its norm.
   const FactorTable folded = solve(backend, blend.user.row.view(), objective.is_implicit() ? nullptr : &factors);
   const float folded_length = euclidean_length(folded.row(0).first(own.size()));
   if (folded_length == 0.0F) return blend;

@@ -1,4 +1,4 @@
-// See own_counts.hpp.
+// Counts a user's own items and merges them into a list (see own_counts.hpp).
 #include "recommend/repeats/own_counts.hpp"
 
 #include <algorithm>
@@ -13,7 +13,7 @@ constexpr float score_of_place(std::size_t place) {
 
 constexpr float kUnranked = score_of_place(kMergedPlaces);
 
-/// Finds the items of a list by hashing, because binary searches take most of the time of a merge.
+/// A hash index of the items in a list. Binary searches would take most of the time of a merge.
 class ItemIndex {
  public:
   void reset(std::size_t most_items) {
@@ -21,7 +21,7 @@ class ItemIndex {
     slots_.assign(std::size_t{1} << bits_, kEmpty);
   }
 
-  /// Returns the slot of an item, which has its position in `items`, or kEmpty if it is not there.
+  /// Returns the slot for `item`, which holds its position in `items`, or `kEmpty` if it is absent.
   std::uint32_t& slot_of(RowIndex item, std::span<const WeightedItem> items) {
     std::size_t slot = (item * 0x9e3779b97f4a7c15ULL) >> (64U - bits_);
     while (slots_[slot] != kEmpty && items[slots_[slot]].item != item) slot = (slot + 1) & (slots_.size() - 1);
@@ -98,7 +98,7 @@ void merge_own_counts(const RepeatSettings& settings, std::span<const RowIndex> 
     }
   }
 
-  // The first `top` ranked items score at least this, so most of the others need no sorting.
+  // The first `top` ranked items score at least `least`, so most of the others can be dropped before sorting.
   if (top > 0 && top <= std::min<std::size_t>(ranked.size(), kMergedPlaces) && ranked[top - 1] != kNoRow)
     std::erase_if(own, [least = score_of_place(top)](const WeightedItem& one) { return one.weight < least; });
   const auto end = own.begin() + static_cast<std::ptrdiff_t>(std::min<std::size_t>(top, own.size()));

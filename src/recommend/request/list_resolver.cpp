@@ -1,4 +1,4 @@
-// See list_resolver.hpp.
+// Turns queries into list requests (see list_resolver.hpp).
 #include "recommend/request/list_resolver.hpp"
 
 #include <algorithm>
@@ -14,7 +14,7 @@
 namespace concerto {
 namespace {
 
-/// Returns an entry for an unknown item or a skipped type too.
+/// Converts an event. The result has no item if that is unknown, and no value if the event's type is skipped.
 RecentEntry entry_of(const StoredEvent& event, RowIndex item, const EventValues& values) {
   return {item, values.value_of(event), event.time > 0 ? 1e-6 * static_cast<double>(event.time) : RecentEntry::kNow};
 }
@@ -58,7 +58,7 @@ const ResolvedList& ListResolver::resolve(const ListQuery& query) {
 ListRequest ListResolver::request_for(const ListQuery& query, RowIndex row, std::string id) {
   const ResolvedList& list = resolve(query, row, std::move(id));
   ListRequest request = list.request;
-  if (list.id.empty() && list.excluded.empty() && request.folded == nullptr) {  // Most requests refer to nothing here.
+  if (list.id.empty() && list.excluded.empty() && request.folded == nullptr) {  // Most requests need no stored data.
     request.id = {};
     lists_.pop_back();
   }
@@ -104,7 +104,8 @@ void ListResolver::add_user(const ListQuery& query, RowIndex row, const std::str
   add_recent(query, inputs_.live != nullptr ? inputs_.live->user(id) : LiveUser::none(), list);
 }
 
-/// Leaves out of similar items what a list for the viewer would leave out. The viewer's factors do not matter.
+/// Excludes from a list of similar items what the viewer's recommendations would exclude. The viewer's factors are not
+/// used.
 void ListResolver::add_viewer(const ListQuery& query, ResolvedList& list) {
   const std::string viewer = query.viewer.value_or("");
   add_user(query, catalog_.find(Side::kUsers, viewer).value_or(kNoRow), viewer, list);
@@ -154,7 +155,8 @@ void ListResolver::add_history(const ListQuery& query, ResolvedList& list) const
   request.has_stored_counts = request.folded == nullptr;
 }
 
-/// A history replaces the stored user, so the stored events then only count as seen.
+/// Blends in the user's recent events. If the query has a history, that replaces the stored user, and the events from
+/// the event store only count as seen.
 void ListResolver::add_recent(const ListQuery& query, const LiveUser& live, ResolvedList& list) const {
   ListRequest& request = list.request;
   const RowIndex user =
@@ -205,7 +207,7 @@ void ListResolver::add_recent(const ListQuery& query, const LiveUser& live, Reso
   std::vector<RowIndex> disliked;
   std::ranges::set_difference(items_of(model.seen->untrained, model.user_ids, row, request.id),
                               list.recent.brought_back, std::back_inserter(disliked));
-  request.include_seen = true;  // With repeats, the stored dislikes are all that this leaves out.
+  request.include_seen = true;  // With repeats, this only lifts the stored dislikes. The others are added back.
   if (disliked.empty()) return;
   std::ranges::copy(request.exclude, std::back_inserter(disliked));
   std::ranges::sort(disliked);

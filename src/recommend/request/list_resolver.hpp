@@ -15,16 +15,16 @@
 
 namespace concerto {
 
-/// What a front end has for many queries at once. Each pointer may be null.
+/// The inputs that a front end supplies for many queries at once. Each pointer may be null.
 struct ListInputs {
-  FoldIn solve{};  ///< It runs on `backend`. Only histories in queries and recent events need the two.
+  FoldIn solve{};  ///< Runs on `backend`. Both are needed only for queries with a history or recent events.
   Backend* backend = nullptr;
   const LiveUsers* live = nullptr;
-  const FoldedUsers* histories = nullptr;  ///< They replace the stored users.
+  const FoldedUsers* histories = nullptr;  ///< Folded-in users that replace the stored ones.
   const RecentByUser* recent = nullptr;
   const UserItems* excluded = nullptr;
   const CompressedRows* seen = nullptr;          ///< More excluded items, with a row for each user of the model.
-  const std::vector<RowIndex>* among = nullptr;  ///< The ascending candidates of queries without an allow list.
+  const std::vector<RowIndex>* among = nullptr;  ///< The sorted candidates for queries without an allow list.
 };
 
 /// A request with the data that it refers to.
@@ -38,28 +38,30 @@ struct ResolvedList {
   std::size_t unknown_items = 0;  ///< The number of ids in the query that the model does not know.
 };
 
-/// Whether a stored event with this value keeps its item out of its user's list, as a seen item of the model would.
+/// Returns whether a stored event with this value keeps its item out of the user's list, like a seen item of the model.
 [[nodiscard]] bool counts_as_seen(const Catalog& catalog, const ListQuery& query, std::optional<float> value);
 
 class ListResolver {
  public:
-  /// `side` is as in make_lists. The source, the inputs and the queries must outlive the resolver.
+  /// `side` is as in `make_lists`. The source, the inputs and the queries must outlive the resolver.
   ListResolver(const FactorSource& source, Side side, ListInputs inputs);
 
-  /// The result lasts until `release`. Throws Error{kBadInput} for a query that does not fit the model or the catalog.
+  /// Turns a query into a request. The result is valid until `release()`. Throws Error{kBadInput} for a query that does
+  /// not fit the model or the catalog.
   const ResolvedList& resolve(const ListQuery& query);
-  /// Returns only the request, for another subject than the query's. `id` is needed only if `row` is kNoRow.
+  /// Resolves `query` for the user or item at `row` instead of the query's own id, and returns only the request. `id`
+  /// is needed only if `row` is `kNoRow`.
   [[nodiscard]] ListRequest request_for(const ListQuery& query, RowIndex row, std::string id);
   void release() { lists_.clear(); }
 
   struct FoundItems {
-    std::vector<RowIndex> rows;  ///< They ascend, without repeats.
+    std::vector<RowIndex> rows;  ///< In ascending order, without duplicates.
     std::size_t unknown = 0;
   };
-  /// A list of ids is looked up once, however many queries share it.
+  /// Returns the rows of item ids. Each list of ids is looked up once, however many queries share it.
   [[nodiscard]] const FoundItems& look_up(const Ids& ids);
 
-  /// Returns what the queries so far may have got wrong, such as misspelled values.
+  /// Returns warnings about the queries so far, such as misspelled filter values.
   [[nodiscard]] const std::vector<std::string>& warnings() const noexcept { return warnings_; }
 
  private:
@@ -83,15 +85,17 @@ class ListResolver {
 
 /// The users or items that each get a list.
 struct ListSubjects {
-  /// Rows of the model, with kNoRow for an unknown id. With ListInputs::histories, users have the rows of those.
+  /// Rows of the model, with `kNoRow` for an unknown id. If `ListInputs::histories` is set, users are rows of that
+  /// instead.
   std::span<const RowIndex> rows;
-  std::span<const std::string> other_ids{};  ///< The unknown ids, in their order.
+  std::span<const std::string> other_ids{};  ///< The unknown ids, in the order of their `kNoRow` elements.
 };
 
 using VisitLists = std::function<void(std::span<const ListRequest>, std::span<ItemList>)>;
 
-/// Answers one query for many subjects, and visits the lists in order, a batch at a time. A request has an id unless it
-/// has a row. Logs the resolver's warnings, and returns the number of users who have no usable interactions.
+/// Answers one query for many users or items, and passes the lists to `visit` in order, one batch at a time. A request
+/// without a row has an id instead. Logs the resolver's warnings, and returns the number of users who have no usable
+/// interactions.
 std::size_t answer_for_each(ModelFactors& source, Side side, const ListQuery& query, const ListInputs& inputs,
                             ListSubjects subjects, const Log& log, const VisitLists& visit);
 

@@ -1,4 +1,4 @@
-// See live_users.hpp.
+// Interprets stored events for a model (see live_users.hpp).
 #include "recommend/request/live_users.hpp"
 
 #include <algorithm>
@@ -37,7 +37,8 @@ EventValues event_values_of(const Model& model) {
 
 std::vector<RowIndex> hidden_items_of(const OlderEvents& events, EventPosition position, const Catalog& catalog) {
   const EventValues values = event_values_of(catalog.model());
-  std::map<RowIndex, std::pair<EventPosition, bool>> latest;  // whether the last event that matters hides the item
+  // Each item's last relevant event, and whether it hides the item.
+  std::map<RowIndex, std::pair<EventPosition, bool>> latest;
   for (const auto& [names, last] : events.by_item_and_type) {
     const RowIndex item = last.position > position ? row_of_stored(catalog, Side::kItems, names.first) : kNoRow;
     const std::optional<float> value = values.value_of({"", "", names.second, last.value});
@@ -62,7 +63,8 @@ decltype(Merge::earlier) interactions_beyond_events(const Model& model, const st
   const auto now = static_cast<double>(std::time(nullptr));
   std::vector<StoredEvent> stored;
   for (EntryIndex e = all.offsets[*row]; e < all.offsets[*row + 1]; ++e) {
-    const double time = seconds && !model.reference_time ? (*seconds)[e] : end;  // An aged weight must not age twice.
+    // A time-decayed weight gets the end of the log as its time, so that it does not decay twice.
+    const double time = seconds && !model.reference_time ? (*seconds)[e] : end;
     stored.push_back({user, model.item_ids.text(all.columns[e]), "",
                       model.values_ignored ? std::nullopt : std::optional(all.value(e)),
                       std::llround(1e6 * (time > 0.0 ? std::min(time, now) : now))});

@@ -1,4 +1,4 @@
-// See category_paths.hpp.
+// Detects the syntax of lists and category paths in a column (see category_paths.hpp).
 #include "recommend/table/category_paths.hpp"
 
 #include <algorithm>
@@ -23,7 +23,8 @@ std::string first_level(std::string_view path, char mark) {
   return levels.empty() ? "" : caseless_token(levels.front());
 }
 
-/// Slashes also occur in dates and in names such as "AC/DC", so they must be common and the first levels must repeat.
+/// Returns the separator between path levels, or 0. Slashes also occur in dates and in names such as "AC/DC", so they
+/// count only if they are common and the first levels repeat.
 char level_mark_of(const Vocabulary& texts) {
   const std::size_t with_arrows = cells_with(texts, '>').size();
   const char otherwise = with_arrows > 0 ? '>' : '\0';
@@ -35,8 +36,9 @@ char level_mark_of(const Vocabulary& texts) {
   return roots.size() < texts.size() ? '/' : otherwise;
 }
 
-/// Tells "Home > Lights, Sale" from "Food, Drink > Tea". In a list, what follows the separator begins like some cell,
-/// or the path before it is also a whole cell.
+/// Returns whether `separator` separates several paths, as in "Home > Lights, Sale", instead of being part of a name,
+/// as in "Food, Drink > Tea". It does if the text after it begins like some cell, or if the path before it is also a
+/// whole cell.
 bool separates_paths(const Vocabulary& texts, char separator, char mark) {
   Vocabulary roots;
   Vocabulary paths;

@@ -14,11 +14,11 @@ namespace concerto {
 struct CellSyntax {
   CellSyntax(const FeatureColumn& column, RowIndex rows);
 
-  char level_mark = '\0';  ///< It stands between the levels of a path, and is 0 if the column has no paths.
-  char separator = '|';    ///< It stands between the elements of a list.
+  char level_mark = '\0';  ///< The separator between the levels of a path, or 0 if the column has no paths.
+  char separator = '|';    ///< The separator between the elements of a list.
 };
 
-/// Returns the levels of a path that are not empty. A value that is not a path has one level.
+/// Returns the nonempty levels of a path. A value that is not a path has one level.
 [[nodiscard]] std::vector<std::string_view> levels_of(std::string_view path, char level_mark);
 
 /// Returns the form in which paths are compared, which has ">" between the levels and ignores case and spacing.

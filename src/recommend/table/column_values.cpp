@@ -1,4 +1,4 @@
-// See column_values.hpp.
+// Indexes a catalog column, and evaluates conditions on it (see column_values.hpp).
 #include "recommend/table/column_values.hpp"
 
 #include <algorithm>
@@ -36,7 +36,7 @@ double as_written(double number) {
   return plain_number(fmt::to_string(static_cast<float>(number))).value_or(number);
 }
 
-/// `of_cell` has the numbers in `paths` of each distinct text of the column.
+/// Computes `ColumnValues::groups()`. For each distinct text of the column, `of_cell` holds its indices into `paths`.
 CompressedMatrix groups_by_row(const FeatureColumn& column, RowIndex rows, const Vocabulary& paths,
                                const std::vector<std::vector<RowIndex>>& of_cell, bool has_levels) {
   std::vector<std::vector<RowIndex>> of_row(rows);
@@ -94,7 +94,7 @@ ColumnValues::ColumnValues(const FeatureColumn& column, RowIndex rows) : column_
     if (!levels.empty()) of_cell[cell].push_back(paths.add(path_key(levels)));
     add_path(cell, levels, true);
   });
-  // A whole cell matches too, so a value with a comma is found even if the column was taken for lists.
+  // A whole cell matches too, so a value with a comma is found even if the column was mistaken for lists.
   for (std::uint32_t cell = 0; cell < column.texts.size(); ++cell) {
     if (!is_packed_vector(column.texts[cell])) add_path(cell, levels_of(column.texts[cell], mark), false);
   }
@@ -135,7 +135,8 @@ const ColumnValues::Numbers& ColumnValues::numbers() const {
   return numbers_;
 }
 
-/// A program writes its numbers with a decimal point, whatever the style of the column is.
+/// Parses a value from a filter. A plain number with a decimal point is accepted regardless of the column's style,
+/// because programs write numbers that way.
 std::optional<double> ColumnValues::number_of(const std::string& value) const {
   const NumberStyle& style = numbers().reading.style;
   std::optional<double> number = style.has_dates ? std::nullopt : plain_number(value);

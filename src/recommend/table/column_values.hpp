@@ -13,8 +13,8 @@
 
 namespace concerto {
 
-/// A cell has these values: its whole text, each element of a list, each level of a path, and each beginning of a path
-/// with or without the root that all paths share. Thread-safe.
+/// A cell matches these values: its whole text, each element of a list, each level of a path, and each prefix of a
+/// path, with or without the root that all paths share. Thread-safe.
 class ColumnValues {
  public:
   /// `column` must outlive the index.
@@ -22,24 +22,25 @@ class ColumnValues {
 
   /// Returns the distinct elements and levels, each in its first spelling.
   [[nodiscard]] const Vocabulary& names() const noexcept { return names_; }
-  /// Returns for each row the groups that a cap counts. They are its elements and whole paths, without those that lie
-  /// above another of its paths, and without an element that is in all lists.
+  /// Returns, for each row, the groups that a cap counts. These are its elements and whole paths, except for ancestors
+  /// of its other paths and for an element that every row has.
   [[nodiscard]] CompressedRows groups() const noexcept { return groups_.view(); }
 
-  // These two throw Error{kBadInput} for a bound that cannot be compared with the column.
+  // The next two functions throw Error{kBadInput} for a bound that cannot be compared with the column.
 
-  /// Adds a warning for each value that no item has and for ambiguous numbers, unless `warnings` has it or is long.
+  /// Adds a warning for each value that no item has, and for ambiguous numbers. Skips duplicates, and stops at ten
+  /// warnings.
   void check(const ItemCondition& condition, std::vector<std::string>& warnings) const;
-  /// Clears the rows that do not satisfy the condition.
+  /// Clears `passes` for the rows that do not satisfy the condition.
   void keep_passing(const ItemCondition& condition, std::vector<bool>& passes) const;
 
  private:
-  // Here, a cell is the number of one of the column's distinct texts.
+  // In the members below, a cell is an index into the column's distinct texts.
 
   struct Numbers {
     NumberReading reading;
-    std::vector<std::pair<double, std::uint32_t>> cells;  ///< They ascend by number.
-    bool are_amounts = false;                             ///< Whether = compares numbers too.
+    std::vector<std::pair<double, std::uint32_t>> cells;  ///< Pairs of a number and its cell, sorted by number.
+    bool are_amounts = false;  ///< Whether "=" also matches equal numbers with another spelling.
   };
 
   void for_each_element(const auto& visit) const;
@@ -47,15 +48,15 @@ class ColumnValues {
   [[nodiscard]] const Numbers& numbers() const;
   [[nodiscard]] std::optional<double> number_of(const std::string& value) const;
   [[nodiscard]] double limit_of(const ItemBound& bound) const;
-  /// Calls `visit` with cells that have the value until it returns true, and returns whether it did.
+  /// Calls `visit` for each cell that matches `value`, until `visit` returns true. Returns whether it did.
   bool find_cells(const std::string& value, const auto& visit) const;
   [[nodiscard]] std::string suggestion_for(const std::string& value) const;
 
   const FeatureColumn& column_;
   CellSyntax syntax_;
-  Vocabulary keys_;                                             // See path_key.
-  std::vector<std::string> spellings_;                          // by key
-  std::vector<std::pair<std::uint32_t, std::uint32_t>> cells_;  // the ascending pairs of a key and a cell that has it
+  Vocabulary keys_;                                             // The distinct values, in the form of `path_key`.
+  std::vector<std::string> spellings_;                          // The first spelling of each key.
+  std::vector<std::pair<std::uint32_t, std::uint32_t>> cells_;  // Sorted pairs of a key and a cell that matches it.
   Vocabulary names_;
   CompressedMatrix groups_;
   mutable std::once_flag reading_numbers_;

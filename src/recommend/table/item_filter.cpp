@@ -1,4 +1,4 @@
-// See item_filter.hpp.
+// Parses filters and caps (see item_filter.hpp).
 #include "recommend/table/item_filter.hpp"
 
 #include <algorithm>
@@ -54,7 +54,7 @@ std::uint64_t ItemFilter::bytes() const noexcept {
 ItemFilter parse_filter(std::span<const std::string> texts) {
   ItemFilter filter;
   for (const std::string_view text : texts) {
-    // An equals sign comes first, because the name of a column and a category path may contain ">".
+    // Look for an equals sign first, because a column name or a category path may contain ">".
     const std::size_t last = text.find('=') != std::string_view::npos ? text.find('=') : text.find_first_of("<>");
     const bool is_found = last != 0 && last != std::string_view::npos;
     const bool has_two_signs = is_found && text[last] == '=' && text.find_first_of("!<>", last - 1) == last - 1;

@@ -1,4 +1,4 @@
-// Filters and caps on the columns of a catalog, and how they are written.
+// Filters and caps on the columns of a catalog, and their text syntax.
 #pragma once
 
 #include <compare>
@@ -28,25 +28,25 @@ struct ItemCondition {
   auto operator<=>(const ItemCondition&) const = default;
 };
 
-/// An item passes if all parts hold. An item that the catalog lacks satisfies no condition.
+/// An item passes if it satisfies all conditions and limits. An item that the catalog lacks satisfies no condition.
 struct ItemFilter {
   std::vector<ItemCondition> conditions{};
   bool only_in_catalog = false;
-  std::uint32_t min_count = 1;  ///< The fewest training interactions.
+  std::uint32_t min_count = 1;  ///< The minimum number of training interactions.
 
-  /// `comparison` is =, !=, <, <=, > or >=. The values of = in one column are alternatives, also across calls. Throws
-  /// Error{kBadInput} for another comparison.
+  /// Adds a condition. `comparison` is =, !=, <, <=, > or >=. The values of = in one column are alternatives, also
+  /// across calls. Throws Error{kBadInput} for any other comparison.
   void add(std::string_view column, std::string_view comparison, std::span<const std::string> values);
 
   [[nodiscard]] bool needs_catalog() const noexcept { return only_in_catalog || !conditions.empty(); }
   [[nodiscard]] bool empty() const noexcept { return !needs_catalog() && min_count <= 1; }
   [[nodiscard]] std::size_t value_count() const noexcept;
-  /// Returns about how much memory the filter has allocated.
+  /// Estimates the heap memory of the filter.
   [[nodiscard]] std::uint64_t bytes() const noexcept;
   auto operator<=>(const ItemFilter&) const = default;
 };
 
-/// A list has at most so many items with the same value in the column.
+/// Limits a list to `most` items with the same value in `column`.
 struct ItemCap {
   std::string column;
   std::uint32_t most = 0;

@@ -1,4 +1,4 @@
-// See item_table.hpp.
+// Reads the table of --catalog (see item_table.hpp).
 #include "recommend/table/item_table.hpp"
 
 #include <algorithm>
@@ -19,7 +19,7 @@
 namespace concerto {
 namespace {
 
-/// Returns how likely a column holds the titles, or 0.
+/// Returns a score for how likely the column is to hold the titles, or 0 if it does not.
 int title_likelihood(const FeatureColumn& column) {
   const std::string name = caseless_token(column.name);
   if (column.cells.empty()) return 0;

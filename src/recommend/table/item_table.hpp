@@ -16,20 +16,21 @@
 
 namespace concerto {
 
-/// It has rows of its own, so it can serve several models. Thread-safe.
+/// The table has its own row numbers, so it can serve several models. Thread-safe.
 class ItemTable {
  public:
-  /// The model helps to find the column of ids. Throws Error{kBadInput}.
+  /// Reads the table from `path`. The model helps to find the column of ids. Throws Error{kBadInput} for an invalid
+  /// file.
   ItemTable(const std::string& path, const Model& model, const std::string& encoding, const Log& log);
 
-  /// Returns the row of each item, or kNoRow. Throws Error{kBadInput} if the table has none of them.
+  /// Returns the table row of each of `items`, or `kNoRow`. Throws Error{kBadInput} if the table has none of them.
   [[nodiscard]] std::vector<RowIndex> rows_of(const IdMap& items) const;
   /// Returns an empty string for kNoRow, and for a row without a title.
   [[nodiscard]] std::string_view title(RowIndex row) const noexcept { return row < titles_.size() ? titles_[row] : ""; }
-  /// The columns whose values repeat.
+  /// Returns the names of the columns whose values repeat.
   [[nodiscard]] std::vector<std::string> category_columns() const;
 
-  // These two throw Error{kBadInput} for an unknown column.
+  // The next two functions throw Error{kBadInput} for an unknown column.
 
   [[nodiscard]] const ColumnValues& values(const std::string& column) const;
   /// Returns for each row whether it satisfies the conditions of the filter.
@@ -40,7 +41,8 @@ class ItemTable {
 
   FeatureTable table_;
   std::vector<std::string_view> titles_;
-  mutable std::deque<std::pair<std::once_flag, std::optional<ColumnValues>>> values_;  // by column
+  // One index per column, built on first use.
+  mutable std::deque<std::pair<std::once_flag, std::optional<ColumnValues>>> values_;
 };
 
 }  // namespace concerto

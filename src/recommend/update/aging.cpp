@@ -1,4 +1,4 @@
-// See aging.hpp.
+// Advances the end of the log, and decays weights and own counts in an update (see aging.hpp).
 #include "recommend/update/aging.hpp"
 
 #include <algorithm>
@@ -25,23 +25,24 @@ namespace concerto {
 
 namespace {
 
-/// In an update, pre-orders can be a large part of the lines.
+/// In an update, pre-orders with future timestamps can be a large part of the interactions.
 constexpr data::LateShare kLateInUpdate{0.25, 4};
 
-/// Returns the longest time without lines that is usual for a log.
+/// Returns the longest gap between interactions, in seconds, that is still normal for this log.
 double usual_pause(const data::LogEnd& log) {
   const double weeks_of_hundred = log.last_week > 0 ? 100.0 / static_cast<double>(log.last_week) : 0.0;
   return std::max(1.0, 10.0 * weeks_of_hundred) * data::kWeekInSeconds;
 }
 
-/// Returns the end of those new lines that are neither a backfill of earlier days nor after `until`.
+/// Returns the end of the new timestamps, ignoring backfills of earlier days and those after `until`.
 data::LogEnd end_of_new_lines(const data::LogEnd& log, std::vector<double> seconds, double until) {
   std::erase_if(seconds, [&](double time) { return time < log.seconds - data::kDayInSeconds || time > until; });
   return data::HourlyCounts(seconds).end(kLateInUpdate);
 }
 
-/// Whether lines that end at `added`, long after the log, are its ordinary activity. Pre-orders are too few, have few
-/// users or items, or come with more lines from before the pause.
+/// Returns whether new interactions that end at `added`, long after the log, are ordinary activity after a pause.
+/// Pre-orders differ in that they are too few, have few users or items, or come with more interactions from before the
+/// pause.
 bool resumes_log(const data::LogEnd& log, const data::LogEnd& added, const RawRatings& lines,
                  std::vector<double> seconds) {
   constexpr std::uint64_t kEnoughLines = 10;
@@ -64,7 +65,7 @@ bool resumes_log(const data::LogEnd& log, const data::LogEnd& added, const RawRa
   return is_as_busy || 2 * after_pause > std::ssize(seconds);
 }
 
-/// Returns the end of a log after new lines, and counts the updates in a row that lay far after it.
+/// Returns the end of a log after new interactions, and counts the consecutive updates that lay far after it.
 UpdateEnd moved_end(const data::LogEnd& log, unsigned doubts, const RawRatings& lines,
                     const std::vector<double>& seconds) {
   constexpr unsigned kMostDoubts = 2;
@@ -79,14 +80,14 @@ UpdateEnd moved_end(const data::LogEnd& log, unsigned doubts, const RawRatings& 
   if (near.seconds > data::kUndated &&
       4 * near.last_week >= static_cast<std::uint64_t>(std::ranges::count_if(seconds, is_far)))
     return at(near.seconds);
-  // A quiet shop may resume with single lines. Unlike pre-orders, these are not in the future.
+  // A quiet shop may resume with single interactions. Unlike pre-orders, these are not in the future.
   const double tomorrow = static_cast<double>(std::time(nullptr)) + data::kDayInSeconds;
   const bool is_foreseen = added.seconds > tomorrow && log.seconds <= tomorrow;
   if (is_foreseen) return {log, doubts};
   return doubts >= kMostDoubts ? at(added.seconds) : UpdateEnd{log, doubts + 1};
 }
 
-/// Returns the counts of the earlier interactions at the new end.
+/// Returns the own counts of the earlier interactions, decayed to the new end of the log.
 std::vector<float> faded_counts(const Model& old, const CompressedRows& all, const data::DayCounting& days) {
   const CompressedRows& before = adjustments_of(old).own_counts.rows;
   const float faded = days.weight(end_of_log(old).seconds);
@@ -102,7 +103,7 @@ std::vector<float> faded_counts(const Model& old, const CompressedRows& all, con
   return counts;
 }
 
-/// Adds the days of new interactions. `seconds` has the times of the earlier ones, or is empty.
+/// Adds the days of the new interactions to `counts`. `seconds` has the timestamps of the earlier ones, or is empty.
 void add_days(std::vector<data::DatedPair> added, const CompressedRows& all, std::span<const double> seconds,
               const data::DayCounting& days, std::span<float> counts) {
   std::ranges::sort(added, {}, [](const data::DatedPair& one) { return std::tuple(one.user, one.item, one.time); });
@@ -117,7 +118,7 @@ void add_days(std::vector<data::DatedPair> added, const CompressedRows& all, std
   }
 }
 
-/// Returns the times that the entries of `all` had before the update.
+/// Returns the timestamps that the interactions in `all` had before the update.
 std::vector<double> earlier_times(const Model& old, const Model& model, const CompressedRows& all,
                                   const RawRatings& history, ThreadPool& pool) {
   const SharedSeconds& stored = adjustments_of(old).seconds;
@@ -169,7 +170,7 @@ UpdateEnd end_after_update(const Model& old, const UpdateData& data, const Log& 
       result.doubts > doubts
           ? ", or ignore this if the log has paused, because the third such update in a row moves its end"
           : ""));
-  // They get the latest ordinary time of the update, or all the same time.
+  // The late interactions get the latest ordinary timestamp of the update. If there is none, they all get the same one.
   std::size_t latest = 0;
   const auto place = [&](std::size_t k) { return std::pair(seconds[k] <= end, seconds[k]); };
   for (std::size_t k = 0; k < seconds.size(); ++k) {

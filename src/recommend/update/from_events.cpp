@@ -1,4 +1,4 @@
-// See from_events.hpp.
+// Updates a model from an event store (see from_events.hpp).
 #include "recommend/update/from_events.hpp"
 
 #include <algorithm>
@@ -27,7 +27,8 @@
 namespace concerto {
 namespace {
 
-/// A server accepts "007" while a version with text ids is current. It is another id than 7.
+/// Converts numeric ids to strings if a stored id has leading zeros. A server accepts "007" while a version with string
+/// ids is current, and that id is distinct from 7.
 void keep_leading_zeros(IdMap& known, const IdColumn& stored) {
   if (known.kind() == IdKind::kLabel || std::ranges::none_of(stored.labels, has_leading_zero)) return;
   std::vector<EntryIndex> uses{0};
@@ -36,10 +37,12 @@ void keep_leading_zeros(IdMap& known, const IdColumn& stored) {
   known.set_used({known.size(), uses});
 }
 
-/// Gives the end of the log to the events whose times the model cannot follow. These are all of them if it counts day
-/// numbers, and otherwise those that would make it forget everything else.
+/// Makes events count as happening at the end of the model's log if their timestamps do not fit it. This applies to all
+/// events if the model's times are not real dates (its log ends over ten years from now). Otherwise it applies to
+/// events so late that time decay would erase everything else.
 void fit_times(const Model& model, RawRatings& events, const std::string& name, const Log& log) {
-  constexpr std::int64_t kEarliest = 100'000'000 * data::kTicksPerSecond;  // Less would be taken for another unit.
+  // Smaller values would be mistaken for another unit.
+  constexpr std::int64_t kEarliest = 100'000'000 * data::kTicksPerSecond;
   for (std::int64_t& time : events.times) time = std::max(time, kEarliest);
   const double end = model.reference_time.value_or(end_of_log(model).seconds);
   if (end > static_cast<double>(std::time(nullptr)) + 3650 * data::kDayInSeconds) {
@@ -61,7 +64,8 @@ void fit_times(const Model& model, RawRatings& events, const std::string& name, 
                     name, late));
 }
 
-/// Nobody can correct a stored event, so it is treated as the default settings would.
+/// Replaces the settings that reject duplicates or outliers by their defaults, because a stored event cannot be
+/// corrected.
 std::string without_strict_settings(std::string config) {
   for (const auto& [key, value] : {std::pair("/data/duplicates", ""), std::pair("/data/outliers", "cap")}) {
     if (json_text(config, key) == "error") config = with_json_text(config, key, value);

@@ -5,9 +5,9 @@
 
 namespace concerto {
 
-/// Removes the erased users, and learns `data.added`, which may be empty, with the events that the model lacks. The
-/// result records how far the store was read, and is a plain copy if there was nothing to do. No event makes it fail.
-/// Throws Error{kBadInput} if some of these events were pruned.
+/// Removes the erased users, and learns the events that the model lacks together with `data.added`, which may be empty.
+/// The result records how far the store was read, and is a plain copy if there was nothing to do. The content of an
+/// event never causes a failure. Throws Error{kBadInput} if events that the model lacks were pruned.
 [[nodiscard]] Model updated_from_events(const Model& old, const std::string& address, const UpdateData& data,
                                         ThreadPool& pool, const Log& log);
 

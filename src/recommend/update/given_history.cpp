@@ -1,4 +1,4 @@
-// See given_history.hpp.
+// Repeats a model's split on a history (see given_history.hpp).
 #include "recommend/update/given_history.hpp"
 
 #include <cmath>
@@ -38,7 +38,7 @@ RawRatings trained_part(RawRatings history, const Model& model, ThreadPool& pool
     (void)data::cap_late_times(history, history.times);
     parts = assign_parts(history, rules, counts, test, validation, pool);
   } catch (const Error&) {
-    return history;  // It has no times, or lacks the held-out period.
+    return history;  // The history has no timestamps, or lacks the held-out period.
   }
   RawRatings part = history;
   keep_training_part(part, parts);

@@ -1,4 +1,4 @@
-// The earlier interactions of a model that does not store them.
+// Prepares the history that is passed for updating a model that does not store its interactions.
 #pragma once
 
 #include "concerto/base/thread_pool.hpp"
@@ -7,7 +7,7 @@
 
 namespace concerto {
 
-/// Removes what the model's splits held out, unless `history` seems to lack it already.
+/// Returns `history` without the interactions that the model's splits held out, unless it seems to lack them already.
 [[nodiscard]] RawRatings trained_part(RawRatings history, const Model& model, ThreadPool& pool);
 
 }  // namespace concerto

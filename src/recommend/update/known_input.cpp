@@ -1,4 +1,4 @@
-// See known_input.hpp.
+// Recognizes input that a model has already learned (see known_input.hpp).
 #include "recommend/update/known_input.hpp"
 
 #include <algorithm>
@@ -16,7 +16,8 @@
 namespace concerto {
 namespace {
 
-/// Returns true if the lines are the model's whole log, as its training file is. Otherwise warns of an overlap.
+/// Returns whether `data.added` is the model's whole log, such as its training file. Otherwise warns if the two
+/// overlap.
 bool is_whole_log(const Model& model, const UpdateData& data, ThreadPool& pool, const Log& log) {
   constexpr std::size_t kMoreThanChance = 10;
   const double end = end_of_log(model).seconds;
@@ -25,7 +26,7 @@ bool is_whole_log(const Model& model, const UpdateData& data, ThreadPool& pool, 
   const SharedSeconds& seconds = adjustments_of(model).seconds;
   std::size_t early = 0;
   std::size_t known = 0;
-  // Returns and dislikes count too, although dated_pairs leaves them out.
+  // Check all timestamps, because `dated_pairs` leaves out product returns and dislikes.
   bool has_later = std::ranges::any_of(data::seconds_of(data.added.times), [end](double time) { return time > end; });
   std::vector<std::size_t> entries;
   for (const auto& [user, item, time] : data::dated_pairs(data.added, model.user_ids, model.item_ids,

@@ -1,4 +1,4 @@
-// Recognizes timed input that a model has already learned, so that a repeated export does not count twice.
+// Recognizes timestamped input that a model has already learned, so that a repeated export does not count twice.
 #pragma once
 
 #include <string>
@@ -7,12 +7,12 @@
 
 namespace concerto {
 
-/// Returns a digest that does not depend on the order of the lines. It is empty if they have no times, because the
-/// same lines may then be new events.
+/// Returns a digest that does not depend on the order of the interactions. It is empty if they have no timestamps,
+/// because identical interactions may then be new events.
 [[nodiscard]] std::string digest_of_input(const RawRatings& lines);
 
-/// Returns whether the model was trained or updated with the same lines, and they are to be skipped. Warns then, and
-/// also if the model seems to have some of them.
+/// Returns true, with a warning, if `data.added` should be skipped because the model was trained or updated with the
+/// same interactions. Also warns if the model seems to have some of them.
 [[nodiscard]] bool skips_known_input(const Model& model, const UpdateData& data, const std::string& digest,
                                      ThreadPool& pool, const Log& log);
 

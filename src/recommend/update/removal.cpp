@@ -1,4 +1,4 @@
-// See removal.hpp.
+// Removes users and items from a model (see removal.hpp).
 #include "recommend/update/removal.hpp"
 
 #include <algorithm>
@@ -21,7 +21,8 @@
 namespace concerto {
 namespace {
 
-/// The rows of an id map that remain. If ids are indices, a removed one keeps an unused row, so that no index changes.
+/// The rows of an id map that remain after a removal. If ids are indices, a removed id keeps an unused row, so that no
+/// index changes.
 struct Remaining {
   Remaining(const IdMap& before, std::span<const std::string> removed) : places(before.size()) {
     for (const std::string& id : removed) {
@@ -59,12 +60,12 @@ struct Remaining {
     return kept;
   }
 
-  /// Reads the remaining rows on demand, from a matrix that has the old ones.
+  /// Wraps a reader of the old rows in one that reads the remaining rows on demand.
   [[nodiscard]] RowReader rows_of(RowReader read) const {
     const auto all = std::make_shared<const std::vector<RowIndex>>(sources);
     return [read = std::move(read), all, known = static_cast<RowIndex>(places.size())](RowRange rows) {
       std::vector<RowIndex> wanted(all->begin() + rows.begin, all->begin() + rows.end);
-      // Rows move only if there is no kNoRow.
+      // `kNoRow` occurs only if ids are indices, and then no row has moved.
       const auto source = [&](RowIndex row) { return (*all)[row] == kNoRow ? row : (*all)[row]; };
       const RowRange old =
           whole_chunks(std::array{RowRange{source(rows.begin), source(rows.end - 1) + 1}}, known).front();

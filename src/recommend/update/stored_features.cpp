@@ -1,4 +1,4 @@
-// See stored_features.hpp.
+// Maintains a model's side features during updates and removals (see stored_features.hpp).
 #include "recommend/update/stored_features.hpp"
 
 #include <fmt/format.h>

@@ -1,4 +1,4 @@
-// The side features of a model in updates and removals.
+// Maintains a model's side features during updates and removals.
 #pragma once
 
 #include "concerto/base/log.hpp"
@@ -8,19 +8,20 @@
 
 namespace concerto {
 
-/// Whether training regularized these rows towards features that the model has not stored.
+/// Returns whether training regularized the rows of `side` toward features that the model does not store.
 [[nodiscard]] bool lacks_priors(const Model& model, Side side);
 
-/// Sets the cold rows to zero in a copy of a model's factors, which begins at the row `first`.
+/// Sets the cold rows to zero in `table`, which is a copy of the model's factors that begins at row `first`.
 void hide_cold_rows(const Model& model, Side side, FactorTable& table, RowIndex first);
-/// Returns FixedSide::cold_rows.
+/// Returns the value for `FixedSide::cold_rows`, which is the number of rows that were added for cold ids.
 [[nodiscard]] RowIndex appended_cold_rows(const Model& model, Side side);
-/// Gives an updated model the features of `old`. Changed rows with enough interactions are no longer cold, and the
-/// other cold rows are taken out of `changed`. Warns if the model lacks_priors().
+/// Gives the updated `model` the features of `old`. A changed cold row becomes warm if it has enough interactions, and
+/// is otherwise dropped from `changed`. Warns if `lacks_priors()` is true.
 void keep_cold_rows(const Model& old, const RowLengths& lengths, Side side, ChangedRows& changed, Model& model,
                     const Log& log);
 
-/// Renumbers the features after a removal. `sources` has the old row of each new one, and `places` the reverse.
+/// Renumbers the features after a removal. `sources` has the old row of each new row, and `places` the new row of each
+/// old row.
 void keep_features_of(Model& model, Side side, std::span<const RowIndex> sources, std::span<const RowIndex> places);
 
 }  // namespace concerto

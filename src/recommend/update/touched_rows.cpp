@@ -1,7 +1,8 @@
-// See touched_rows.hpp. The touched rows of a side are gathered into a small matrix, with the new rows first.
+// Recomputes the rows that an update touches (see touched_rows.hpp). The touched rows of a side are gathered into a
+// small matrix, with the new rows first.
 //
-// A popular item has interactions with most users. The users who do not move are therefore summed for each touched item
-// (AbsentSums) instead of being held, if that saves enough memory.
+// A popular item has interactions with most users. The contributions of the unchanged users are therefore summed once
+// for each touched item (`AbsentSums`) instead of keeping these users in memory, if that saves enough memory.
 #include "recommend/update/touched_rows.hpp"
 
 #include <algorithm>
@@ -27,12 +28,12 @@
 namespace concerto {
 namespace {
 
-/// The interactions of the touched rows, by their place in TouchedRows::rows.
+/// The interactions of the touched rows, indexed like `TouchedRows::rows`.
 struct Entries {
-  CompressedRows source;  ///< all interactions, by user
+  CompressedRows source;  ///< All interactions, by user.
   CompressedMatrix held{};
   std::optional<AbsentSums> absent{};
-  mutable std::unique_ptr<Buffer> loaded{};  ///< `held` in the backend, from its first use on
+  mutable std::unique_ptr<Buffer> loaded{};  ///< `held` in the backend. It is loaded on first use.
 
   [[nodiscard]] EntryIndex count(RowIndex k) const { return held.view().count(k) + (absent ? absent->counts[k] : 0); }
 };
@@ -40,11 +41,13 @@ struct Entries {
 struct TouchedRows {
   std::vector<RowIndex> rows;
   RowIndex new_rows = 0;
-  std::vector<RowIndex> followers;  ///< Those of `rows` that move only during the update (see UpdatePlan).
-  /// All interactions and, if the rows are shifted, also those without the new ones.
+  /// The rare items that are solved along with their users, but whose new factors are discarded (see `UpdatePlan`).
+  std::vector<RowIndex> followers;
+  /// First all interactions. If the rows are shifted (see `UpdatedSide::shift`), a second element has only the earlier
+  /// ones.
   std::vector<Entries> entries;
   std::optional<FactorTable> priors;
-  bool stopped_early = false;  ///< Training did not move the rows all the way to their solutions.
+  bool stopped_early = false;  ///< Whether training stopped short of the rows' exact solutions, as SGD does.
 
   [[nodiscard]] bool is_shifted() const noexcept { return entries.size() > 1; }
 };
@@ -58,7 +61,8 @@ CompressedMatrix entries_of_users(const CompressedRows& by_user, std::span<const
   return some;
 }
 
-/// The interactions of `count` items, whose `places` are given, with those `users` who have a column other than kNoRow.
+/// Returns the interactions of `count` items, with one row per item. `places` maps each item to its row or to `kNoRow`.
+/// Only the `users` for which `column_of` returns a column other than `kNoRow` are included.
 template <class ColumnOf>
 CompressedMatrix entries_of_items(const CompressedRows& by_user, std::span<const RowIndex> places, RowIndex count,
                                   RowRange users, RowIndex columns, const ColumnOf& column_of) {
@@ -115,7 +119,7 @@ TouchedRows touched_rows(const Model& old, const UpdateMatrices& data, Side side
   return touched;
 }
 
-/// The rows of a matrix that are in memory. Cold rows are zero.
+/// The rows of a factor matrix that are in memory. Cold rows are zero.
 struct HeldRows {
   FactorTable factors;
   std::vector<RowIndex> places{};  ///< See FixedSide::places.
@@ -123,7 +127,7 @@ struct HeldRows {
   [[nodiscard]] RowIndex place_of(RowIndex row) const { return places.empty() ? row : places[row]; }
 };
 
-/// A CPU reads the table in place, and a GPU gets a copy.
+/// Makes `table` available to the backend. A CPU reads it in place, and a GPU gets a copy.
 std::unique_ptr<Buffer> show_to(Backend& backend, FactorTable& table) {
   if (device_of(backend) != nullptr) return upload_table(table, backend);
   auto shown = std::make_unique<HostTable>(TableShape{0, table.rank()});
@@ -131,7 +135,7 @@ std::unique_ptr<Buffer> show_to(Backend& backend, FactorTable& table) {
   return shown;
 }
 
-/// Chooses the users to hold, whose factors are still zero.
+/// Chooses the users to keep in memory. Their factors are still zero in the result.
 HeldRows held_users(const RowSolver& solver, const TrainOptions& options, const UpdateMatrices& data,
                     std::span<const RowIndex> touched, std::uint64_t sum_bytes) {
   constexpr std::uint64_t kSmallBytes = std::uint64_t{32} << 20U;
@@ -150,7 +154,8 @@ HeldRows held_users(const RowSolver& solver, const TrainOptions& options, const 
   return {FactorTable(shape), std::move(places)};
 }
 
-/// Reads the factors of the held users, and gives the touched items their entries.
+/// Reads the factors of the users that are kept in memory, and collects the interactions and `AbsentSums` of the
+/// touched items.
 void read_users(const Model& old, Backend& backend, const RowSolver& solver, std::uint64_t sum_bytes, HeldRows& users,
                 TouchedRows& items) {
   const CompressedRows all = items.entries.front().source;
@@ -162,7 +167,7 @@ void read_users(const Model& old, Backend& backend, const RowSolver& solver, std
                                     [&](RowIndex user) { return users.place_of(user); });
     if (!users.places.empty()) entries.absent.emplace();
   }
-  // Each batch adds to all sums, so it must not be much smaller than they are.
+  // Each batch makes a pass over all sums, so it should not be much smaller than they are.
   const std::uint64_t batch_bytes = std::max(std::uint64_t{8} << 20U, users.places.empty() ? 0 : sum_bytes / 2);
   for (const RowRange rows : cut_batches(old.users.rows(), old.users.stride() * sizeof(float), batch_bytes)) {
     FactorTable batch = trained_users(old, rows);
@@ -182,7 +187,7 @@ void read_users(const Model& old, Backend& backend, const RowSolver& solver, std
   }
 }
 
-/// One matrix of the model, and its touched rows.
+/// One factor matrix of the model during an update, and its touched rows.
 class UpdatedSide {
  public:
   UpdatedSide(Backend& backend, const RowSolver& solver, Side side, const RowLengths& lengths, TouchedRows touched,
@@ -196,7 +201,8 @@ class UpdatedSide {
         cold_rows_(cold_rows),
         gathered_({static_cast<RowIndex>(touched_.rows.size()), held_.factors.rank(), held_.factors.shape().biases}),
         target_(backend.create_table(gathered_.shape())) {
-    // Zero is a fixed point for new users and new items that have only each other.
+    // New rows start at random, because zero is a fixed point for new users and items that interact only with each
+    // other.
     initialize(gathered_, side, 1, 0.01);
     for (RowIndex k = 0; k < gathered_.rows(); ++k) {
       const RowIndex place = held_.place_of(touched_.rows[k]);
@@ -218,7 +224,7 @@ class UpdatedSide {
 
   [[nodiscard]] RowIndex touched() const noexcept { return gathered_.rows(); }
 
-  /// Computes the new rows from nothing.
+  /// Computes the new rows from scratch.
   void start(UpdatedSide& fixed) {
     const RowRange rows{0, touched_.new_rows};
     if (rows.size() == 0) return;
@@ -226,7 +232,8 @@ class UpdatedSide {
     publish(rows);
   }
 
-  /// Moves all touched rows. The new ones began farthest from their places, so the last epoch solves them again.
+  /// Updates all touched rows. The new rows started farthest from their solutions, so the last epoch solves them from
+  /// scratch again.
   void sweep(UpdatedSide& fixed, std::uint32_t epoch, bool is_last) {
     const std::unique_ptr<RowSweep> sweep = begin(fixed, epoch);
     solve(*sweep, {0, touched_.new_rows}, is_last ? Effort::kFromScratch : Effort::kRefine);
@@ -237,7 +244,7 @@ class UpdatedSide {
 
  private:
   [[nodiscard]] std::unique_ptr<RowSweep> begin(UpdatedSide& fixed, std::uint32_t epoch) const {
-    fixed.whole_.reset();  // Its memory is used again.
+    fixed.whole_.reset();  // Free the old copy before making a new one.
     fixed.whole_ = show_to(backend_, fixed.held_.factors);
     FixedSide rows{fixed.whole_.get(), fixed.side_, fixed.lengths_, lengths_.rows, fixed.cold_rows_};
     rows.places = fixed.held_.places;
@@ -254,8 +261,8 @@ class UpdatedSide {
   }
   void solve(RowSweep& sweep, RowRange rows, Effort effort) { solve(sweep, rows, effort, touched_.entries.front()); }
 
-  /// Moves each row only as far as the new interactions move its exact solution. This keeps what that solution lacks:
-  /// the early stop by which SGD avoids overfitting, or a prior that the model has not stored.
+  /// Shifts each row by the change that the new interactions cause in its exact solution. This preserves what that
+  /// solution lacks: the early stopping by which SGD avoids overfitting, or a prior that the model has not stored.
   void shift(RowSweep& sweep, RowRange rows) {
     const Entries& all = touched_.entries.front();
     const Entries& before = touched_.entries.back();
@@ -269,8 +276,8 @@ class UpdatedSide {
       }
     };
     add_solution(-1.0F, before);
-    // What SGD had not yet learned must not persist as a row's interactions grow. The exponent was chosen on
-    // validation sets of MovieLens.
+    // The difference between SGD's row and the exact solution must fade as the row gains interactions. The exponent was
+    // chosen on validation sets of MovieLens.
     for (RowIndex k = rows.begin; touched_.stopped_early && k < rows.end; ++k) {
       const float earlier = static_cast<float>(before.count(k)) / static_cast<float>(all.count(k));
       for (float& value : gathered_.row(k)) value *= earlier * earlier;
@@ -298,7 +305,7 @@ class UpdatedSide {
   HeldRows held_;
   RowIndex cold_rows_;
   FactorTable gathered_;
-  std::unique_ptr<Buffer> whole_;  ///< It shows the held rows to the backend.
+  std::unique_ptr<Buffer> whole_;  ///< The held rows, as a buffer of the backend.
   std::unique_ptr<Buffer> target_;
 };
 
@@ -327,7 +334,8 @@ std::array<ChangedRows, 2> compute_touched_rows(const Model& old, const UpdateMa
   const auto touched_users = static_cast<RowIndex>(of_users.rows.size());
   const auto touched_items = static_cast<RowIndex>(of_items.rows.size());
   const WorkModel work = solver->work();
-  // The backend holds the touched rows beside the others, and a shift needs the earlier entries too.
+  // The backend holds a copy of the touched rows in addition to the others. A shift also needs the earlier
+  // interactions.
   Backend& backend = backend_for({.users = some_users.factors.rows() + touched_users,
                                   .items = data.item_lengths.rows + touched_items,
                                   .entries = entries,

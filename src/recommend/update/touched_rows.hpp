@@ -14,16 +14,17 @@ namespace concerto {
 
 /// The interactions of an update, by user.
 struct UpdateMatrices {
-  CompressedRows before;  ///< may lack the last rows and columns
+  CompressedRows before;  ///< The earlier interactions. It may lack the new rows and columns.
   CompressedRows added;
   CompressedRows all;
-  RowLengths item_lengths;  ///< in `all`
+  RowLengths item_lengths;  ///< The number of interactions of each item in `all`.
 };
 
-/// Returns the backend for an update that holds the rows of `shape`, and takes about so many multiply-adds.
+/// Returns the backend for an update that holds the rows of `shape` and takes about `work` multiply-adds.
 using BackendForUpdate = std::function<Backend&(const MemoryShape& shape, double work)>;
 
-/// Returns the new trained rows of the users and of the items. It reads the users of `old` once, a batch at a time.
+/// Returns the new, unadjusted factors of the touched users and of the touched items. Reads the users of `old` once, in
+/// batches.
 [[nodiscard]] std::array<ChangedRows, 2> compute_touched_rows(const Model& old, const UpdateMatrices& data,
                                                               const BackendForUpdate& backend_for);
 

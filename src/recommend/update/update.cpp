@@ -1,4 +1,5 @@
-// See update.hpp. This file merges the interactions and assembles the model, and touched_rows.cpp computes the rows.
+// Merges the interactions of an update and assembles the new model (see update.hpp). touched_rows.cpp computes the
+// factors.
 #include "recommend/update/update.hpp"
 
 #include <algorithm>
@@ -65,7 +66,8 @@ void require_updatable(const Model& model, const UpdateData& data, ThreadPool& p
   }
 }
 
-/// Spreadsheets and pandas read "00034" as 34, which is another id.
+/// Warns if a new id is a known id without its leading zeros. Spreadsheets and pandas read "00034" as 34, which is a
+/// different id.
 void warn_of_lost_zeros(const IdMap& before, const IdMap& after, const char* noun, const std::string& name,
                         const Log& log) {
   const std::string first = before.size() > 0 ? before.text_at(0) : "";
@@ -79,7 +81,8 @@ void warn_of_lost_zeros(const IdMap& before, const IdMap& after, const char* nou
   }
 }
 
-/// Filtered, merged and weighted as in training. With `keeps_returns`, the sum of a pair may be negative.
+/// Returns `raw` as a matrix in the model's rows, filtered, merged and weighted as in training. With `keeps_returns`,
+/// product returns may make the sum of a pair negative.
 CompressedMatrix in_rows(const Model& model, const RawRatings& raw, const std::string& name, ThreadPool& pool,
                          bool keeps_returns = false) {
   if (raw.values.empty() && !model.objective.is_implicit()) {
@@ -95,8 +98,8 @@ CompressedMatrix in_rows(const Model& model, const RawRatings& raw, const std::s
   return matrix;
 }
 
-/// `before` may have fewer rows and columns than `added`, whose values count as the newer ones. With `has_returns`,
-/// a changed pair is dropped if nothing is left of it.
+/// Merges the earlier and the new interactions. `before` may have fewer rows and columns than `added`, whose values
+/// count as the newer ones. With `has_returns`, a pair is dropped if product returns cancel its value.
 CompressedMatrix merged(const CompressedRows& before, const CompressedRows& added, bool has_returns, const Aging& aging,
                         const Model& old, const Model& model) {
   const DatasetOptions rules = entry_rules(model, std::nullopt);
@@ -137,7 +140,7 @@ CompressedMatrix merged(const CompressedRows& before, const CompressedRows& adde
       } else if (has_values) {
         const float earlier = all.values.back();
         const float value = aging.of_added * added.value(e);
-        // If values are ignored, they are weights of age, and the newer interaction has the larger one.
+        // If values are ignored, these are time-decay weights, and the newer interaction has the larger one.
         all.values.back() = mark(rules.use_values ? value + (adds_up ? earlier : 0.0F) : std::max(value, earlier),
                                  EventWeights::is_shown(earlier) && EventWeights::is_shown(added.value(e)));
       }
@@ -163,7 +166,7 @@ void handle_outliers(std::span<float> values, const Model& model, const std::str
   data::OrdinaryRange range = data::ordinary_range(values, !model.objective.is_implicit());
   if (!range.has_outliers) return;
   const float worst = std::ranges::max(values, {}, [&range](float value) { return range.excess(value); });
-  if (model.reference_time) {  // The other values have faded, so compare with the largest one that the model has had.
+  if (model.reference_time) {  // The other values have decayed, so compare with the model's largest value so far.
     constexpr float kFarAbove = 10.0F;
     if (std::fabs(worst) <= kFarAbove * model.highest_value) return;
     range.high = std::max(range.high, model.highest_value);
@@ -175,7 +178,7 @@ void handle_outliers(std::span<float> values, const Model& model, const std::str
   for (float& value : values) value = std::clamp(value, range.low, range.high);
 }
 
-/// Limits the sums of pairs as training does. No weight that the model already has counts as extreme.
+/// Caps extreme sums of repeated pairs as training does. A weight that the model already has never counts as extreme.
 void saturate_sums(CompressedMatrix& all, const CompressedRows& before, const Model& model, const UpdateData& data,
                    const Log& log) {
   DatasetOptions rules = entry_rules(model, std::nullopt);
@@ -198,7 +201,8 @@ void saturate_sums(CompressedMatrix& all, const CompressedRows& before, const Mo
   for (const std::string& line : counts.outliers) log.warn(fmt::format("{}: {}", data.name, line));
 }
 
-/// Warns if the history is much smaller than the data that the model was trained on.
+/// Returns `history` as a matrix in the model's rows. Warns if it is much smaller than the data that the model was
+/// trained on.
 CompressedMatrix earlier_interactions(const Model& old, const Model& model, const RawRatings& history,
                                       const CompressedRows& added, ThreadPool& pool, const Log& log) {
   std::vector<bool> is_added(added.column_count);
@@ -228,7 +232,7 @@ std::vector<EntryIndex> item_offsets_of(const CompressedRows& by_user) {
   return offsets;
 }
 
-/// An id stays in use even if a given history lacks it.
+/// Marks the ids that have interactions as used. An id that was used before stays so, even if a given history lacks it.
 void mark_used(IdMap& ids, const IdMap& before, const RowLengths& lengths) {
   std::vector<EntryIndex> offsets(ids.size() + std::size_t{1});
   for (RowIndex row = 0; row < ids.size(); ++row) {
@@ -238,8 +242,8 @@ void mark_used(IdMap& ids, const IdMap& before, const RowLengths& lengths) {
   ids.set_used({ids.size(), offsets});
 }
 
-/// Returns SeenItems::untrained of the updated `model`. With repeats, a dislike also hides a pair that is `trained`,
-/// until the user has it again.
+/// Returns `SeenItems::untrained` for the updated `model`. With repeats, a dislike also hides a `trained` pair, until
+/// the user interacts with the item again.
 UserItems only_seen_pairs(const Model& old, const Model& model, const CompressedRows& trained,
                           const CompressedRows& added, const UpdateData& data, ThreadPool& pool) {
   const DatasetOptions rules = entry_rules(old, std::nullopt);
@@ -265,7 +269,7 @@ UserItems only_seen_pairs(const Model& old, const Model& model, const Compressed
   return pairs;
 }
 
-/// Everything that does not depend on the interactions, with the extended ids.
+/// Returns a model with the extended ids, and with all fields of `old` that do not depend on the interactions.
 Model settings_of(const Model& old, const RawRatings& added) {
   Model model;
   model.objective = old.objective;
@@ -284,7 +288,8 @@ Model settings_of(const Model& old, const RawRatings& added) {
   return model;
 }
 
-/// It is the CPU until an update turns out to be worth a GPU, which takes about a second to start.
+/// Chooses the backend of an update. It stays on the CPU unless a GPU is requested or the update is large enough for
+/// one, because a GPU takes about a second to start.
 class UpdateBackend {
  public:
   UpdateBackend(std::string name, const Objective& objective, ThreadPool& pool, const Log& log)
@@ -294,7 +299,7 @@ class UpdateBackend {
   Backend& choose(const MemoryShape& shape, double work) {
     const bool pays = name_ == "auto" && work >= backend_->work_per_second() && cuda_is_present();
     if (!pays && !named_gpu(name_)) return *backend_;
-    Engine engine({.backend = name_, .threads = 1, .gather = "fp32"}, log_);  // A GPU does not need the engine later.
+    Engine engine({.backend = name_, .threads = 1, .gather = "fp32"}, log_);  // A GPU backend may outlive this engine.
     std::shared_ptr<Backend> other = engine.solving_backend(shape, objective_, "the update");
     if (device_of(*other) != nullptr) backend_ = std::move(other);
     return *backend_;
@@ -320,7 +325,7 @@ Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, 
 Model learn_interactions(const Model& old, const UpdateData& given, const std::string& digest, ThreadPool& pool,
                          const Log& log) {
   require_updatable(old, given, pool);
-  drop_file_pages(std::as_bytes(*adjustments_of(old).seconds));  // The check for known input has looked at them.
+  drop_file_pages(std::as_bytes(*adjustments_of(old).seconds));  // The check for known input has paged these in.
   const UpdateEnd ending = end_after_update(old, given, log);
   const UpdateData data{ending.capped ? *ending.capped : given.added, given.name, given.history};
   Model model = settings_of(old, data.added);
@@ -349,7 +354,7 @@ Model learn_interactions(const Model& old, const UpdateData& given, const std::s
   handle_outliers(all->values, model, data.name, log);
   saturate_sums(*all, before, model, data, log);
   const CompressedRows by_user = all->view();
-  if (nets) {  // A return without a purchase changes no row.
+  if (nets) {  // A product return without a purchase changes no row.
     added = select_entries(added.view(), added.column_count, [&](RowIndex user, RowIndex item) {
       return data::entries_of_pair(by_user, user, item).empty() && data::entries_of_pair(before, user, item).empty()
                  ? kNoRow
@@ -365,7 +370,7 @@ Model learn_interactions(const Model& old, const UpdateData& given, const std::s
                                              std::bind_front(&UpdateBackend::choose, &backend));
   const std::array<std::size_t, 2> touched{users.rows.size(),
                                            items.rows.size() - std::ranges::count(items.rows, kNoRow)};
-  // The times are made only now, so that they and the held users do not take memory together.
+  // The timestamps are built only now, so that they are not in memory at the same time as the users' factors.
   DatedRows dated{{by_user, all}, nullptr, {}, ending.end};
   std::vector<float> counts = update_times(old, model, {data.added, data.name, &history}, dated, pool, log);
   keep_cold_rows(old, by_user, Side::kUsers, users, model, log);

@@ -1,7 +1,7 @@
-// Updating a model with new interactions, without training it again.
+// Updates a model with new interactions, without training it again.
 //
-// New users and items get new last rows. Only the rows that the new interactions touch are computed, each from all of
-// its interactions. The other rows are copied. If the old model reads its users on demand, so does the new one,
+// New users and items are appended as new rows. Only the rows that the new interactions touch are recomputed, each from
+// all of its interactions. The other rows are copied. If the old model reads its users on demand, so does the new one,
 // which then holds only the changed users, the items, the ids and the interactions.
 #pragma once
 
@@ -14,15 +14,15 @@
 
 namespace concerto {
 
-/// A pass over the old model's files drops their pages from resident memory after so many users.
+/// A pass over the old model's files releases their resident pages each time it has read this many users.
 inline constexpr RowIndex kRowsBetweenDrops = 65'536;
 
 struct UpdateData {
   const RawRatings& added;
-  std::string name;                     ///< of `added`, for messages
-  const RawRatings* history = nullptr;  ///< all earlier interactions, for a model that does not store them
-  bool learns_again = false;            ///< Whether `added` counts even if the model was updated with it before.
-  /// As compute.backend, but "auto" starts a GPU only for an update that would take the CPU more than a second.
+  std::string name;                     ///< The name of `added` in messages.
+  const RawRatings* history = nullptr;  ///< All earlier interactions, for a model that does not store them.
+  bool learns_again = false;            ///< Whether to learn `added` even if the model has already learned it.
+  /// Like compute.backend, but "auto" uses a GPU only for an update that would take the CPU more than a second.
   std::string backend = "cpu";
 };
 
@@ -32,7 +32,8 @@ struct UpdateData {
 /// for a non-negative model with more than 1,024 factors.
 [[nodiscard]] Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, const Log& log);
 
-/// The same without the check for known input. The model remembers `digest`, unless it is empty.
+/// Updates a model like `updated_model`, but without checking whether it has already learned the input. The model
+/// records `digest`, unless that is empty.
 [[nodiscard]] Model learn_interactions(const Model& old, const UpdateData& given, const std::string& digest,
                                        ThreadPool& pool, const Log& log);
 
