@@ -1,4 +1,4 @@
-// What Ratings holds.
+// The private state of `Ratings`.
 #pragma once
 
 #include <cstdint>
@@ -14,11 +14,11 @@
 
 namespace concerto {
 
-/// Ids as they come, by number.
+/// Collects a sequence of string ids, and numbers the distinct ones in order of appearance.
 class IdCollector {
  public:
   void add(std::string_view id);
-  /// As a column of labels, which ascend.
+  /// Returns the ids as a column with sorted labels.
   [[nodiscard]] IdColumn column() const;
 
  private:
@@ -26,42 +26,43 @@ class IdCollector {
   std::vector<std::uint32_t> values_;
 };
 
-/// What is known of interactions besides their columns.
+/// Metadata about the source of the interactions.
 struct RatingsOrigin {
-  std::string name;                 ///< for messages; may be empty
-  std::string file;                 ///< empty if they were not read from one
-  std::optional<Error> time_error;  ///< why their timestamps could not be read
+  std::string name;                 ///< The name in messages. May be empty.
+  std::string file;                 ///< Empty if they were not read from a file.
+  std::optional<Error> time_error;  ///< Why the timestamps could not be read.
   IdType user_id_type = IdType::kUnknown;
   IdType item_id_type = IdType::kUnknown;
   std::vector<std::string> user_spellings;  ///< See data::normalize_ids.
   std::vector<std::string> item_spellings;
-  std::vector<std::string> item_labels;  ///< All spellings in a data frame, which outrank those of a catalog.
+  /// All spellings of item ids in a data frame. They take precedence over those of a catalog.
+  std::vector<std::string> item_labels;
 };
 
 struct Ratings::Entries {
   RatingsOrigin origin;
-  RawRatings read;  ///< of a file
+  RawRatings read;  ///< The interactions from a file or from arrays.
   IdCollector users;
   IdCollector items;
-  std::vector<float> values;               ///< of those that were added
-  std::uint64_t version = next_version();  ///< another number whenever they are others
+  std::vector<float> values;               ///< The values of the interactions from `Ratings::add`.
+  std::uint64_t version = next_version();  ///< Changes whenever the interactions change.
 
   [[nodiscard]] static std::uint64_t next_version() noexcept;
 
-  /// Reads a file. If its timestamps are wanted but cannot be read, the error is kept instead of them.
+  /// Reads a file. If its timestamps are wanted but cannot be read, the error is stored in `origin.time_error`.
   void read_file(const std::filesystem::path& file, ReadOptions options, bool wants_times, ThreadPool& pool);
   [[nodiscard]] std::string name_or(const char* role) const { return origin.name.empty() ? role : origin.name; }
 
   [[nodiscard]] bool is_prepared() const;
-  /// Whether these are the training set of a prepared directory that also has a test set.
+  /// Returns whether the interactions are the training set of a prepared directory that also has a test set.
   [[nodiscard]] bool has_test_set(ThreadPool& pool) const;
-  /// All of them, copied.
+  /// Returns a copy of all interactions.
   [[nodiscard]] RawRatings all() const;
-  /// All of them; nothing stays.
+  /// Moves all interactions out of this object.
   [[nodiscard]] RawRatings take();
 };
 
-/// Gives the ids of a model that was trained on `ratings` their types and spellings.
+/// Restores the original types and spellings of the ids in a model that was trained on `ratings`.
 void restore_ids(Model& model, const Ratings& ratings);
 
 }  // namespace concerto

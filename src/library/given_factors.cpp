@@ -1,4 +1,4 @@
-// A model from factors that were trained elsewhere.
+// Builds a model from factors that were trained elsewhere.
 #include <algorithm>
 #include <cmath>
 #include <numeric>
@@ -20,7 +20,7 @@
 namespace concerto {
 namespace {
 
-/// The users or the items of the caller.
+/// Validates and copies the user or item factors that the caller supplied.
 class GivenSide {
  public:
   GivenSide(const GivenFactors& given, Side side) : given_(given), side_(side) {
@@ -42,7 +42,8 @@ class GivenSide {
                                   (negative - given_.factors.begin()) / given_.rank, *negative));
   }
 
-  /// Cold rows may have other lengths, so this only tells the factors of one loss from those of another.
+  /// Checks that the rows have unit directions if the loss requires that. Cold rows may have other lengths, so this
+  /// only detects factors of a different loss.
   void require_form_of(const LossInfo& loss) const {
     std::size_t used = 0;
     std::size_t units = 0;
@@ -61,9 +62,9 @@ class GivenSide {
               loss.name));
   }
 
-  /// Fills a table in the row order of its ids.
+  /// Builds `ids`, and copies the factors into `table` in the row order of these ids.
   void copy(bool has_biases, IdMap& ids, FactorTable& table) const {
-    std::vector<RowIndex> order(rows());  // the given rows by ascending id
+    std::vector<RowIndex> order(rows());  // The caller's rows, sorted by id.
     std::iota(order.begin(), order.end(), RowIndex{0});
     ids = given_.ids.names.empty() ? sort_numbers(order) : sort_names(order);
     table = FactorTable({ids.size(), given_.rank, has_biases});
@@ -77,7 +78,7 @@ class GivenSide {
 
  private:
   [[nodiscard]] std::size_t rows() const { return given_.factors.size() / given_.rank; }
-  /// Training uses the same streams, so the same ids get the same rows.
+  /// Returns the random stream for the row order. Training uses the same streams, so the same ids get the same rows.
   [[nodiscard]] std::uint64_t stream() const { return side_ == Side::kUsers ? 0 : 1; }
 
   [[noreturn]] void refuse(const char* array, std::string problem) const {
@@ -131,7 +132,7 @@ class GivenSide {
   Side side_;
 };
 
-/// The caller's configuration with what the arrays imply, checked.
+/// Returns the caller's configuration, validated and completed with the settings that the arrays imply.
 Config config_of_factors(const Config& given, std::uint32_t rank, bool has_biases, double mean) {
   const auto refuse = [](std::string problem, const char* where) {
     throw Error(ErrorCode::kBadInput, std::move(problem), where);

@@ -1,4 +1,4 @@
-// See given_ids.hpp.
+// Collects the ids of imported factors (see given_ids.hpp).
 #include "library/given_ids.hpp"
 
 #include <charconv>

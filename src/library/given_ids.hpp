@@ -10,14 +10,17 @@
 
 namespace concerto {
 
-/// The ids are numbers if all are small integers, as in training data, and otherwise names. They keep their spelling.
+/// The ids are stored as numbers if all are small integers, as in training data, and otherwise as names. They keep
+/// their spelling.
 class GivenIds {
  public:
-  /// Files do not tell numbers from strings of digits. In a typed table of the calling program, those stay strings.
+  /// Files do not distinguish numbers from strings of digits. Set `keeps_type` for a typed table of the calling
+  /// program, so that such strings stay strings.
   explicit GivenIds(bool keeps_type = false) : keeps_type_(keeps_type) {}
 
   void add(std::string_view text);
-  /// Throws Error{kBadInput} at `where` for a missing id, and for a floating-point number that is not an exact integer.
+  /// Adds the id in one cell. Throws Error{kBadInput}, naming `where`, for a missing id and for a floating-point number
+  /// that is not an exact integer.
   void add(const data::Cells& cells, std::size_t row, const std::string& where);
 
   [[nodiscard]] const IdArray& array() const noexcept { return ids_; }

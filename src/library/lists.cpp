@@ -1,4 +1,5 @@
-// The lists of a Recommender: options become queries for src/recommend, and its results become ids or rows.
+// The top-N lists of a `Recommender`. Translates its options into queries for src/recommend, and the results into ids
+// or rows.
 #include <algorithm>
 #include <functional>
 #include <limits>
@@ -54,7 +55,7 @@ void require_rows(std::span<const RowIndex> rows, RowIndex end, bool may_be_unkn
               what);
 }
 
-/// What the entries of a row add to the score of an item, most first.
+/// Returns the contribution of each interaction in a `row` of `met` to the score of `item`, largest first.
 std::vector<ScoredItem> parts_of(const Model& model, const CompressedRows& met, RowIndex row, RowIndex item,
                                  ThreadPool& pool) {
   const ExplainedScore explained = explain_score(model, met.row_columns(row), met.row_values(row), item, pool);
@@ -139,7 +140,7 @@ void Recommender::State::answer(Side side, ListSubjects subjects, const Recommen
     throw Error(ErrorCode::kBadInput, "exclude, recent and history hold the interactions of users; pass a user too",
                 "similar");
   }
-  FoldedUsers viewers;  // Similar items need only their items, and not their factors.
+  FoldedUsers viewers;  // Similar items need only these users' seen items, not their factors.
   if (options.history != nullptr) {
     if (side == Side::kUsers)
       throw Error(

@@ -1,4 +1,4 @@
-// Entries from files and from calls.
+// Implements `Ratings`, which collects interactions from files, from arrays and from single calls.
 #include <algorithm>
 #include <atomic>
 #include <cmath>
@@ -124,7 +124,7 @@ Ratings Ratings::read_for(const std::filesystem::path& file, const Config& confi
   require_data(file, "Ratings::read");
   ThreadPool pool(config.compute.threads);
   ReadOptions options = read_options(config.data, reading_rules(config.model));
-  options.need_values = false;  // train() says so, in the terms of the library.
+  options.need_values = false;  // train() reports missing values, with a message for library users.
   const bool needs_times = splits_by_time(config.data) || reading_rules(config).key_of_times != nullptr;
   options.may_lack_times = !needs_times || options.missing != MissingEntries::kSkip;
   Ratings ratings;

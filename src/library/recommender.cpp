@@ -1,4 +1,4 @@
-// Opening, publishing and evaluating a Recommender. Its lists are in lists.cpp.
+// Opens, publishes and evaluates a `Recommender`. Its top-N lists are in lists.cpp.
 #include <utility>
 
 #include "concerto/base/error.hpp"
@@ -32,7 +32,7 @@
 namespace concerto {
 namespace {
 
-/// Interactions in the rows of the model, filtered and merged as in training.
+/// Returns `raw` with the model's row numbers, filtered and merged as in training.
 HeldOut in_rows_of(const Model& model, const RawRatings& raw, ThreadPool& pool, bool names_unknown = false) {
   DatasetOptions rules = entry_rules(model, std::nullopt);
   rules.names_unknown = names_unknown;
@@ -44,7 +44,7 @@ bool had_conditions(const Model& model) {
   return json_text(model.config_json, "/output/publish_if/0").has_value();
 }
 
-/// Whether `own` is an update of the model at `path`, which has passed the conditions already.
+/// Returns whether `own` is an update of the model at `path`, which has already passed the publication conditions.
 bool is_change_of(const Model& own, const std::filesystem::path& path) {
   return own.lineage->digest_at(path) &&
          json_text(own.trained_json, "/trained_at") == time_of_training(json_object(read_manifest(path), "/trained"));
@@ -75,7 +75,7 @@ Recommender Recommender::from_model(Model model, const ComputeConfig& compute) {
 }
 
 Recommender Recommender::State::of(Model model, const ComputeConfig& compute) {
-  if (!model.key) model.key = AtRestKey::held_or_read("");  // for save()
+  if (!model.key) model.key = AtRestKey::held_or_read("");  // save() needs the key.
   auto state = std::make_unique<State>(compute);
   state->take(std::move(model));
   return Recommender(std::move(state));
@@ -143,7 +143,7 @@ std::string Recommender::effect_of_defaults() const {
 Ratings Recommender::read(const std::filesystem::path& file, const DataConfig& layout, bool only_pairs) const {
   require_data(file, "Ratings::read");
   DataConfig given = layout;
-  if (given.missing == DataConfig().missing) given.missing.clear();  // as in training
+  if (given.missing == DataConfig().missing) given.missing.clear();  // Empty means as in training.
   if (!given.events.empty() && entry_rules(model(), std::nullopt).events.empty()) {
     throw Error(ErrorCode::kBadInput, "the model was trained without event weights; train it again with them",
                 "data.events");
@@ -238,7 +238,7 @@ void Recommender::publish(const std::filesystem::path& model, const PublishOptio
   TrainingOutcome outcome = run->outcome;
   require_test_set_for_conditions(output, outcome.test.has_value());
   setup.options = train_options(setup.config);
-  // Other conditions may need other metrics.
+  // Evaluate again, because different conditions may need different metrics.
   if (outcome.test && outcome.test->facts().has_known_user &&
       output.publish_if != run->setup.config.output.publish_if) {
     const EvaluationTask task{

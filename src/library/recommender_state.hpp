@@ -1,4 +1,4 @@
-// What a Recommender holds: the model, what computes with it, and how it was trained.
+// The private state of a `Recommender`: the model, the engine that computes with it, and the record of its training.
 #pragma once
 
 #include <functional>
@@ -31,9 +31,9 @@ struct Recommender::State {
     factors.emplace(catalog.emplace(std::move(model), rank), engine.backend());
   }
   [[nodiscard]] const Model& model() const noexcept { return catalog->model(); }
-  /// Returns a changed model with the same settings and catalog.
+  /// Returns a `Recommender` for a changed model, with the same compute settings and item table as this one.
   [[nodiscard]] Recommender successor(Model changed) const;
-  /// Throws Error{kBadInput} for an id without training interactions.
+  /// Returns the row of an id. Throws Error{kBadInput} for an id without training interactions.
   [[nodiscard]] RowIndex known_row(Side side, std::string_view id) const;
 
   /// A query, with the data that its inputs point to.
@@ -45,15 +45,16 @@ struct Recommender::State {
   };
   using VisitList = std::function<void(std::size_t longest, const ListRequest&, const ItemList&)>;
 
-  // The functions below are called with the lock.
+  // The caller must hold `lock` for the functions below.
 
-  /// Returns the pairs of `options.exclude` by user. The last ones are cached.
+  /// Returns the pairs of `options.exclude` by user. The latest result is cached.
   const UserItems& pairs_of(const RecommendOptions& options);
   /// Folds in the users of `histories`, or with `only_unknown` those without training interactions.
   [[nodiscard]] FoldedUsers folded_in(const Ratings& histories, bool only_unknown, const Log& warnings);
-  /// Translates all options but `exclude`, `history`, `include_seen` and `overlap`.
+  /// Translates all options except `exclude`, `history`, `include_seen` and `overlap` into `question`.
   void translate(const RecommendOptions& options, const Log& warnings, Question& question);
-  /// Calls `visit` with the list of each subject, in order. `question` has what the options cannot say.
+  /// Calls `visit` with the list of each subject, in order. `question` supplies the inputs that `options` cannot
+  /// express.
   void answer(Side side, ListSubjects subjects, const RecommendOptions& options, Question question,
               const VisitList& visit);
   [[nodiscard]] std::vector<std::vector<ScoredItem>> answer_ids(Side side, const std::vector<std::string>& ids,
@@ -61,12 +62,13 @@ struct Recommender::State {
   [[nodiscard]] RowLists answer_rows(Side side, ListSubjects subjects, const RecommendOptions& options,
                                      Question question);
 
-  /// `trained` is in the rows of this model. `stored` is the model from before users were folded in, or null.
+  /// Evaluates the model on `held_out`. `trained` uses this model's row numbers. `stored` is the model from before
+  /// users were folded in, or null.
   [[nodiscard]] Evaluation evaluate(const Ratings& held_out, const EvaluateOptions& options,
                                     const std::vector<Metric>& metrics, std::optional<CompressedRows> trained,
                                     const Model* stored);
 
-  /// The run that made the model.
+  /// The training run that produced the model.
   struct Run {
     TrainingSetup setup;
     TrainingOutcome outcome;
@@ -79,15 +81,15 @@ struct Recommender::State {
   std::mutex lock;
   std::optional<Catalog> catalog;
   std::optional<ModelFactors> factors;
-  /// The users as the items of a second model, for finding similar users. The first such search makes them.
+  /// A second model whose items are this model's users, for finding similar users. The first such search creates it.
   std::optional<Catalog> user_catalog;
   std::optional<ModelFactors> user_factors;
-  std::optional<Run> run;  ///< none for a model that was opened
+  std::optional<Run> run;  ///< Empty for a model that was opened, imported or updated.
   UserItems excluded;
   std::uint64_t excluded_version = 0;
   bool has_checked_rare_items = false;
   bool has_checked_catalog = false;
-  FoldIn fold_in;  ///< for recent interactions
+  FoldIn fold_in;  ///< Folds in recent interactions. Created on first use.
 };
 
 }  // namespace concerto

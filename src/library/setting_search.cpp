@@ -1,4 +1,4 @@
-// Trials within a budget.
+// Trains and scores the trials of a hyperparameter search within a budget (see setting_search.hpp).
 #include "library/setting_search.hpp"
 
 #include <algorithm>
@@ -30,7 +30,8 @@ namespace {
 
 using Clock = std::chrono::steady_clock;
 
-/// Measuring all users of large data takes longer than training. Rows are in random order, so the first are a sample.
+/// Reduces `part` to its first `enough` users, because evaluating all users of large data takes longer than training.
+/// Rows are in random order, so these are a random sample.
 void keep_some_users(HeldOut& part, RowIndex enough) {
   const CompressedRows all = part.known.view();
   RowIndex end = 0;
@@ -41,7 +42,7 @@ void keep_some_users(HeldOut& part, RowIndex enough) {
   std::erase_if(part.unknown, [&](const UnknownEntry& entry) { return entry.user == kNoRow || entry.user >= end; });
 }
 
-/// Whether a held-out set has items that only the features know.
+/// Returns whether a held-out set has cold items, which are known only from their features.
 bool has_cold_items(const HeldOut& part, const IdMap& ids, const TrainingFeatures& features) {
   const std::optional<LoadedFeatures>& items = features.of(Side::kItems);
   if (!items) return false;
@@ -66,7 +67,7 @@ class SettingSearch::TrialTrainer {
         budget_(budget),
         stop_(std::move(stop)) {}
 
-  /// The score of these settings without features. Nothing after a stop.
+  /// Returns the score of these settings without features, or nothing after a stop request.
   std::optional<double> score_without_features(const Config& config, std::uint32_t epochs) {
     if (!is_measured_in_training(&validation_, data_, config.data)) return of_cold_part_without_features_;
     const TrainResult result = train(engine_.backend(), data_, nullptr, &validation_, options_of(config, epochs),
@@ -101,7 +102,7 @@ class SettingSearch::TrialTrainer {
       return tune::Trial{point, epochs, score, seconds};
     } catch (const Error& error) {
       if (error.code() == ErrorCode::kCancelled) return std::nullopt;
-      // After a first trial, settings that diverge or do not fit the memory are a result.
+      // Once a trial has succeeded, settings that diverge or do not fit in memory just get the worst score.
       const bool is_result = error.code() == ErrorCode::kBadInput || error.code() == ErrorCode::kOutOfMemory;
       if (!is_result || epochs_ == 0) throw;
     }
@@ -117,8 +118,8 @@ class SettingSearch::TrialTrainer {
     return options;
   }
 
-  /// A validation set without warm interactions is scored among its cold items, and any other with all items in one
-  /// list.
+  /// Returns the validation score of a trained model. A validation set without warm interactions is scored on its
+  /// largest cold part. Any other set is scored with all items in one list.
   double score_of(const TrainResult& trained, const Config& config, const TrainOptions& options,
                   const TrainingFeatures& features) {
     if (!rewrites_rows(config, features)) return trained.final_validation.value().values.front().second;
@@ -144,7 +145,8 @@ class SettingSearch::TrialTrainer {
     return largest.model.values.front().second;
   }
 
-  /// Solved rows go on from where a shorter run ended. SGD and softmax begin anew: their rates depend on the epoch.
+  /// The factors of a short trial, from which a longer trial of the same point continues. SGD and the softmax loss
+  /// start over instead, because their learning rates depend on the epoch.
   struct Kept {
     tune::Point point;
     std::uint32_t epochs;
@@ -168,7 +170,8 @@ class SettingSearch::TrialTrainer {
     kept_.push_back({point, epochs, std::move(result.users), std::move(result.items)});
   }
 
-  /// The first trial is always made: without one there is nothing to write.
+  /// Returns whether the budget allows `epochs` more epochs. The first trial is always allowed, because there is no
+  /// result without it.
   [[nodiscard]] bool is_affordable(std::uint32_t epochs) const {
     if (stop_.stop_requested()) return false;
     if (epochs_ == 0) return true;
@@ -211,7 +214,7 @@ SettingSearch::SettingSearch(const Config& given, Engine& engine, const SearchDa
   space_.with_cold_scale = whole_space_.with_cold_scale =
       config.model.objective != "explicit" && is_measured_in_training(&data.validation, data.train, config.data) &&
       has_cold_items(data.validation, data.train.items(), features_);
-  // Trials of an annealed loss are whole runs, whose scores differ by less than the noise of a small sample.
+  // Trials of an annealed loss are full runs, whose scores differ by less than the noise of a small sample.
   if (features_.empty()) keep_some_users(data.validation, loss_named(config.model.loss).is_annealed ? 40'000 : 10'000);
   trainer_ =
       std::make_unique<TrialTrainer>(engine, data.train, data.validation, features_, metric_, budget, std::move(stop));
@@ -239,7 +242,7 @@ std::string SettingSearch::gain_of_features(const tune::Trial& trial) {
 
 DataConfig search_data(Config config, std::optional<bool> has_times) {
   config.data.test.clear();
-  // Rankings need more interactions than ratings to be told apart.
+  // Ranking metrics need more interactions than rating errors to distinguish two models.
   if (!config.data.has_validation()) config.data.validation_share = config.model.objective == "explicit" ? 0.1 : 0.2;
   return with_data_defaults(std::move(config), has_times).data;
 }

@@ -1,5 +1,5 @@
-// The search for settings on data that is there, for `concerto tune` and for programs: what src/tune proposes is
-// trained and measured here.
+// Runs a hyperparameter search on loaded data, for `concerto tune` and the library. It trains and scores the trials
+// that src/tune proposes.
 #pragma once
 
 #include <functional>
@@ -17,32 +17,34 @@
 
 namespace concerto {
 
-/// The data of a search. Of many users that have held-out entries only some are kept.
+/// The data of a search. If `validation` has many users, the search may reduce it to a sample.
 struct SearchData {
   const Dataset& train;
   HeldOut& validation;
-  bool is_borrowed = true;  ///< a final run trains on the validation part too
+  bool is_borrowed = true;  ///< Whether the validation set was split off the data that the final run trains on.
   ColumnNames columns{};    ///< The columns of the training file, which help to find the ids of feature files.
 };
 
 class SettingSearch {
  public:
-  /// `given` is the configuration as the user gave it. The arguments outlive this. The choices of model.auto and
+  /// `given` is the user's configuration. The arguments must outlive this object. The choices of model.auto and
   /// model.loss = "auto" are made first, and the search starts from them.
   SettingSearch(const Config& given, Engine& engine, const SearchData& data, const Metric& metric,
                 const SearchBudget& budget, std::stop_token stop, const Log& log);
   ~SettingSearch();
 
-  /// What is searched.
+  /// Returns the search space of the trials.
   [[nodiscard]] const tune::Space& space() const noexcept { return space_; }
-  /// The same for all that a final run trains on. What fits it is a little off; the best trial is so many steps from
-  /// either.
+  /// Returns the search space for all the data that a final run trains on. Its data-dependent defaults may differ
+  /// slightly from those of `space()`. The point of the best trial applies to both.
   [[nodiscard]] const tune::Space& whole_space() const noexcept { return whole_space_; }
 
-  /// The first trial is always made, unless a stop was requested. Error{kBadInput, kOutOfMemory} where it fails.
+  /// Runs the search. The first trial always runs, unless a stop was requested. Throws Error{kBadInput, kOutOfMemory}
+  /// if the first trial fails.
   [[nodiscard]] tune::Outcome run(const std::function<void(const tune::Trial&)>& on_trial);
 
-  /// With features: a sentence on what they gain at this trial's settings. It may train once more, without them.
+  /// Returns a sentence on how much the features help at this trial's settings, or an empty string without features. It
+  /// may train once more, without them.
   [[nodiscard]] std::string gain_of_features(const tune::Trial& trial);
 
  private:
@@ -54,8 +56,8 @@ class SettingSearch {
   std::unique_ptr<TrialTrainer> trainer_;
 };
 
-/// Returns the data settings of a search, which has a validation set and no test file. `has_times` is as in
-/// with_data_defaults.
+/// Returns the data settings for a search, which have a validation set and no test file. `has_times` is passed to
+/// `with_data_defaults`.
 [[nodiscard]] DataConfig search_data(Config config, std::optional<bool> has_times = {});
 
 }  // namespace concerto

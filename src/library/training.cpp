@@ -1,4 +1,4 @@
-// Training from entries in memory, and the search for settings on them.
+// Implements training and hyperparameter search on interactions in memory.
 #include "concerto/library/training.hpp"
 
 #include <algorithm>
@@ -31,7 +31,8 @@
 namespace concerto {
 namespace {
 
-/// The library is given its data and writes only when it is told to, in one process.
+/// Returns why a key has no effect in the library, or an empty string. The library runs in one process, gets its data
+/// as an argument, and writes only on request.
 std::string why_unused_by_library(const std::string& key, const RatingsOrigin& origin, bool is_frame) {
   if (key.starts_with("replication.") || key.starts_with("cluster.") || key.starts_with("emulation.") ||
       (key.starts_with("security.") && key != "security.at_rest_key")) {
@@ -46,14 +47,16 @@ std::string why_unused_by_library(const std::string& key, const RatingsOrigin& o
   return is_of_files && origin.file.empty() ? "unless the interactions are read from a file" : "";
 }
 
-/// Version 0.2 took a regularization that follows from other keys, such as model.alpha, as given.
+/// Returns the regularization that version 0.2 would have used, if it was implied by other keys such as model.alpha.
+/// That version treated such a value as set by the user.
 std::optional<double> implied_regularization(const Config& given, const Config& checked) {
   const bool is_named = std::ranges::count(checked.named, "model.regularization") > 0;
   if (is_named || given.model.regularization == default_config(given.model.objective).model.regularization) return {};
   return given.model.regularization;
 }
 
-/// The command rejects lines without a timestamp unless it skips them. The library keeps them where it can.
+/// Warns of interactions without a timestamp, or throws if a split by time needs it. The command rejects or skips them,
+/// but the library keeps them if it can.
 void check_missing_times(std::span<const std::int64_t> times, const DataConfig& data, const std::string& name,
                          const Log& log) {
   const auto missing = std::ranges::count_if(times, data::is_missing_time);
@@ -65,7 +68,8 @@ void check_missing_times(std::span<const std::int64_t> times, const DataConfig& 
   log.warn(fmt::format("{}: {}; they count as older than all others", name, fact));
 }
 
-/// A file with such ids is rejected, but a data frame has its own marks for missing values.
+/// Warns of ids that look missing or damaged. A file with such ids is rejected, but a data frame has its own markers
+/// for missing values.
 void warn_of_odd_ids(const IdColumn& ids, const char* noun, bool keeps_words, const std::string& name, const Log& log) {
   const auto count_entries = [&ids] {
     std::vector<EntryIndex> counts(ids.labels.size());
@@ -147,10 +151,10 @@ TrainingControl control_of(const OnEpoch& on_epoch, const std::stop_token& stop,
 
 }  // namespace
 
-/// The friend that sees into both classes.
+/// Implements the training functions. It is a friend of both `Ratings` and `Recommender`.
 class Training {
  public:
-  /// The interactions are taken from `owned` if that is not null, in which case it is `ratings` itself.
+  /// Trains a model. `owned` is either null or points to `ratings`, in which case the interactions are moved out of it.
   static Recommender run(const Ratings& ratings, Ratings* owned, const Config& given, const TrainingControl& control) {
     const Log& log = control.log;
     const std::stop_token& stop = control.stop;
@@ -164,7 +168,8 @@ class Training {
     setup.id_types = {origin.user_id_type, origin.item_id_type};
     setup.source = look_at_source(origin.file);
     const Config& config = setup.config;
-    const SharedKey key = AtRestKey::read(config.security.at_rest_key);  // held until the model has it
+    // Keeps the key loaded until the model holds it.
+    const SharedKey key = AtRestKey::read(config.security.at_rest_key);
     setup.pin_events();
     const Log warnings([&log](LogLevel level, const std::string& line) {
       if (level == LogLevel::kWarning) log.warn(line);
@@ -189,7 +194,7 @@ class Training {
       return of_epochs;
     };
     hooks.reload = [&] {
-      return load(setup.for_refit(0).rules, true, Log());  // The warnings would be the same again.
+      return load(setup.for_refit(0).rules, true, Log());  // Do not repeat the warnings.
     };
     Trained trained =
         train_locally(setup, load(setup.rules, !config.solver.refit, log), hooks, engine, log, stops.get_token());
@@ -230,7 +235,8 @@ class Training {
     setup.continue_from(state.model().config_json);
     for (const auto& [store, place] : event_mark_of(state.model().trained_json))
       setup.config.data.event_position = place.position;
-    setup.config.output.publish_if.clear();  // Recommender::publish then measures what the conditions need.
+    // `Recommender::publish` then computes the metrics that its conditions need.
+    setup.config.output.publish_if.clear();
     setup.rules.keep_left_out = false;
     setup.rules.trains_on_validation = config.solver.refit;
     const LoadedData data = load_data(setup.config.data, setup.rules, setup.budget(), state.engine.pool(), Log());
@@ -357,7 +363,7 @@ Config find_settings(const Ratings& ratings, const Config& config, const SearchB
 Config implied_by_named_keys(const Config& config) {
   try {
     return as_given(config, config);
-  } catch (const Error&) {  // They need a key that was set as a field.
+  } catch (const Error&) {  // The named keys are invalid without another key that was set as a field.
     return default_config(config.model.objective);
   }
 }

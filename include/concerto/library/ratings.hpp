@@ -25,7 +25,7 @@ struct IdArray {
   IdType type = IdType::kUnknown;  ///< The type of the ids in the calling program, which a saved model records.
 };
 
-/// Which columns besides the ids can influence a model.
+/// Which columns besides the ids can influence a model that is trained with a given configuration.
 struct UsedColumns {
   bool values = true;
   bool times = true;
@@ -69,16 +69,16 @@ class Ratings {
   [[nodiscard]] static Ratings from(IdArray users, IdArray items, std::vector<float> values = {},
                                     std::vector<std::int64_t> times = {});
 
-  /// Sets the timestamps of interactions that came from from(), converting them as those of a file are converted. If
-  /// one cannot be read, train() throws an error or warns, depending on whether it needs them.
+  /// Sets the timestamps of interactions that were created by from(), converting them like those in a file. If a
+  /// timestamp cannot be read, train() throws an error or warns, depending on whether it needs timestamps.
   ///
   /// @throws Error{kBadInput} if there is not one timestamp for each interaction
   void set_times(const TimeColumn& times);
 
-  /// Says why the timestamps could not be read. As with set_times(), this is an error only where they are needed.
+  /// Records why the timestamps could not be read. As with set_times(), this causes an error only if they are needed.
   void set_time_error(std::string message);
 
-  /// Sets what warnings call these interactions. The default is the path of their file.
+  /// Sets the name of these interactions in warnings. The default is the path of their file.
   void set_name(std::string name);
 
   /// Adds one interaction.
@@ -87,7 +87,7 @@ class Ratings {
   ///         came from read() or from() without values
   void add(std::string_view user, std::string_view item, float value = 1.0F);
 
-  /// Tells for each interaction whether a split holds it out, as data.split does in training.
+  /// Returns, for each interaction, whether `split` holds it out, as data.split does in training.
   ///
   /// @throws Error{kBadInput} if the split is invalid, or if it is by time and timestamps are missing
   [[nodiscard]] std::vector<bool> held_out(const SplitConfig& split) const;

@@ -40,7 +40,7 @@ struct RowLists {
 struct CatalogCondition {
   std::string column;
   std::string comparison;           ///< =, !=, <, <=, > or >=
-  std::vector<std::string> values;  ///< An item needs any of them for =, and none for !=. A bound has one value.
+  std::vector<std::string> values;  ///< An item must have one of these for =, and none for !=. A bound has one value.
 };
 
 /// Restricts a list by the columns of the catalog. See Recommender::set_catalog.
@@ -48,29 +48,30 @@ struct CatalogRules {
   /// Conditions such as "genre=Horror", "brand!=Acme" or "price<20". All must hold, except that the values of = in one
   /// column are alternatives. A value that no item has causes a warning.
   std::vector<std::string> where{};
-  std::vector<std::string> cap{};              ///< Each is "COLUMN=N", and allows N items with the same value.
-  std::vector<CatalogCondition> conditions{};  ///< They count as further elements of `where`.
+  std::vector<std::string> cap{};              ///< Each is "COLUMN=N", and allows at most N items with the same value.
+  std::vector<CatalogCondition> conditions{};  ///< Further conditions, which are combined with those in `where`.
   bool only_in_catalog = false;                ///< Whether to leave out the items that the catalog lacks.
 };
 
-/// What the lists of a Recommender may contain.
+/// Options that control which items the lists of a Recommender contain.
 struct RecommendOptions {
-  std::size_t count = 10;     ///< The maximum number of items for each user.
-  bool include_seen = false;  ///< Whether the items that a user had in the data given to train() may be recommended.
+  std::size_t count = 10;             ///< The maximum number of items for each user.
+  bool include_seen = false;          ///< Whether a user's items from the training data may be recommended.
   const Ratings* exclude = nullptr;   ///< Further pairs that are never recommended.
   std::span<const RowIndex> among{};  ///< The rows of the candidate items in ascending order, or empty for all items.
   std::uint32_t min_count = 1;        ///< Leaves out items with fewer training interactions.
   bool popular_fallback = false;      ///< Whether unknown ids get the most popular items, instead of causing an error.
   Log log{};                          ///< Gets the warnings that `concerto recommend` would print.
-  /// Interactions that are newer than the model, oldest first. They are blended with their users and not recommended.
-  /// The model need not know these users.
+  /// Interactions that are newer than the model, oldest first. They are blended into their users' factors, and their
+  /// items are not recommended. The model need not know these users.
   const Ratings* recent = nullptr;
   CatalogRules catalog{};
   double overlap = 1.0;    ///< Below 1, a CPU searches approximately, and finds about this fraction of each exact list.
-  std::size_t offset = 0;  ///< The number of best items to skip. Pages are parts of one list, to which the caps apply.
+  std::size_t offset = 0;  ///< The number of best items to skip, for paging. The caps count the skipped items too.
   std::vector<std::string> exclude_items{};  ///< Items that are never listed. Unknown ids are ignored.
-  /// For similar items, the user's seen items come from these interactions instead of the model. An evaluation folds in
-  /// their users who are new to the model. To recommend from a history, call Recommender::recommend_from_with.
+  /// For similar items, the user's seen items come from these interactions instead of the model. In an evaluation,
+  /// their users are folded in if they are new to the model. To recommend from a history, call
+  /// Recommender::recommend_from_with.
   const Ratings* history = nullptr;
 };
 
@@ -82,14 +83,14 @@ struct EvaluateOptions {
   bool clip = false;          ///< Whether to clip predictions to the range of the training ratings.
   bool item_to_item = false;  ///< Whether to evaluate the item-to-item baseline too.
   Log log{};                  ///< Gets the warnings that `concerto evaluate` would print.
-  /// If this is set, rankings leave out what recommend_with() does with the same `include_seen`, and with `trained` as
-  /// its `exclude`.
+  /// If this is set, rankings exclude the same items as recommend_with() would with this `include_seen` and with
+  /// `trained` as its `exclude`.
   std::optional<bool> include_seen{};
   /// Another system's recommendations, to be scored on the same users. Their values, if any, are ranks or scores.
   const Ratings* other_lists = nullptr;
   bool per_user = false;  ///< Whether to fill MetricValues::users and by_user.
   /// Ranking metrics score the lists that recommend_with() makes with these options, and the popularity baselines
-  /// follow them too. Their `count`, `include_seen`, `exclude`, `popular_fallback` and `log` are ignored.
+  /// follow the same options. The fields `count`, `include_seen`, `exclude`, `popular_fallback` and `log` are ignored.
   RecommendOptions recommend{};
 };
 
@@ -99,17 +100,19 @@ struct Evaluation {
   std::optional<MetricValues> popularity;  ///< Missing if the training set is unknown.
   std::optional<MetricValues> item_to_item;
   std::vector<PartMetrics> parts{};  ///< The parts of the test set, if it has new or cold users, or cold items.
-  std::optional<MetricValues> recent_popularity{};  ///< Missing unless training has read the times.
+  std::optional<MetricValues> recent_popularity{};  ///< Missing unless the model was trained with timestamps.
   std::optional<MetricValues> other_lists{};
-  std::optional<MetricValues> own_most_frequent{};  ///< Missing unless the model has repeats and has read the times.
-  /// The id of each of `model.users`, if users were folded in from a history. Those are then not rows of the model.
+  /// Missing unless the model was trained with repeats and timestamps.
+  std::optional<MetricValues> own_most_frequent{};
+  /// The id of each of `model.users`, if users were folded in from a history. `model.users` are then not rows of the
+  /// model.
   std::vector<std::string> user_ids{};
 };
 
 /// The new users and items of Recommender::with_added.
 struct AddOptions {
-  std::filesystem::path item_features{};  ///< A file with the columns that the model was trained with, or empty.
-  std::filesystem::path user_features{};  ///< The same for users.
+  std::filesystem::path item_features{};  ///< An item feature file with the columns used in training, or empty.
+  std::filesystem::path user_features{};  ///< A user feature file with the columns used in training, or empty.
   Log log{};                              ///< Gets the messages that `concerto add` would print.
 };
 
@@ -128,7 +131,7 @@ struct PublishOptions {
   Log log{};
 };
 
-/// How Recommender::updated gets the earlier interactions.
+/// Options for Recommender::updated.
 struct UpdateOptions {
   /// All interactions that the model was trained on, if it does not store them.
   const Ratings* history = nullptr;
@@ -136,9 +139,9 @@ struct UpdateOptions {
   /// The event store of a server. Its new events are learned too, and its erased users are removed. The interactions
   /// that are passed may then be empty.
   std::string event_store{};
-  /// Whether to learn timed interactions that the model was already updated with. Otherwise they are skipped.
+  /// Whether to learn timestamped interactions that the model has already learned. Otherwise they are skipped.
   bool again = false;
-  /// Where to compute, if not as this Recommender does. With "auto", only a large update uses a GPU.
+  /// The backend for the update, or empty for that of this Recommender. With "auto", only a large update uses a GPU.
   std::string backend{};
 };
 
@@ -166,11 +169,12 @@ class Recommender {
   ///         Error{kOutOfMemory} if it does not fit in memory
   [[nodiscard]] static Recommender open(const std::filesystem::path& model, const ComputeConfig& compute = {});
 
-  /// The same, but the user factors stay in their file, also in the results of updated() and without(). This suits a
-  /// program that changes a large model and saves it. Read them with user_rows(), because model().users is then empty.
+  /// Opens a model like open(), but leaves the user factors in their file, also in the results of updated() and
+  /// without(). This suits a program that changes a large model and saves it. Read the user factors with user_rows(),
+  /// because model().users is then empty.
   [[nodiscard]] static Recommender open_lazily(const std::filesystem::path& model, const ComputeConfig& compute = {});
 
-  /// The same for a model in memory, as load_model() returns it.
+  /// Creates a Recommender from a model in memory, such as the result of load_model().
   [[nodiscard]] static Recommender from_model(Model model, const ComputeConfig& compute = {});
 
   /// Makes a model from factors that were trained elsewhere. It has no seen items, item counts or range of ratings.
@@ -223,14 +227,14 @@ class Recommender {
   ///         saved but not made current. Also if `keep_seen` is true and the model has no seen items.
   void publish(const std::filesystem::path& model, const PublishOptions& options) const;
 
-  /// Reads a file of interactions as `concerto evaluate` does, with the columns that the model remembers.
+  /// Reads a file of interactions as `concerto evaluate` does, with the columns that the model was trained with.
   ///
   /// @param layout      overrides these columns, as in Ratings::read
   /// @param only_pairs  whether the values and timestamps do not matter, and so may be missing
   [[nodiscard]] Ratings read(const std::filesystem::path& file, const DataConfig& layout = {},
                              bool only_pairs = false) const;
 
-  /// Reads a file for EvaluateOptions::other_lists: a user, an item and perhaps a rank or a score on each line.
+  /// Reads a file for EvaluateOptions::other_lists. Each line has a user, an item and optionally a rank or a score.
   [[nodiscard]] Ratings read_lists(const std::filesystem::path& file) const;
 
   /// Recommends items to a batch of users as `concerto recommend` does, leaving out the items that they have seen.
@@ -270,11 +274,12 @@ class Recommender {
   /// @throws Error{kBadInput} if `histories` is empty
   [[nodiscard]] std::vector<std::pair<std::string, std::vector<ScoredItem>>> recommend_from(const Ratings& histories,
                                                                                             std::size_t count) const;
-  /// The same with a log for warnings.
+  /// Recommends items by fold-in like recommend_from(histories, count), and writes warnings to `log`.
   [[nodiscard]] std::vector<std::pair<std::string, std::vector<ScoredItem>>> recommend_from(const Ratings& histories,
                                                                                             std::size_t count,
                                                                                             const Log& log) const;
-  /// The same with all options. A history replaces the seen items that the model stores, so `include_seen` is ignored.
+  /// Recommends items by fold-in like recommend_from(), with all options. A history replaces the seen items that the
+  /// model stores, so `include_seen` is ignored.
   [[nodiscard]] std::vector<std::pair<std::string, std::vector<ScoredItem>>> recommend_from_with(
       const Ratings& histories, const RecommendOptions& options) const;
 
@@ -285,10 +290,10 @@ class Recommender {
   /// @return       the items with their similarities, most similar first, without `item` itself
   /// @throws Error{kBadInput} if the model does not know the item
   [[nodiscard]] std::vector<ScoredItem> similar(std::string_view item, std::size_t count) const;
-  /// The same among the items that the rules allow.
+  /// Finds the most similar items like similar(), among the items that `rules` allows.
   [[nodiscard]] std::vector<ScoredItem> similar_with(std::string_view item, std::size_t count,
                                                      const CatalogRules& rules) const;
-  /// The same for a batch of items, with all options but `overlap`.
+  /// Finds the most similar items for each of a batch of items. All options except `overlap` apply.
   ///
   /// @param user  if given, the lists leave out what recommend_with() would leave out for this user
   /// @throws Error{kBadInput} for an unknown item without `popular_fallback`, and for `exclude`, `recent` or `history`
@@ -303,8 +308,8 @@ class Recommender {
   [[nodiscard]] std::vector<ScoredItem> audience(std::string_view item, std::size_t count,
                                                  bool include_seen = false) const;
 
-  /// Reads a table of items for titles and CatalogRules, in place of the previous one. Updated copies keep it, but it
-  /// is not saved.
+  /// Reads a table of items for titles and CatalogRules, replacing the previous one. Updated copies keep the table, but
+  /// it is not saved with the model.
   ///
   /// @throws Error{kBadInput} if the file cannot be read as features, or has none of the model's items
   void set_catalog(const std::filesystem::path& file, const Log& log = {});
@@ -332,8 +337,8 @@ class Recommender {
   /// @throws Error{kBadInput} if the model does not know the user or the item, or if it has no training data
   [[nodiscard]] std::vector<ScoredItem> explain(std::string_view user, std::string_view item) const;
 
-  /// Returns what a user's own counts add to the scores in their list, largest first. It is empty unless the model has
-  /// a model.repeat_weight.
+  /// Returns how much a user's own counts of repeated items add to the scores in their list, largest first. The result
+  /// is empty unless the model has a model.repeat_weight.
   ///
   /// @throws Error{kBadInput} if the model does not know the user
   [[nodiscard]] std::vector<ScoredItem> own_counts(std::string_view user) const;
@@ -397,7 +402,8 @@ class Recommender {
   /// @throws Error{kBadInput} if a row is out of range
   [[nodiscard]] RowLists similar_rows(Side side, std::span<const RowIndex> rows, std::size_t count) const;
 
-  /// similar_items() with model rows in place of ids, and kNoRow for an item that gets the fallback.
+  /// Finds similar items like similar_items(), with model rows in place of ids. Pass kNoRow for an unknown item, which
+  /// then needs `popular_fallback`.
   [[nodiscard]] RowLists similar_rows_with(std::span<const RowIndex> items, const RecommendOptions& options,
                                            const std::optional<std::string>& user = {}) const;
 
@@ -425,11 +431,11 @@ class Recommender {
                                         const CompressedRows* seen = nullptr,
                                         std::span<const RowIndex> among = {}) const;
 
-  /// recommend_with() with model rows in place of ids.
+  /// Recommends items like recommend_with(), with model rows in place of ids.
   ///
   /// @param users      the rows of the users, with kNoRow for those whom the model does not know
-  /// @param other_ids  the ids of these unknown users in their order, so that the fallback can leave out what they have
-  /// seen
+  /// @param other_ids  the ids of these unknown users in their order, so that the fallback can leave out the items that
+  ///                   they have seen
   [[nodiscard]] RowLists recommend_rows_with(std::span<const RowIndex> users, const RecommendOptions& options,
                                              std::span<const std::string> other_ids = {}) const;
 

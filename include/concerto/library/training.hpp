@@ -44,7 +44,7 @@ using OnEpoch = std::function<bool(std::uint32_t epoch, std::uint32_t epochs)>;
 [[nodiscard]] Recommender train(Ratings&& ratings, const Config& config, const OnEpoch& on_epoch = {},
                                 const std::stop_token& stop = {});
 
-/// The same two functions with a log, which gets the messages and warnings that the command would print.
+/// These overloads of train() also take a log, which gets the messages and warnings that `concerto train` would print.
 [[nodiscard]] Recommender train(const Ratings& ratings, const Config& config, const OnEpoch& on_epoch,
                                 const std::stop_token& stop, const Log& log);
 [[nodiscard]] Recommender train(Ratings&& ratings, const Config& config, const OnEpoch& on_epoch,
@@ -59,7 +59,7 @@ struct TrainingControl {
   Log log{};
 };
 
-/// train() with a callback that sees the loss and the metrics.
+/// Trains a model like train(), with a callback that also gets the loss and the metrics of each epoch.
 [[nodiscard]] Recommender train_with(Ratings&& ratings, const Config& config, const TrainingControl& control);
 
 /// Checks the interactions as train() does, and writes them to a temporary file. Workers of the same version of
@@ -77,7 +77,8 @@ void write_for_workers(Ratings&& ratings, const Config& config, const std::files
 
 /// The limits of a hyperparameter search. The search ends at the first limit that it reaches.
 struct SearchBudget {
-  /// Training epochs of all trials together. A trial of the softmax loss is a whole run, so give it about 600.
+  /// The training epochs of all trials together. Each trial of the softmax loss is a full run, so allow about 600 for
+  /// it.
   std::uint64_t epochs = 60;
   double seconds = std::numeric_limits<double>::infinity();  ///< Wall-clock time.
 };
@@ -110,13 +111,14 @@ struct SearchTrial {
                                    const std::function<void(const SearchTrial&)>& on_trial = {},
                                    const std::stop_token& stop = {});
 
-/// The same with a log, which gets the messages and warnings that the command would print.
+/// Searches for hyperparameters like the overload without a log. `log` gets the messages and warnings that `concerto
+/// tune` would print.
 [[nodiscard]] Config find_settings(const Ratings& ratings, const Config& config, const SearchBudget& budget,
                                    const std::string& metric, const std::function<void(const SearchTrial&)>& on_trial,
                                    const std::stop_token& stop, const Log& log);
 
-/// Gives a model that workers have just trained with `config` its test set, so that Recommender::publish can check
-/// conditions. It reads `config.data` again.
+/// Attaches the test set to a model that workers have just trained with `config`, so that Recommender::publish can
+/// check its conditions. This reads `config.data` again.
 void attach_test_set(Recommender& model, const Config& config);
 
 }  // namespace concerto
