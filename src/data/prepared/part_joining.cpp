@@ -1,4 +1,5 @@
-// Files that every worker reads whole are put together in each home. The others stay in their parts.
+// See part_joining.hpp. Files that every worker reads in full are concatenated in each shared directory (home). The
+// other files stay in their parts.
 #include "data/prepared/part_joining.hpp"
 
 #include <algorithm>
@@ -32,7 +33,7 @@ class PartJoiner {
  public:
   PartJoiner(std::filesystem::path directory, Header own, const PartHomes& homes, SharedKey key, data::Team team)
       : directory_(std::move(directory)), table_{homes}, key_(std::move(key)), team_(std::move(team)) {
-    // All members have the same matrices, in the same order.
+    // This is a collective, which works because all workers have the same matrices in the same order.
     for (FileRecord& file : own.files) {
       if (file.name.ends_with(kOffsets)) make_offsets_global(file);
     }
@@ -69,8 +70,9 @@ class PartJoiner {
   }
 
  private:
-  /// The offsets of a part begin at 0, and end with one that is also the first of the next part. This rewrites them as
-  /// a range of the whole file.
+  /// Rewrites this part's offsets file as one range of the whole file. A part's offsets start at 0, so the nonzeros of
+  /// earlier parts are added to them. The first offset is dropped in all parts but the first, because the previous part
+  /// ends with it.
   void make_offsets_global(FileRecord& file) {
     const std::filesystem::path folder = part_folder(directory_, team_.index());
     const std::filesystem::path local = folder / (file.name + ".local");
@@ -150,7 +152,8 @@ class PartJoiner {
     if (files.empty() || files.back().name != whole) files.push_back({whole, 0, {}});
     for (std::size_t part = 0; part < parts_.size(); ++part) {
       const FileRecord* file = find(part, name);
-      // A part without entries has no values or times. Its columns have the checksums of its empty chunks.
+      // A part without interactions has no values or times file. Use its columns file, which has the checksums of its
+      // empty chunks.
       if (file == nullptr && placement_of(name) == Placement::kByChunks)
         file = find(part, name.substr(0, name.find('.')) + ".columns");
       if (file == nullptr) continue;
@@ -183,7 +186,7 @@ class PartJoiner {
   SharedKey key_;
   data::Team team_;
   std::vector<Header> parts_;
-  std::set<std::string> names_;  ///< of the files of any part
+  std::set<std::string> names_;  ///< The names of the files in all parts.
 };
 
 }  // namespace
@@ -191,7 +194,8 @@ class PartJoiner {
 void join_parts(const std::filesystem::path& directory, const Header& own, const PartHomes& homes, const SharedKey& key,
                 const data::Team& team) {
   PartJoiner joiner(directory, own, homes, key, team);
-  team.together([&] { joiner.copy_to_homes(); });  // The files that are sent must not be removed before.
+  // Wait for all workers, so that no file is removed before it has been sent.
+  team.together([&] { joiner.copy_to_homes(); });
   if (homes.homes[team.index()] == team.index()) joiner.write_directory();
 }
 

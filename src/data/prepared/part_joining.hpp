@@ -1,4 +1,4 @@
-// Makes a job's directory from the parts that its workers have written.
+// Assembles the prepared directory of a distributed job from the parts that its workers have written.
 #pragma once
 
 #include <filesystem>
@@ -11,12 +11,15 @@
 
 namespace concerto::prepared {
 
-/// The sections of the users' ids have this name in a part, followed by their numbers.
+/// The prefix of the files in a part that hold sections of the user id map. The section number follows it.
 inline constexpr const char* kUserIdSection = "users.ids.";
 
-/// All members call this together, each with the header of its own part. A part has consecutive whole chunks of the
-/// rows of each matrix, numbered from 0. The part of a home also has the files that are not divided by rows. Each home
-/// gets the copies that it keeps, and writes `directory`.
+/// Joins the parts into `directory`. All workers must call this together, each with the header of its own part. A part
+/// holds consecutive whole chunks of the rows of each matrix, renumbered from 0.
+///
+/// Workers that share a file system share one directory, called their home. One worker per home also has the files that
+/// are not divided by rows in its part. It receives the copies of the parts that its home keeps, and writes
+/// `directory`.
 void join_parts(const std::filesystem::path& directory, const Header& own, const PartHomes& homes, const SharedKey& key,
                 const data::Team& team);
 

@@ -1,4 +1,4 @@
-// Files that grow at their ends, and the header last (see prepared_writer.hpp).
+// See prepared_writer.hpp. All files are append-only, and the header is written last.
 #include "data/prepared/prepared_writer.hpp"
 
 #include <algorithm>
@@ -44,12 +44,14 @@ void PieceWriter::append_to_blocks(std::span<const std::byte> bytes, std::uint64
 }
 
 void PieceWriter::begin_storing() {
-  constexpr std::uint64_t kStep = std::uint64_t{1} << 21U;  // a page that still grows would be stored twice
+  // Flush whole steps only, or a page that is still growing would be written twice.
+  constexpr std::uint64_t kStep = std::uint64_t{1} << 21U;
   const std::uint64_t length = record_.bytes / kStep * kStep;
   if (length == stored_bytes_) return;
   if (storing_.valid() && storing_.wait_for(std::chrono::seconds(0)) == std::future_status::timeout) return;
   stored_bytes_ = length;
-  // A wish, which waits where the disk is busy. What it leaves undone, also for want of a thread, `finish` does.
+  // This is only a hint, and it runs on another thread because it blocks if the disk is busy. `finish` flushes whatever
+  // remains, even if no thread could be started.
   storing_ = std::async(std::launch::async | std::launch::deferred, [this, length] {
     const int descriptor = ::open(path_.c_str(), O_RDONLY | O_CLOEXEC);
     if (descriptor < 0) return;
@@ -143,7 +145,7 @@ void Writer::write_training(const Dataset& train) {
   const auto all_of = [](const IdMap& ids) { return WrittenRows{ids.size(), chunk_rows(ids.size())}; };
   set_rows(all_of(train.users()), all_of(train.items()));
   for (const auto& [name, ids] : {std::pair("users.ids", &train.users()), {"items.ids", &train.items()}}) {
-    ids->write_image(false, sink(name));  // The lengths of the rows show which ids are used.
+    ids->write_image(false, sink(name));  // The row lengths already show which ids are used.
     file(name).begin_storing();
   }
   by_user_->append(0, train.by_user(), train.times());

@@ -1,5 +1,5 @@
-// Writing a prepared directory (prepared_header.hpp), all at once or some rows at a time: the bytes are the same. While
-// more is made, what was written reaches the disk.
+// Writes a prepared directory (see prepared_header.hpp), either all at once or a few rows at a time. Both produce
+// bit-identical files. Written data is flushed to disk in the background while more is produced.
 #pragma once
 
 #include <filesystem>
@@ -21,18 +21,18 @@
 
 namespace concerto::prepared {
 
-/// One file, with the checksums of its pieces.
+/// Writes one file, and computes a checksum for each of its consecutive pieces.
 class PieceWriter {
  public:
   PieceWriter(const std::filesystem::path& folder, const std::string& name, SharedKey key);
-  /// Adds to a piece: the one that was added to last, or a later one.
+  /// Appends `bytes` to a piece. `piece` must not be less than in the previous call.
   void append(std::size_t piece, std::span<const std::byte> bytes);
-  /// Adds to pieces of equal size.
+  /// Appends `bytes`, starting a new piece every `block_bytes` bytes of the file.
   void append_to_blocks(std::span<const std::byte> bytes, std::uint64_t block_bytes = kBlockBytes);
-  /// Has the disk begin with what is there, and does not wait for it.
+  /// Starts flushing the written data to disk. Does not wait for it.
   void begin_storing();
   [[nodiscard]] std::uint64_t bytes() const noexcept { return record_.bytes; }
-  /// Returns when the file, of at least so many pieces, is stored.
+  /// Flushes the file to disk and returns its record, which has at least `pieces` checksums.
   [[nodiscard]] FileRecord finish(std::size_t pieces);
 
  private:
@@ -40,26 +40,27 @@ class PieceWriter {
 
   std::filesystem::path path_;
   SharedKey key_;
-  std::optional<StoredOutput> file_;  ///< made when it is first needed
+  std::optional<StoredOutput> file_;  ///< Created on first use.
   FileRecord record_;
   ChecksumStream checksum_;
-  std::uint64_t stored_bytes_ = 0;  ///< or on their way
+  std::uint64_t stored_bytes_ = 0;  ///< The number of bytes for which flushing has started.
   std::future<void> storing_;
 };
 
-/// The rows of a matrix, or those of one of its parts.
+/// The number of rows of a matrix, or of one worker's part of it, and the number of rows in a chunk.
 struct WrittenRows {
   RowIndex count = 0;
   RowIndex of_chunk = 1;
 };
 
-/// The files of one matrix.
+/// Writes the files of one sparse matrix.
 class MatrixWriter {
  public:
   MatrixWriter(const std::filesystem::path& folder, const std::string& name, WrittenRows rows, const SharedKey& key);
-  /// Adds rows from `first` on, which is the next one, or the last one again if that has more entries.
+  /// Appends rows that start at row `first`. Rows must be appended in order, but `first` may repeat the last row in
+  /// order to continue it.
   void append(RowIndex first, const CompressedRows& rows, const EntryTimes& times = {});
-  /// Adds EntryTimes::merged separately. `before` is added to the positions.
+  /// Appends `EntryTimes::merged` records separately from their rows. `before` is added to the position in each record.
   void append_merged(std::span<const MergedEntry> merged, EntryIndex before);
 
   [[nodiscard]] bool has_values() const noexcept { return values_.bytes() > 0; }
@@ -68,7 +69,7 @@ class MatrixWriter {
   void finish(std::vector<FileRecord>& files);
 
  private:
-  /// Writes the offsets that are missing before `end`, which `offset_of(row)` returns.
+  /// Writes the offsets of all rows before `end` that have not been written yet. `offset_of(row)` supplies them.
   template <class OffsetOf>
   void write_offsets(std::uint64_t end, const OffsetOf& offset_of);
 
@@ -81,11 +82,11 @@ class MatrixWriter {
   PieceWriter merged_;
 };
 
-/// The files of a held-out part.
+/// Writes the files of a held-out set.
 struct PartWriter {
   PartWriter(const std::filesystem::path& folder, const std::string& name, WrittenRows users, const SharedKey& key)
       : known(folder, name, users, key), unknown(folder, name + ".unknown", key), names(folder, name + ".names", key) {}
-  /// Adds the unknown entries of some users, with their ids if `piece` has them.
+  /// Appends the interactions of `piece` whose user or item is unknown, and their ids if `piece` has them.
   void append_unknown(const HeldOut& piece);
 
   MatrixWriter known;
@@ -98,27 +99,31 @@ using IdSink = std::function<void(std::span<const std::byte>)>;
 
 void write_header(const std::filesystem::path& folder, const Header& header, const SharedKey& key);
 
-/// The directory appears with `commit`; without it nothing is left. Error{kIo} naming the file.
+/// Writes a prepared directory atomically. The directory appears when `commit` is called, and otherwise nothing is left
+/// behind. Throws Error{kIo} with the name of the file if writing fails.
 class Writer {
  public:
   Writer(const std::filesystem::path& directory, SharedKey key)
       : staged_(directory, kFileNames), key_(std::move(key)) {}
 
-  /// One of these two must come before all matrices and parts.
+  /// Sets the shape of the matrices. Either this or `write_training` must be called before any other matrix or held-out
+  /// set is written.
   void set_rows(WrittenRows users, WrittenRows items);
   void write_training(const Dataset& train);
   void write_part(const std::string& name, const HeldOut& whole);
 
   [[nodiscard]] MatrixWriter& by_user() noexcept { return *by_user_; }
   [[nodiscard]] MatrixWriter& by_item() noexcept { return *by_item_; }
-  /// Returns a file of one piece, which the directory then has unless it is discarded.
+  /// Returns the writer of the file `name`, creating it if necessary. The file becomes part of the directory unless it
+  /// is passed to `discard`.
   [[nodiscard]] PieceWriter& file(const std::string& name);
-  /// Returns a function that appends to that file.
+  /// Returns a function that appends to `file(name)`.
   [[nodiscard]] IdSink sink(const std::string& name) { return std::bind_front(&PieceWriter::append, &file(name), 0); }
   void discard(const std::string& name);
-  /// The directory has the held-out parts that were asked for here.
+  /// Returns the writer of the held-out set `name`. The first call adds that set to the directory.
   [[nodiscard]] PartWriter& part(const std::string& name);
-  /// `last_look` is called when all is stored, and may throw to keep the directory from appearing.
+  /// Finishes all files, writes the header and publishes the directory. `last_look` is called just before publishing,
+  /// and may throw to prevent it.
   const Header& commit(const MergeFacts& merging, const std::function<void()>& last_look = {});
 
  private:

@@ -1,4 +1,5 @@
-// A prepared directory back into what a reader gives: so whatever is done to files can be done to it.
+// Converts a prepared directory back into the `RawRatings` that a file reader produces, so that it can be processed
+// like any input file.
 #include <algorithm>
 #include <numeric>
 #include <string>
@@ -12,7 +13,8 @@
 namespace concerto {
 namespace {
 
-/// Returns the number that a reader gives the id of each of these rows. Labels and indices are called by their places.
+/// Returns the number that a file reader would give to the id of each of `rows`. That is the id itself for integer ids,
+/// and the sorted position for string ids and indices.
 std::vector<std::uint32_t> values_of_rows(const IdMap& ids, RowRange rows, const std::string& file) {
   std::vector<std::uint32_t> values(rows.size());
   ids.stream([&](RowRange ranks) {
@@ -35,7 +37,8 @@ IdColumn column_without_entries(const IdMap& ids) {
   return column;
 }
 
-/// How many indices were declared, where that is more than what entries use; else 0.
+/// Returns the number of indices if the last one has no interactions, which means that the count was declared in the
+/// input. Otherwise returns 0.
 RowIndex declared_count(const IdMap& ids, const RowLengths& lengths) {
   if (ids.kind() != IdKind::kIndex || ids.size() == 0) return 0;
   return lengths.count(ids.row_order().back()) == 0 ? ids.size() : 0;

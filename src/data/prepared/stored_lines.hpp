@@ -1,4 +1,5 @@
-// Interactions as a reader gives them, with their own ids and in their own order, in a file of a prepared directory.
+// Reads and writes the `.lines` files of a prepared directory, which store interactions as the parser produced them,
+// with their original ids and in their original order.
 #pragma once
 
 #include <array>
@@ -10,10 +11,11 @@
 
 namespace concerto::prepared {
 
-/// Marks a line without a value, which only the runs that use values skip.
+/// The value that marks a line without a value. Only runs that use values skip such lines.
 inline constexpr float kMissingValue = std::numeric_limits<float>::min();
 
-/// Writes the labels of the users, those of the items, and then the arrays of users, items, values and times.
+/// Writes a `.lines` file. The caller writes the user labels, the item labels, and then the arrays of users, items,
+/// values and times.
 class LinesWriter {
  public:
   using Sink = std::function<void(std::span<const std::byte>)>;
@@ -34,15 +36,16 @@ class LinesWriter {
 
 void write_lines(const RawRatings& lines, LinesWriter out);
 
-/// Reads what a LinesWriter has written from `offset` on, in any batches. It throws Error{kCorrupt} naming `where`.
+/// Reads the output of a `LinesWriter` that starts at `offset`, in batches of any size. Throws Error{kCorrupt} with the
+/// location `where` if the data is invalid.
 class StoredLines {
  public:
   StoredLines(PreparedDirectory::BlockReader file, std::uint64_t offset, std::string where);
 
   [[nodiscard]] EntryIndex size() const noexcept { return columns_[0].values.count; }
-  /// The result lacks the text of the labels.
+  /// Returns the interactions from `begin` to `end`, without the label strings.
   [[nodiscard]] RawRatings read(EntryIndex begin, EntryIndex end) const;
-  /// Passes the labels at these places in order. The range may go beyond the last label.
+  /// Calls `visit` for each label whose position is in `places`, in order. The range may extend beyond the last label.
   void for_each_label(Side side, RowRange places, const VisitLabel& visit) const;
 
  private:
@@ -65,9 +68,10 @@ class StoredLines {
   Array times_;
 };
 
-/// Returns only the ids, values and times. Throws Error{kCorrupt}.
+/// Reads the `.lines` file `name`. Only the ids, values and times of the result are set. Throws Error{kCorrupt} if the
+/// file is invalid.
 [[nodiscard]] RawRatings read_lines(const PreparedDirectory& files, const std::string& name);
-/// The same for all lines of a file.
+/// Reads all interactions of `stored`, including their labels.
 [[nodiscard]] RawRatings read_lines(const StoredLines& stored);
 
 }  // namespace concerto::prepared

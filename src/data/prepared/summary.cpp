@@ -66,7 +66,7 @@ void TrainingSummary::note_times(std::span<const std::int64_t> sample) try {
   const data::TimeScale scale(sample);
   latest_time = "the latest training interaction is from " + scale.text(scale.seconds(std::ranges::max(sample)));
 } catch (const Error& error) {
-  latest_time = error.message();  // A split needs only the order of the times.
+  latest_time = error.message();  // Not fatal, because a split needs only the order of the times.
 }
 
 void count_held_out(const CompressedRows& part, const CompressedRows* train, PreparedTestFacts& facts) {

@@ -1,5 +1,6 @@
-// What the checks of training data need to know about it. Both builders collect this, and a prepared directory stores
-// it, so the checks give the same warnings whether or not the interactions are in memory.
+// Statistics of the training data, on which its sanity checks are based. Both the in-memory and the on-disk builder
+// collect them, and a prepared directory stores them, so the checks give the same warnings whether or not the
+// interactions are in memory.
 #pragma once
 
 #include <span>
@@ -16,27 +17,29 @@ namespace concerto::prepared {
 
 struct TrainingSummary {
   static constexpr std::size_t kMostLevels = 101;
-  static constexpr EntryIndex kSampledValues = 250'000;  ///< Users are in random order, so the first ones are a sample.
+  /// How many values are counted in `levels`. Users are in random order, so the first values are a random sample.
+  static constexpr EntryIndex kSampledValues = 250'000;
 
-  RowIndex users = 0;  ///< Only those with interactions count, as for `items`.
+  RowIndex users = 0;  ///< The number of users that have interactions. `items` is counted likewise.
   RowIndex items = 0;
   EntryIndex entries = 0;
   bool has_repeats = false;
-  std::vector<float> extremes;  ///< The lowest and the highest value, if there are values.
-  /// The ascending values of the first users, with their counts. Counting stops beyond kMostLevels distinct values.
+  std::vector<float> extremes;  ///< The lowest and the highest value, or empty if there are no values.
+  /// The distinct values of the first users in ascending order, with their counts. Counting stops once there are more
+  /// than `kMostLevels` of them.
   std::vector<std::pair<float, EntryIndex>> levels;
   EntryIndex most_of_user = 0;
   EntryIndex second_most_of_user = 0;
   RowIndex busiest_row = 0;
-  std::string busiest_user;  ///< The builder sets this id if there is a dominant user.
-  std::string latest_time;   ///< A line for the log.
+  std::string busiest_user;  ///< The id of `busiest_row`. The builder sets it only if `has_dominant_user` is true.
+  std::string latest_time;   ///< A log message about the latest timestamp.
 
-  /// Adds the next users, who begin at row `first`. `rows` may have only offsets.
+  /// Adds the next users, the first of which is row `first`. `rows` may consist of offsets only.
   void add(RowIndex first, const CompressedRows& rows);
-  /// Adds the users of the other members, whose rows are in their order. `first_values` are up to kSampledValues of the
-  /// values that this one has added.
+  /// Combines the summaries of all workers, which must hold consecutive row ranges in worker order. `first_values`
+  /// holds the first values that this worker has added, up to `kSampledValues` of them.
   void add_up(std::span<const float> first_values, const data::Team& team);
-  /// Sets `latest_time` from TimeBatches::sample.
+  /// Sets `latest_time` from the result of `TimeBatches::sample`.
   void note_times(std::span<const std::int64_t> sample);
   [[nodiscard]] bool has_dominant_user() const noexcept {
     return 10 * most_of_user > entries && most_of_user > 20 * second_most_of_user;
@@ -46,19 +49,21 @@ struct TrainingSummary {
 struct BuildResults {
   BuildCounts counts;
   TrainingSummary summary;
-  PairSample pairs;  ///< of the training set. It is empty unless the data is prepared.
+  PairSample pairs;  ///< A sample of the pairs in the training set. Empty unless the data is being prepared.
   PreparedTestFacts test_facts;
   PreparedTestFacts validation_facts;
   std::uint64_t unknown_validation_users = 0;
-  std::vector<VisitEntry> test_visits;  ///< See HeldOut::visits.
+  std::vector<VisitEntry> test_visits;  ///< See `HeldOut::visits`.
   std::vector<VisitEntry> validation_visits;
-  std::optional<double> reference_time;  ///< See BuiltDataset.
-  bool has_undated_lines = false;        ///< It is set only if the lines are stored.
-  bool has_missing_values = false;       ///< Likewise.
-  bool lacks_unknown_left_out = false;   ///< The left-out pairs whose user or item has no row did not fit in memory.
+  std::optional<double> reference_time;  ///< See `BuiltDataset::reference_time`.
+  bool has_undated_lines = false;   ///< Whether some input line has no timestamp. Set only if the lines are stored.
+  bool has_missing_values = false;  ///< Whether some input line has no value. Set only if the lines are stored.
+  /// Whether the left-out pairs with an unknown user or item were omitted because they did not fit in memory.
+  bool lacks_unknown_left_out = false;
 };
 
-/// Adds the known entries of some users to `facts`. If `train` is not null, it has the same users.
+/// Adds the counts for `part`, a range of users of a held-out set, to `facts`. If `train` is not null, it must hold the
+/// same users, and the pairs that are in both are counted too.
 void count_held_out(const CompressedRows& part, const CompressedRows* train, PreparedTestFacts& facts);
 
 }  // namespace concerto::prepared

@@ -1,4 +1,4 @@
-// Dealing batches to buckets (see buckets.hpp).
+// Distributes batches of interactions to buckets. See buckets.hpp.
 #include "data/spill/buckets.hpp"
 
 #include <algorithm>
@@ -34,7 +34,7 @@ std::vector<RowRange> cut_keys(RowIndex keys, const CountOf& count_of, EntryInde
 
 EntrySpans DealtEntries::of(std::size_t bucket) const {
   const std::size_t first = bucket > 0 ? ends[bucket - 1] : 0;
-  const auto slice = [&](const auto& column) {  // It is empty for a column that the entries do not have.
+  const auto slice = [&](const auto& column) {  // The slice of an absent column is empty.
     return column.empty() ? std::span(column) : std::span(column).subspan(first, ends[bucket] - first);
   };
   return {slice(entries.users), slice(entries.items), slice(entries.values), slice(entries.times)};

@@ -1,5 +1,6 @@
-// Sorting on a disk by distribution: keys are counted, cut into ranges of a batch each, and every entry is written once
-// to the bucket of its range. As counts are known, buckets lie one behind the other in one file.
+// Implements an external distribution sort. The keys are counted and divided into ranges of about one batch each, and
+// every interaction is written once, to the bucket of its range. Because the counts are known in advance, all buckets
+// are stored consecutively in one file.
 #pragma once
 
 #include <cstdint>
@@ -12,35 +13,38 @@
 
 namespace concerto::spill {
 
-/// Returns the number of entries of a key.
+/// A function that returns the number of interactions with a given key.
 using CountOf = std::function<EntryIndex(RowIndex)>;
 
-/// The largest count of any key.
+/// Returns the largest count of any key below `keys`.
 [[nodiscard]] EntryIndex most_entries(RowIndex keys, const CountOf& count_of);
 
-/// Ranges that cover all keys, each a single key or with at most `batch` keys and entries together.
+/// Divides the keys into consecutive ranges. In each range, the number of keys plus the number of interactions is at
+/// most `batch`, unless the range is a single key.
 [[nodiscard]] std::vector<RowRange> cut_keys(RowIndex keys, const CountOf& count_of, EntryIndex batch);
 
-/// A batch in the order of buckets, and where each bucket's part of it ends.
+/// A batch of interactions sorted by bucket, with the end position of each bucket.
 struct DealtEntries {
   Triples entries;
   std::vector<std::uint32_t> ends;
 
   [[nodiscard]] EntrySpans of(std::size_t bucket) const;
 };
-/// `buckets` has a number below `count` for each entry. The entries of a bucket keep their order.
+/// Stably sorts `entries` by bucket. `buckets` holds the bucket of each interaction, which must be less than `count`.
 [[nodiscard]] DealtEntries deal_entries(const Triples& entries, std::vector<std::uint32_t> buckets, std::size_t count);
 
 class Buckets {
  public:
-  /// Key k will have at most count_of(k) entries.
+  /// Creates one bucket for each range of keys. At most `count_of(k)` interactions may be added for key k.
   Buckets(std::vector<RowRange> ranges, const CountOf& count_of, const Workspace& space);
 
-  /// `keys`: one for each entry. From several threads.
+  /// Sorts `entries` by bucket, given the key of each. May be called from several threads at once.
   [[nodiscard]] DealtEntries deal(const Triples& entries, std::span<const RowIndex> keys) const;
-  /// Entries of a bucket stay in the order in which they are added.
+  /// Writes the result of `deal` to the buckets. Each bucket keeps its interactions in the order in which they were
+  /// added.
   void add(const DealtEntries& batch);
-  /// Both for a whole file. `keys_of(batch)` is called from several threads, and may change the batch.
+  /// Calls `deal` and `add` for all interactions of a file. `keys_of(batch)` returns their keys. It is called from
+  /// several threads, and may modify the batch.
   void add_all(const EntryFile& entries, const std::function<std::vector<RowIndex>(Triples&)>& keys_of);
 
   [[nodiscard]] std::size_t size() const noexcept { return ranges_.size(); }
@@ -56,13 +60,14 @@ class Buckets {
   const Workspace* space_;
   std::vector<RowRange> ranges_;
   unsigned group_bits_ = 0;
-  std::vector<std::uint32_t> first_buckets_;  ///< for each group of 2^group_bits_ keys, the bucket of its first key
-  std::vector<EntryIndex> begins_;            ///< of the buckets in the file, and of the end
+  std::vector<std::uint32_t> first_buckets_;  ///< For each group of 2^group_bits_ keys, the bucket of its first key.
+  std::vector<EntryIndex> begins_;  ///< The start of each bucket in the file, followed by the end of the last one.
   std::vector<EntryIndex> ends_;
   EntryFile file_;
 };
 
-/// All entries of a user in one bucket, buckets in the order of the file's ids. All members call this together.
+/// Distributes `entries` to buckets so that all interactions of a user are in the same bucket. The buckets are in
+/// ascending order of user id. All workers must call this together.
 [[nodiscard]] Buckets gather_users(const EntryFile& entries, const Workspace& space);
 
 }  // namespace concerto::spill

@@ -1,4 +1,4 @@
-// Low ids are marked in a bit set. The others are sorted and merged.
+// See census.hpp. Small ids are marked in a bit set, and larger ones are sorted and merged.
 #include "data/spill/census.hpp"
 
 #include <algorithm>
@@ -20,10 +20,11 @@ AscendingIds union_of_ids(const AscendingIds& known, const AscendingIds& more) {
   return both;
 }
 
-/// The distinct ids that are too high for a bit set.
+/// Collects the distinct ids that are too large for the bit set.
 class HighIds {
  public:
-  /// Sorts the ids, and leaves out most of those that were added. Several threads may call this at once.
+  /// Sorts `ids`, and removes duplicates and most of the ids that have already been added. Several threads may call
+  /// this at once.
   void keep_new(std::vector<std::uint32_t>& ids) const {
     sort_distinct(ids);
     const std::shared_lock lock(mutex_);
@@ -32,10 +33,11 @@ class HighIds {
 
   void add(const AscendingIds& ids) {
     pending_ = union_of_ids(pending_, ids);
-    if (pending_.size() > known_.size() / 4) merge_pending();  // This keeps the cost of merging low.
+    if (pending_.size() > known_.size() / 4) merge_pending();  // This amortizes the cost of merging.
   }
 
-  /// Each member passes on what it knows at doubling distances, until all know everything.
+  /// Returns the union of the ids of all workers. In each round, every worker sends its ids to a worker at twice the
+  /// previous distance.
   [[nodiscard]] AscendingIds take_all(const data::Team& team) {
     merge_pending();
     for (std::size_t distance = 1; distance < team.size(); distance *= 2) {

@@ -1,4 +1,4 @@
-// Finding and counting the distinct ids of a spilled column, in a few bytes for each.
+// Finds and counts the distinct ids in a column on disk, using only a few bytes of memory per id.
 #pragma once
 
 #include <cstdint>
@@ -11,7 +11,8 @@
 
 namespace concerto::spill {
 
-/// A counter for each key. Most counts are small, so only the low 16 bits are in an array.
+/// A counter for each key. Most counts are small, so an array holds only the low 16 bits, and a hash map holds the
+/// rest.
 class KeyCounts {
  public:
   explicit KeyCounts(RowIndex keys = 0) : low_(keys) {}
@@ -25,10 +26,11 @@ class KeyCounts {
     const auto rest = rest_.find(key);
     return low_[key] + (rest == rest_.end() ? 0 : rest->second);
   }
-  /// Counts the entries of a column. The key of an id is the rank of `id - first`, which `ranks` must contain.
+  /// Counts the first `entries` ids of `column`. The key of an id is the rank of `id - first`, which `ranks` must
+  /// contain.
   void count(const Column<std::uint32_t>& column, EntryIndex entries, const IdRanks& ranks, std::uint32_t first,
              const Workspace& space);
-  /// Adds the counts of the other members.
+  /// Adds the counts of the other workers. All workers must call this together.
   void add_up(const data::Team& team);
   [[nodiscard]] RowIndex size() const noexcept { return static_cast<RowIndex>(low_.size()); }
 
@@ -37,8 +39,8 @@ class KeyCounts {
   std::unordered_map<RowIndex, EntryIndex> rest_;
 };
 
-/// Returns the distinct ids in the columns of all members of `team`, in ascending order. Takes up to 12 bytes per id
-/// while it works.
+/// Returns the distinct ids in the columns of all workers of `team`, in ascending order. Temporarily needs up to 12
+/// bytes per id.
 [[nodiscard]] std::vector<std::uint32_t> distinct_ids(const Column<std::uint32_t>& column, EntryIndex entries,
                                                       const Workspace& space, const data::Team& team);
 

@@ -1,4 +1,5 @@
-// The entries are counted first, so that each one can be written to its final place when it arrives.
+// See delivery.hpp. The interactions are counted first, so that each can be written to its final position when it
+// arrives.
 #include "data/spill/delivery.hpp"
 
 #include <algorithm>
@@ -44,7 +45,7 @@ std::vector<data::Message> messages_for_owners(const Triples& entries, const Lab
   return messages;
 }
 
-/// Returns where the entries of each sender begin among those that this member gets, and then their end.
+/// Returns the position at which each sender's interactions start in this worker's file, followed by the total count.
 std::vector<EntryIndex> places_of_senders(EntryIndex entries, const OwnersOf& owners_of, const Workspace& space) {
   const data::Team& team = space.team();
   std::vector<EntryIndex> counts(team.size());

@@ -1,4 +1,5 @@
-// Moves spilled entries to the members that own them. Every other step of a preparation works on one member's files.
+// Sends interactions on disk to the workers that own them. Every other step of the preparation works on one worker's
+// own files.
 #pragma once
 
 #include <cstdint>
@@ -12,18 +13,20 @@
 
 namespace concerto::spill {
 
-/// Returns the member that gets each of the entries from `begin` to `end`. It is called from several threads.
+/// A function that returns the destination worker of each interaction from `begin` to `end`. It is called from several
+/// threads.
 using OwnersOf = std::function<std::vector<std::uint32_t>(EntryIndex begin, EntryIndex end)>;
 
-/// The users of entries whose labels have no numbers yet.
+/// The users of interactions whose string ids have not been numbered yet.
 struct LabelledUsers {
-  const LabelFile* labels;  ///< It has one label for each entry.
-  /// Numbers the labels of the received entries from `first` on.
+  const LabelFile* labels;  ///< The string id of the user of each interaction.
+  /// Returns a number for each received string id. `first` is the position of the first of these interactions in the
+  /// receiver's file.
   std::function<std::vector<std::uint32_t>(EntryIndex first, std::span<const std::string_view>)> number;
 };
 
-/// All members call this together. Each gets its entries in the order of their senders, and then in the order in which
-/// these had them.
+/// Sends each interaction to its owner, and returns those that this worker receives. They are ordered by sender, and
+/// keep each sender's order. All workers must call this together.
 [[nodiscard]] EntryFile send_to_owners(const EntryFile& entries, const OwnersOf& owners_of, const Workspace& space,
                                        const LabelledUsers* users = nullptr);
 

@@ -1,4 +1,5 @@
-// O_TMPFILE, or where a file system has none, a name that is removed at once.
+// See entry_file.hpp. Files are created with O_TMPFILE. If the file system does not support that, a named file is
+// created and unlinked at once.
 #include "data/spill/entry_file.hpp"
 
 #include <algorithm>
@@ -72,7 +73,7 @@ void NamelessFile::read_at(std::uint64_t offset, std::span<std::byte> bytes) con
   while (!bytes.empty()) {
     const ssize_t count = ::pread(descriptor_, bytes.data(), bytes.size(), static_cast<off_t>(offset));
     if (count < 0 && errno == EINTR) continue;
-    if (count == 0) errno = EIO;  // it has lost what was written
+    if (count == 0) errno = EIO;  // The file is shorter than what was written to it.
     if (count <= 0) fail("read");
     if (cipher_) cipher_->apply(offset, bytes.first(static_cast<std::size_t>(count)));
     bytes = bytes.subspan(static_cast<std::size_t>(count));

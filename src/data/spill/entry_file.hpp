@@ -1,5 +1,6 @@
-// Entries on a disk, a file for each column. The files have no names, so the system takes them away when they are
-// closed or the process ends. They are read by position and never mapped: they do not count as its memory.
+// Stores interactions on disk, in one temporary file per column. The files have no names, so the operating system
+// deletes them when they are closed or the process ends. They are read with positional reads and never mapped, so they
+// do not count toward the memory of the process.
 #pragma once
 
 #include <cstddef>
@@ -20,7 +21,8 @@ struct SpillPlace {
   bool is_encrypted = false;
 };
 
-/// Made by the first write. Error{kIo} naming the folder. Move-only.
+/// An anonymous temporary file, which is created by the first write. Throws Error{kIo} with the name of the folder if
+/// an operation fails. Move-only.
 class NamelessFile {
  public:
   explicit NamelessFile(SpillPlace place) : place_(std::move(place)) {}
@@ -43,7 +45,8 @@ class NamelessFile {
   int descriptor_ = -1;
 };
 
-/// An array in such a file. One that was never written is a column that entries do not have.
+/// An array in an anonymous temporary file. A column that was never written is absent, such as the values of data that
+/// has none.
 template <class T>
 class Column : private NamelessFile {
  public:
@@ -52,7 +55,7 @@ class Column : private NamelessFile {
   using NamelessFile::NamelessFile;
 
   void write(EntryIndex first, std::span<const T> numbers) { write_at(first * sizeof(T), std::as_bytes(numbers)); }
-  /// Empty where the column is not there.
+  /// Returns the elements from `begin` to `end`, or an empty vector if the column is absent.
   [[nodiscard]] std::vector<T> read(EntryIndex begin, EntryIndex end) const {
     std::vector<T> numbers(is_there() ? end - begin : 0);
     read_at(begin * sizeof(T), std::as_writable_bytes(std::span(numbers)));
@@ -60,7 +63,7 @@ class Column : private NamelessFile {
   }
 };
 
-/// Some entries of a Triples.
+/// A view of a range of the interactions in a `Triples`.
 struct EntrySpans {
   std::span<const RowIndex> users;
   std::span<const RowIndex> items;
@@ -72,10 +75,10 @@ struct EntryFile {
   explicit EntryFile(const SpillPlace& place) : users(place), items(place), values(place), times(place) {}
 
   void append(const Triples& entries);
-  /// It leaves `size` as it is.
+  /// Writes `entries` at position `first`. Does not update `size`.
   void write(EntryIndex first, const EntrySpans& entries);
   [[nodiscard]] Triples read(EntryIndex begin, EntryIndex end) const;
-  /// Gives the room on the disk back.
+  /// Removes all interactions and frees their disk space.
   void clear() noexcept;
 
   Column<std::uint32_t> users;
@@ -85,7 +88,7 @@ struct EntryFile {
   EntryIndex size = 0;
 };
 
-/// A batch as a file of its own, for the steps that files in memory take. It has no labels.
+/// Wraps a batch in a `RawRatings` without labels, so that the in-memory processing steps can be applied to it.
 [[nodiscard]] RawRatings as_ratings(Triples entries);
 
 }  // namespace concerto::spill

@@ -1,4 +1,4 @@
-// Distinct ids by estimate, and what each costs (see id_survey.hpp).
+// Estimates the number of distinct ids and the memory that they need. See id_survey.hpp.
 #include "data/spill/id_survey.hpp"
 
 #include <algorithm>

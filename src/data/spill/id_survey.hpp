@@ -1,6 +1,8 @@
-// How much memory the numeric ids of a column will take, estimated in a few kilobytes while it is read. A file with too
-// many is refused before memory runs out, and with the figure that would do.
-// Source: HyperLogLog (Flajolet, Fusy, Gandouet and Meunier 2007); the standard error is 1.6 %.
+// Estimates how much memory the integer ids of a column will need, using a few kilobytes while the column is read. A
+// file with too many ids can then be rejected before memory runs out, with a message that states the required amount.
+//
+// The distinct ids are counted with HyperLogLog (Flajolet, Fusy, Gandouet and Meunier 2007), whose standard error here
+// is 1.6%.
 #pragma once
 
 #include <array>
@@ -14,15 +16,15 @@ namespace concerto::spill {
 class IdSurvey {
  public:
   void add(std::span<const std::uint32_t> numbers) noexcept;
-  /// In whatever order, the result is the same.
+  /// Merges in another survey. The result does not depend on the order of merging.
   void add(const IdSurvey& other) noexcept;
-  /// Adds the surveys of the other members.
+  /// Merges in the surveys of the other workers. All workers must call this together.
   void add_up(const data::Team& team) {
     for (const IdSurvey& survey : team.gather(*this)) add(survey);
   }
 
-  /// With the rows of indices that none of the `entries` has, up to a `declared` count if that is not 0. The result is
-  /// for one of so many `owners`, who divide the ids among them.
+  /// Returns the estimated memory for the ids on one of `owners` workers that divide the ids among them. The estimate
+  /// includes rows for indices that occur in none of the `entries` interactions, and covers at least `declared` rows.
   [[nodiscard]] IdTables tables(std::uint64_t declared, EntryIndex entries, bool forces_indices = false,
                                 std::size_t owners = 1) const noexcept;
 
@@ -30,7 +32,7 @@ class IdSurvey {
   static constexpr unsigned kRegisterBits = 12;
   [[nodiscard]] std::uint64_t distinct() const noexcept;
 
-  /// The most trailing zeros of a hash, plus one.
+  /// The HyperLogLog registers. Each holds the largest number of trailing zeros in one of its hashes, plus one.
   std::array<std::uint8_t, std::size_t{1} << kRegisterBits> registers_{};
   std::uint32_t smallest_ = kNoRow;
   std::uint32_t largest_ = 0;

@@ -1,4 +1,5 @@
-// What the loader adds to a spilled preparation: several workers, a validation split, and further files.
+// The internal options and results with which the data loader extends a `SpilledPreparation`, such as several workers,
+// a validation split and additional files.
 #pragma once
 
 #include <cstdint>
@@ -20,16 +21,17 @@ class Workspace;
 
 struct JobPreparation {
   data::Team team;
-  prepared::PartHomes homes{{0}};  ///< A team writes its directory in parts, one for each member.
+  /// Where the parts are kept. A team writes its directory in parts, one for each worker.
+  prepared::PartHomes homes{{0}};
   std::optional<SplitOptions> validation{};
-  bool stores_source = false;  ///< Whether to store the lines as they were read. The team must have one member.
-  /// Is called on the homes, before the directory is committed.
+  bool stores_source = false;  ///< Whether to store the input lines as they were read. Requires a team of one worker.
+  /// Called just before the directory is committed, on the workers for which `is_home` is true.
   std::function<void(prepared::Writer&)> complete{};
-  /// If it is set, it supplies the training lines in place of their file.
+  /// If set, supplies the training interactions instead of the training file.
   std::function<StoredSource(const ReadOptions&)> stored{};
-  /// May add lines to the training file, or remove some, each time that it has been read.
+  /// If set, called after each read of the training file. It may add or remove interactions.
   std::function<void(SpilledRatings&, Workspace&)> amend{};
-  double largest_share = 1.0;  ///< Becomes the largest fraction of the training file that one member has parsed.
+  double largest_share = 1.0;  ///< Output: the largest fraction of the training file that one worker parsed.
   prepared::BuildResults results{};
 
   [[nodiscard]] bool is_home() const { return homes.homes.at(team.index()) == team.index(); }

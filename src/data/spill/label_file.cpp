@@ -52,7 +52,7 @@ LabelFinder::LabelFinder(const LabelFile& labels) : labels_(&labels) {
 }
 
 std::optional<std::uint32_t> LabelFinder::find(std::string_view label) {
-  // Labels are mostly asked for in ascending order.
+  // Lookups are mostly in ascending order, so try the next few labels first.
   constexpr std::size_t kNearby = 8;
   for (std::size_t k = next_; k < std::min(block_.size(), next_ + kNearby); ++k) {
     if (block_[k] != label) continue;

@@ -1,4 +1,4 @@
-// A list of string ids in temporary files.
+// Stores a list of string ids (labels) in temporary files.
 #pragma once
 
 #include <algorithm>
@@ -13,9 +13,10 @@
 
 namespace concerto::spill {
 
-/// Consecutive labels of a LabelFile, in memory.
+/// Consecutive labels of a `LabelFile`, held in memory.
 struct LabelBlock {
-  std::vector<std::uint64_t> offsets;  ///< in the file's text; one more than there are labels
+  /// The offset of each label in the file's text, followed by the end of the last one.
+  std::vector<std::uint64_t> offsets;
   std::vector<char> text;
 
   [[nodiscard]] std::size_t size() const noexcept { return offsets.empty() ? 0 : offsets.size() - 1; }
@@ -32,21 +33,22 @@ class LabelFile {
   void append(std::string_view label);
   void append(const LabelBlock& block);
   void flush();
-  /// Where the first label and the first byte of another file belong in this one.
+  /// The label position and byte offset at which the contents of another file start in this one.
   struct Origin {
     std::uint64_t label = 0;
     std::uint64_t byte = 0;
   };
-  /// Adds the labels from `first` on of that file. Blocks may come in any order, and replace all calls of `append`.
+  /// Writes `block`, which starts at label `first` of another file, to its position relative to `origin`. Blocks may
+  /// arrive in any order. Do not mix this with `append`.
   void place(Origin origin, std::uint64_t first, LabelBlock block);
 
   [[nodiscard]] std::uint64_t size() const noexcept { return size_; }
   [[nodiscard]] std::uint64_t text_bytes() const noexcept { return text_bytes_; }
-  /// The number of labels of average length that a LabelBlock of this size holds; at least one.
+  /// Returns how many labels of average length fit in a `LabelBlock` of `bytes` bytes. The result is at least 1.
   [[nodiscard]] std::uint64_t labels_in(std::uint64_t bytes) const noexcept;
   [[nodiscard]] LabelBlock read(std::uint64_t begin, std::uint64_t end) const;
 
-  /// Calls `visit(first, block)` for blocks that cover the share, in order.
+  /// Calls `visit(first, block)` for consecutive blocks that cover `share` of the labels, by default all of them.
   template <class Visit>
   void for_each_block(const Visit& visit, data::Share share = {}) const {
     const std::uint64_t step = labels_in(kBufferBytes);
@@ -54,7 +56,7 @@ class LabelFile {
     for (std::uint64_t begin = share.begin(size_); begin < end; begin += step)
       visit(begin, read(begin, std::min(end, begin + step)));
   }
-  /// Calls `visit(position, label)` for all labels of the share, in order.
+  /// Calls `visit(position, label)` for each label in `share`, in order.
   template <class Visit>
   void for_each(const Visit& visit, data::Share share = {}) const {
     const auto visit_block = [&visit](std::uint64_t first, const LabelBlock& block) {
@@ -73,8 +75,8 @@ class LabelFile {
   LabelBlock unwritten_{{0}, {}};
 };
 
-/// Searches a file of ascending labels, which must outlive it. It keeps the first label of each block in memory, and
-/// the last block that it read, so it is fastest for labels that are looked up in order.
+/// Searches a sorted `LabelFile`, which must outlive it. It keeps the first label of each block in memory and caches
+/// the block that it read last, so lookups are fastest in ascending order.
 class LabelFinder {
  public:
   explicit LabelFinder(const LabelFile& labels);
@@ -85,8 +87,8 @@ class LabelFinder {
 
   const LabelFile* labels_;
   std::vector<std::string> firsts_;
-  std::uint64_t begin_ = 0;  // of `block_`
-  std::size_t next_ = 0;     // in `block_`, after the label that was last found
+  std::uint64_t begin_ = 0;  // The position of `block_` in the file.
+  std::size_t next_ = 0;     // The index in `block_` after the label that was found last.
   LabelBlock block_;
 };
 

@@ -1,4 +1,4 @@
-// The folded labels are sorted again, as if they were a column.
+// See label_folding.hpp. The respelled labels are sorted again with a `LabelSorter`.
 #include "data/spill/label_folding.hpp"
 
 #include <string>

@@ -40,8 +40,8 @@ class LabelSorter::Cursor {
   }
 
   LabelSorter* sorter_;
-  std::uint64_t begin_;  // of the block
-  std::uint64_t end_;    // of the run
+  std::uint64_t begin_;  // The start of `block_` in the sorter's labels.
+  std::uint64_t end_;    // The end of the run in the sorter's labels.
   std::uint64_t block_labels_;
   LabelBlock block_;
   std::string_view label_;

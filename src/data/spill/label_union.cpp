@@ -1,5 +1,5 @@
-// A sample sort: each member merges one range of the labels, and then sends it to all. The work of a member therefore
-// depends on the number of distinct labels, and not on the number of members.
+// Implements a sample sort, in which each worker merges one range of the labels and then sends it to all others. A
+// worker's work therefore depends on the number of distinct labels, and not on the number of workers.
 #include "data/spill/label_union.hpp"
 
 #include <algorithm>
@@ -12,7 +12,7 @@
 namespace concerto::spill {
 namespace {
 
-/// Returns where the range of each member begins in `own`, and the end.
+/// Returns the position in `own` at which each worker's range starts, followed by the size of `own`.
 std::vector<std::uint64_t> cut_labels(const LabelFile& own, const data::Team& team) {
   constexpr std::uint64_t kSamplesOfMember = 256;
   const auto label_at = [&own](std::uint64_t k) { return std::string(own.read(k, k + 1)[0]); };
@@ -33,7 +33,7 @@ std::vector<std::uint64_t> cut_labels(const LabelFile& own, const data::Team& te
   return borders;
 }
 
-/// Packs the labels from `next` on, up to `end` or a bounded size, and advances `next`.
+/// Returns a message with the labels from `next` up to `end` or a size limit, and advances `next`.
 data::Message next_labels(const LabelFile& labels, std::uint64_t& next, std::uint64_t end, const Workspace& space) {
   constexpr std::uint64_t kMostBytes = std::uint64_t{512} << 10U;
   space.end_if_stopped();
@@ -74,7 +74,7 @@ LabelFile unite_labels(const LabelFile& own, const Workspace& space) {
     origins.push_back({origins.back().label + labels, origins.back().byte + bytes});
   if (origins.back().label >= kMaxRows) throw data::too_many_labels();
   LabelFile all(space.place());
-  all.flush();  // An empty file has one offset.
+  all.flush();  // Even an empty file needs its first offset.
   std::vector<std::uint64_t> received(team.size());
   for (std::uint64_t next = 0; all.size() < origins.back().label;) {
     const auto messages = team.exchange(std::vector(team.size(), next_labels(range, next, range.size(), space)));

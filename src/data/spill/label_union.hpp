@@ -1,4 +1,4 @@
-// Merges the string ids of the items that the members of a team have found in their shares.
+// Merges the string ids of the items that the workers of a team have found in their shares of the input.
 #pragma once
 
 #include <cstdint>
@@ -9,10 +9,10 @@
 
 namespace concerto::spill {
 
-/// Returns the distinct labels of all members. The labels of the argument and of the result ascend.
+/// Returns the sorted union of the labels of all workers. `own` must be sorted. All workers must call this together.
 [[nodiscard]] LabelFile unite_labels(const LabelFile& own, const Workspace& space);
 
-/// Returns the position in `all` of each label of `own`.
+/// Returns the position in `all` of each label of `own`. Both must be sorted, and `all` must contain `own`.
 [[nodiscard]] std::vector<std::uint32_t> positions_in(const LabelFile& all, const LabelFile& own);
 
 }  // namespace concerto::spill

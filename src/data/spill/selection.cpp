@@ -1,4 +1,4 @@
-// Entries are gathered by user only where something depends on a user's other entries.
+// See selection.hpp. Interactions are grouped by user only if a step depends on a user's other interactions.
 #include "data/spill/selection.hpp"
 
 #include <algorithm>
@@ -19,7 +19,8 @@
 namespace concerto::spill {
 namespace {
 
-/// Takes out what newer entries replace, and drops values outside the limits.
+/// Removes the interactions that newer ones replace, and returns the part of each remaining one. Those with values
+/// outside the limits are marked as dropped.
 std::vector<Part> filter(RawRatings& batch, const DatasetOptions& options, BuildCounts& counts, ThreadPool& pool) {
   if (is_newest_kept(batch, options)) counts.merged_duplicates += keep_newest(batch, pool);
   std::vector<Part> parts(batch.size(), Part::kTrain);
@@ -47,7 +48,7 @@ void cap_spilled_times(EntryFile& all, const SpilledRatings& file, const Dataset
   data::report_outliers(late.outliers(space.team()), options.outliers, counts);
 }
 
-/// Nets the returns in one part of `result`.
+/// Offsets returns (negative values) against the purchases in `part`, which is one of the files of `result`.
 void net_spilled_returns(EntryFile& part, Selection& result, const DatasetOptions& options, const Workspace& space) {
   bool has_some = false;
   space.for_each_batch(options.nets_returns ? part.size : 0, [&](EntryIndex begin, EntryIndex end) {
@@ -100,10 +101,11 @@ constexpr std::array kFilterCounts{&BuildCounts::merged_duplicates, &BuildCounts
                                    &BuildCounts::of_rare_items,     &BuildCounts::not_positive,
                                    &BuildCounts::returned};
 
-/// One pass over the kept entries, which filters them or splits them or both.
+/// One pass over the kept interactions that filters them, splits them, or both.
 class SelectionPass {
  public:
-  /// A split by time must come first, and without filters, because its cut depends on all entries that they leave.
+  /// A split by time must be the first of its pass, and that pass must not filter, because the cutoff time depends on
+  /// all interactions that remain after the earlier steps.
   SelectionPass(const SpilledRatings& file, DatasetOptions options, bool filters, std::span<const HeldOutSplit> splits,
                 const Workspace& space)
       : options_(std::move(options)), filters_(filters), splits_(splits), file_(&file), space_(&space) {}

@@ -1,5 +1,6 @@
-// Which spilled entries count, and in which part: the steps of repeats.hpp and split.hpp, a batch at a time. Entries
-// keep the ids of their file, and those of a user their order.
+// Filters the interactions on disk and splits them into training, test and validation sets. It applies the steps of
+// repeats.hpp and split.hpp one batch at a time. Interactions keep the ids of their input file, and each user's
+// interactions keep their order.
 #pragma once
 
 #include <span>
@@ -17,22 +18,25 @@ struct Selection {
   EntryFile kept;
   EntryFile test;
   EntryFile validation;
-  EntryFile dropped;                             ///< Only with DatasetOptions::keep_left_out or names_unknown.
-  BuildCounts counts;                            ///< of the whole team
-  std::optional<double> reference_time;          ///< See BuiltDataset.
-  std::optional<data::Saturation> saturation{};  ///< If it is wanted. It has been shown the kept lines.
+  /// The dropped interactions. Filled only with `DatasetOptions::keep_left_out` or `names_unknown`.
+  EntryFile dropped;
+  BuildCounts counts;                    ///< The counts, summed over all workers.
+  std::optional<double> reference_time;  ///< See `BuiltDataset::reference_time`.
+  /// Set if summed weights are to be capped. The values of `kept` have already been passed to its `survey_lines`.
+  std::optional<data::Saturation> saturation{};
 };
 
-/// A part to hold out of what the earlier ones have left.
+/// A set to hold out from the interactions that earlier splits have left.
 struct HeldOutSplit {
   Part part;
   SplitOptions options;
 };
 
-/// Returns the times of the team's entries. The result refers to the arguments.
+/// Returns the timestamps of the interactions of all workers. The arguments must outlive the result.
 [[nodiscard]] data::TimeBatches times_of(const EntryFile& entries, const Workspace& space);
 
-/// Takes the entries out of `ratings`. Values and times stay only where `options` have a use for them.
+/// Moves the interactions out of `ratings`, and filters and splits them. Values and times are kept only if `options`
+/// needs them.
 [[nodiscard]] Selection select_entries(SpilledRatings& ratings, const DatasetOptions& options,
                                        std::span<const HeldOutSplit> splits, const Workspace& space,
                                        bool is_training = true);

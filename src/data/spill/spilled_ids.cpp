@@ -1,4 +1,4 @@
-// Assigning rows, looking up the ids of a test file, and streaming the id map (see spilled_ids.hpp).
+// Assigns rows, looks up the ids of a test file, and streams the id map. See spilled_ids.hpp.
 #include "data/spill/spilled_ids.hpp"
 
 #include <algorithm>
@@ -100,7 +100,8 @@ FoundIds SpilledIds::look_up(const SpilledRatings& other) const {
     numbers = distinct_ids(side_ == Side::kUsers ? other.entries.users : other.entries.items, other.entries.size,
                            *space_, space_->sharers(side_));
   }
-  // As in IdColumn::first_index_in, the rows of a matrix are those of the training matrix.
+  // As in `IdColumn::first_index_in`, the indices of a matrix file refer to the same rows as those of the training
+  // matrix.
   const std::uint64_t first = column.first_index && kind_ == IdKind::kIndex ? first_ : column.first_index.value_or(0);
   const std::uint64_t count = column.is_label ? labels.size() : numbers.size();
   const std::uint64_t step = labels.labels_in(2 * space_->batch());

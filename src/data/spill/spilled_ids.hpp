@@ -1,5 +1,5 @@
-// The rows of the users or the items of spilled training data. This takes the place of an IdMap, but leaves string ids
-// on disk. A member of a team has only its own users, so all members call the functions for users together.
+// Maps the user or item ids of training data on disk to rows. It plays the role of an `IdMap`, but keeps string ids on
+// disk. Each worker of a team holds only its own users, so for users all workers must call the functions together.
 #pragma once
 
 #include <cstdint>
@@ -15,36 +15,38 @@
 
 namespace concerto::spill {
 
-/// The training rows of the member's ids in another file.
+/// The training rows of this worker's ids in another file.
 struct FoundIds {
   RowLookup lookup;
-  IdMatch match;  ///< of the whole file
+  IdMatch match;  ///< The match counts for the whole file.
 };
 
 class SpilledIds {
  public:
-  /// Assigns the rows that assign_rows would. `training` has the training entries of `file`, which must outlive this.
+  /// Assigns the same rows as `assign_rows`. `training` holds the training interactions of `file`. `file` must outlive
+  /// this object.
   SpilledIds(Side side, const SpilledRatings& file, const EntryFile& training, const DatasetOptions& options,
              const Workspace& space);
 
-  /// These two count the ids of all members.
+  /// Returns the number of rows across all workers. `used` counts only those with interactions.
   [[nodiscard]] RowIndex size() const noexcept { return size_; }
   [[nodiscard]] RowIndex used() const noexcept { return used_; }
-  /// These two are for the numbers in this member's entries.
+  /// Returns the mapping from the ids in this worker's interactions to rows. `is_used` takes the same ids.
   [[nodiscard]] const RowLookup& lookup() const noexcept { return lookup_; }
   [[nodiscard]] bool is_used(std::uint32_t id) const noexcept {
     return (used_indices_ ? *used_indices_ : lookup_.ranks).rank(id) != kNoRow;
   }
-  /// The id of a row, for error messages. Takes linear time.
+  /// Returns the id of a row, for error messages. Takes linear time.
   [[nodiscard]] std::string text(RowIndex row) const;
 
-  /// Finds the rows of the ids of another file, as concerto::look_up does.
+  /// Finds the rows of the ids in another file, as `concerto::look_up` does.
   [[nodiscard]] FoundIds look_up(const SpilledRatings& other) const;
 
-  /// The stored form of the id map has this many sections. Each consists of the bytes of all members in their order.
+  /// The number of sections in a stored id map. Each section is the concatenation of what `write_section` produces on
+  /// all workers, in worker order.
   static constexpr std::size_t kSections = 3;
   void write_section(std::size_t section, const prepared::IdSink& write) const;
-  /// Builds the id map of all members in memory.
+  /// Builds the complete id map in memory, with the ids of all workers.
   [[nodiscard]] IdMap id_map() const;
 
  private:
@@ -59,10 +61,11 @@ class SpilledIds {
   const Workspace* space_;
   data::Team owners_;
   IdBorders borders_;
-  std::uint32_t first_;  ///< added to the numbers of the file
+  std::uint32_t first_;  ///< The offset between the numbers in the file's column and the ids.
   IdKind kind_ = IdKind::kLabel;
   RowLookup lookup_;
-  std::optional<IdRanks> used_indices_;  ///< Indices without entries have rows too.
+  /// The indices that have interactions. Set only for `IdKind::kIndex`, where unused indices have rows too.
+  std::optional<IdRanks> used_indices_;
   RowIndex size_ = 0;
   RowIndex used_ = 0;
 };

@@ -1,5 +1,6 @@
-// The sink that writes chunks to files and sorts their labels on disk. In a team, the labels of users are not looked up
-// where they are parsed, but sent to their owners with their lines.
+// Implements the `EntrySink` that writes parsed chunks to files and sorts their string ids on disk. With several
+// workers, a user's string id is not numbered by the worker that parses it, but is sent to the user's owner along with
+// the line.
 #include "data/spill/spilled_ratings.hpp"
 
 #include <array>
@@ -169,7 +170,7 @@ class FileSink final : public data::EntrySink {
   }
 
  private:
-  /// A member's share of the file, before the lines are sent to the owners of their users.
+  /// This worker's share of the file, before the lines are sent to the owners of their users.
   struct Parsed {
     EntryFile entries;
     LabelFile users;
@@ -216,14 +217,14 @@ class FileSink final : public data::EntrySink {
     });
   }
 
-  /// If the tables of labels are full, writes the larger one to disk.
+  /// Writes the larger label table to disk if the two tables together exceed their memory limit.
   void make_room_for_labels() {
     const auto bytes_of = [this](std::size_t side) { return sorters_[side]->table().peak_bytes(); };
     const auto are_full = [&] { return bytes_of(0) + bytes_of(1) > space_->label_bytes(); };
     if (!are_full()) return;
     const std::lock_guard lock(tables_mutex_);
     if (!are_full()) return;
-    ThreadPool sorting(space_->pool().size());  // The threads that parse wait for the lock meanwhile.
+    ThreadPool sorting(space_->pool().size());  // The parser threads wait for the lock meanwhile.
     sorters_[bytes_of(0) >= bytes_of(1) ? 0 : 1]->end_run(sorting);
   }
 
@@ -236,13 +237,14 @@ class FileSink final : public data::EntrySink {
   IdBorders borders_;
   IdTables tables_;
   EntryIndex parsed_lines_ = 0;
-  EntryIndex entries_ = 0;  // of the team
+  EntryIndex entries_ = 0;  // The number of interactions across all workers.
   const SpilledRatings* other_;
   std::array<std::unique_ptr<LabelSorter>, 2> sorters_;
-  std::shared_mutex tables_mutex_;  // shared to fill the tables of the sorters, and exclusive to end a run
-  std::mutex mutex_;                // guards the rest
+  std::shared_mutex tables_mutex_;  // Held shared to insert into the sorters' tables, and exclusively to end a run.
+  std::mutex mutex_;                // Guards the members below.
   std::array<IdSurvey, 2> surveys_;
-  std::map<const data::TextParser*, std::array<std::size_t, 2>> runs_of_chunks_;  // that numbered each thread's chunk
+  // For each thread's current chunk, the runs whose tables numbered its users and items.
+  std::map<const data::TextParser*, std::array<std::size_t, 2>> runs_of_chunks_;
 };
 
 }  // namespace

@@ -1,4 +1,4 @@
-// A text file, read as read_ratings reads it, with its entries and its string ids on disk.
+// Reads an input file like `read_ratings`, but keeps its interactions and string ids on disk.
 #pragma once
 
 #include <filesystem>
@@ -10,13 +10,13 @@
 namespace concerto::spill {
 
 struct SpilledRatings {
-  RawRatings about;       ///< all but the entries and the labels
-  EntryFile entries;      ///< All lines of this member's users.
-  LabelFile user_labels;  ///< What IdColumn::labels would hold, but only for these users.
-  LabelFile item_labels;  ///< All members have all items.
+  RawRatings about;       ///< Everything except the interactions and the labels.
+  EntryFile entries;      ///< All interactions of this worker's users.
+  LabelFile user_labels;  ///< The equivalent of `IdColumn::labels`, for this worker's users only.
+  LabelFile item_labels;  ///< The labels of all items, on every worker.
   IdTables tables{};
-  IdBorders borders{};    ///< of the users
-  EntryIndex parsed = 0;  ///< The number of lines in this member's share of the text.
+  IdBorders borders{};    ///< How the users are divided among the workers.
+  EntryIndex parsed = 0;  ///< The number of interactions that this worker parsed from its share of the input.
 
   [[nodiscard]] const IdColumn& column(Side side) const noexcept {
     return side == Side::kUsers ? about.users : about.items;
@@ -24,15 +24,17 @@ struct SpilledRatings {
   [[nodiscard]] const LabelFile& labels(Side side) const noexcept {
     return side == Side::kUsers ? user_labels : item_labels;
   }
-  /// The id that a number in `entries` stands for.
+  /// Returns the id that a number in `entries` stands for.
   [[nodiscard]] std::string id_text(Side side, std::uint32_t value) const;
   [[nodiscard]] data::ColumnHashes hashes(Side side) const;
 };
 
-/// Plans the memory of `space` for a file with these `tables` and `entries`, and for `other`, which may be null.
+/// Plans the memory of `space` for a file with the given `tables` and number of interactions, together with the file
+/// `other`, which may be null.
 void plan_beside(const IdTables& tables, EntryIndex entries, const SpilledRatings* other, Workspace& space);
 
-/// Plans the memory of `space` for this file and for `other`, one that was read before, or null.
+/// Reads a file to disk, and plans the memory of `space` for it together with `other`, which is a file that was read
+/// earlier or null.
 [[nodiscard]] SpilledRatings read_spilled(const std::filesystem::path& path, ReadOptions options,
                                           const SpilledRatings* other, Workspace& space);
 

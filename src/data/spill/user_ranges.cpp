@@ -1,4 +1,4 @@
-// The borders come from a sample of the lines.
+// See user_ranges.hpp. The borders are quantiles of a sample of the lines.
 #include "data/spill/user_ranges.hpp"
 
 #include "data/spill/delivery.hpp"
@@ -24,7 +24,7 @@ std::vector<Id> draw_borders(EntryIndex lines, const std::function<Id(EntryIndex
   return borders;
 }
 
-/// Does what IdBorders::owner does for the label of each line, mostly without comparing strings or branching.
+/// A faster `IdBorders::owner` for string ids, which mostly avoids string comparisons and branches.
 class LabelOwners {
  public:
   explicit LabelOwners(const IdBorders& borders) : borders_(&borders) {
@@ -43,7 +43,7 @@ class LabelOwners {
   }
 
  private:
-  /// Returns the eight bytes after the prefix as a number that sorts like them.
+  /// Returns the eight bytes after the prefix as an integer that sorts in the same order.
   [[nodiscard]] std::uint64_t key_of(std::string_view label) const {
     std::uint64_t key = 0;
     for (std::size_t k = prefix_.size(); k < prefix_.size() + sizeof(key); ++k)
@@ -52,7 +52,7 @@ class LabelOwners {
   }
 
   const IdBorders* borders_;
-  std::string prefix_;  ///< All borders begin with it.
+  std::string prefix_;  ///< The common prefix of all borders.
   std::vector<std::uint64_t> keys_;
 };
 
@@ -89,7 +89,7 @@ OwnLines send_to_users(EntryFile& entries, const LabelFile& users, const Workspa
     sorter.table().insert(labels, numbers.data());
     sorter.add_entries(sorter.current_run(), labels.size(), first);
     if (sorter.table().peak_bytes() > space.label_bytes()) {
-      ThreadPool sorting(space.pool().size());  // The other pool is running the exchange.
+      ThreadPool sorting(space.pool().size());  // The workspace's pool is busy with the exchange.
       sorter.end_run(sorting);
     }
     return numbers;

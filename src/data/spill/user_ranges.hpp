@@ -1,5 +1,6 @@
-// The members of a team own consecutive ranges of the users' ids, with about equally many lines. A member has all lines
-// of its users, and knows no others.
+// Divides the users among the workers of a team. Each worker owns a consecutive range of user ids, chosen so that all
+// have about the same number of interactions. A worker holds all interactions of its own users, and knows no other
+// users.
 #pragma once
 
 #include <algorithm>
@@ -17,7 +18,8 @@
 
 namespace concerto::spill {
 
-/// One of the lists has the first id of each member after the first. If both are empty, one member has all ids.
+/// The first user id of each worker except the first. Only one list is used, depending on the type of the ids. If both
+/// are empty, one worker owns all ids.
 struct IdBorders {
   std::vector<std::string> labels;
   std::vector<std::uint32_t> numbers;
@@ -28,28 +30,30 @@ struct IdBorders {
   [[nodiscard]] std::uint32_t owner(std::uint32_t number) const {
     return static_cast<std::uint32_t>(std::ranges::upper_bound(numbers, number) - numbers.begin());
   }
-  /// Returns the member's numbers below `end`.
+  /// Returns the range of integer ids below `end` that the worker `member` owns.
   [[nodiscard]] RowRange numbers_of(std::size_t member, RowIndex end) const {
     return {member > 0 ? std::min(numbers[member - 1], end) : 0,
             member < numbers.size() ? std::min(numbers[member], end) : end};
   }
 };
 
-/// Replaces the entries of each member with those of its own users, which are numbers. It draws new borders unless they
-/// are `given`.
+/// Redistributes interactions with integer user ids, so that each worker's `entries` holds those of its own users. Uses
+/// the borders in `given`, or chooses new ones if it is null, and returns them.
 IdBorders send_to_users(EntryFile& entries, const Workspace& space, const IdBorders* given = nullptr);
 
-/// The lines of a member's own users, who are numbered by their places in `labels`.
+/// The interactions of a worker's own users. Users are numbered by their position in `labels`.
 struct OwnLines {
   EntryFile entries;
   LabelFile labels;
   IdBorders borders;
 };
-/// The same for `users` that are text, one for each entry. It overwrites `entries.users`.
+/// Redistributes interactions with string user ids, and returns those of this worker's own users. `users` holds the id
+/// for each interaction. Uses the borders in `given`, or chooses new ones if it is null. Overwrites `entries.users`.
 [[nodiscard]] OwnLines send_to_users(EntryFile& entries, const LabelFile& users, const Workspace& space,
                                      const IdBorders* given = nullptr);
 
-/// All members call this together. Returns `answer(id)` of the owner of each id.
+/// Evaluates `answer(id)` for each id on the worker that owns it, and returns the results. All workers must call this
+/// together.
 template <class Id, class Answer>
 [[nodiscard]] auto ask_owners(const std::vector<Id>& ids, const IdBorders& borders, const data::Team& team,
                               const Answer& answer) {

@@ -1,4 +1,5 @@
-// Memory is planned, not watched: the same file and limit always fit, or never do.
+// See workspace.hpp. Memory use is planned rather than measured, so a given file either always fits in a given limit or
+// never does.
 #include "data/spill/workspace.hpp"
 
 #include <cmath>
@@ -16,19 +17,22 @@
 namespace concerto::spill {
 namespace {
 
-/// An entry with its time has 20. Then come a copy, positions for sorting, and what the allocator holds back.
+/// The memory per interaction in a batch. An interaction with a timestamp takes 20 bytes. The rest is for a copy, sort
+/// positions and allocator overhead.
 constexpr std::uint64_t kBytesOfEntry = 80;
-/// Code that has not run yet, the sample that tells a file's layout, and the window of a decoder.
+/// The fixed overhead for code that is not paged in yet, the sample for layout detection, and a decompressor's window.
 constexpr std::uint64_t kFixedBytes = std::uint64_t{6} << 20U;
-/// A chunk of the shortest lines, with the arrays and lists of labels that it becomes, over its text.
+/// The memory for parsing a chunk as a multiple of its text size. It covers the resulting arrays and label lists even
+/// for the shortest lines.
 constexpr std::uint64_t kTimesChunk = 16;
-/// Larger batches leave the cache.
+/// Larger batches do not fit in the CPU cache.
 constexpr EntryIndex kUsualBatch = EntryIndex{1} << 18U;
 constexpr EntryIndex kLeastBatch = EntryIndex{1} << 15U;
-/// More would wait for their turn to write.
+/// The maximum number of concurrent batches. More would only wait for their turn to write.
 constexpr unsigned kMostLanes = 8;
 
-/// A batch is dealt to entries / batch buckets. The one of which each then gets `piece` entries in one write.
+/// Returns the batch size at which each bucket gets `piece` interactions per write, given that a batch is distributed
+/// over entries / batch buckets.
 EntryIndex batch_for_pieces(EntryIndex entries, double piece) {
   return static_cast<EntryIndex>(std::sqrt(static_cast<double>(entries) * piece));
 }
@@ -45,7 +49,8 @@ Workspace::Workspace(std::filesystem::path folder, SpillOptions options, ThreadP
   options_.memory_bytes = team_.least(options_.memory_bytes);
 }
 
-/// For each entry of a batch. A member may receive one batch from each of the others, and holds two copies of it.
+/// Returns the memory for the exchange, per interaction of a batch. A worker may receive one batch from each other
+/// worker, and holds two copies of it.
 std::uint64_t Workspace::bytes_in_transit() const noexcept {
   return 40 * (team_.size() - 1);
 }
@@ -81,7 +86,7 @@ bool Workspace::in_lanes(std::size_t count, EntryIndex entries,
                          const std::function<InTurn(std::size_t, ThreadPool&)>& work, const char* name) const {
   LongStep step(name);
   const auto lanes = std::clamp<std::size_t>(most_entries_ / entries, 1, std::min(pool_->size(), kMostLanes));
-  std::mutex mutex;  // guards the next three
+  std::mutex mutex;  // Guards the next three variables.
   std::size_t turn = 0;
   bool goes_on = true;
   std::exception_ptr failure;

@@ -1,5 +1,5 @@
-// What all steps of a spilled preparation share: where files go, threads, and how memory is divided between tables of
-// ids and the batch of entries that is worked on.
+// The context that all steps of an on-disk preparation share. It holds the folder for temporary files, the threads, and
+// the plan that divides memory between id tables and batches of interactions.
 #pragma once
 
 #include <algorithm>
@@ -15,15 +15,16 @@
 
 namespace concerto::spill {
 
-/// The most that an id takes at one time. Either the ids are being collected (12 bytes), or an id has a rank (4), a row
-/// (4), counts for both parts (4) and a temporary copy (4).
+/// The peak memory per id. Collecting the ids takes 12 bytes. Afterwards an id has a rank (4), a row (4), counts for
+/// the training and held-out sets (4) and a temporary copy (4).
 inline constexpr std::uint64_t kBytesOfId = 16;
 
-/// What the users and items of a file take, in all tables that there are of them at a time.
+/// The number of user and item ids of a file, and the peak memory of the tables that are indexed by them.
 struct IdTables {
   std::uint64_t ids = 0;
   std::uint64_t bytes = 0;
-  /// The tables of a member that has `own` of `all` ids. The order of all rows is drawn at once, with 4 bytes for each.
+  /// Returns the cost for a worker that holds `own` of `all` ids. Every worker generates the permutation of all rows,
+  /// which takes 4 bytes per row.
   [[nodiscard]] static IdTables of(std::uint64_t own, std::uint64_t all) noexcept {
     return {own, own * kBytesOfId + (all - own) * sizeof(RowIndex)};
   }
@@ -38,31 +39,33 @@ class Workspace {
   [[nodiscard]] const SharedKey& key() const noexcept { return options_.key; }
   [[nodiscard]] ThreadPool& pool() const noexcept { return *pool_; }
   [[nodiscard]] const data::Team& team() const noexcept { return team_; }
-  /// The members have different users, but the same items. These return the team or a team of one, accordingly.
+  /// Returns the workers among which the ids of `side` are divided, which is the whole team for users and a team of one
+  /// for items. `sharers` returns the workers that all hold the same ids, which is the reverse.
   [[nodiscard]] data::Team owners(Side side) const { return side == Side::kUsers ? team_ : data::Team(); }
   [[nodiscard]] data::Team sharers(Side side) const { return side == Side::kUsers ? data::Team() : team_; }
-  /// How much text a thread parses at a time.
+  /// Returns how many bytes of text a thread parses at a time.
   [[nodiscard]] std::size_t chunk_bytes() const noexcept { return chunk_bytes_; }
-  /// How many entries are worked on at a time, by the last plan.
+  /// Returns the number of interactions in a batch, according to the last call of `plan`.
   [[nodiscard]] EntryIndex batch() const noexcept { return batch_; }
 
-  /// The number of users and items, by the last plan.
+  /// Returns the number of users and items, according to the last call of `plan`.
   [[nodiscard]] std::uint64_t ids() const noexcept { return tables_.ids; }
-  /// The memory for the labels that are sorted together.
+  /// Returns the memory budget for the string ids that are sorted together.
   [[nodiscard]] std::uint64_t label_bytes() const noexcept;
 
   /// Whether optional results of this size may be kept in memory.
   [[nodiscard]] bool can_keep(std::uint64_t bytes) const noexcept { return bytes <= options_.memory_bytes / 4; }
 
-  /// Gives batches what the tables leave. IdShortage where that is too little for so many entries. The `tables` are
-  /// the largest of any member, the `entries` are those of the team, and all members get the same plan.
+  /// Chooses the batch size from the memory that `tables` leaves. Throws `IdShortage` if that is too little for
+  /// `entries` interactions. `tables` must be the largest of any worker and `entries` the total of all workers, so that
+  /// all workers get the same plan.
   void plan(const IdTables& tables, EntryIndex entries);
-  /// The entries of a user are in one batch, however many they are: MemoryShortage on all members where they are too
-  /// many on one.
+  /// Checks that a user with `entries` interactions fits in memory, because a user is never split across batches.
+  /// Throws `MemoryShortage` on all workers if the check fails on any of them.
   void require_user(EntryIndex entries) const;
   void end_if_stopped() const;
 
-  /// Calls `visit(begin, end)` for each batch of so many entries, in order.
+  /// Divides `entries` interactions into batches, and calls `visit(begin, end)` for each in order.
   template <class Visit>
   void for_each_batch(EntryIndex entries, const Visit& visit) const {
     for (EntryIndex begin = 0; begin < entries; begin += batch_) {
@@ -71,14 +74,17 @@ class Workspace {
     }
   }
 
-  /// What is left to do for a batch when its turn has come, if anything; false: no others are wanted.
+  /// The sequential step that finishes a batch, or empty if there is none. It returns false to cancel the remaining
+  /// batches.
   using InTurn = std::function<bool()>;
-  /// Works on `count` batches of at most `entries`, as many at a time as there are threads and memory for.
-  /// `work(batch, pool)` has the pool to itself; what it returns is called, or what it throws is thrown, in the order
-  /// of batches and for one at a time. False where one of those calls said so.
+  /// Processes `count` batches of at most `entries` interactions each, running as many in parallel as threads and
+  /// memory allow. `work(batch, pool)` gets a private pool and returns the batch's sequential step. These steps run one
+  /// at a time in batch order, and an exception from `work` is rethrown in the same order. Returns false if a step
+  /// returned false.
   bool in_lanes(std::size_t count, EntryIndex entries, const std::function<InTurn(std::size_t, ThreadPool&)>& work,
                 const char* name = "preparing the data") const;
-  /// The same for the batches of so many entries, with `work(begin, end)`.
+  /// Divides `entries` interactions into batches, and processes them with `in_lanes`, calling `work(begin, end)` for
+  /// each.
   void batches_in_lanes(EntryIndex entries, const std::function<InTurn(EntryIndex, EntryIndex)>& work,
                         const char* name = "preparing the data") const;
 
@@ -90,11 +96,12 @@ class Workspace {
   SpillOptions options_;
   ThreadPool* pool_;
   data::Team team_;
-  unsigned threads_;  ///< The plan is for the largest pool and the smallest memory of any member.
+  /// The largest pool size of any worker. The plan assumes this and the smallest memory limit of any worker.
+  unsigned threads_;
   std::size_t chunk_bytes_;
   IdTables tables_;
   EntryIndex batch_ = 1;
-  EntryIndex most_entries_ = 1;  ///< in all batches at a time
+  EntryIndex most_entries_ = 1;  ///< The number of interactions that fit in memory across all concurrent batches.
 };
 
 /// Replaces each number of a column from `begin` to `end` with `change(number)`.

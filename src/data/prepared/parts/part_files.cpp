@@ -1,4 +1,5 @@
-// A range is opened for each read, because a large job has more ranges than a process may have open files.
+// See part_files.hpp. A range is reopened for each read, because a large job has more ranges than a process may have
+// open files.
 #include "data/prepared/parts/part_files.hpp"
 
 #include <algorithm>

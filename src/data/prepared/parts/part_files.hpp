@@ -1,4 +1,4 @@
-// Reads the files that a job has stored in parts, as if they were whole. The caller verifies the bytes.
+// Reads files that a distributed job has stored in parts as if they were whole. The caller must verify the checksums.
 #pragma once
 
 #include <cstdint>
@@ -15,19 +15,20 @@
 
 namespace concerto::prepared {
 
-/// Fills `bytes` from an `offset` within a range that this machine lacks. The range begins at `first` in its file.
+/// A function that fills `bytes` from a range that is not stored on this machine. `offset` is relative to the range,
+/// and `first` is the range's offset in the whole file.
 using ReadElsewhere =
     std::function<void(const FileRange& range, std::uint64_t first, std::uint64_t offset, std::span<std::byte> bytes)>;
 
-/// Returns false if this machine lacks the range.
+/// Reads `bytes` at `offset` within `range`. Returns false if the range is not stored on this machine.
 [[nodiscard]] bool read_local_range(const std::filesystem::path& directory, const FileRange& range,
                                     std::uint64_t offset, std::span<std::byte> bytes);
 
-/// Writes a file of so many `bytes`, which `read(offset, piece)` supplies. It appears whole or not at all.
+/// Atomically writes a file of `bytes` bytes, whose content is supplied by calls of `read(offset, piece)`.
 void copy_into_file(const std::filesystem::path& path, std::uint64_t bytes, const SharedKey& key,
                     const std::function<void(std::uint64_t, std::span<std::byte>)>& read);
 
-/// Several threads may use it at once. An object without a table has no files.
+/// Gives access to the files that are stored in parts. Thread-safe. A default-constructed object has no files.
 class PartFiles {
  public:
   PartFiles() = default;
@@ -38,10 +39,10 @@ class PartFiles {
         elsewhere_(std::move(elsewhere)) {}
 
   [[nodiscard]] const PartTable& table() const noexcept { return table_; }
-  /// Returns the lengths of the ranges of a file, or nothing if it is stored whole.
+  /// Returns the length of each range of a file, or an empty vector if the file is stored whole.
   [[nodiscard]] std::vector<std::uint64_t> lengths(const std::string& name) const;
   void read_at(const std::string& name, std::uint64_t offset, std::span<std::byte> bytes) const;
-  /// Puts the whole file into the directory, unless it is there.
+  /// Writes a complete copy of the file into the directory, unless the file is already there.
   void assemble(const std::string& name) const;
 
  private:

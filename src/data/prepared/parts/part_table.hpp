@@ -1,4 +1,5 @@
-// A job's directory has its large files in parts, one for each worker that prepared it. README.md describes this.
+// Describes how the large files of a job's prepared directory are divided into parts, one for each worker that prepared
+// it. See ../README.md.
 #pragma once
 
 #include <cstdint>
@@ -10,19 +11,20 @@
 
 namespace concerto::prepared {
 
-/// The bytes that one part has of a file.
+/// The byte range of a file that one part holds.
 struct FileRange {
-  std::string whole;  ///< The name of the file.
+  std::string whole;  ///< The name of the whole file.
   std::uint64_t part = 0;
-  std::string name;  ///< The name of the range in the folder of the part.
+  std::string name;  ///< The name of the file that holds this range in the part's folder.
   std::uint64_t bytes = 0;
 };
 
-/// Where the parts are kept. The workers that share a file system have one directory. Their home is the first of them.
+/// Describes where the parts are kept. Workers that share a file system share one directory, called their home. A home
+/// is identified by the lowest-numbered of these workers.
 struct PartHomes {
   static constexpr std::size_t kCopiesForRecovery = 2;
 
-  std::vector<std::uint64_t> homes;  ///< by part
+  std::vector<std::uint64_t> homes;  ///< The home of each part.
   std::uint64_t copies = kCopiesForRecovery;
 
   /// Returns all homes in the order in which they keep copies of a part. The part's own home comes first.
@@ -30,16 +32,16 @@ struct PartHomes {
 };
 
 struct PartTable : PartHomes {
-  std::vector<FileRange> ranges{};  ///< Those of a file are in its order.
-  /// The number of rows with entries, by the name of a matrix's offsets.
+  std::vector<FileRange> ranges{};  ///< The ranges of all files. Those of one file are in file order.
+  /// For each matrix, the name of its offsets file and its number of non-empty rows.
   std::vector<std::pair<std::string, std::uint64_t>> used_rows{};
 };
 
 [[nodiscard]] std::string encode_parts(const PartTable& table);
-/// Throws Error{kCorrupt} naming `where`.
+/// Parses the result of `encode_parts`. Throws Error{kCorrupt} with the location `where` if it is invalid.
 [[nodiscard]] PartTable decode_parts(std::span<const std::byte> bytes, const std::string& where);
 
-/// The folders of the parts lie beside the directory.
+/// Returns the folder of a part, which is a sibling of `directory`.
 [[nodiscard]] std::filesystem::path part_folder(const std::filesystem::path& directory, std::uint64_t part);
 
 }  // namespace concerto::prepared

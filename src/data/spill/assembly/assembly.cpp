@@ -1,4 +1,4 @@
-// The steps of build_dataset behind the split, a bucket at a time (see assembly.hpp).
+// Performs the steps of `build_dataset` that follow the split, one bucket at a time. See assembly.hpp.
 #include "data/spill/assembly/assembly.hpp"
 
 #include <algorithm>
@@ -18,7 +18,7 @@
 namespace concerto::spill {
 namespace {
 
-/// An error about a pair. Its message lacks the user, whose id another member may have.
+/// An error about a user-item pair. Its message does not include the user's id, which may be stored on another worker.
 class PairError : public Error {
  public:
   PairError(const Error& error, RowIndex user) : Error(error), user_(user) {}
@@ -28,7 +28,8 @@ class PairError : public Error {
   RowIndex user_;
 };
 
-/// All members throw the first PairError that `work` throws on any of them, with the id of its user.
+/// Runs `work`. If it throws a `PairError` on any worker, all workers throw the first such error with the user's id
+/// added.
 void name_user_in_error(const SpilledIds& users, const data::Team& team, const std::function<void()>& work) {
   std::optional<RowIndex> own;
   std::string message;
@@ -44,19 +45,20 @@ void name_user_in_error(const SpilledIds& users, const data::Team& team, const s
   throw Error(ErrorCode::kBadInput, "user " + users.text(*user) + message, "data.duplicates");
 }
 
-/// Rows of a bucket, counted from its first one.
+/// Groups the interactions of a bucket by row, numbering the rows from `rows.begin`.
 GroupedEntries group_bucket(RowEntries entries, RowRange rows, RowIndex columns, ThreadPool& pool) {
   for (RowIndex& row : entries.rows) row -= rows.begin;
   return group_stably(std::move(entries), rows.size(), columns, pool);
 }
 
-/// Counts the rows of a column from `first`, and returns them.
+/// Subtracts `first` from each of `rows`, and returns a copy of the result.
 std::vector<RowIndex> keys_from(RowIndex first, std::vector<RowIndex>& rows) {
   for (RowIndex& row : rows) row -= first;
   return rows;
 }
 
-/// Deals the entries of users from row `first` on. Without `items`, they are just copied.
+/// Sorts the interactions of `by_user`, whose first row is `first`, by item bucket. If `items` is null, just copies
+/// them.
 DealtEntries deal_to_items(CompressedMatrix& by_user, RowIndex first, const Buckets* items) {
   Triples lent{{}, std::move(by_user.columns), std::move(by_user.values), {}};
   lent.users.reserve(lent.items.size());
@@ -82,7 +84,7 @@ Assembly::Assembly(prepared::Writer& writer, const SpilledRatings& file, Selecti
       users_(Side::kUsers, file, train_, options, space),
       items_(Side::kItems, file, train_, options, space),
       item_counts_(items_.size()),
-      // The users are in random order, so their chunks have about equally many entries.
+      // The users are in random order, so all chunks get the same weight.
       user_owners_(
           Side::kUsers, users_.size(), [](RowIndex) { return EntryIndex{2}; }, space),
       merged_(space.place()),
@@ -132,7 +134,7 @@ void Assembly::take_file(const char* name, SpilledRatings& file, const FoundIds&
   DatasetOptions options = options_;
   options.min_item_entries = 1;
   options.keep_left_out = options.names_unknown = false;
-  options.keep_times = true;  // If there are any, they order the visits.
+  options.keep_times = true;  // Timestamps, if any, order `HeldOut::visits`.
   options.half_life_seconds = 0.0;
   options.outliers = OutlierAction::kKeep;
   if (!space_->team().any(file.entries.values.is_there())) options.accept_all_values();
@@ -158,7 +160,8 @@ void Assembly::add_test(const SpilledPreparation::MakeTest& make) {
   if (space_->team().index() == 0) writer_->part(test.name).append_unknown(part);
 }
 
-/// Known entries wait for their users' training entries; the others are written now.
+/// Adds a held-out set. Interactions with an unknown user or item are written now. The others are written later,
+/// together with their users' training interactions.
 Assembly::OtherPart& Assembly::take_held_out(const char* name, const char* key, EntryFile entries,
                                              const FileRows& rows) {
   const data::Team& team = space_->team();
@@ -206,7 +209,7 @@ void Assembly::take_left_out(const Selection& selection, const FileRows& rows, c
   }
   if (pairs.size() > 0) prepared::write_lines(pairs, writer_->file(prepared::kLeftOutLines));
   if (!space_->team().any(part.known.size > 0)) return;
-  (void)writer_->part(part.name);  // A member without rows must have its files too.
+  (void)writer_->part(part.name);  // Even a worker without rows must create the files.
   others_.push_back(std::move(part));
 }
 
@@ -247,7 +250,7 @@ GroupedEntries Assembly::merge(const Buckets& users, std::size_t bucket, MergeRu
   GroupedEntries grouped =
       group_bucket({std::move(batch.users), std::move(batch.items), std::move(batch.values), std::move(batch.times)},
                    rows, items_.size(), pool);
-  // The places serve only to build the data again, which a job does not do with its own directory.
+  // The places are needed only to rebuild the data set, which a distributed job never does with its own directory.
   if (options_.keep_times && is_alone()) grouped.times.places.resize(grouped.times.times.size());
   RowIndex named_user = kNoRow;
   rule.pair_text = [&](RowIndex user, RowIndex item) {
@@ -325,7 +328,7 @@ void Assembly::append_users(RowIndex first, GroupedEntries& users) {
   writer_->by_user().append(first, users.matrix.view(), users.times);
 }
 
-/// False where it stopped at a repeated pair.
+/// Sorts, merges and writes all users. Returns false if it stopped at a repeated pair.
 bool Assembly::write_users(Buckets& items, EntryFile& for_other_items, bool stops_at_repeat) {
   const Buckets train = group_users();
   const MergeRule rule = rule_of_training({options_.duplicates, options_.use_values, {}}, options_);
@@ -379,7 +382,7 @@ void Assembly::write_items(const Buckets& items) {
     EntryIndex begin;
     EntryIndex end;
   };
-  std::vector<Batch> batches;  // A bucket with several batches is a single item.
+  std::vector<Batch> batches;  // Only a bucket with a single item can need several batches.
   for (std::size_t bucket = 0; bucket < items.size(); ++bucket) {
     space_->for_each_batch(items.entries(bucket), [&](EntryIndex begin, EntryIndex end) {
       batches.push_back({bucket, begin, end});

@@ -1,6 +1,9 @@
-// From selected entries to a prepared directory. Ids get rows; entries are dealt to buckets of users' rows; each bucket
-// is sorted, merged and written, and dealt on to buckets of items' rows, in which users then ascend by themselves. In a
-// team, each member is sent the entries of its own rows, and writes these as a part of the directory.
+// Turns the selected interactions into a prepared directory.
+//
+// First the ids are mapped to rows, and the interactions are distributed to buckets of user rows. Each bucket is
+// sorted, has its duplicates merged, and is written. Its interactions then go to buckets of item rows, where they
+// arrive already sorted by user. With several workers, each worker receives the interactions of its own rows and writes
+// them as one part of the directory.
 #pragma once
 
 #include <memory>
@@ -19,32 +22,35 @@ namespace concerto::spill {
 
 class Assembly {
  public:
-  /// `training` was selected from `file`. `validation` may be null. The results go to `job`. The arguments that are not
-  /// copied must outlive this.
+  /// `training` must have been selected from `file`. `validation` may be null. The results are stored in `job`. All
+  /// arguments except `training` and `options` must outlive this object.
   Assembly(prepared::Writer& writer, const SpilledRatings& file, Selection training, SpilledRatings* validation,
            const DatasetOptions& options, JobPreparation& job, const Workspace& space);
 
-  /// A test part of another file, or one that is made in memory.
+  /// Adds a test set, either from a separate file or built in memory by `make`.
   void add_test(SpilledRatings file);
   void add_test(const SpilledPreparation::MakeTest& make);
 
-  /// Writes the matrices and completes the results. Returns false if it stopped at a repeated pair. Call it once.
+  /// Writes the matrices and completes the results. With `stops_at_repeat`, stops and returns false if a user-item pair
+  /// occurs more than once. Call this only once.
   [[nodiscard]] bool write(bool stops_at_repeat);
 
  private:
-  /// A part that is not trained on. Its counts are this member's until `add_up`.
+  /// A set that is not trained on (test, validation or left-out). Unless noted otherwise, its counts cover only this
+  /// worker until `add_up` is called.
   struct OtherPart {
     std::string name;
-    const char* key;  ///< of the split that has made it, if any
+    const char* key;  ///< The configuration key of the split that created the set, or null.
     Duplicates duplicates;
     bool use_values;
     bool drops_trained;
-    EntryFile known;  ///< in rows
+    EntryFile known;  ///< The interactions with a known user and item, with rows in place of ids.
     std::unique_ptr<Buckets> buckets{};
     bool gains_values = false;
     PreparedTestFacts facts{};
-    EntryIndex unknown = 0;  ///< of the team
-    EntryIndex lines = 0;    ///< The team's interactions before merging, if the part is a file of its own.
+    EntryIndex unknown = 0;  ///< The number of interactions with an unknown user or item, on all workers.
+    /// The number of interactions on all workers before merging, or 0 unless the set was supplied separately.
+    EntryIndex lines = 0;
     EntryIndex dropped = 0;
     [[nodiscard]] MergeRule rule() const { return {duplicates, use_values, {}}; }
   };
@@ -53,15 +59,17 @@ class Assembly {
   void write_ids();
   OtherPart& take_held_out(const char* name, const char* key, EntryFile entries, const FileRows& rows);
   void take_file(const char* name, SpilledRatings& file, const FoundIds& users, const FoundIds& items);
-  /// All lines of a `validation` file are left out too, unless its `file` is null.
+  /// Collects the dropped and held-out pairs that count as seen. These may include all lines of a separate validation
+  /// file. `validation.file` is null if there is none.
   void take_left_out(const Selection& selection, const FileRows& rows, const FileRows& validation);
-  /// From here on, the rows of users and the keys of buckets are counted from the member's first row.
+  /// Sends all interactions to the owners of their user rows, distributes them to buckets, and returns the training
+  /// buckets. Afterwards, user rows and bucket keys are relative to this worker's first row.
   [[nodiscard]] Buckets group_users();
   [[nodiscard]] GroupedEntries merge(const Buckets& users, std::size_t bucket, MergeRule rule, bool needs_values,
                                      ThreadPool& pool) const;
-  /// Returns whether entries without values get some, because repeated pairs are summed.
+  /// Returns whether interactions without values will get values because repeated pairs are summed.
   [[nodiscard]] bool gains_values(const Buckets& users, const MergeRule& rule) const;
-  /// Merges all users once to find the extreme sums. If there are none, `saturation_` is reset.
+  /// Makes an extra merging pass over all users to find extreme sums. Resets `saturation_` if there are none.
   void survey_sums(const Buckets& users, const MergeRule& rule, EntryIndex most);
   [[nodiscard]] Workspace::InTurn merge_other(OtherPart& part, std::size_t bucket, const CompressedRows& train,
                                               ThreadPool& pool);
@@ -79,13 +87,14 @@ class Assembly {
   EntryFile train_;
   SpilledIds users_;
   SpilledIds items_;
-  KeyCounts item_counts_;  ///< of all members, before duplicates are merged
+  KeyCounts item_counts_;  ///< The interactions of each item on all workers, before duplicates are merged.
   RowOwners user_owners_;
   std::optional<RowOwners> item_owners_;
   std::vector<OtherPart> others_;
-  CompressedMatrix made_test_;  ///< The own rows of a test part that was made in memory.
-  BuildCounts repeats_;         ///< that this member has met
-  /// In a team, these two wait until it is known how many entries the earlier members have.
+  CompressedMatrix made_test_;  ///< This worker's rows of a test set that was built in memory.
+  BuildCounts repeats_;         ///< The counts of repeated pairs that this worker has found.
+  /// With several workers, this and `merged_` buffer data until the number of interactions on the preceding workers is
+  /// known.
   std::vector<float> first_values_;
   Column<MergedEntry> merged_;
   EntryIndex merged_count_ = 0;

@@ -1,4 +1,5 @@
-// The steps of a spilled preparation in their order: reading, selection, assembly.
+// Implements `SpilledPreparation`, which runs the steps of an on-disk preparation in order: reading, selection and
+// assembly.
 #include <algorithm>
 #include <utility>
 
@@ -17,7 +18,8 @@
 namespace concerto {
 namespace {
 
-/// Where links lead: that is the disk with room for it.
+/// Returns the folder for temporary files, which is the parent of a local `directory`. Symbolic links are resolved,
+/// because their target is the disk that has space for the data.
 std::filesystem::path folder_around(const std::filesystem::path& directory) {
   if (storage::is_remote(directory)) return storage::folder_beside(directory);
   const std::filesystem::path real = std::filesystem::weakly_canonical(std::filesystem::absolute(directory));
@@ -63,7 +65,7 @@ SpilledPreparation::SpilledPreparation(const std::filesystem::path& directory, c
                                        ThreadPool& pool)
     : state_(std::make_unique<State>(State{
           directory, {folder_around(directory), options, pool}, {}, {}, {}, options.returns_labels, options.job})) {
-  (void)remove_abandoned(directory);  // its room may be needed
+  (void)remove_abandoned(directory);  // Its disk space may be needed.
 }
 
 SpilledPreparation::~SpilledPreparation() = default;
@@ -115,7 +117,8 @@ std::optional<PreparedFacts> SpilledPreparation::write(const DatasetOptions& opt
   CONCERTO_CHECK(!split || (!test && !state_->make_test), "one test part");
   const data::Team& team = state_->space.team();
   if (!test && state_->make_test) {
-    // Its callback needs id maps: a row, a word, an offset and a rank for each id, and the text of the labels.
+    // The `make_test` callback needs id maps in memory. They take a row, a 64-bit word, an offset and a rank for each
+    // id, plus the text of the labels.
     const std::uint64_t text = team.sum(training->user_labels.text_bytes()) + training->item_labels.text_bytes();
     state_->space.plan(training->tables + spill::IdTables{0, 24 * training->tables.ids * team.size() + text},
                        team.sum(training->entries.size));

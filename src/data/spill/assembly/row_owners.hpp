@@ -1,4 +1,4 @@
-// The rows of one side that each member sorts and writes. They are consecutive whole chunks.
+// Assigns the user or item rows to the workers that sort and write them. Each worker gets consecutive whole chunks.
 #pragma once
 
 #include <vector>
@@ -10,19 +10,21 @@ namespace concerto::spill {
 
 class RowOwners {
  public:
-  /// Gives the members about equal sums of `work_of`, which is called with the first row of each chunk.
+  /// Divides the chunks so that the workers get about equal sums of `work_of`, which is called with the first row of
+  /// each chunk.
   RowOwners(Side side, RowIndex rows, const CountOf& work_of, const Workspace& space);
 
   [[nodiscard]] RowRange own() const noexcept { return own_; }
   [[nodiscard]] prepared::WrittenRows written() const noexcept { return {own_.size(), rows_of_chunk_}; }
-  /// All members call this together. It replaces their entries, which are in rows, with those of their own rows.
+  /// Redistributes `entries`, which must hold rows rather than ids, so that each worker has the interactions of its own
+  /// rows. All workers must call this together.
   void send(EntryFile& entries) const;
 
  private:
   Side side_;
   const Workspace* space_;
   RowIndex rows_of_chunk_;
-  std::vector<std::uint32_t> owners_;  ///< by chunk
+  std::vector<std::uint32_t> owners_;  ///< The owner of each chunk.
   RowRange own_;
 };
 

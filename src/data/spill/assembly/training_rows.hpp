@@ -1,4 +1,4 @@
-// Replaces the ids of the training entries with their rows.
+// Replaces the ids in the training interactions with their rows.
 #pragma once
 
 #include "concerto/data/pair_sample.hpp"
@@ -7,8 +7,9 @@
 
 namespace concerto::spill {
 
-/// All members call this together. This is the last time that a member has both the entries and their ids, so it also
-/// returns what sample_pairs would for the entries of all members.
+/// Replaces the ids in `entries` with rows. This is the last step at which a worker has both the interactions and their
+/// ids, so it also returns the equivalent of `sample_pairs` for the interactions of all workers. All workers must call
+/// this together.
 [[nodiscard]] PairSample put_into_rows(EntryFile& entries, const FileRows& rows, const Workspace& space);
 
 }  // namespace concerto::spill

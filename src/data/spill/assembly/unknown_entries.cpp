@@ -11,7 +11,7 @@
 namespace concerto::spill {
 namespace {
 
-/// Gives the column just the labels that it uses.
+/// Loads only the labels that `column` uses, and renumbers its values to match.
 void attach_labels(IdColumn& column, const LabelFile& labels, ThreadPool& pool) {
   if (!column.is_label || column.values.empty()) return;
   const IdRanks used = IdRanks::of(column.values, pool);

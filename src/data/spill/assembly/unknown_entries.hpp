@@ -1,4 +1,4 @@
-// Held-out and dropped entries whose user or item has no row in the training data.
+// Handles held-out and dropped interactions whose user or item has no row in the training data.
 #pragma once
 
 #include <cstdint>
@@ -9,28 +9,31 @@
 
 namespace concerto::spill {
 
-/// A file, and the training rows of its ids.
+/// A file and the mappings from its ids to training rows.
 struct FileRows {
   const SpilledRatings* file;
   const RowLookup* users;
   const RowLookup* items;
 };
 
-/// Appends the entries that have rows to `known`, in those rows. The others go to `unknown`, with their times.
-/// With `skips_shown`, entries with the mark of EventWeights::is_shown are left out.
+/// Appends the interactions whose user and item both have rows to `known`, with rows in place of ids. Appends the
+/// others to `unknown`, with their ids and times. With `skips_shown`, skips the interactions for which
+/// `EventWeights::is_shown` is true.
 void divide_by_rows(const EntryFile& entries, const FileRows& rows, EntryFile& known, EntryFile& unknown,
                     const Workspace& space, bool skips_shown = false);
 
-/// Merges duplicates and writes the rest, a bucket of users at a time. Returns how many entries the team has left.
-/// All members get the same `visits`.
+/// Merges the duplicates in `entries` and writes the result to `files`, one bucket of users at a time. Returns the
+/// number of remaining interactions across all workers. All workers get the same `visits`.
 EntryIndex merge_unknown_entries(const EntryFile& entries, const FileRows& rows, const DatasetOptions& options,
                                  prepared::PartWriter& files, std::vector<VisitEntry>& visits, const Workspace& space);
 
-/// Returns the distinct pairs of the whole team with their ids, on the members that want them.
+/// Returns the distinct user-item pairs of all workers with their ids. The result is empty on a worker that passes
+/// false for `wants_them`.
 [[nodiscard]] RawRatings collect_pairs(const EntryFile& entries, const SpilledRatings& file, bool wants_them,
                                        const Workspace& space);
 
-/// See BuildCounts::filtered_items.
+/// Returns the value of `BuildCounts::filtered_items`, the sorted ids of the dropped items that have no training
+/// interactions.
 [[nodiscard]] std::vector<std::string> filtered_items(const EntryFile& dropped, const SpilledRatings& file,
                                                       const SpilledIds& items, const Workspace& space);
 

@@ -1,4 +1,5 @@
-// The added lines go to the owners of their users in the first file, who append them to their own.
+// See appending.hpp. Each added interaction is sent to the worker that owns its user in the first file, which appends
+// it to its own.
 #include "data/spill/sources/appending.hpp"
 
 #include <algorithm>
@@ -11,7 +12,7 @@
 namespace concerto::spill {
 namespace {
 
-/// Makes the users labels if they are numbers, and sends the lines to their owners.
+/// Converts integer user ids to strings if necessary, and sends the interactions to the owners of their users.
 void send_as_labels(SpilledRatings& file, const IdBorders* borders, const Workspace& space) {
   IdColumn& users = file.about.users;
   const LabelBlock labels = users.is_label ? file.user_labels.read(0, file.user_labels.size()) : LabelBlock();
@@ -47,7 +48,7 @@ void make_item_labels(SpilledRatings& file, const Workspace& space) {
   items = {{}, true, {}, std::nullopt};
 }
 
-/// Returns the labels that this member has in either file, and numbers the entries of both by them.
+/// Returns the union of this worker's labels in both files, and renumbers the interactions of both files to index it.
 LabelFile number_alike(Side side, SpilledRatings& file, SpilledRatings& more, const Workspace& space) {
   LabelSorter sorter(space);
   for (const SpilledRatings* one : {&file, &more})

@@ -1,12 +1,12 @@
-// Two spilled files as one.
+// Concatenates two sets of interactions on disk.
 #pragma once
 
 #include "data/spill/spilled_ratings.hpp"
 
 namespace concerto::spill {
 
-/// Does what concerto::append does, except that a split may hold out the added lines. All members call this together.
-/// It does not matter which of them has a user of `more`.
+/// Appends `more` to `file` like `concerto::append`, except that a split may hold out the added interactions. The
+/// interactions of `more` may be on any worker. All workers must call this together.
 void append_spilled(SpilledRatings& file, SpilledRatings more, Workspace& space);
 
 }  // namespace concerto::spill

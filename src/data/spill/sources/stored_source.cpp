@@ -1,4 +1,5 @@
-// The places of labels ascend as the labels do, so the lines are sent to their owners by these numbers.
+// See stored_source.hpp. Label positions have the same order as the labels, so interactions are assigned to owners by
+// position.
 #include "data/spill/sources/stored_source.hpp"
 
 #include <array>
@@ -36,7 +37,7 @@ SpilledRatings read_spilled(const StoredSource& source, const SpilledRatings* ot
   copy_labels(Side::kUsers, own, file.user_labels);
   change_column(
       file.entries.users, 0, file.entries.size, [own](std::uint32_t id) { return id - own.begin; }, space);
-  // A member without users begins where the next one does.
+  // A worker without users gets the same border as the next worker.
   const std::string first = file.user_labels.size() > 0 ? file.id_text(Side::kUsers, 0) : "";
   std::vector<std::string> firsts = team.gather(first);
   for (std::size_t member = firsts.size() - 1; member > 0; --member) {

@@ -1,4 +1,5 @@
-// Lines that need no parsing, because a prepared directory has them. Each member reads only its share.
+// A source of interactions that need no parsing because they come from a prepared directory. Each worker reads only its
+// share.
 #pragma once
 
 #include <functional>
@@ -11,14 +12,16 @@ namespace concerto::spill {
 struct StoredSource {
   using VisitBatch = std::function<void(RawRatings)>;
 
-  RawRatings about;  ///< It has no entries and no labels.
-  /// Passes the entries of the share in order, a batch at a time. Labels are given by their places in ascending order.
+  RawRatings about;  ///< Everything except the interactions and the labels.
+  /// Calls its argument for each batch of this worker's share, in order. A string id is represented by its position
+  /// among the sorted labels.
   std::function<void(const VisitBatch&)> for_each_batch;
-  /// Passes the labels at these places in order. The range may go beyond the last label.
+  /// Calls its last argument for each label in a range of positions, in order. The range may extend beyond the last
+  /// label.
   std::function<void(Side, RowRange, const std::function<void(std::string_view)>&)> for_each_label;
 };
 
-/// Does what read_spilled does for text.
+/// Copies the interactions of `source` to temporary files, like the overload of `read_spilled` that parses a file.
 [[nodiscard]] SpilledRatings read_spilled(const StoredSource& source, const SpilledRatings* other, Workspace& space);
 
 }  // namespace concerto::spill
