@@ -1,4 +1,4 @@
-// A thread loads the next batch while the caller works on the current one.
+// See read_ahead.hpp. A background thread loads the next batch while the caller works on the current one.
 #include "data/streaming/read_ahead.hpp"
 
 #include <algorithm>
@@ -24,7 +24,7 @@ void ReadAhead::advance(const CompressedRows& matrix, RowRange now, const Compre
   std::ranges::for_each(in_use_, drop_file_pages);
   in_use_ = bytes_of_rows(matrix, now);
   if (loaded_.valid()) loaded_.get();
-  if (in_use_[0].data() != loading_[0].data()) {  // Another pass came between.
+  if (in_use_[0].data() != loading_[0].data()) {  // The wrong rows were prefetched.
     std::ranges::for_each(loading_, drop_file_pages);
     std::ranges::for_each(in_use_, load_file_pages);
   }

@@ -1,4 +1,4 @@
-// Passing over interactions that are mapped from files and do not fit into memory.
+// Streams over interactions that are in memory-mapped files and do not fit in memory.
 #pragma once
 
 #include <array>
@@ -11,17 +11,19 @@
 
 namespace concerto {
 
-/// Visits consecutive batches of whole chunks of a matrix in mapped files. The next batch is read from the disk during
-/// a visit, and a batch is dropped from resident memory after it. Batches have 2 to 32 MiB.
+/// Calls `visit` for consecutive batches of rows of a memory-mapped matrix. A batch consists of whole chunks and has
+/// about 2 to 32 MiB. The next batch is read from disk during each call, and a batch is evicted from resident memory
+/// afterwards.
 void stream_rows(const CompressedRows& matrix, const std::function<void(RowRange)>& visit);
 
-/// Removes a matrix in mapped files from resident memory.
+/// Evicts a memory-mapped matrix from resident memory.
 void drop_pages(const CompressedRows& matrix) noexcept;
 
-/// Reads the entries of a matrix in mapped files from the disk, one range of rows ahead of their use.
+/// Prefetches the interactions of a memory-mapped matrix from disk, one range of rows ahead of their use.
 class ReadAhead {
  public:
-  /// Says that `now` is about to be used, and `next` after it. Drops the rows that were in use before.
+  /// Loads the rows `now` of `matrix`, and starts prefetching the rows `next` of `next_matrix`. Evicts the rows that
+  /// were in use before.
   void advance(const CompressedRows& matrix, RowRange now, const CompressedRows& next_matrix, RowRange next);
 
  private:
@@ -31,7 +33,7 @@ class ReadAhead {
   std::future<void> loaded_;
 };
 
-/// The number of batches in which the entries of a matrix are streamed.
+/// Returns the number of batches in which a matrix is streamed.
 [[nodiscard]] std::size_t streamed_batches(const CompressedRows& matrix) noexcept;
 
 }  // namespace concerto

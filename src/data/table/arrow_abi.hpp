@@ -40,7 +40,7 @@ struct Stream {
   void* owner;
 };
 
-/// Empty structures of Arrow's C interface, which are released with their last owner.
+/// Allocates `count` empty Arrow C structures. Their `release` callbacks are called when the last owner is destroyed.
 template <class T>
 std::shared_ptr<T> releasing(std::size_t count = 1) {
   const auto release = [](std::vector<T>* all) {

@@ -43,7 +43,7 @@ void append_texts(const arrow::Array& array, std::string_view format, std::vecto
 }
 
 std::string date_text(std::int64_t microseconds) {
-  constexpr std::int64_t kFarthest = 200'000'000'000'000'000;  // about the year 8300, which is rejected as a time too
+  constexpr std::int64_t kFarthest = 200'000'000'000'000'000;  // About the year 8300, which is also rejected as a time.
   const std::chrono::sys_time<std::chrono::microseconds> time{
       std::chrono::microseconds(std::clamp(microseconds, -kFarthest, kFarthest))};
   const auto day = std::chrono::floor<std::chrono::days>(time);

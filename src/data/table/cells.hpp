@@ -1,4 +1,4 @@
-// Typed columns of a batch of rows. Every table that is not text reaches the engine in this form.
+// The typed columns of a batch of rows. All tables other than text files reach the engine in this form.
 #pragma once
 
 #include <cmath>
@@ -21,57 +21,64 @@ class Cells {
  public:
   enum class Type : std::uint8_t {
     kInteger,
-    kBoolean,       ///< Like the next two, it is stored as a 64-bit integer.
-    kMicroseconds,  ///< A time since 1970.
-    kDay,           ///< The same for a date without a time of day.
+    kBoolean,       ///< Stored as a 64-bit integer, as are the next two types.
+    kMicroseconds,  ///< A time in microseconds since 1970.
+    kDay,           ///< A date without a time of day, in microseconds since 1970.
     kFloat,
     kDouble,
     kText,
     kNested,  ///< The JSON text of a map or of a list of lists.
-    kList,    ///< A run of `elements()`.
+    kList,    ///< A range of `elements()`.
   };
   using Memory = std::shared_ptr<const void>;
 
-  /// From here on, not every integer is a double.
+  /// The magnitude from which a double can no longer represent every integer.
   static constexpr double kFirstInexact = 0x1p53;
 
-  /// A column that was not read, whose cells are all empty.
+  /// Creates a column that was not read, whose cells are all empty.
   Cells() = default;
-  /// A null is an empty text. `memory` keeps the characters alive.
+  /// Creates a text column, in which a null is an empty string. `memory` keeps the characters alive.
   Cells(std::vector<std::string_view> texts, Memory memory);
 
-  /// Copies numbers. `validity` is empty, or has a bit for each number that is set unless it is null.
+  /// Creates a column from a copy of `numbers`. `validity` is a bitmap whose bits are clear for nulls, or is empty if
+  /// there are no nulls.
   [[nodiscard]] static Cells copy_of(Type type, std::span<const std::byte> numbers,
                                      std::span<const std::byte> validity);
-  /// A list lies between its offset and the next one. See `copy_of` for `validity`.
+  /// Creates a column of lists. List k consists of the elements from `offsets[k]` to `offsets[k + 1]`. See `copy_of`
+  /// for `validity`.
   [[nodiscard]] static Cells of_lists(Cells elements, std::span<const std::int64_t> offsets,
                                       std::span<const std::byte> validity);
-  /// Takes an array of one of the types that the Arrow module produces.
+  /// Wraps an Arrow array without copying its data. It must have one of the types that Concerto's Arrow module
+  /// produces.
   [[nodiscard]] static Cells of_arrow(const arrow::Array& array, const arrow::Schema& schema, const Memory& memory);
-  /// Reads a whole stream of strings in any of Arrow's layouts. Returns nothing if it has another type or fails.
+  /// Reads a whole stream of strings in any of Arrow's string layouts. Returns nullopt if the stream has another type
+  /// or fails.
   [[nodiscard]] static std::optional<Cells> of_strings(arrow::Stream& stream);
 
-  /// Gives the same memory another meaning, such as kDay for kMicroseconds or kNested for kText. For lists, it
-  /// applies to the elements.
+  /// Returns the same data reinterpreted as `type`, such as `kDay` instead of `kMicroseconds`, or `kNested` instead of
+  /// `kText`. For lists, it reinterprets the elements.
   [[nodiscard]] Cells as(Type type, bool holds_numbers) const;
-  /// The cells from the row `first` on.
+  /// Returns a view of the cells from row `first` on.
   [[nodiscard]] Cells from(std::size_t first) const;
-  /// The cells at `rows`, which are below `count`, as for the codes of categories. A negative row gives a null. Texts
-  /// become the dictionary of the result. Lists cannot be selected.
+  /// Returns the cells at the positions `rows`, which must be less than `count`. A negative position gives a null, as
+  /// with the codes of a categorical column. The result for a text column is dictionary-encoded. List columns are not
+  /// supported.
   [[nodiscard]] Cells select(std::vector<std::int32_t> rows, std::size_t count) const;
 
   [[nodiscard]] Type type() const noexcept { return type_; }
   [[nodiscard]] bool is_text() const noexcept { return type_ == Type::kText || type_ == Type::kNested; }
   [[nodiscard]] bool is_list() const noexcept { return type_ == Type::kList; }
   [[nodiscard]] bool is_real() const noexcept { return type_ == Type::kFloat || type_ == Type::kDouble; }
-  /// Whether the source has numbers here. Integers beyond 64 bits arrive as text.
+  /// Returns whether the source column is numeric. This can be true for text, because integers beyond 64 bits arrive as
+  /// text.
   [[nodiscard]] bool holds_numbers() const noexcept { return holds_numbers_; }
 
-  /// Only numbers and lists can be null.
+  /// Returns whether a cell is null. Only numbers and lists can be null.
   [[nodiscard]] bool is_null(std::size_t row) const noexcept {
     return validity_ != nullptr && (validity_[(first_ + row) / 8] >> ((first_ + row) % 8) & 1U) == 0;
   }
-  /// T must be the type in which the column is stored. Texts must not have a dictionary.
+  /// Returns the stored value of a cell. `T` must be the storage type of the column, which must not be
+  /// dictionary-encoded.
   template <class T>
   [[nodiscard]] const T& at(std::size_t row) const noexcept {
     return static_cast<const T*>(values_)[first_ + row];
@@ -79,7 +86,7 @@ class Cells {
   [[nodiscard]] double real(std::size_t row) const noexcept {
     return type_ == Type::kFloat ? at<float>(row) : at<double>(row);
   }
-  /// Reads an integer, or a floating-point number that stands for exactly one.
+  /// Reads an integer, or a floating-point number that represents one exactly. Returns false for any other cell.
   [[nodiscard, gnu::always_inline]] bool read_integer(std::size_t row, std::int64_t& number) const noexcept {
     if (is_null(row)) return false;
     if (type_ == Type::kInteger) {
@@ -94,18 +101,19 @@ class Cells {
     if (codes_ != nullptr) return code(row) < 0 ? std::string_view() : dictionary()[code(row)];
     return values_ == nullptr ? std::string_view() : at<std::string_view>(row);
   }
-  /// The texts that `code` refers to. It is empty if the column has its texts by row. Batches may share a dictionary.
+  /// Returns the strings that `code` refers to, or an empty span if the column is not dictionary-encoded. Batches may
+  /// share a dictionary.
   [[nodiscard]] std::span<const std::string_view> dictionary() const noexcept {
     return {static_cast<const std::string_view*>(values_), dictionary_size_};
   }
-  /// It is negative for a null.
+  /// Returns a cell's index in `dictionary()`, which is negative for a null.
   [[nodiscard]] std::int32_t code(std::size_t row) const noexcept { return codes_[first_ + row]; }
-  /// The elements of all lists, one list after the other.
+  /// Returns the concatenated elements of all lists.
   [[nodiscard]] const Cells& elements() const noexcept { return *elements_; }
-  /// The position of a list in `elements()`. It ends where the next row begins.
+  /// Returns the position of a row's list in `elements()`. The list ends where that of the next row begins.
   [[nodiscard]] std::size_t offset(std::size_t row) const noexcept { return at<std::int64_t>(row); }
   [[nodiscard]] std::size_t length(std::size_t row) const noexcept { return offset(row + 1) - offset(row); }
-  /// The cell as a CSV file would have it, without blanks around it. A null and NaN are empty.
+  /// Formats a cell as it would appear in a CSV file, without surrounding blanks. Nulls and NaN give an empty string.
   [[nodiscard]] std::string written(std::size_t row) const;
 
  private:

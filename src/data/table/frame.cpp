@@ -1,6 +1,6 @@
-// A stored frame has the number of rows, and then each column with its name and type. Texts follow with their lengths.
-// Numbers follow as a bitmap of the cells that are not null, and an array. Lists have the bitmap, their lengths, and
-// then their elements like another column.
+// See frame.hpp. A stored frame consists of the number of rows, followed by each column's name, type and cells. Strings
+// are stored with their lengths. Numbers are stored as a bitmap of the non-null cells and an array. Lists are stored as
+// that bitmap, their lengths, and then their elements in the format of a column.
 #include "data/table/frame.hpp"
 
 #include <algorithm>
@@ -42,7 +42,8 @@ void append_cells(std::vector<std::byte>& bytes, const Cells& cells, std::size_t
   append_cells(bytes, cells.elements().from(cells.offset(0)), cells.offset(rows) - cells.offset(0));
 }
 
-/// The result must not be used if `in` has failed. `most` is the last type that is allowed.
+/// Reads one stored column. `most` is the last `Cells::Type` that is allowed. The result must not be used if `in` has
+/// failed.
 Cells read_cells(LittleEndianReader& in, std::uint64_t rows, Cells::Type most, const Cells::Memory& memory) {
   const auto type = in.number<Cells::Type>();
   const bool holds_numbers = in.number<std::uint8_t>() != 0;

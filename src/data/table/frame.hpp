@@ -1,4 +1,4 @@
-// A table in the memory of the calling program, which hands over the cells that the engine asks for.
+// A table that lives in the memory of the calling program, which supplies cells on request through a callback.
 #pragma once
 
 #include "data/table/table.hpp"
@@ -9,7 +9,7 @@ inline constexpr std::string_view kStoredFrameExtension = ".concerto-frame";
 
 class Frame final : public Table {
  public:
-  /// Returns some rows of a column. Several threads may call it at once.
+  /// A function that returns `count` cells of a column, starting at row `first`. Several threads may call it at once.
   using ReadCells = std::function<Cells(std::size_t column, std::size_t first, std::size_t count)>;
 
   Frame(std::string table_name, const std::vector<std::string>& names, std::size_t length, ReadCells read,
@@ -17,9 +17,9 @@ class Frame final : public Table {
 
   [[nodiscard]] std::unique_ptr<TableRows> rows(TablePass pass) const override;
 
-  /// Writes a temporary file for worker processes, which only the same version can read.
+  /// Writes the frame to a temporary file for worker processes. Only the same version of Concerto can read the file.
   void store(const std::filesystem::path& path) const;
-  /// Throws Error{kCorrupt} if the file is damaged.
+  /// Loads a file that `store` has written. Throws Error{kCorrupt} if the file is damaged.
   [[nodiscard]] static Frame load(const std::filesystem::path& path);
 
  private:

@@ -16,11 +16,12 @@ struct PandasIndex {
     std::int64_t start = 0;
     std::int64_t step = 1;
   };
-  std::vector<std::string> columns;  ///< The levels that are stored as columns.
-  std::optional<Range> range;        ///< Evenly spaced integers are stored only in the metadata.
+  std::vector<std::string> columns;  ///< The names of the index levels that are stored as columns.
+  std::optional<Range> range;        ///< An index of evenly spaced integers, which is stored only in the metadata.
 };
 
-/// Ignores metadata that does not fit the file, as when another program has removed rows.
+/// Reads the index from the metadata of `file`. Ignores metadata that does not match the file, as happens if another
+/// program has removed rows.
 [[nodiscard]] PandasIndex read_pandas_index(const storage::ParquetReader& file);
 
 }  // namespace concerto::data

@@ -1,4 +1,4 @@
-// Matches a file's columns to the table's, and shares their decoding among threads.
+// Matches the columns of a file to those of the table, and distributes their decoding among threads.
 #include "data/table/parquet_part.hpp"
 
 #include <algorithm>
@@ -12,7 +12,7 @@
 namespace concerto::data {
 namespace {
 
-/// Restores what the module's few types do not tell.
+/// Restores the information about the stored type that is lost because the Arrow module returns only a few types.
 Cells with_stored_type(const Cells& cells, const TableColumn& column) {
   const std::string& stored = column.stored_type;
   const Cells::Type type = (cells.is_list() ? cells.elements() : cells).type();
@@ -35,7 +35,7 @@ ParquetPart::ParquetPart(const std::vector<TableColumn>& columns, const PartFile
     : reader_(open_parquet(file, types)),
       all_rows_(reader_->rows()),
       batch_rows_(pass.batch_rows),
-      sections_ahead_(storage::is_remote(file.path) ? 0 : pass.groups_ahead),  // Requests are made one at a time.
+      sections_ahead_(storage::is_remote(file.path) ? 0 : pass.groups_ahead),  // Remote reads are sequential.
       constants_(columns.size()) {
   const std::vector<storage::ParquetColumn>& present = reader_->columns();
   for (const std::size_t column : pass.columns) {
@@ -160,7 +160,7 @@ void ParquetPart::decode_next(Column& column, std::unique_lock<std::mutex>& lock
     column.decoded.emplace(column.next_row, with_stored_type(cells, *column.stored));
     column.next_row += rows;
     if (column.next_row == column.end_row) column.stream.reset();
-  } catch (...) {  // The thread that needs this batch reports the failure, so errors keep the order of the rows.
+  } catch (...) {  // The thread that needs this batch rethrows the failure, so errors are reported in row order.
     if (!lock.owns_lock()) lock.lock();
     column.failure = std::current_exception();
   }

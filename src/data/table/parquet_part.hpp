@@ -1,4 +1,4 @@
-// One file of a Parquet table, whose columns and row groups several threads decode at the same time.
+// Reads one file of a Parquet table, with several threads decoding its columns and row groups in parallel.
 #pragma once
 
 #include <condition_variable>
@@ -20,17 +20,18 @@ namespace concerto::data {
 
 [[nodiscard]] std::unique_ptr<storage::ParquetReader> open_parquet(const PartFile& file, storage::ParquetTypes types);
 
-/// The file is cut into sections of whole row groups. A column of a section is decoded in the order of its rows, by one
-/// thread at a time. A thread that would have to wait for that decodes a batch of another column or section.
+/// Divides a file into sections of whole row groups. Each column of a section is decoded in row order, by one thread at
+/// a time. A thread that would have to wait for a column decodes a batch of another column or section instead.
 class ParquetPart : public std::enable_shared_from_this<ParquetPart> {
  public:
-  /// Finds the columns of the pass by name, and throws Error{kBadInput} if one is missing. Each section that is decoded
-  /// ahead can hold about a million rows. Only the row groups that begin in `range` are read, as if all rows had the
-  /// same size.
+  /// Opens `file` and finds the columns of `pass` by name. Throws Error{kBadInput} if one is missing. Only the row
+  /// groups that begin in the byte range `range` are read, where positions are estimated as if all rows had the same
+  /// size. Each section that is decoded ahead can buffer about a million rows.
   ParquetPart(const std::vector<TableColumn>& columns, const PartFile& file, const TablePass& pass,
               storage::ParquetTypes types, ByteRange range);
 
-  /// Returns what loads the next batch, or nothing at the end. One thread may call this at a time.
+  /// Reserves the next batch and returns a function that loads it, or an empty function at the end. Only one thread may
+  /// call this at a time.
   [[nodiscard]] BatchLoader reserve();
   [[nodiscard]] std::uint64_t reserved_rows() const noexcept { return reserved_rows_; }
   [[nodiscard]] std::uint64_t rows_before() const noexcept { return rows_before_; }
@@ -38,12 +39,12 @@ class ParquetPart : public std::enable_shared_from_this<ParquetPart> {
 
  private:
   struct Column {
-    std::shared_ptr<arrow::Stream> stream;  // It is released after its last batch.
+    std::shared_ptr<arrow::Stream> stream;  // Released after its last batch.
     std::shared_ptr<arrow::Schema> schema;
     const TableColumn* stored = nullptr;
     std::uint64_t next_row = 0;
     std::uint64_t end_row = 0;
-    std::map<std::uint64_t, Cells> decoded;  // by first row
+    std::map<std::uint64_t, Cells> decoded;  // The decoded batches, keyed by first row.
     std::exception_ptr failure;
     bool is_busy = false;
   };
@@ -58,7 +59,7 @@ class ParquetPart : public std::enable_shared_from_this<ParquetPart> {
   void open(Section& section);
   [[nodiscard]] RowBatch load(std::size_t section, std::uint64_t first_row, std::size_t rows);
   [[nodiscard]] Column* idle_column(std::size_t first_section);
-  /// Releases the lock while it decodes.
+  /// Decodes the next batch of `column`. Releases `lock` while decoding.
   void decode_next(Column& column, std::unique_lock<std::mutex>& lock);
 
   std::unique_ptr<storage::ParquetReader> reader_;
@@ -67,13 +68,13 @@ class ParquetPart : public std::enable_shared_from_this<ParquetPart> {
   std::size_t batch_rows_;
   unsigned sections_ahead_;
   std::vector<Cells> constants_;
-  std::vector<std::size_t> positions_;  // of the decoded columns in the file
-  std::vector<std::size_t> places_;     // of the same columns in the table
+  std::vector<std::size_t> positions_;  // The positions of the decoded columns in the file.
+  std::vector<std::size_t> places_;     // The positions of the same columns in the table.
   std::vector<Section> sections_;
   std::size_t current_ = 0;
   std::size_t opened_ = 0;
   std::uint64_t reserved_rows_ = 0;
-  std::mutex mutex_;  // guards the columns of all sections
+  std::mutex mutex_;  // Guards the columns of all sections.
   std::condition_variable decoded_;
 };
 

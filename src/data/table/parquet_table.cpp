@@ -1,4 +1,4 @@
-// Walks the parts of a Parquet table.
+// Iterates over the part files of a Parquet table.
 #include "data/table/parquet_table.hpp"
 
 #include <algorithm>
@@ -32,14 +32,14 @@ class ParquetRows final : public TableRows {
   const Table& table_;
   TablePass pass_;
   storage::ParquetTypes types_;
-  std::vector<ByteRange> ranges_;  // of the share, by part
+  std::vector<ByteRange> ranges_;  // For each part, the bytes that belong to this pass's share.
   std::shared_ptr<ParquetPart> part_;
-  std::uint64_t rows_ = 0;  // of the finished parts
+  std::uint64_t rows_ = 0;  // The number of rows in the finished parts.
   std::uint64_t all_bytes_ = 0;
   std::uint64_t finished_bytes_ = 0;
-  mutable std::mutex mutex_;                // guards the next two
-  std::vector<std::uint64_t> first_rows_;   // of the parts that were begun
-  std::vector<std::uint64_t> rows_before_;  // of the same parts, in earlier shares
+  mutable std::mutex mutex_;                // Guards the next two members.
+  std::vector<std::uint64_t> first_rows_;   // For each started part, its first row in this pass.
+  std::vector<std::uint64_t> rows_before_;  // For each started part, its rows that belong to earlier shares.
 };
 
 }  // namespace
@@ -51,9 +51,10 @@ bool are_parquet(const std::vector<PartFile>& files) {
   const auto has_mark = [&](std::uint64_t offset) {
     std::array<char, 4> mark{};
     const std::string_view text(mark.data(), file.read_at(offset, mark.data(), mark.size()));
-    return text == "PAR1" || text == "PARE";  // the second has an encrypted footer
+    return text == "PAR1" || text == "PARE";  // "PARE" marks an encrypted footer.
   };
-  // Text may begin with these letters too. A Parquet file that was cut off lacks the mark at its end.
+  // A text file may start with these letters too, so also require either binary bytes or the closing mark. The closing
+  // mark cannot be mandatory, because a truncated Parquet file lacks it.
   std::array<char, 64> head{};
   const std::string_view start(head.data(), file.read_at(0, head.data(), head.size()));
   const auto is_binary = [](unsigned char byte) { return byte < '\t' || (byte > '\r' && byte < ' '); };
@@ -91,7 +92,7 @@ std::uint64_t ParquetTable::estimate_rows() const {
     count += static_cast<double>(open_parquet(files[k], types_)->rows());
     opened_bytes += static_cast<double>(files[k].size);
   }
-  constexpr double kMostRows = 1e15;  // a damaged footer may claim any number
+  constexpr double kMostRows = 1e15;  // A damaged footer may claim any number.
   return static_cast<std::uint64_t>(std::min(count * (all_bytes / opened_bytes), kMostRows));
 }
 

@@ -5,20 +5,21 @@
 
 namespace concerto::data {
 
-/// Whether the first part that is not empty begins like a Parquet file. Needs no module.
+/// Returns whether the first non-empty file looks like a Parquet file. Does not need the Arrow module.
 [[nodiscard]] bool are_parquet(const std::vector<PartFile>& files);
 
-/// Throws the Error{kBadInput} for a part, in any format, that lacks a column.
+/// Throws Error{kBadInput} to report that a part file, of any format, lacks a column that other parts have.
 [[noreturn]] void reject_part_without(std::string_view column, const PartFile& part);
 
-/// It has the columns of the first part, and then the partition columns that this part lacks. Other parts may have
-/// them in another order, or with another type. Reading a column fails at the first part that has rows but lacks it.
+/// A table whose columns are those of its first part, followed by the partition columns that this part lacks. Other
+/// parts may have the columns in another order or with other types. Reading a column fails at the first part that has
+/// rows but lacks the column.
 class ParquetTable final : public Table {
  public:
   explicit ParquetTable(std::vector<PartFile> parts, storage::ParquetTypes types = storage::ParquetTypes::kFlat);
 
   [[nodiscard]] std::unique_ptr<TableRows> rows(TablePass pass) const override;
-  /// From the rows of some parts and the sizes of all.
+  /// Estimates the number of rows from the row counts of a few parts and the file sizes of all parts.
   [[nodiscard]] std::uint64_t estimate_rows() const;
 
  private:

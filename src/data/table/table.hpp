@@ -1,7 +1,8 @@
-// A table with named and typed columns: Parquet files, or a data frame of the calling program.
+// The interface to a table with named and typed columns, which is either Parquet files or a data frame of the calling
+// program.
 //
-// Every kind of table gives the same batches of cells, and the readers of interactions, catalogs and lists take only
-// those. A new kind of table therefore works for all of them, under the same rules as text.
+// Every kind of table produces the same batches of cells, and the readers of interactions, catalogs and lists use only
+// those. A new kind of table therefore works with all of these readers, under the same rules as text.
 #pragma once
 
 #include <filesystem>
@@ -23,14 +24,14 @@ namespace concerto::data {
 
 using TableColumn = storage::ParquetColumn;
 
-/// What one pass over a table reads.
+/// The options for one pass over a table.
 struct TablePass {
-  std::vector<std::size_t> columns;  ///< Positions in the table. The other columns of a batch stay empty.
+  std::vector<std::size_t> columns;  ///< The positions of the columns to read. The other columns of a batch stay empty.
   std::size_t batch_rows = 16384;
-  unsigned groups_ahead = 0;  ///< The number of Parquet row groups that may be decoded before their turn.
+  unsigned groups_ahead = 0;  ///< The number of Parquet row groups that may be decoded in advance.
   Share share{};
-  std::optional<std::size_t> optional_column{};  ///< A part may lack this column, which is then empty.
-  /// Is called with each column of each part that has rows.
+  std::optional<std::size_t> optional_column{};  ///< A column that a part may lack. Its cells are then empty.
+  /// If set, called for each column of each part that has rows.
   std::function<void(const TableColumn&)> check_column{};
 };
 
@@ -39,27 +40,29 @@ class TableRows {
  public:
   virtual ~TableRows() = default;
 
-  /// Returns nothing at the end. One thread may call this at a time. The result must be called once, on any thread.
+  /// Reserves the next batch and returns a function that loads it, or an empty function at the end. Only one thread may
+  /// call `reserve` at a time. The returned function must be called exactly once, on any thread.
   [[nodiscard]] virtual BatchLoader reserve() = 0;
   [[nodiscard]] virtual double progress() const = 0;
   [[nodiscard]] virtual std::uint64_t bytes() const { return 0; }
-  /// Names a row of the pass, counted from 0, for an error. It may be called while another thread reads.
+  /// Formats the location of a 0-based row of this pass for an error message. May be called while another thread reads.
   [[nodiscard]] virtual std::string place_of(std::uint64_t row) const = 0;
 };
 
-/// What a program says about a table that it lends to the engine.
+/// The column roles and options that the calling program supplies with its data frame.
 struct FrameRoles {
   ColumnNames columns;
-  bool has_given_values = false;               ///< See TableSample.
-  std::function<void()> before_batch = [] {};  ///< It may throw to interrupt the reading.
+  bool has_given_values = false;               ///< See `TableSample::has_given_values`.
+  std::function<void()> before_batch = [] {};  ///< Called before each batch. May throw to interrupt the reading.
 };
 
 struct TableSchema {
-  std::string name;  ///< What messages call the table.
+  std::string name;  ///< The name of the table in messages.
   std::vector<TableColumn> columns{};
-  std::vector<PartFile> files{};  ///< A table in memory has none.
+  std::vector<PartFile> files{};  ///< The part files. Empty for a table in memory.
   PandasIndex index{};
-  /// Set for a table from Python. Its ids keep their spelling, and any text is an id unless bad lines are skipped.
+  /// Set for a data frame from Python. Its ids keep their spelling, and any string is a valid id unless bad lines are
+  /// being skipped.
   std::optional<FrameRoles> frame{};
 };
 
@@ -71,14 +74,17 @@ class Table : public TableSchema {
   [[nodiscard]] virtual std::unique_ptr<TableRows> rows(TablePass pass) const = 0;
 
   [[nodiscard]] std::vector<std::size_t> all_columns() const;
-  /// Returns as many rows as are sampled of a text file, as text. Only the `wanted` columns are filled.
+  /// Returns up to `kSampleLines` rows from the start of the table, formatted as text. Only the `wanted` columns are
+  /// filled.
   [[nodiscard]] std::vector<std::vector<std::string>> first_rows(std::vector<std::size_t> wanted) const;
 };
 
-/// Returns null if the path names anything else, such as text.
+/// Opens the Parquet table or data frame at `path`. Returns null if the path refers to anything else, such as a text
+/// file.
 [[nodiscard]] std::unique_ptr<Table> open_table(const std::filesystem::path& path);
 
-/// Gives a table a path such as "<X>" for as long as this object lives, so that it can be passed like a file.
+/// Registers a table under a pseudo-path such as "<X>" for the lifetime of this object, so that it can be passed
+/// wherever a file is expected.
 class LentTable {
  public:
   using Open = std::function<std::unique_ptr<Table>()>;
@@ -89,7 +95,7 @@ class LentTable {
   LentTable& operator=(const LentTable&) = delete;
 
   [[nodiscard]] const std::string& path() const noexcept { return path_; }
-  /// Returns the name of the table that has this path, if there is one.
+  /// Returns the name of the table that is registered under `path`, or nullopt.
   [[nodiscard]] static std::optional<std::string> name_at(const std::filesystem::path& path);
 
  private:

@@ -1,4 +1,5 @@
-// Messages between the workers of one job, which run the same build: plain values, and strings and vectors of them.
+// Serializes messages between the workers of a job. A message holds trivially copyable values, and strings and vectors
+// of them. The encoding is not portable, which is safe because all workers run the same build.
 #pragma once
 
 #include <algorithm>
@@ -32,7 +33,7 @@ void put_into(Message& message, const T& value) {
   message.insert(message.end(), bytes.begin(), bytes.end());
 }
 
-/// Appends the values. A span is read back as a vector.
+/// Appends `values` to `message`. A span is read back as a vector.
 void pack(Message& message, const auto&... values) {
   (put_into(message, values), ...);
 }

@@ -1,5 +1,5 @@
-// Small records as bytes, for workers and for files. A record's fields are listed once, in a function that is called
-// with a RecordEncoder or a RecordDecoder.
+// Serializes small records, for sending to workers and for storing in files. The fields of a record are listed only
+// once, in a function that is called with either a `RecordEncoder` or a `RecordDecoder`.
 #pragma once
 
 #include <cstdint>
@@ -17,9 +17,9 @@ namespace concerto {
 
 class RecordEncoder {
  public:
-  /// Numbers, flags, texts and paths.
+  /// Encodes fields that are numbers, booleans, strings or paths.
   void operator()(const auto&... fields) { (put(fields), ...); }
-  /// `fields` lists those of one element.
+  /// Encodes a list. `fields(element)` must encode the fields of one element.
   template <class Element>
   void each(const std::vector<Element>& list, const auto& fields) {
     put(std::uint64_t{list.size()});
@@ -47,7 +47,8 @@ class RecordEncoder {
   std::string bytes_;
 };
 
-/// Takes memory only for elements that are there.
+/// Decodes the output of a `RecordEncoder`. It allocates memory only for the elements that are present in the input,
+/// regardless of the stored length.
 class RecordDecoder {
  public:
   explicit RecordDecoder(std::span<const std::byte> bytes) : in_(bytes) {}
@@ -62,9 +63,9 @@ class RecordDecoder {
   void each(std::optional<Element>& element, const auto& fields) {
     if (in_.number<std::uint8_t>() != 0) fields(element.emplace());
   }
-  /// Were there as many bytes as the fields have taken?
+  /// Returns whether the fields decoded so far have consumed exactly the whole input.
   [[nodiscard]] bool is_whole() const noexcept { return in_.ok() && in_.rest().empty(); }
-  /// Else Error{kCorrupt} naming `what`.
+  /// Throws Error{kCorrupt} with the location `what` unless `is_whole` is true.
   void require_whole(const std::string& what) const {
     if (!is_whole())
       throw Error(ErrorCode::kCorrupt, "the data is corrupt or was written by a different version of concerto", what);

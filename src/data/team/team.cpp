@@ -1,5 +1,6 @@
-// Every exchange begins with the sizes of its messages and a flag. A member that has failed sets the flag and sends its
-// error instead, whatever exchange the others have reached. A short message for all members travels with the sizes.
+// See team.hpp. Every exchange starts with an all-gather of the message sizes and a failure flag. A worker that has
+// failed sets the flag and sends its error instead of a message, regardless of which exchange the others have reached.
+// A short message that is the same for all workers is sent along with the sizes.
 #include "data/team/team.hpp"
 
 #include <exception>
@@ -12,7 +13,7 @@
 namespace concerto::data {
 namespace {
 
-/// It is no Error, so that only Team::together catches it.
+/// Signals that a worker has failed. It does not derive from `Error`, so that only `Team::together` catches it.
 class MemberFailure final : public std::exception {
  public:
   explicit MemberFailure(Error error) : error_(std::move(error)) {}
@@ -44,13 +45,14 @@ Error error_in(const Message& message) {
   return Error(code, text, where, cause).because(reason);
 }
 
-/// Returns the rows of all members, which are equally long. Messages cost more than their bytes, so in a large team
-/// each member passes what it has on to three others, in log4(size) rounds (Bruck et al. 1997).
+/// All-gathers one row from each worker. The rows must have the same length. Each message has a fixed cost, so in a
+/// large team each worker forwards what it has to only three others per round, for log4(size) rounds (Bruck et al.
+/// 1997).
 std::vector<std::size_t> rows_of_all(std::vector<std::size_t> rows, Share share, const Team::AllToAll& all_to_all) {
   const std::size_t width = rows.size();
   const std::size_t members = share.count;
   const std::size_t radix = members > 8 ? 4 : members;
-  rows.resize(members * width);  // Until the end, row k is that of the member k places after this one.
+  rows.resize(members * width);  // Until the final rotation, row k belongs to the worker k places after this one.
   for (std::size_t known = 1; known < members; known *= radix) {
     const auto words = [&](std::size_t from, std::size_t to) {
       const std::size_t distance = (from + members - to) % members;
@@ -79,7 +81,7 @@ std::vector<std::size_t> rows_of_all(std::vector<std::size_t> rows, Share share,
 
 void Team::together(const std::function<void()>& work) const {
   if (size() == 1) return work();
-  (void)exchange(std::vector<Message>(size()));  // An earlier failure belongs to the enclosing call.
+  (void)exchange(std::vector<Message>(size()));  // Lets the enclosing call handle any earlier failure.
   try {
     work();
     (void)exchange(std::vector<Message>(size()));
@@ -91,7 +93,7 @@ void Team::together(const std::function<void()>& work) const {
     } catch (const MemberFailure& first) {
       if (std::string(first.what()) != own.what()) throw Error(first.error());
     }
-    throw;  // This keeps the type of an error that all members have.
+    throw;  // Rethrowing preserves the type of the exception if this worker had the same error.
   }
 }
 
@@ -101,7 +103,7 @@ std::vector<Message> Team::exchange(std::vector<Message> messages) const {
 
 std::vector<Message> Team::exchange(std::vector<Message> messages, bool has_failed) const {
   constexpr std::size_t kShortWords = 8;
-  // A member's row has the sizes of its messages, two flags, and perhaps its message for all.
+  // A worker's row holds the sizes of its messages, the failure flag, the short-message flag and the short message.
   const std::size_t width = size() + 2 + kShortWords;
   std::vector<std::size_t> rows(width);
   const auto is_short = [&](std::size_t member) { return rows[member * width + size() + 1] != 0; };

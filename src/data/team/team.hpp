@@ -1,6 +1,7 @@
-// The workers that prepare one data set together. A single process is a team of one, so there is only one code path.
+// A `Team` is the group of workers (its members) that prepare one data set together. A single process is a team of one,
+// so there is only one code path.
 //
-// All members make the same calls in the same order, from one thread at a time.
+// All workers must make the same calls in the same order, from one thread at a time.
 #pragma once
 
 #include <algorithm>
@@ -15,7 +16,7 @@
 
 namespace concerto::data {
 
-/// One of several consecutive, nearly equal parts of something.
+/// Selects one of `count` consecutive, nearly equal parts of a range.
 struct Share {
   std::size_t index = 0;
   std::size_t count = 1;
@@ -28,7 +29,7 @@ struct Share {
 
 class Team {
  public:
-  /// A blocking Communicator::all_to_all, which throws if a worker is lost.
+  /// A blocking `Communicator::all_to_all`, which throws if a worker is lost.
   using AllToAll = std::function<void(std::span<const std::byte> given, std::span<std::byte> received,
                                       std::span<const std::size_t> sizes)>;
 
@@ -39,15 +40,15 @@ class Team {
   [[nodiscard]] std::size_t index() const noexcept { return share_.index; }
   [[nodiscard]] std::size_t size() const noexcept { return share_.count; }
 
-  /// Runs `work`. If it throws on some members, the others leave it at their next exchange, and all throw the error
-  /// of the first member that failed. Errors may be caught only outside of such a call, or by code that exchanges
-  /// nothing.
+  /// Runs `work` and propagates errors between the workers. If it throws on some workers, the others abort it at their
+  /// next exchange, and all throw the error of the first worker that failed. Errors may be caught only outside of such
+  /// a call, or by code that exchanges no messages.
   void together(const std::function<void()>& work) const;
 
-  /// Sends one message to each member, and returns the message from each.
+  /// Sends `messages[k]` to worker k, and returns the message received from each worker.
   [[nodiscard]] std::vector<Message> exchange(std::vector<Message> messages) const;
 
-  /// Returns the value, string or vector of each member.
+  /// Returns the `own` of every worker, in worker order. `T` may be a plain value, a string or a vector.
   template <class T>
   [[nodiscard]] std::vector<T> gather(const T& own) const {
     Message message;
@@ -57,7 +58,7 @@ class Team {
     for (std::size_t member = 0; member < size(); ++member) MessageReader(messages[member]).read(all[member]);
     return all;
   }
-  /// Returns the value of the first member that has one.
+  /// Returns the value of the first worker that has one.
   template <class T>
   [[nodiscard]] std::optional<T> first(const std::optional<T>& own) const {
     for (const std::optional<T>& value : gather(own)) {
@@ -66,7 +67,7 @@ class Team {
     return std::nullopt;
   }
   [[nodiscard]] std::uint64_t sum(std::uint64_t own) const;
-  /// Returns the sum over the members that come before this one.
+  /// Returns the sum of `own` over the workers that precede this one.
   [[nodiscard]] std::uint64_t sum_before(std::uint64_t own) const;
   [[nodiscard]] bool any(bool own) const { return sum(own ? 1 : 0) > 0; }
   template <class T>
@@ -78,7 +79,8 @@ class Team {
     return std::ranges::max(gather(own));
   }
 
-  /// Combines the arrays of all members element by element. The work of a member does not grow with their number.
+  /// Combines the arrays of all workers element by element, in place (an all-reduce). The work per worker does not grow
+  /// with the number of workers.
   template <class T, class Combine = std::plus<>>
   void reduce(std::span<T> values, Combine combine = {}) const {
     constexpr std::size_t kWindow = std::size_t{1} << 16U;

@@ -40,7 +40,7 @@ constexpr std::string_view kItemNouns =
     "course anime business restaurant cafe hotel venue poi listing beer wine artikel art mat produkt producto produit "
     "produto "
     "prodotto articulo \u5546\u54c1 \u4ea7\u54c1";
-// These count only if no column has one of the nouns above.
+// These weaker nouns get half the score, so that a column with one of the nouns above is preferred.
 constexpr std::string_view kOtherUserNouns = "session cookie anonymous profile email";
 constexpr std::string_view kOtherItemNouns =
     "artist album page url content post title variant material barcode app place";
@@ -52,7 +52,7 @@ constexpr auto kLabelWords = std::to_array<std::string_view>(
 
 using Words = std::vector<std::string>;
 
-/// Splits at punctuation, at digits, before capitals, and between ASCII and other scripts.
+/// Splits a name into lower-case words at punctuation, at digits, before capitals, and between ASCII and other scripts.
 Words words_of_name(std::string_view name) {
   if (has_type_suffix(name)) name = name.substr(0, name.find(':'));
   const auto kind_of = [](unsigned char letter) {
@@ -74,15 +74,17 @@ Words words_of_name(std::string_view name) {
   return words;
 }
 
-/// The name of a column of ids is a noun, with words such as "key" or "name" after it, and any others before it.
+/// Scores `name` as the name of an id column. Such a name has one of the nouns, optionally followed by words such as
+/// "key" or "name", and optionally preceded by any other words.
 int id_score(std::string_view name, std::string_view nouns, std::string_view other_nouns) {
   if (has_word_of(name, "is has per of new total sales seller host job parent previous prev next referrer image"))
     return 0;
-  if (is_word_of(name_key(name), "tracknumber trackno tracknum")) return 0;  // It is the position on an album.
+  if (is_word_of(name_key(name), "tracknumber trackno tracknum")) return 0;  // A position on an album, not an id.
   Words words = words_of_name(name);
-  std::erase(words, "s");  // as in "person's name"
+  std::erase(words, "s");  // As in "person's name".
   const auto is_noun = [&](std::string_view word) { return is_word_of(word, nouns) || is_word_of(word, other_nouns); };
-  // Removes an ending, also from one word such as "customerkey". Returns its position in the list, from 1.
+  // Removes one of `endings` from the name, even from a single word such as "customerkey". Returns the ending's 1-based
+  // position in the list, or 0.
   const auto take_ending = [&](std::span<const std::string_view> endings) {
     for (int place = 0; place < std::ssize(endings) && !words.empty(); ++place) {
       if (!words.back().ends_with(endings[place])) continue;
@@ -95,9 +97,10 @@ int id_score(std::string_view name, std::string_view nouns, std::string_view oth
     return 0;
   };
   for (const std::string_view ending : {"userid", "customerid", "itemid", "productid"}) {
-    if (words.size() == 1 && words[0].ends_with(ending)) words = {words[0], std::string(ending)};  // as in "shopitemid"
+    // Split a run-together name such as "shopitemid".
+    if (words.size() == 1 && words[0].ends_with(ending)) words = {words[0], std::string(ending)};
   }
-  bool is_key = words.size() == 2 && std::ranges::count(kIdWords, words.front()) > 0;  // as in "id_cliente"
+  bool is_key = words.size() == 2 && std::ranges::count(kIdWords, words.front()) > 0;  // As in "id_cliente".
   if (is_key) words.erase(words.begin());
   while (take_ending(kIdWords) > 0) is_key = true;
   const int label = is_key ? 0 : take_ending(kLabelWords);

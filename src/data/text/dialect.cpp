@@ -1,4 +1,4 @@
-// Judging delimiters by how evenly they divide lines.
+// Scores delimiters by how evenly they divide the lines into fields.
 #include "data/text/dialect.hpp"
 
 #include <algorithm>
@@ -14,7 +14,7 @@
 namespace concerto::data {
 namespace {
 
-// In the order in which they are preferred where they explain lines equally well.
+// The candidate separators, in order of preference if they fit equally well.
 constexpr std::array<std::pair<std::string_view, Delimiter>, 6> kSeparators = {{{"tab", Delimiter::kTab},
                                                                                 {"semicolon", Delimiter::kSemicolon},
                                                                                 {"comma", Delimiter::kComma},
@@ -22,7 +22,7 @@ constexpr std::array<std::pair<std::string_view, Delimiter>, 6> kSeparators = {{
                                                                                 {"pipe", Delimiter::kPipe},
                                                                                 {"space", Delimiter::kSpace}}};
 
-/// The size that nine of ten lines have; 0: there is none.
+/// Returns the number of fields that at least 90% of the lines from `first` on have, or 0 if there is no such number.
 std::size_t usual_size(const std::vector<Fields>& lines, std::size_t first) {
   std::map<std::size_t, std::size_t> seen;
   for (std::size_t line = first; line < lines.size(); ++line) ++seen[lines[line].size()];
@@ -31,8 +31,9 @@ std::size_t usual_size(const std::vector<Fields>& lines, std::size_t first) {
   return 10 * usual->second >= 9 * (lines.size() - first) ? usual->first : 0;
 }
 
-// 3: lines alike and both first fields numbers; 2: lines alike; else the share of lines that are divided at all. A few
-// damaged lines may differ. The first line may be a header, which does not name the column of row names.
+// Scores how well `lines` were split. Returns 2 if they have a consistent number of fields, 3 if their first two fields
+// are also integers, and otherwise the fraction of lines with more than one field. A few damaged lines may differ. The
+// first line may be a header, which may lack a name for the column of row names.
 double points_of(std::vector<Fields> lines) {
   lines.erase(lines.begin(), lines.begin() + static_cast<std::ptrdiff_t>(lines_above(lines)));
   const std::size_t first = lines.size() > 1 ? 1 : 0;
@@ -56,8 +57,9 @@ bool is_quoted(std::string_view line, std::string_view field) {
   return begin > 0 && end < line.size() && line[begin - 1] == '"' && line[end] == '"';
 }
 
-// Between tabs and spaces quotes may be text, as in the title "Heroes". They are not if all fields of the first line
-// have them, or all of a column.
+// Returns the quoted variant of a tab or space delimiter if `lines` use quoting. With these delimiters, quotes may be
+// literal text, as in the title "Heroes". They count as quoting only if they enclose all fields of the first line, or
+// all fields of a column.
 Delimiter with_quotes(const std::vector<std::string_view>& lines, Delimiter delimiter) {
   if (delimiter != Delimiter::kTab && delimiter != Delimiter::kSpace) return delimiter;
   const Delimiter quoted = delimiter == Delimiter::kTab ? Delimiter::kQuotedTab : Delimiter::kQuotedSpace;
@@ -92,7 +94,7 @@ std::vector<Fields> split_lines(const std::vector<std::string_view>& lines, Deli
   return all;
 }
 
-/// Do commas stand in numbers alone, as in "alice matrix 3,5"?
+/// Returns whether every comma is between two digits, as in "alice matrix 3,5".
 bool are_commas_decimal(const std::vector<std::string_view>& lines) {
   const auto is_digit = [](char character) { return character >= '0' && character <= '9'; };
   return std::all_of(lines.begin() + (lines.size() > 1 ? 1 : 0), lines.end(), [&](std::string_view line) {
@@ -112,8 +114,8 @@ Delimiter detect_delimiter(const std::vector<std::string_view>& lines) {
     const Delimiter delimiter = with_quotes(lines, separator);
     const std::vector<Fields> fields = split_lines(join_quoted(lines, delimiter), delimiter);
     const double points = points_of(fields);
-    // "4,5" may be a number between semicolons, "rock;pop" an id between commas, and "Jan 31, 2021" a date between
-    // bars.
+    // Break ties by the number of columns, because one separator may occur inside the fields of another. Examples are
+    // "4,5" between semicolons, "rock;pop" between commas, and "Jan 31, 2021" between pipes.
     const std::size_t columns = fields.back().size();
     const bool has_marks = best != Delimiter::kTab && best != Delimiter::kQuotedTab && separator != Delimiter::kSpace;
     const bool is_comma_first = separator == Delimiter::kComma && columns == best_columns && !are_commas_decimal(lines);

@@ -1,4 +1,4 @@
-// What separates the fields of a text file: as a setting says it, or as its first lines show.
+// Determines the field delimiter of a text file, either from a setting or from the file's first lines.
 #pragma once
 
 #include <string>
@@ -9,10 +9,11 @@
 
 namespace concerto::data {
 
-/// "tab", ";", "::" ..., quoted if `lines` are; Error{kBadInput} that lists what there is.
+/// Parses a separator setting such as "tab", ";" or "::". For tabs and spaces, returns the quoted variant if `lines`
+/// use quotes. Throws Error{kBadInput} with a list of the valid separators if `text` is unknown.
 [[nodiscard]] Delimiter parse_separator(const std::string& text, const std::vector<std::string_view>& lines);
 
-/// The delimiter that explains `lines` best; at least one, none of them blank.
+/// Returns the delimiter that fits `lines` best. There must be at least one line, and none may be blank.
 [[nodiscard]] Delimiter detect_delimiter(const std::vector<std::string_view>& lines);
 
 [[nodiscard]] std::vector<Fields> split_lines(const std::vector<std::string_view>& lines, Delimiter delimiter);

@@ -1,4 +1,4 @@
-// Kinds of files by the bytes they begin with, and the commands that make text of them.
+// The signatures of unsupported file formats, and the commands that convert them.
 #include "data/text/foreign.hpp"
 
 #include <algorithm>
@@ -21,7 +21,8 @@ using namespace std::string_view_literals;
 struct Kind {
   std::string_view begins;
   const char* what;
-  std::string_view command;  // what begins with "import" is a program in Python, of the file and the name of its result
+  // A shell command, or a Python program (if it starts with "import") that takes the input and output paths.
+  std::string_view command;
 };
 constexpr std::string_view kFromWorkbook =
     "import pandas, sys; pandas.read_excel(sys.argv[1], dtype=str).to_csv(sys.argv[2], index=False)";
@@ -68,7 +69,7 @@ constexpr std::string_view kFromCells =
     "python3 -c 'import anndata, scipy.sparse, sys; scipy.sparse.save_npz(sys.argv[2], "
     "scipy.sparse.csr_matrix(anndata.read_h5ad(sys.argv[1]).X))' FILE FILE.npz";
 
-/// `prefix` is in lower case.
+/// Returns whether `text` starts with `prefix`, ignoring case. `prefix` must be in lower case.
 bool begins_with(std::string_view text, std::string_view prefix) {
   if (text.size() < prefix.size()) return false;
   return std::equal(prefix.begin(), prefix.end(), text.begin(), [](char wanted, char found) {
@@ -86,20 +87,20 @@ bool is_tag_within(std::string_view text, std::string_view tag) {
   return false;
 }
 
-/// The name of the first table that an SQLite database makes, as its first page says.
+/// Returns the table name at the start of `definition`, which is the SQL text after "CREATE TABLE ".
 std::string name_of_table(std::string_view definition) {
   if (definition.starts_with("IF NOT EXISTS ")) definition.remove_prefix(14);
   if (definition.starts_with('"')) return std::string(definition.substr(1, definition.find('"', 1) - 1));
   return std::string(definition.substr(0, definition.find_first_of(" (\t\r\n")));
 }
 
-/// Does a definition `name (column type, ...)` name a user and an item?
+/// Returns whether a table definition `name (column type, ...)` has a user column and an item column.
 bool defines_entries(std::string_view definition) {
   const std::size_t open = std::min(definition.find('('), definition.size());
   std::string_view columns = definition.substr(open).substr(0, definition.substr(open).find(')'));
   Fields names;
   while (!columns.empty()) {
-    columns.remove_prefix(1);  // "(" or ","
+    columns.remove_prefix(1);  // Skip the "(" or ",".
     const std::string_view column = columns.substr(0, columns.find(','));
     columns.remove_prefix(column.size());
     const std::size_t begin = std::min(column.find_first_not_of(" \t\r\n\"`["), column.size());
@@ -108,7 +109,8 @@ bool defines_entries(std::string_view definition) {
   return names_ids(names);
 }
 
-/// The table that has users and items, else the first one that is found.
+/// Returns the name of the table in an SQLite file that has user and item columns. Falls back to the first table that
+/// is found, and then to "ratings".
 std::string table_of(std::string_view head) {
   constexpr std::string_view kCreate = "CREATE TABLE ";
   std::string first;
@@ -139,7 +141,8 @@ void refuse_html_and_xml(std::string_view text, const std::string& file) {
   refuse_with_command(file, "this is an XML file; convert it with", kFromXml);
 }
 
-/// Lines such as `1 3:0.5 7:1`, or `4 17:1 9001:1`, where the columns 17 and 9001 are a user and an item.
+/// Rejects LIBSVM lines such as `1 3:0.5 7:1`, and libFM lines such as `4 17:1 9001:1`, in which the columns 17 and
+/// 9001 are a user and an item.
 void refuse_index_values(std::string_view text, const std::string& file) {
   constexpr std::size_t kEnough = 20;
   std::size_t lines = 0;
@@ -147,7 +150,7 @@ void refuse_index_values(std::string_view text, const std::string& file) {
   Fields fields;
   while (lines < kEnough && !text.empty()) {
     const std::size_t end = text.find('\n');
-    if (end == std::string_view::npos && lines > 0) break;  // it may be cut off
+    if (end == std::string_view::npos && lines > 0) break;  // The last line may be truncated.
     split_fields(text.substr(0, end), Delimiter::kSpace, fields);
     text.remove_prefix(end == std::string_view::npos ? text.size() : end + 1);
     if (fields.empty()) continue;
@@ -171,7 +174,7 @@ void refuse_index_values(std::string_view text, const std::string& file) {
           : R"(awk '{for (n = 2; n <= NF; ++n) if (split($n, f, ":") && f[1] != "qid") print NR, f[1], f[2]}' FILE > FILE.txt)");
 }
 
-/// Dumps, and the ways of printing a result that cannot be read as a table.
+/// Rejects SQL dumps, and output of SQL clients in formats that cannot be read as a table.
 void refuse_database_output(std::string_view text, const std::string& file) {
   constexpr const char* kExport = "export the table as CSV or tab-separated text";
   const auto refuse = [&](const char* what) {
@@ -201,7 +204,8 @@ void refuse_database_output(std::string_view text, const std::string& file) {
   }
 }
 
-/// "ORCID,paper" is no ORC file.
+/// Returns whether `head` starts with plain ASCII text. This keeps a header such as "ORCID,paper" from being mistaken
+/// for an ORC file.
 bool is_like_text(std::string_view head) {
   constexpr std::size_t kEnough = 64;
   const std::string_view begin = head.substr(0, kEnough);
@@ -228,7 +232,7 @@ void refuse_with_command(const std::filesystem::path& file, const std::string& w
 }
 
 void refuse_other_archive(std::string_view head, const std::filesystem::path& file) {
-  // The header of the first member: 30 bytes, the length of its name in the bytes 26 and 27, the name.
+  // The first member's header has 30 bytes, with the length of the name in bytes 26 and 27. The name follows it.
   constexpr std::size_t kHeaderBytes = 30;
   if (!head.starts_with("PK\x03\x04") || head.size() < kHeaderBytes) return;
   const std::size_t length =
@@ -250,7 +254,7 @@ void refuse_binary(std::string_view head, const std::filesystem::path& file, boo
   for (const Kind& kind : kKinds) {
     if (!head.starts_with(kind.begins) || (kind.begins.size() <= 4 && is_like_text(head))) continue;
     if (file.extension() == ".h5ad") refuse_with_command(file, "this is an AnnData file; convert it with", kFromCells);
-    // Python reads all parts of a Parquet table at once.
+    // Suggest converting the whole folder, because pandas reads all parts of a Parquet table at once.
     refuse_with_command(is_part && kind.begins == "PAR1" ? file.parent_path() : file, kind.what, kind.command);
   }
   if (head.starts_with("PK\x03\x04")) {
@@ -293,7 +297,8 @@ void refuse_foreign(std::string_view sample, const std::string& file) {
   }
   refuse_database_output(text, file);
   std::string_view first = text;
-  while (first.starts_with('%')) first.remove_prefix(std::min(first.find('\n'), first.size() - 1) + 1);  // remarks
+  // Skip comment lines.
+  while (first.starts_with('%')) first.remove_prefix(std::min(first.find('\n'), first.size() - 1) + 1);
   first.remove_prefix(std::min(first.find_first_not_of(" \t\r\n"), first.size()));
   if (begins_with(first, "@relation")) {
     refuse_with_command(file, "this is an ARFF file; convert it with", "sed '1,/^@data/Id' FILE > FILE.csv");

@@ -1,5 +1,5 @@
-// Files that are no tables of text, though people have them under such names: told by their first bytes, and refused
-// with the command that converts them.
+// Recognizes input files that are not text tables by their first bytes, and rejects them with a command that converts
+// them.
 #pragma once
 
 #include <filesystem>
@@ -8,18 +8,21 @@
 
 namespace concerto::data {
 
-/// `head` is the beginning of the unpacked bytes of `file`. Error{kBadInput} for Parquet, archives, spreadsheets,
-/// arrays, databases and the like. `is_part`: of a folder that is one table.
+/// Throws Error{kBadInput} if `head`, the first decompressed bytes of `file`, indicates a binary format such as
+/// Parquet, an archive, a spreadsheet, an array or a database. `is_part` says that the file is one part of a table in a
+/// folder.
 void refuse_binary(std::string_view head, const std::filesystem::path& file, bool is_part = false);
 
-/// Error{kBadInput} where a zip archive holds something else than NumPy arrays. What is damaged passes.
+/// Throws Error{kBadInput} if `head` begins a zip archive whose first member is not a NumPy array. Does not throw for a
+/// damaged archive.
 void refuse_other_archive(std::string_view head, const std::filesystem::path& file);
 
-/// `sample` is the beginning of a text. Error{kBadInput} for web pages, XML, ARFF, `index:value` lines and the like,
-/// and for text with zero bytes in it.
+/// Throws Error{kBadInput} if `sample`, the beginning of a text, is in an unsupported format such as HTML, XML, ARFF or
+/// `index:value` lines, or if it contains a zero byte.
 void refuse_foreign(std::string_view sample, const std::string& file);
 
-/// Error{kBadInput}: what the file is, and a command for a shell, in which FILE stands for the path.
+/// Throws Error{kBadInput} with the description `what` and a shell command, in which FILE is replaced by the path. A
+/// `command` that starts with "import" is wrapped in a call of Python.
 [[noreturn]] void refuse_with_command(const std::filesystem::path& file, const std::string& what,
                                       std::string_view command);
 

@@ -1,4 +1,4 @@
-// Telling a line of names from a line of data.
+// Distinguishes a header line from a data line.
 #include "data/text/header.hpp"
 
 #include <algorithm>
@@ -17,7 +17,8 @@ bool names_ids(const Fields& fields) {
   return !std::any_of(fields.begin(), fields.end(), is_number) && names(ColumnRole::kUser) && names(ColumnRole::kItem);
 }
 
-// A word that names a user or an item, and is none of them further down.
+// Returns whether a field of the first line is a standard name of a user or item column and does not recur in its
+// column.
 bool has_name_of_id(const std::vector<Fields>& lines) {
   const Fields& top = lines.front();
   for (std::size_t column = 0; column < top.size() && lines.size() > 1; ++column) {
@@ -30,9 +31,9 @@ bool has_name_of_id(const std::vector<Fields>& lines) {
   return false;
 }
 
-// A header has no number in it, unless others name a user or an item: pandas calls a column of counts 0. It names a
-// user and an item, or stands over a column of numbers or dates. A field that is empty over data is a missing value,
-// not a name; only the first may be, over row names, or one beside names of ids.
+// A header names an id column, or is above a column of numbers or dates. It contains no number unless another field
+// names an id column (pandas calls a column of counts "0"). An empty field above data indicates a missing value in a
+// data line, unless it is the first field (above row names) or the line also names id columns.
 bool is_header(const std::vector<Fields>& lines) {
   const Fields& top = lines.front();
   if (top.size() < 2) return false;

@@ -1,4 +1,4 @@
-// The first line of a table: does it name the columns?
+// Decides whether the first line of a table is a header.
 #pragma once
 
 #include <vector>
@@ -8,10 +8,10 @@
 
 namespace concerto::data {
 
-/// Do the fields name a user and an item, by names that are known, and is none of them a number?
+/// Returns whether `fields` include a clear name of a user column and of an item column, and no number.
 [[nodiscard]] bool names_ids(const Fields& fields);
 
-/// Are the first line's fields names? `lines` are the fields of a file's first lines.
+/// Returns whether the first line is a header. `lines` holds the fields of the file's first lines.
 [[nodiscard]] bool is_header(const std::vector<Fields>& lines);
 
 }  // namespace concerto::data

@@ -1,4 +1,4 @@
-// Spellings of ids. Text in ASCII, which is nearly all, is passed over eight characters at a time.
+// Normalizes the spellings of ids. Nearly all ids are ASCII, which is scanned eight characters at a time.
 #include "data/text/ids.hpp"
 
 #include <algorithm>
@@ -17,19 +17,21 @@
 namespace concerto::data {
 namespace {
 
-/// Line breaks and tabs in quoted fields are spaces too.
+/// Returns whether a character is replaced by a plain space. This includes the line breaks and tabs in quoted fields.
 bool is_odd_space(utf8proc_int32_t code) noexcept {
   return code == '\t' || code == '\n' || code == '\r' || code == 0xa0 || code == 0x1680 ||
          (code >= 0x2000 && code <= 0x200a) || code == 0x202f || code == 0x205f || code == 0x3000;
 }
 
-/// Marks that show nothing and come with copied text: zero-width spaces, byte order marks, directions. Joiners do show.
+/// Returns whether a character is an invisible mark that comes with copied text, such as a zero-width space, a byte
+/// order mark or a direction mark. Joiners are not included, because they affect how text looks.
 bool is_invisible(utf8proc_int32_t code) noexcept {
   return code == 0x200b || code == 0x200e || code == 0x200f || (code >= 0x202a && code <= 0x202e) || code == 0x2060 ||
          code == 0xfeff;
 }
 
-/// Characters that composing never changes, whatever stands beside them: most of Latin, Cyrillic, kana, Han and Hangul.
+/// Returns whether a character is known to need no Unicode composition if all its neighbors also pass this test. This
+/// covers most of Latin, Cyrillic, kana, Han and Hangul.
 bool is_composed(utf8proc_int32_t code) noexcept {
   return code < 0x300 || (code >= 0x400 && code <= 0x482) || (code >= 0x48a && code <= 0x52f) ||
          (code >= 0x3041 && code <= 0x3096) || (code >= 0x30a1 && code <= 0x30fa) ||
@@ -57,7 +59,7 @@ struct Scientific {
   char first = '0';
   std::string_view decimals;
   std::size_t exponent = 0;
-  bool is_from_java = false;  // "1.25E7"
+  bool is_from_java = false;  // Java's style, as in "1.25E7".
   bool is_upper_case = false;
 };
 
@@ -86,7 +88,7 @@ bool has_exponent(std::string_view text) noexcept {
 }
 
 std::optional<std::uint64_t> exact_integer(std::string_view text) noexcept {
-  constexpr std::size_t kLargestExact = 14;  // a double holds every integer of 15 digits
+  constexpr std::size_t kLargestExact = 14;  // A double holds every integer of 15 digits.
   constexpr std::size_t kLargestOfR = 9;
   const std::optional<Scientific> number = parse_scientific(text);
   if (!number || number->exponent > kLargestExact) return std::nullopt;
@@ -137,9 +139,9 @@ std::string_view tidy_id(std::string_view text, std::string& scratch) {
   for (utf8proc_ssize_t at = 0; at < size;) {
     utf8proc_int32_t code = 0;
     const utf8proc_ssize_t length = utf8proc_iterate(bytes + at, size - at, &code);
-    if (length <= 0) return text;  // no UTF-8
+    if (length <= 0) return text;  // The text is not valid UTF-8.
     if (is_odd_space(code)) {
-      if (code != '\n' || !scratch.ends_with(' ')) scratch += ' ';  // one for the two characters of Windows' line ends
+      if (code != '\n' || !scratch.ends_with(' ')) scratch += ' ';  // A Windows line end (CR LF) becomes one space.
       is_as_written = false;
     } else if (is_invisible(code)) {
       is_as_written = false;

@@ -1,4 +1,4 @@
-// Ids as text files write them: which spellings are one id.
+// Normalizes ids from text files, and defines which spellings count as the same id.
 #pragma once
 
 #include <algorithm>
@@ -14,7 +14,7 @@
 
 namespace concerto::data {
 
-/// Looks at eight characters at a time.
+/// Returns whether all characters are printable ASCII. Checks eight characters at a time.
 [[nodiscard, gnu::always_inline]] inline bool is_printable_ascii(std::string_view text) noexcept {
   constexpr std::uint64_t kOnes = 0x0101010101010101U;
   // Adding 1 to DEL, and subtracting a space from a control character, sets the highest bit of its byte.
@@ -30,20 +30,22 @@ namespace concerto::data {
   return (marks & (kOnes * 0x80U)) == 0;
 }
 
-/// The whole number in "15", "15.0" or "-3.00", without its decimals: programs that hold numbers as decimals write ids
-/// so. Empty where the text is no such number.
+/// Returns the integer part of a whole number such as "15", "15.0" or "-3.00", or an empty string for any other text.
+/// Programs that store ids as floating-point numbers write them in this way.
 [[nodiscard]] std::string_view whole_number(std::string_view text) noexcept;
 
-/// True for a number in scientific notation, such as "1e+05", "9.78014E+12" or "1.5E7". "1e5" may be part of a hash.
+/// Returns whether `text` is a number in scientific notation, such as "1e+05", "9.78014E+12" or "1.5E7". "1e5" does not
+/// count, because it may be part of a hash.
 [[nodiscard]] bool has_exponent(std::string_view text) noexcept;
 
-/// The integer that a number in scientific notation stands for, if no digits were lost in writing it: R's "1e+05",
-/// NumPy's "1.700000000000000000e+01" and Java's "1.2345678E7". Spreadsheets and printf round to six digits or fewer.
+/// Returns the integer that a number in scientific notation stands for, if no digits were lost in writing it. This
+/// holds for R's "1e+05", NumPy's "1.700000000000000000e+01" and Java's "1.2345678E7". Spreadsheets and printf, in
+/// contrast, round to six digits or fewer.
 [[nodiscard]] std::optional<std::uint64_t> exact_integer(std::string_view text) noexcept;
 
-/// What an id is told from others by: Unicode's composed form (NFC), plain spaces for no-break and other odd ones and
-/// for line breaks, none at its ends, and nothing that cannot be seen. ASCII comes back as it is, without spaces at its
-/// ends; another result is in `scratch`.
+/// Returns the normalized form in which ids are compared. Applies Unicode composition (NFC), replaces line breaks and
+/// special spaces with plain spaces, removes invisible characters, and trims spaces. The result points into `text` or
+/// `scratch`. Printable ASCII is only trimmed.
 [[nodiscard]] std::string_view tidy_id(std::string_view text, std::string& scratch);
 
 [[nodiscard]] bool has_control_character(std::string_view text) noexcept;
@@ -51,27 +53,30 @@ namespace concerto::data {
 /// Returns the length of the first character in bytes, or 0 if it is not valid UTF-8 or a terminal would not show it.
 [[nodiscard]] std::size_t visible_length(std::string_view text) noexcept;
 
-/// True for a text such as "9.78014E+12", which is what a spreadsheet leaves of a long number.
+/// Returns whether `text` is a rounded number such as "9.78014E+12", which is how a spreadsheet mangles a long id.
 [[nodiscard]] bool is_cut_number(std::string_view text) noexcept;
 
-/// Returns an id as the integer that it stands for, or an empty string.
+/// Returns the plain integer spelling of an id such as "15.0" or "1e+05", or an empty string if it is not an integer.
 [[nodiscard]] std::string integer_text(std::string_view id);
 
-/// Returns the number that an id such as "17", "017" or "17.0" stands for, if it fits.
+/// Returns the number that an id such as "17", "017" or "17.0" stands for, or nullopt if it is not an unsigned 64-bit
+/// integer.
 [[nodiscard]] std::optional<std::uint64_t> number_of_id(std::string_view text);
 
-/// A quick test that holds for nearly all ids: neither `tidy_id` nor `integer_text` would change this one.
+/// Returns true only if neither `tidy_id` nor `integer_text` would respell `id`. This is a quick test that nearly all
+/// ids pass.
 [[nodiscard]] bool is_own_key(std::string_view id) noexcept;
 
 using FindLabel = std::function<std::optional<RowIndex>(std::string_view)>;
-/// Looks up an id among labels: first as it is written, and then in its other spellings.
+/// Looks up an id with `find_label`, first as it is written and then in its other spellings.
 [[nodiscard]] std::optional<RowIndex> find_spelling(std::string_view written, const FindLabel& find_label);
 
-/// Gives the label with the value k the text `names[k]`, and sorts the labels. Equal names become one label.
+/// Renames label k of `column` to `names[k]`, sorts the labels and renumbers the values. Equal names are merged into
+/// one label.
 void rename_labels(IdColumn& column, std::vector<std::string> names);
 
-/// Makes "15.0" and "15" one id, "15", in a column of text; and "15.0" is "15" if all of its ids are whole numbers. The
-/// same applies to "1e+05" and "100000".
+/// Merges different spellings of whole numbers in a column of string ids. "15.0" becomes "15" if the column also
+/// contains "15", or if all its ids are whole numbers. Spellings such as "1e+05" are treated likewise.
 void fold_whole_numbers(IdColumn& column);
 
 }  // namespace concerto::data

@@ -1,4 +1,4 @@
-// Splitting and recognizing lists (see lists.hpp).
+// Splits and recognizes lists. See lists.hpp.
 #include "data/text/lists.hpp"
 
 #include <algorithm>
@@ -28,7 +28,8 @@ char closing_bracket(char opening) noexcept {
   return opening == '(' ? ')' : '\0';
 }
 
-/// pandas prints the type of its arrays on a line above their elements, and their length or categories below them.
+/// Removes the lines that pandas prints around an array, namely its type above the elements, and its length or
+/// categories below them.
 std::string_view without_pandas_lines(std::string_view field) noexcept {
   const std::size_t end = field.find('\n');
   if (end == std::string_view::npos) return field;
@@ -37,7 +38,8 @@ std::string_view without_pandas_lines(std::string_view field) noexcept {
   return field.substr(0, field.find_last_not_of('\r') + 1);
 }
 
-/// The text between the brackets of a list. R writes c(10, 11), and Python writes an empty set as set().
+/// Returns the text between the brackets of a list, or nullopt if `field` is not a list. Also accepts R's c(10, 11) and
+/// Python's empty set().
 std::optional<std::string_view> list_contents(std::string_view field) noexcept {
   if (field == "set()") return std::string_view();
   field = without_pandas_lines(field);
@@ -48,7 +50,8 @@ std::optional<std::string_view> list_contents(std::string_view field) noexcept {
   return field.substr(1, field.size() - 2);
 }
 
-/// Removes "np.int64(" from the start of `text`. NumPy 2 prints its scalars in this way, and pandas its times.
+/// Removes a wrapper such as "np.int64(" from the start of `text`, and returns whether there was one. NumPy 2 prints
+/// its scalars in this way, and pandas its timestamps.
 bool take_numpy_type(std::string_view& text) noexcept {
   if (!text.starts_with("np.") && !text.starts_with("Timestamp('")) return false;
   const std::size_t end = text.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_", 3);
@@ -57,7 +60,8 @@ bool take_numpy_type(std::string_view& text) noexcept {
   return true;
 }
 
-/// The code in an escape such as \u00e9 at the start of `text`, which has the given prefix and number of digits.
+/// Parses an escape such as \u00e9 at the start of `text`, with the given prefix and number of hex digits, and returns
+/// its code.
 std::optional<std::int32_t> escaped_code(std::string_view text, std::string_view prefix, std::size_t digits) noexcept {
   if (!text.starts_with(prefix) || text.size() < prefix.size() + digits) return std::nullopt;
   const char* const begin = text.data() + prefix.size();
@@ -66,7 +70,8 @@ std::optional<std::int32_t> escaped_code(std::string_view text, std::string_view
   return code;
 }
 
-/// The position of the bracket that closes the one at `begin`, or npos. Lists do not contain tabs.
+/// Returns the position of the bracket that closes the one at `begin`, or npos. The search stops at a tab, which lists
+/// do not contain.
 std::size_t end_of_list(std::string_view line, std::size_t begin) noexcept {
   std::size_t depth = 0;
   for (std::size_t at = begin; at < line.size() && line[at] != '\t'; ++at) {
@@ -88,7 +93,7 @@ std::size_t append_unescaped(std::string_view text, std::string& into) {
   const auto narrow = escaped_code(text, R"(\x)", 2);
   std::int32_t code = wide.value_or(narrow.value_or(-1));
   std::size_t length = wide ? 6 : 4;
-  if (code >= 0xd800 && code < 0xdc00) {  // the first half of a surrogate pair
+  if (code >= 0xd800 && code < 0xdc00) {  // The first half of a surrogate pair.
     const std::int32_t low = escaped_code(text.substr(length), R"(\u)", 4).value_or(0);
     code = low >= 0xdc00 && low < 0xe000 ? 0x10000 + (code - 0xd800) * 0x400 + (low - 0xdc00) : -1;
     length *= 2;
@@ -102,7 +107,7 @@ std::size_t append_unescaped(std::string_view text, std::string& into) {
   return length;
 }
 
-// Returns false, and takes nothing, if the quote is not closed.
+// Consumes a quoted element from `rest`. Returns false, and consumes nothing, if the quote is not closed.
 bool ListSplitter::take_quoted(std::string_view& rest) {
   const std::size_t begin = unquoted_.size();
   for (std::size_t at = 1; at < rest.size(); at += append_unescaped(rest.substr(at), unquoted_)) {
@@ -116,16 +121,17 @@ bool ListSplitter::take_quoted(std::string_view& rest) {
   return false;
 }
 
-// Returns false if the element shows that the list is not flat.
+// Consumes one element from `rest`. Returns false if the element shows that the list is nested.
 bool ListSplitter::take_element(std::string_view& rest, std::string_view separators) {
   const bool has_type = take_numpy_type(rest);
-  if (rest.starts_with("u'")) rest.remove_prefix(1);  // Python 2
+  if (rest.starts_with("u'")) rest.remove_prefix(1);  // A Unicode string of Python 2.
   const bool is_quoted = (rest.starts_with('"') || rest.starts_with('\'')) && take_quoted(rest);
   if (!is_quoted) {
     std::string_view text = rest.substr(0, rest.find_first_of(has_type ? std::string_view(")") : separators));
     rest.remove_prefix(text.size());
     text = text.substr(0, text.find_last_not_of(kListBlanks) + 1);
-    if (text.ends_with('.') && is_digits(text.substr(0, text.size() - 1))) text.remove_suffix(1);  // NumPy's 15.0
+    // NumPy writes 15.0 as "15.".
+    if (text.ends_with('.') && is_digits(text.substr(0, text.size() - 1))) text.remove_suffix(1);
     const bool is_tuple = text.starts_with('(') && text.find(')') == std::string_view::npos;
     const std::size_t colon = text.find(": ");
     const bool is_pair =
@@ -147,7 +153,7 @@ bool ListSplitter::take_element(std::string_view& rest, std::string_view separat
   return false;
 }
 
-// Returns false if the elements are not separated by `separators`.
+// Splits `rest` into elements. Returns false if they are not separated by `separators`.
 bool ListSplitter::take_all(std::string_view rest, std::string_view separators) {
   elements_.clear();
   unquoted_.clear();
@@ -168,7 +174,7 @@ bool ListSplitter::take_all(std::string_view rest, std::string_view separators) 
 ListKind ListSplitter::split(std::string_view field) {
   const std::optional<std::string_view> contents = list_contents(field);
   if (contents) {
-    unquoted_.reserve(field.size());  // elements point into it, so it must not grow later
+    unquoted_.reserve(field.size());  // Elements point into it, so it must not reallocate later.
     const bool has_commas = take_all(*contents, ",");
     if (has_commas && (is_certain_ || elements_.size() > 1)) return kind_;
     // NumPy separates elements by spaces. Words without quotes, as in [Bonus Track], are one element.
@@ -219,7 +225,7 @@ bool is_joined_column(const std::vector<Fields>& lines, unsigned column, std::st
     may_be_thousands = may_be_thousands && list.elements().front().size() <= 3 &&
                        std::all_of(list.elements().begin() + 1, list.elements().end(), is_group);
   }
-  // Two elements may be a number with a decimal comma, and "1,234,567" is one id.
+  // Two elements could be one number with a decimal comma, and "1,234,567" could be one id.
   return lengths.size() > 1 && *lengths.rbegin() > 2 && (is_plural || !may_be_thousands);
 }
 
@@ -243,7 +249,7 @@ bool is_list_column(const std::vector<Fields>& lines, unsigned column) {
     has_evidence = has_evidence || list.is_certain() || list.elements().size() > 1;
     has_parentheses = has_parentheses || fields[column].starts_with('(');
   }
-  // Tuples of one length are composite keys, such as coordinates.
+  // Tuples that all have the same length are composite keys, such as coordinates.
   if (!has_evidence || (has_parentheses && lengths.size() < 2)) return false;
   return 2 * lists > filled || lists + numbers == filled;
 }

@@ -1,4 +1,5 @@
-// Lists in one field, as programs write them: [10, 11], ['a', 'b'], {10,11}, (10, 11), c(10, 11) and [10 11].
+// Parses lists that programs write into a single field, such as [10, 11], ['a', 'b'], {10,11}, (10, 11), c(10, 11) and
+// [10 11].
 #pragma once
 
 #include <cstdint>
@@ -11,21 +12,24 @@
 namespace concerto::data {
 
 enum class ListKind : std::uint8_t {
-  kNone,        ///< the field is not a list
-  kFlat,        ///< every element is a number or a string
-  kNested,      ///< it contains lists, objects or key: value pairs
-  kAbbreviated  ///< "..." stands for some of its elements, or its end is cut off
+  kNone,        ///< The field is not a list.
+  kFlat,        ///< Every element is a number or a string.
+  kNested,      ///< The list contains lists, objects or key: value pairs.
+  kAbbreviated  ///< "..." replaces some elements, or the end is cut off.
 };
 
 /// Splits fields into list elements, and reuses its memory from field to field.
 class ListSplitter {
  public:
   ListKind split(std::string_view field);
-  /// For a column that is known to hold lists: also splits numbers without brackets, such as "10,11,12".
+  /// Splits a field of a column that is known to hold lists. Unlike `split`, it also accepts numbers without brackets,
+  /// such as "10,11,12".
   ListKind split_in_list_column(std::string_view field);
-  /// The elements of the last field, without quotes. They are valid until the next call, and as long as the field.
+  /// Returns the elements of the last field, without quotes. They are valid until the next split, provided that the
+  /// field stays alive.
   [[nodiscard]] const Fields& elements() const noexcept { return elements_; }
-  /// True if the last field cannot reasonably be a title in brackets: its elements are all numbers or in quotes.
+  /// Returns whether the last field is certainly a list rather than a title in brackets, because all its elements are
+  /// numbers or are quoted.
   [[nodiscard]] bool is_certain() const noexcept { return is_certain_; }
 
  private:
@@ -39,23 +43,24 @@ class ListSplitter {
   ListKind kind_ = ListKind::kNone;
 };
 
-/// Appends the character that an escape of JSON or Python at the start of `text` stands for, or else the first byte.
-/// Returns the number of bytes used, which is at least the number appended.
+/// Decodes the JSON or Python escape sequence at the start of `text` and appends the character to `into`. If there is
+/// none, appends the first byte. Returns the number of bytes consumed, which is at least the number appended.
 std::size_t append_unescaped(std::string_view text, std::string& into);
 
 /// Decides from the first lines of a table whether a column holds lists. Titles such as "[REC]" and ids such as
 /// "{3F25-04E0}" are not lists.
 [[nodiscard]] bool is_list_column(const std::vector<Fields>& lines, unsigned column);
 
-/// The same for lists of numbers without brackets, as SQL's GROUP_CONCAT writes them. Their lengths must vary. Spaces
-/// count as separators only if `name`, the name of the column, is a plural, because telephone numbers have spaces too.
+/// Decides from the first lines of a table whether a column holds lists of numbers without brackets, as SQL's
+/// GROUP_CONCAT writes them. Their lengths must vary. Spaces count as separators only if the column's `name` is a
+/// plural, because telephone numbers contain spaces too.
 [[nodiscard]] bool is_joined_column(const std::vector<Fields>& lines, unsigned column, std::string_view name);
 
 /// Copies `line` to `masked`, with the contents of all lists that are not in quotes overwritten by letters, so that
 /// their commas and spaces do not separate fields. Returns whether there was such a list with several elements.
 bool mask_lists(std::string_view line, std::string& masked);
 
-/// Like `split_fields`, but a list without quotes around it stays one field. `scratch` is overwritten.
+/// Splits a line like `split_fields`, but keeps an unquoted list as one field. Overwrites `scratch`.
 QuoteFacts split_around_lists(std::string_view line, Delimiter delimiter, Fields& fields, std::string& scratch);
 
 }  // namespace concerto::data

@@ -1,4 +1,4 @@
-// Lists of words, in the order of their bytes.
+// See missing.hpp. The word lists that are binary-searched must be sorted in byte order.
 #include "data/text/missing.hpp"
 
 #include <algorithm>
@@ -22,8 +22,8 @@ constexpr auto kMissingOfNumbers = std::to_array<std::string_view>(
 constexpr auto kTotals = std::to_array<std::string_view>(
     {"Grand Total", "Grand total", "Gesamt", "SUM", "Subtotal", "Sum", "Summe", "TOTAL", "Total", "Totals", "total"});
 
-/// For each first and each last character, a bit for every length that a word with it has. This rules out nearly all
-/// ids without a search.
+/// For each first character and each last character, a bit mask of the lengths of the listed words that have it. This
+/// rules out nearly all ids without a search.
 struct WordLengths {
   std::array<std::uint16_t, 256> by_first{};
   std::array<std::uint16_t, 256> by_last{};

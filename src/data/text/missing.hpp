@@ -1,4 +1,4 @@
-// Cells that hold nothing, and rows that are no entries, as databases, spreadsheets and programs write them.
+// Recognizes the markers for missing values and for rows of totals that databases, spreadsheets and programs write.
 #pragma once
 
 #include <cstdint>
@@ -10,21 +10,22 @@
 
 namespace concerto::data {
 
-/// Ends messages about what is missing.
+/// The hint that is appended to error messages about missing values.
 inline constexpr const char* kSkipRemedy = "; to skip such lines, use data.missing = \"skip\" or --missing skip";
 
 enum class CellKind : std::uint8_t {
   kData,
-  kMissing,           ///< nothing, or what nobody is called: "", "NULL", "nan", "#N/A"
-  kMissingOfNumbers,  ///< "None", "NA", "Total": a word like others, unless all others are numbers
+  kMissing,           ///< Always missing, such as "", "NULL", "nan" or "#N/A".
+  kMissingOfNumbers,  ///< Missing among numbers but valid among strings, such as "None", "NA" or "Total".
 };
 [[nodiscard]] CellKind cell_kind(std::string_view text) noexcept;
 
-/// "Total", "Grand Total": the name of a row of sums.
+/// Returns whether `text` labels a row of totals, such as "Total" or "Grand Total".
 [[nodiscard]] bool is_total(std::string_view text) noexcept;
 
-/// The id among words, such as "None", that has more entries than any other one, as missing ids have; empty if there is
-/// none. Asks for the entries of each label only where there is such a word.
+/// Returns the most frequent id of `column` if it is a word such as "None", which then probably marks missing ids.
+/// Returns an empty string otherwise, or if there is a tie. `count_entries` returns the number of interactions of each
+/// label, and is called only if the column contains such a word.
 [[nodiscard]] std::string_view busiest_missing_word(const IdColumn& column,
                                                     const std::function<std::vector<EntryIndex>()>& count_entries);
 

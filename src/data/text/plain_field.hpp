@@ -1,4 +1,4 @@
-// The end of a field of text, eight characters at a time, as numbers are read in parse_number.hpp.
+// Finds the end of a text field by scanning eight characters at a time, as parse_number.hpp does for numbers.
 #pragma once
 
 #include <bit>
@@ -10,8 +10,8 @@
 
 namespace concerto::data {
 
-/// The first character from `text` on that is `delimiter`, a double quote, a control character or no ASCII. There must
-/// be one, and kReadAhead readable bytes behind it.
+/// Returns a pointer to the first character from `text` on that is `delimiter`, a double quote, a control character or
+/// non-ASCII. Such a character must exist, and must be followed by `kReadAhead` readable bytes.
 [[nodiscard]] inline const char* end_of_plain(const char* text, char delimiter) noexcept {
   constexpr std::uint64_t kOnes = 0x0101010101010101U;
   constexpr std::uint64_t kHighBits = kOnes * 0x80U;
@@ -19,8 +19,8 @@ namespace concerto::data {
   for (;; text += sizeof(std::uint64_t)) {
     std::uint64_t word = 0;
     std::memcpy(&word, text, sizeof(word));
-    // A byte below n gets its highest bit when n is taken off; where two words are equal, their difference is below 1.
-    // Borrows spoil only bytes behind the first one found.
+    // Subtracting n from a byte that is less than n sets its highest bit. Equal bytes are found by testing whether
+    // their XOR is less than 1. Borrows corrupt only the bytes after the first match.
     const std::uint64_t is_delimiter = (word ^ delimiters) - kOnes;
     const std::uint64_t is_quote = (word ^ (kOnes * '"')) - kOnes;
     const std::uint64_t is_delete = (word ^ (kOnes * 0x7fU)) - kOnes;

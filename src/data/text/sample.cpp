@@ -1,4 +1,4 @@
-// Lines at the top, each judged by those below it.
+// Classifies the lines at the top of a file by comparing them with the lines below. See sample.hpp.
 #include "data/text/sample.hpp"
 
 #include <algorithm>
@@ -13,12 +13,12 @@
 namespace concerto::data {
 namespace {
 
-/// Spreadsheets write empty rows as separators alone.
+/// Returns whether a line has only blanks and separators, which is how spreadsheets write an empty row.
 bool is_blank(std::string_view line) noexcept {
   return line.find_first_not_of(" \t\r,;|") == std::string_view::npos;
 }
 
-/// "sep=;", which Excel takes from the first line.
+/// Returns the separator that an Excel hint such as "sep=;" declares, or an empty string for any other line.
 std::string_view separator_hint(std::string_view line) noexcept {
   if (line.ends_with('\r')) line.remove_suffix(1);
   if (line.size() > 1 && line.starts_with('"') && line.ends_with('"')) line = line.substr(1, line.size() - 2);
@@ -42,14 +42,14 @@ bool has_word(const Fields& fields) {
   });
 }
 
-/// Lines of one length whose first two fields are whole numbers.
+/// Returns whether all lines have the same number of fields and start with two unsigned integers.
 bool are_numbered(const std::vector<Fields>& lines) {
   return std::ranges::all_of(lines, [&](const Fields& fields) {
     return fields.size() == lines.front().size() && fields.size() >= 2 && is_digits(fields[0]) && is_digits(fields[1]);
   });
 }
 
-/// The ids of one column.
+/// The range and the distinct values of the ids in one column.
 struct IdRange {
   std::uint64_t smallest = std::numeric_limits<std::uint64_t>::max();
   std::uint64_t largest = 0;
@@ -60,13 +60,14 @@ struct IdRange {
     largest = std::max(largest, id);
     distinct.insert(id);
   }
-  /// Is `count` how many there are, if no others come?
+  /// Returns whether `count` is a plausible number of ids, assuming that all ids have been added.
   [[nodiscard]] bool has_size(std::uint64_t count) const {
     return count == distinct.size() || count == largest || (smallest == 0 && count == largest + 1);
   }
 };
 
-/// Three lines with the numbers of users, items and entries, above `user item count` lines that fit them.
+/// Returns whether the first three lines hold the numbers of users, items and interactions, and are followed by `user
+/// item count` lines that are consistent with them.
 bool has_three_size_lines(const std::vector<Fields>& lines) {
   constexpr std::size_t kSizes = 3;
   if (lines.size() <= kSizes) return false;
@@ -82,7 +83,8 @@ bool has_three_size_lines(const std::vector<Fields>& lines) {
   return are_numbered(rest) && rest.front().size() <= 3 && rest.size() <= sizes[2] && std::ranges::all_of(rest, fits);
 }
 
-/// "(3 rows)" of psql, "(3 rows affected)" of sqlcmd, "3 rows in set" of MySQL and "3 rows selected." of Oracle.
+/// Recognizes "(3 rows)" from psql, "(3 rows affected)" from sqlcmd, "3 rows in set" from MySQL and "3 rows selected."
+/// from Oracle.
 bool is_row_count(std::string_view line) noexcept {
   const bool has_parentheses = line.starts_with('(');
   if (has_parentheses) line.remove_prefix(1);
@@ -134,8 +136,8 @@ void SampleLines::drop_first(std::size_t count) {
   numbers.erase(numbers.begin(), numbers.begin() + static_cast<std::ptrdiff_t>(count));
 }
 
-// Lines that begin with '#' or '%' and a space or nothing are remarks, as in graph collections; or with the fence that
-// text copied from a web page may have.
+// A comment starts with '#' or '%' followed by a blank or the end of the line, as in graph data sets. A Markdown code
+// fence, which text copied from a web page may have, also counts.
 bool is_remark(std::string_view line) noexcept {
   if (line.starts_with("```")) return true;
   if (line.empty() || (line[0] != '#' && line[0] != '%')) return false;
@@ -145,11 +147,11 @@ bool is_remark(std::string_view line) noexcept {
 SampleLines sample_lines(std::string_view sample, bool is_whole, std::size_t begin) {
   SampleLines lines;
   bool is_top = true;
-  const std::size_t least = end_of_first_records(sample, true);  // their quoted fields may have many lines
+  const std::size_t least = end_of_first_records(sample, true);  // Their quoted fields may span many lines.
   for (std::uint64_t number = 0; begin < sample.size() && (lines.text.size() < kSampleLines || begin < least);
        ++number) {
     const std::size_t end = sample.find('\n', begin);
-    // The last line of a cut sample is incomplete; it is used only when there is no other.
+    // The last line of a truncated sample is incomplete, so it is used only if there is no other.
     if (end == std::string_view::npos && !is_whole && !lines.text.empty()) break;
     const std::string_view text = sample.substr(begin, end == std::string_view::npos ? end : end - begin);
     begin = end == std::string_view::npos ? sample.size() : end + 1;
@@ -162,7 +164,8 @@ SampleLines sample_lines(std::string_view sample, bool is_whole, std::size_t beg
       lines.remark = text.substr(1);
       continue;
     }
-    // Later comments must not decide the separator. One with a quote may end a quoted field.
+    // Skip later comments, so that they do not influence the separator. A line with a quote is kept, because it may end
+    // a quoted field.
     if (lines.text.size() > 1 && is_remark(text) && text.find('"') == std::string_view::npos) continue;
     if (is_top && lines.separator.empty()) {
       lines.separator = separator_hint(text);
@@ -202,8 +205,9 @@ bool join_quoted(SampleLines& lines, Delimiter delimiter) {
   return true;
 }
 
-// Lines that do not have the columns of the others, or one field alone, are titles if they have words and the line
-// below them names columns or begins a table of numbers. Names of groups of columns stand above known names.
+// Leading lines with an unusual number of fields, or with only one filled field, are titles if they contain words and
+// are followed by a header or a table of numbers. A sparser line directly above a header with known id names holds the
+// names of column groups.
 std::size_t lines_above(const std::vector<Fields>& lines) {
   constexpr std::size_t kMost = 20;
   const std::size_t columns = usual_size(lines);
@@ -229,8 +233,8 @@ std::optional<SizeLine> find_size_line(const std::vector<Fields>& lines, bool is
   constexpr std::size_t kMostColumns = 4;
   if (has_three_size_lines(lines)) return SizeLine{std::nullopt, 3};
   Fields top = lines.front();
-  if (top.size() == 1)
-    split_fields(std::string_view(top[0]), Delimiter::kSpace, top);  // whatever is between the others
+  // The size line may use spaces even if the other lines do not.
+  if (top.size() == 1) split_fields(std::string_view(top[0]), Delimiter::kSpace, top);
   if (lines.size() < 3 || top.size() > 3 || !std::ranges::all_of(top, is_digits)) return std::nullopt;
   const std::vector<Fields> rest(lines.begin() + 1, lines.end());
   if (!are_numbered(rest) || rest.front().size() > kMostColumns) return std::nullopt;

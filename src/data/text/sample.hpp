@@ -1,4 +1,4 @@
-// The first lines of a text file, from which its layout is told, and what stands above its table.
+// Samples the first lines of a text file for layout detection, and recognizes the lines that precede its table.
 #pragma once
 
 #include <cstdint>
@@ -12,46 +12,50 @@ namespace concerto::data {
 
 inline constexpr std::size_t kSampleLines = 1000;
 
-/// Lines that are neither blank nor remarks at the top.
+/// The first lines of a file, without blank lines, comments and the decoration that SQL clients print.
 struct SampleLines {
   std::vector<std::string_view> text;
-  std::vector<std::uint64_t> numbers;  ///< from 0, all lines counted
-  bool is_whole = false;               ///< there are no other lines
-  std::string_view remark;             ///< the last remark at the top, without its mark; it may name the columns
-  std::string_view separator;          ///< what a line "sep=;" says
-  bool is_boxed = false;               ///< the table has a frame, as MySQL and Spark print it
-  bool is_cut = false;                 ///< the only line continues after the end of the sample
+  std::vector<std::uint64_t> numbers;  ///< The 0-based line number of each line in the file.
+  bool is_whole = false;               ///< Whether the sample reaches the end of the file.
+  std::string_view remark;             ///< The last leading comment, without its marker. It may name the columns.
+  std::string_view separator;          ///< The separator that a line such as "sep=;" declares.
+  bool is_boxed = false;               ///< Whether the table has a frame, as MySQL and Spark print it.
+  bool is_cut = false;                 ///< Whether the only line continues past the end of the sample.
 
   void drop_first(std::size_t count);
 };
 
-/// `sample` is the beginning of a file, or all of it; its lines are taken from `begin` on.
+/// Collects the lines of `sample` from the byte offset `begin` on. `sample` is the beginning of a file, or all of it if
+/// `is_whole` is true.
 [[nodiscard]] SampleLines sample_lines(std::string_view sample, bool is_whole, std::size_t begin);
 
-/// "# made by hand": a line of remarks, not data.
+/// Returns whether `line` is a comment, such as "# made by hand".
 [[nodiscard]] bool is_remark(std::string_view line) noexcept;
 
-/// True for what SQL clients print around a table: "+----+----+", "(3 rows)", "3 rows in set (0.00 sec)" and the like.
+/// Returns whether `line` is something that SQL clients print around a table, such as "+----+----+", "(3 rows)" or "3
+/// rows in set (0.00 sec)".
 [[nodiscard]] bool is_client_output(std::string_view line) noexcept;
 
-/// The number of bytes that the first few records of `text` take up, where quoted fields may contain line breaks. It is
+/// Returns the length in bytes of the first few records of `text`, whose quoted fields may contain line breaks. Returns
 /// npos if `text` does not contain that many whole records. `is_whole` says that no more text follows.
 [[nodiscard]] std::size_t end_of_first_records(std::string_view text, bool is_whole);
 
-/// `lines`, which follow one another in one text, with those joined whose line break stands in a quoted field.
+/// Returns `lines` after joining those whose line break is inside a quoted field. The lines must be consecutive views
+/// into the same text.
 [[nodiscard]] std::vector<std::string_view> join_quoted(const std::vector<std::string_view>& lines,
                                                         Delimiter delimiter);
-/// The same; false if there are none such.
+/// Joins, in place, the lines whose line break is inside a quoted field. Returns false if there are none.
 bool join_quoted(SampleLines& lines, Delimiter delimiter);
 
-/// How many of the first lines stand above a table: titles, and the names of groups of columns.
+/// Returns how many of the first lines precede the table, such as titles and the names of column groups.
 [[nodiscard]] std::size_t lines_above(const std::vector<Fields>& lines);
 
-/// A first line `users items entries`, or only some of them.
+/// Describes a first line that gives the numbers of users, items and interactions, or only some of them.
 struct SizeLine {
-  /// Given where the line could be an entry too, if there are not so many others.
+  /// The declared number of interactions. Set only if the line could also be an interaction, which it is unless the
+  /// file has this many other lines.
   std::optional<std::uint64_t> entries;
-  std::size_t lines = 1;  ///< 3 in the UCI bag-of-words format, which has each size on its own line
+  std::size_t lines = 1;  ///< The number of lines, which is 3 in the UCI bag-of-words format.
 };
 [[nodiscard]] std::optional<SizeLine> find_size_line(const std::vector<Fields>& lines, bool is_whole);
 

@@ -1,4 +1,5 @@
-// Whole columns of times: the order within their dates, their unit, and columns that a program passes as arrays.
+// Processes whole columns of times. Resolves the order of day, month and year, chooses the unit, and converts the time
+// arrays that a program passes.
 #include <algorithm>
 #include <cmath>
 #include <limits>
@@ -27,7 +28,9 @@ void for_each_open_date(const TimePieces& pieces, const Visit& visit) {
   });
 }
 
-/// Whether one reading of ambiguous dates puts them all near the end of a log. The others are at least 27 days off.
+/// Returns whether reading the ambiguous dates in `order` puts them all near `end_of_log`, the latest time of the
+/// earlier data. Swapping the day and the month moves a date by at least 27 days, which is more than the default
+/// window.
 bool continues_log(const TimePieces& pieces, DateOrder order, double end_of_log, double days_after = 14.0,
                    double days_before = 7.0) {
   bool continues = true;
@@ -67,7 +70,7 @@ DateOrder order_of_dates(const TimePieces& pieces, const std::string& file, std:
   const auto refuse = [&](const std::string& problem) {
     throw Error(ErrorCode::kBadInput, problem + "; write dates as YYYY-MM-DD", file);
   };
-  // The two places of the year give dates that are a year or more apart.
+  // Reading the year first instead of last moves a date by about a year or more, so a wider window is safe here.
   const auto is_near = [&](DateOrder order) {
     return end_of_log && !team.any(!continues_log(pieces, order, *end_of_log, 180.0));
   };
@@ -87,7 +90,7 @@ DateOrder order_of_dates(const TimePieces& pieces, const std::string& file, std:
 }
 
 struct TimeCensus {
-  std::int64_t unit = kTicksPerSecond;  // The largest one in which all times are whole.
+  std::int64_t unit = kTicksPerSecond;  // The largest unit, in ticks, of which all times are multiples.
   std::int64_t latest = 0;
 
   void add(std::span<const std::int64_t> times) noexcept {
@@ -101,7 +104,8 @@ struct TimeCensus {
   }
 };
 
-/// The end of the log may have chosen wrongly if the dates, read in the other order, lie shortly before it.
+/// Returns a warning if `order` may have been chosen wrongly because of `end_of_log`, and otherwise an empty string.
+/// That is the case if the dates, read with the day and month swapped, lie shortly before `end_of_log`.
 std::string doubt_about(DateOrder order, const TimePieces& pieces, const std::string& file, double end_of_log) {
   const DateOrder other = order == DateOrder::kDayFirst ? DateOrder::kMonthFirst : DateOrder::kDayFirst;
   std::string doubt;
@@ -147,11 +151,12 @@ std::string settle_times(const TimePieces& pieces, const std::string& file, std:
     });
   }
   const std::int64_t unit = team.least(census.unit);
-  // In thousandths, a spreadsheet's 45292.5 could not be told from a number of seconds later on (see TimeScale).
+  // Fractional day numbers, such as a spreadsheet's 45292.5, stay in ticks. In thousandths, `TimeScale` could not
+  // distinguish them from seconds.
   if (unit == 1 || (unit == 1000 && are_day_numbers(pieces, team))) return doubt;
   pieces([unit](std::span<std::int64_t> times) {
     for (std::int64_t& time : times)
-      time = unit == 1000 ? time / 1000 : time / kTicksPerSecond;  // Constants divide faster.
+      time = unit == 1000 ? time / 1000 : time / kTicksPerSecond;  // Division by a constant is faster.
   });
   return doubt;
 }

@@ -1,4 +1,4 @@
-// Recognizing the unit of a column of times from the size and the digits of its numbers.
+// Recognizes the unit of a column of times from the magnitude and the digits of its numbers.
 #include "data/text/time_scale.hpp"
 
 #include <algorithm>
@@ -19,8 +19,8 @@ namespace {
 constexpr double kSecondsPerDay = 86'400.0;
 constexpr const char* kTimeUnitRemedy = "write the times as dates such as 2024-01-31, or as seconds since 1970";
 
-/// Reads YYYYMMDD and any digits after it as hhmmss. The number of digits varies even for one format, because
-/// `settle_times` removes three trailing zeros if all times have them.
+/// Converts a number of the form YYYYMMDD, with any further digits as hhmmss, to seconds since 1970. The number of
+/// digits varies even for one format, because `settle_times` removes three trailing zeros if all times have them.
 std::optional<double> compact_seconds(std::int64_t number) noexcept {
   constexpr std::int64_t kSmallestWithSeconds = 10'000'000'000'000;
   if (number < 10'000'000) return std::nullopt;
@@ -44,7 +44,8 @@ std::optional<double> compact_seconds(std::int64_t number) noexcept {
   return kSecondsPerDay * static_cast<double>(days) + hour * 3600.0 + minute * 60.0 + second;
 }
 
-/// True if `holds` is true for nine of ten positive times. Zero often stands for an unknown time.
+/// Returns whether `holds` is true for at least 90% of the positive times. Zero is ignored, because it often stands for
+/// an unknown time.
 template <class Holds>
 bool holds_for_most_times(std::span<const std::int64_t> times, std::size_t positive, const Holds& holds) {
   std::size_t exceptions = 0;
@@ -54,7 +55,8 @@ bool holds_for_most_times(std::span<const std::int64_t> times, std::size_t posit
   return positive > 0;
 }
 
-/// Day 1 to 365, 202401 and 240131 would all lie within days of each other if they were seconds.
+/// Throws if the times are small numbers whose range in seconds is negligible compared with the half-life. Such numbers
+/// probably have another unit, such as day 1 to 365, the month 202401 or the date 240131.
 void refuse_small_counts(std::span<const std::int64_t> times, double half_life_seconds, const char* key) {
   constexpr std::int64_t kLargestCount = 1'000'000;
   constexpr double kNoticeableShare = 0.01;

@@ -1,4 +1,4 @@
-// Calendar dates by the civil calendar's arithmetic, without locales.
+// Parses calendar dates with Gregorian calendar arithmetic, independently of the locale.
 #include "data/text/times.hpp"
 
 #include <algorithm>
@@ -21,7 +21,7 @@ using enum YearLast::Order;
 constexpr int kMostMonths = 12;
 constexpr int kMostDays = 31;
 
-/// Takes between `least` and `most` digits off the text.
+/// Consumes between `least` and `most` digits from `text`, and returns their value.
 std::optional<int> take_digits(std::string_view& text, std::size_t least, std::size_t most) noexcept {
   std::size_t count = 0;
   int value = 0;
@@ -39,7 +39,7 @@ bool take_one(std::string_view& text, char wanted) noexcept {
   return true;
 }
 
-/// Takes the first of `choices` with which the text begins.
+/// Consumes the first of `choices` that `text` starts with, and returns whether there was one.
 bool take_any(std::string_view& text, std::initializer_list<std::string_view> choices) noexcept {
   const auto* const found =
       std::ranges::find_if(choices, [text](std::string_view one) { return text.starts_with(one); });
@@ -47,7 +47,7 @@ bool take_any(std::string_view& text, std::initializer_list<std::string_view> ch
   return found != choices.end();
 }
 
-/// The digits behind a point, as ticks. What is finer than a tick is cut off.
+/// Consumes the digits after a decimal point, and returns them as ticks. Digits finer than a tick are truncated.
 std::int64_t take_fraction(std::string_view& text) noexcept {
   std::int64_t ticks = 0;
   std::int64_t unit = kTicksPerSecond;
@@ -58,7 +58,8 @@ std::int64_t take_fraction(std::string_view& text) noexcept {
   return ticks;
 }
 
-/// "AM" or "PM" behind a time of day; moves the hour to the half of the day that it says.
+/// Consumes an optional "AM" or "PM", and converts `hour` to the 24-hour clock. Returns false if the suffix or the hour
+/// is invalid.
 bool take_half_of_day(std::string_view& text, int& hour) noexcept {
   std::string_view rest = text;
   take_any(rest, {" ", "\u202f"});
@@ -70,7 +71,8 @@ bool take_half_of_day(std::string_view& text, int& hour) noexcept {
   return true;
 }
 
-/// What a zone is ahead of UTC. Nothing where the text is something else.
+/// Parses a time zone and returns its offset from UTC in ticks. Returns 0 for empty text, and nullopt for text that is
+/// not a zone.
 std::optional<std::int64_t> read_zone(std::string_view text) noexcept {
   take_one(text, ' ');
   if (text.empty() || text == "Z" || text == "z" || text == "UTC" || text == "GMT") return 0;
@@ -102,7 +104,8 @@ std::optional<std::int64_t> read_zone(std::string_view text) noexcept {
   return is_behind ? -ahead : ahead;
 }
 
-/// What stands behind a date: nothing, or a time of day. A zone may put it into the day before or after.
+/// Parses the optional time of day after a date, and returns it in ticks since midnight UTC. A zone may move it into
+/// the previous or the next day.
 std::optional<std::int64_t> read_time_of_day(std::string_view text) noexcept {
   if (text.empty()) return 0;
   if (!take_any(text, {" at ", " ", "T", ", "})) return std::nullopt;
@@ -119,7 +122,7 @@ std::optional<std::int64_t> read_time_of_day(std::string_view text) noexcept {
   return (*hour * 3600 + *minute * 60 + *second) * kTicksPerSecond + fraction - *zone;
 }
 
-/// Years in short are those of 1969 to 2068, as strptime has it.
+/// Consumes a year. Two-digit years stand for 1969 to 2068, as in strptime.
 std::optional<int> take_year(std::string_view& text, bool may_be_short) noexcept {
   const std::size_t before = text.size();
   const auto year = take_digits(text, may_be_short ? 2 : 4, 4);
@@ -129,7 +132,8 @@ std::optional<int> take_year(std::string_view& text, bool may_be_short) noexcept
   return *year + (*year < 69 ? 2000 : 1900);
 }
 
-/// Dates of digits. What has a short year may as well be an id, so only a column of times takes it.
+/// Parses a numeric date. A date with a two-digit year could also be an id, so it is accepted only with `may_be_short`,
+/// which is meant for columns of times.
 std::optional<std::int64_t> read_date(std::string_view text, bool may_be_short) noexcept {
   const std::size_t length = text.size();
   const auto first = take_digits(text, 1, 4);
@@ -156,8 +160,8 @@ std::optional<std::int64_t> read_date(std::string_view text, bool may_be_short) 
   return date.time(kDayFirst) || date.time(kMonthFirst) ? std::optional(date.packed()) : std::nullopt;
 }
 
-/// The name of a month in English, German, French, Spanish, Italian, Portuguese or Dutch, or three or more of its
-/// first letters.
+/// Consumes the name of a month in English, German, French, Spanish, Italian, Portuguese or Dutch, or an unambiguous
+/// prefix of at least three letters. Returns its number from 1 to 12.
 std::optional<int> take_month(std::string_view& text) {
   constexpr std::array<std::string_view, kMostMonths> kMonths = {
       " january janvier enero gennaio janeiro januari",
@@ -193,7 +197,8 @@ std::optional<int> take_day(std::string_view& text) noexcept {
   return day;
 }
 
-/// "31-Jan-21", "31. Januar 2021", "Jan 31st, 2021", "2021-Jan-31" and "01 31, 2021", with or without a time of day.
+/// Parses dates such as "31-Jan-21", "31. Januar 2021", "Jan 31st, 2021", "2021-Jan-31" and "01 31, 2021", with or
+/// without a time of day.
 std::optional<std::int64_t> read_worded_date(std::string_view text) {
   const auto take_gap = [&text] { return take_any(text, {" de ", " of ", ", ", ",", "-", " ", "/"}); };
   skip_weekday(text);
@@ -218,7 +223,8 @@ std::optional<std::int64_t> read_worded_date(std::string_view text) {
   return begin && time ? std::optional(*begin + *time) : std::nullopt;
 }
 
-/// Reads "20210131T102030Z", C's "Sun Jan 31 10:20:30 2021", and Chinese and Japanese dates by rewriting them.
+/// Parses "20210131T102030Z", C's "Sun Jan 31 10:20:30 2021", and Chinese and Japanese dates by rewriting them in a
+/// form that the other parsers accept.
 std::optional<std::int64_t> read_rewritten_date(std::string_view text) {
   std::string plain(text);
   if (is_compact_date(text.substr(0, 8))) {
@@ -238,7 +244,8 @@ std::optional<std::int64_t> read_rewritten_date(std::string_view text) {
   return read_date(plain, false);
 }
 
-/// Eight characters of the form 12-34-56 give three numbers. They are all above 99 if the characters are any others.
+/// Parses eight characters of the form 12-34-56, separated by `between`, into three numbers. Returns 100 for all three
+/// if the characters have any other form.
 inline std::array<int, 3> read_three_pairs(const char* text, char between) noexcept {
   constexpr std::uint64_t kMarks = 0x0000'0100'0001'0000U;
   constexpr std::uint64_t kDigits = 0x0101'0001'0100'0101U;
@@ -251,8 +258,8 @@ inline std::array<int, 3> read_three_pairs(const char* text, char between) noexc
           static_cast<std::uint8_t>(word >> 48U)};
 }
 
-/// A shortcut for "2021-01-31" and "2021-01-31T10:20:30", with any fraction and zone. It leaves leap days and other
-/// centuries to `read_date`.
+/// A fast path for "2021-01-31" and "2021-01-31T10:20:30", with an optional fraction and zone. Returns nullopt for leap
+/// days and for years outside 2000 to 2099, which `read_date` handles.
 inline std::optional<std::int64_t> read_iso_time(std::string_view text) noexcept {
   constexpr std::size_t kDateLength = 10;
   constexpr std::size_t kTimeLength = 19;
@@ -295,7 +302,7 @@ inline std::optional<std::int64_t> read_iso_time(std::string_view text) noexcept
 
 }  // namespace
 
-/// Numbers too large for seconds are of smaller units: 10^11 seconds end in the year 5138.
+/// The limit for seconds is 10^11, which is in the year 5138.
 std::int64_t ticks_of(std::int64_t number) noexcept {
   constexpr std::int64_t kMostSeconds = 100'000'000'000;
   const auto is_below = [number](std::int64_t limit) { return number > -limit && number < limit; };
@@ -342,7 +349,7 @@ bool is_unix_time(std::string_view text) noexcept {
       has_decimals && is_digits(text.substr(0, point)) ? digits_value(text.substr(0, point)) : exact_integer(text);
   if (!number) return false;
   std::uint64_t unit = 1;
-  for (int finer = 0; finer < 4; ++finer, unit *= 1000) {  // down to nanoseconds
+  for (int finer = 0; finer < 4; ++finer, unit *= 1000) {  // Seconds down to nanoseconds.
     if (*number >= unit * kEarliest && *number / unit <= kLatest) return true;
   }
   return false;

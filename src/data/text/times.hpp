@@ -1,4 +1,5 @@
-// Times as files write them: whole numbers of any unit, and calendar dates. Within a column all are on one scale.
+// Parses the timestamps in files, which are numbers in any unit or calendar dates. All times of a column end up on the
+// same scale.
 #pragma once
 
 #include <cstdint>
@@ -13,10 +14,10 @@
 
 namespace concerto::data {
 
-/// What the functions below give for a second.
+/// The parsing functions below return times in ticks, which are microseconds.
 inline constexpr std::int64_t kTicksPerSecond = 1'000'000;
 
-/// Before all others, also once `settle_times` was there.
+/// The marker for a missing time. It is earlier than all real times, even after `settle_times` has rescaled them.
 inline constexpr std::int64_t kMissingTime = -9'000'000'000'000 * kTicksPerSecond;
 
 /// Whether a time that `settle_times` has converted was missing.
@@ -24,23 +25,27 @@ inline constexpr std::int64_t kMissingTime = -9'000'000'000'000 * kTicksPerSecon
   return time == kMissingTime || time == kMissingTime / 1000 || time == kMissingTime / kTicksPerSecond;
 }
 
-/// Ends messages about a field that `read_time` rejects.
+/// The end of an error message about a field that `read_time` rejects.
 inline constexpr const char* kNoTimestamp =
     "is not a timestamp (an integer, or a date such as 2021-01-31 in the years 1800 to 2199)";
 
-/// "2021-01-31", also with slashes, with "10:20", "10:20:30" and a fraction behind a space or "T", and with a zone
-/// ("Z", "+02:00"; else UTC); and the same with the year last, as in "31/01/2021" and "1/31/2021 8:26 PM". Nothing
-/// where the text is no such date. Whether the day or the month is first in the latter, `settle_times` decides.
+/// Parses a numeric date into ticks since 1970, or returns nullopt. Accepts "2021-01-31", also with slashes, and dates
+/// with the year last, such as "31/01/2021" and "1/31/2021 8:26 PM". A time of day such as "10:20" or "10:20:30.5" may
+/// follow after a space or "T", with an optional zone ("Z" or "+02:00", by default UTC).
+///
+/// A date with the year last may be returned as a packed `YearLast`, for which `settle_times` decides whether the day
+/// or the month is first.
 [[nodiscard]] std::optional<std::int64_t> parse_date(std::string_view text) noexcept;
 
-/// A number of seconds since 1970, or of milli-, micro- or nanoseconds where it is too large for seconds.
+/// Converts a number of seconds since 1970 to ticks. A number that is too large for seconds is taken as milliseconds,
+/// microseconds or nanoseconds.
 [[nodiscard]] std::int64_t ticks_of(std::int64_t number) noexcept;
 
-/// A time as files write it: a date, here also "31-Jan-21", "Jan 31, 2021" and "1/31/21", or a number of seconds since
-/// 1970 (decimals count), or of milli-, micro- or nanoseconds where it is too large for seconds.
+/// Parses a timestamp into ticks, or returns nullopt. Accepts the dates of `parse_date`, further forms such as
+/// "31-Jan-21", "Jan 31, 2021" and "1/31/21", and numbers as described for `ticks_of`. Seconds may have decimals.
 [[nodiscard]] std::optional<std::int64_t> read_time(std::string_view text);
 
-/// The same for a number, with the decimals that a file would show.
+/// Converts a floating-point timestamp to ticks, with the same result as parsing its decimal text.
 [[nodiscard]] std::optional<std::int64_t> read_time(double number);
 
 /// Whether a cell is missing, or has the zero date of MySQL.
@@ -51,32 +56,40 @@ inline constexpr const char* kNoTimestamp =
   return ticks >= -5'364'662'400 * kTicksPerSecond && ticks < 7'258'118'400 * kTicksPerSecond;
 }
 
-/// The readings differ for "03/04/2021", and one is missing for "31/01/2021".
+/// The ticks of a date in day-first and in month-first order. They differ for "03/04/2021", and one is unset for
+/// "31/01/2021".
 struct DateReadings {
   std::optional<std::int64_t> day_first;
   std::optional<std::int64_t> month_first;
 
   explicit operator bool() const noexcept { return day_first || month_first; }
 };
-/// Like `read_time`, for a text that may be anything. A number counts only if it is a Unix time or a compact date.
+/// Parses text that may or may not be a date, in both orders. Unlike `read_time`, it accepts a number only if it is a
+/// Unix time or a compact date.
 [[nodiscard]] DateReadings read_date_both_ways(std::string_view text);
 
-/// Turns what was read of a whole column into seconds, or into the milli- or microseconds that it needs.
-/// Error{kBadInput} naming `file` where dates such as 03/04/2021 may mean two days and no date of the column says
-/// which, unless one reading puts all of them just after `end_of_log`. Returns a warning if that choice is doubtful.
+/// Finalizes a whole column of parsed ticks in place. Resolves ambiguous dates, and converts the times to seconds, or
+/// to milliseconds or microseconds if that precision is needed.
+///
+/// Throws Error{kBadInput} with the location `file` if dates such as 03/04/2021 are ambiguous and no date of the column
+/// decides the order, unless one order puts them all near `end_of_log`, the latest time of the earlier data. Returns a
+/// warning if that choice is doubtful, and otherwise an empty string.
 std::string settle_times(std::vector<std::int64_t>& times, const std::string& file,
                          std::optional<double> end_of_log = {});
 
-/// Shows all of a column, piece by piece and in order, to a function that may change it.
+/// A function that passes a whole column, piece by piece and in order, to a callback that may modify it.
 using TimePieces = std::function<void(const std::function<void(std::span<std::int64_t>)>&)>;
-/// The same for a column that is not in memory, and of which each member of `team` has a share.
+/// Finalizes a column of times like the overload for a vector. The column need not be in memory, and each worker of
+/// `team` passes its own share.
 std::string settle_times(const TimePieces& pieces, const std::string& file, std::optional<double> end_of_log = {},
                          const Team& team = {});
 
-/// A number that stands for a moment between 1985 and 2128, in seconds, with decimals or not, or in a finer unit.
+/// Returns whether `text` is a Unix time between 1985 and 2128, in seconds (with or without decimals) or in a finer
+/// unit.
 [[nodiscard]] bool is_unix_time(std::string_view text) noexcept;
 
-/// "20210131" or "20210131102030". As a number it has its place among others of its kind.
+/// Returns whether `text` is a compact date such as "20210131" or "20210131102030". Such dates sort correctly as
+/// numbers.
 [[nodiscard]] bool is_compact_date(std::string_view text) noexcept;
 
 }  // namespace concerto::data

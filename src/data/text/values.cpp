@@ -1,4 +1,4 @@
-// Commas are made points, and parse_float does the rest.
+// See values.hpp. A decimal comma is replaced by a point before the number is passed to `parse_float`.
 #include "data/text/values.hpp"
 
 #include <algorithm>
@@ -8,7 +8,7 @@
 namespace concerto::data {
 namespace {
 
-/// The digits before and behind the only mark of a number.
+/// The digits before and after the only point or comma of a number.
 struct Parts {
   std::string_view whole;
   std::string_view decimals;
@@ -22,7 +22,8 @@ Parts split_at(char mark, std::string_view text) {
   return is_digits(parts.whole) && is_digits(parts.decimals) ? parts : Parts{};
 }
 
-/// Between thousands, three digits follow.
+/// Returns whether the mark must be a decimal mark. A thousands separator would follow one to three digits without a
+/// leading zero, and be followed by exactly three.
 bool are_decimals(const Parts& parts) {
   constexpr std::size_t kGroup = 3;
   const auto& [whole, decimals] = parts;

@@ -1,5 +1,5 @@
-// Values as files write them, with a point or a comma before decimals. What has separators between thousands is
-// refused, because "1,234" may be either.
+// Parses interaction values, which may have a decimal point or a decimal comma. Numbers with thousands separators are
+// rejected, because "1,234" is ambiguous.
 #pragma once
 
 #include <cstdint>
@@ -11,30 +11,31 @@
 
 namespace concerto::data {
 
-/// What a file has before decimals.
+/// The decimal mark that a file uses.
 enum class DecimalMark : std::uint8_t {
   kPoint,
-  kEither,  ///< a comma where it cannot stand between thousands: "3,5", "0,125"
-  kComma,   ///< always
+  kEither,  ///< A point, or a comma that cannot be a thousands separator, as in "3,5" or "0,125".
+  kComma,   ///< Always a comma.
 };
 
-/// Is it a number in any of these ways?
+/// Returns whether `text` is a number with any `DecimalMark`.
 [[nodiscard]] bool is_number(std::string_view text);
 
-/// Does it have a comma, or a point, that can only stand before decimals?
+/// Returns whether `text` is a number with a comma that can only be a decimal mark. `has_decimal_point` tests the same
+/// for a point.
 [[nodiscard]] bool has_decimal_comma(std::string_view text);
 [[nodiscard]] bool has_decimal_point(std::string_view text);
-/// "1.200": a point that may stand between thousands.
+/// Returns whether `text` is a number with a point that could be a thousands separator, as in "1.200".
 [[nodiscard]] bool has_grouping_point(std::string_view text);
 
-/// As parse_float, for a file with this mark.
+/// Parses a number like `parse_float`, but with the given decimal mark.
 [[nodiscard]] ParsedFloat parse_value(std::string_view text, DecimalMark mark);
 
-/// True or false as programs write them, in any case: "true", "t", "yes" and "y", and their opposites.
+/// Parses "true", "t", "yes" and "y" and their opposites, ignoring case. Returns nullopt for any other text.
 [[nodiscard]] std::optional<bool> parse_boolean(std::string_view text);
 [[nodiscard]] bool is_boolean(std::string_view text);
 
-/// Why `text` is no number, for a message.
+/// Returns an error message that explains why `text` is not a number.
 [[nodiscard]] std::string why_no_number(std::string_view text);
 
 }  // namespace concerto::data

@@ -1,4 +1,5 @@
-// Dates such as 03/04/2021 and 24/01/31, whose order only the whole column can show.
+// Handles dates such as 03/04/2021 and 24/01/31, whose order of day, month and year can be determined only from the
+// whole column.
 #pragma once
 
 #include <bit>
@@ -12,7 +13,8 @@ namespace concerto::data {
 
 inline constexpr std::int64_t kTicksPerDay = 86400 * kTicksPerSecond;
 
-/// Of years in which nobody rated anything there are no dates: "1234-10-12" is an article's number.
+/// Returns the start of a day in ticks since 1970, or nullopt for an invalid date. Years outside 1800 to 2199 are
+/// invalid, because a text such as "1234-10-12" is more likely an article number.
 [[nodiscard]] inline std::optional<std::int64_t> first_tick(int year, int month, int day) noexcept {
   if (year < 1800 || year > 2199) return std::nullopt;
   const std::chrono::year_month_day date{std::chrono::year(year), std::chrono::month(static_cast<unsigned>(month)),
@@ -21,14 +23,15 @@ inline constexpr std::int64_t kTicksPerDay = 86400 * kTicksPerSecond;
   return std::chrono::sys_days(date).time_since_epoch().count() * kTicksPerDay;
 }
 
-/// Until its column has been read, such a date is packed into a number above all other times.
+/// A date whose year appears to come last, and whose order is not yet known. Until its whole column has been read, it
+/// is packed into a number of at least `kBegin`, which is above all real times.
 struct YearLast {
   int first = 0;
   int second = 0;
   int year = 0;
-  std::int64_t time_of_day = 0;  ///< From -1 to 2 days.
-  bool is_short = false;         ///< All three parts have two digits, so the year may be first after all.
-  bool is_dotted = false;        ///< With points between the parts, the month is never first.
+  std::int64_t time_of_day = 0;  ///< In ticks. A time zone can put it between -1 and 2 days.
+  bool is_short = false;         ///< Whether all three parts have two digits, so the year may be first after all.
+  bool is_dotted = false;        ///< Whether the parts are separated by dots, in which case the month is never first.
 
   static constexpr std::int64_t kBegin = std::int64_t{1} << 62U;
   static constexpr int kRange = 32;
@@ -55,13 +58,14 @@ struct YearLast {
   }
 };
 
-/// Tells YY/MM/DD from DD/MM/YY. A log has more different days of the month than years.
+/// Collects statistics that distinguish YY/MM/DD from DD/MM/YY. An interaction log has more distinct days of the month
+/// than years.
 struct ShortYears {
-  std::uint32_t firsts = 0;  ///< A bit for each first part that occurs.
+  std::uint32_t firsts = 0;  ///< A bit for each value that occurs as the first part of a date.
   std::uint32_t months = 0;
   std::uint32_t lasts = 0;
   bool may_be_first = true;
-  bool end_months = true;  ///< Whether each first part is the last day of its month.
+  bool end_months = true;  ///< Whether every first part, read as a day, is the last day of its month.
 
   void add(const YearLast& date) noexcept {
     end_months =
@@ -82,16 +86,18 @@ struct ShortYears {
     // Monthly data has the first or the last day of each month, in consecutive years.
     const bool has_month_limits = end_months ? std::popcount(firsts) > 1 : firsts == 2;
     if (has_month_limits && std::popcount(months) > 2 && spread(lasts) < std::popcount(lasts)) return true;
-    if (lasts == 2) return std::popcount(firsts) >= kMostOfMonth && firsts >> 28U != 0;  // Monthly data ends in 01 too.
+    // If all dates end in 01, they could also be monthly YY/MM/01, so require most days of a month.
+    if (lasts == 2) return std::popcount(firsts) >= kMostOfMonth && firsts >> 28U != 0;
     if (spread(firsts) >= kMostOfMonth && spread(lasts) <= 1) return true;
-    // A few years with a few days of each month also have more first parts than last ones. Unlike days, such years lie
-    // close together.
+    // With the year first, a few years with only a few days per month also give more distinct first parts than last
+    // parts. Unlike days, such years lie close together.
     constexpr int kMostYears = 12;
     const bool may_be_days = std::popcount(firsts) >= kMostOfMonth || std::popcount(months) <= 2 ||
                              (spread(firsts) > kMostYears && spread(lasts) < 2 * std::popcount(lasts));
     return may_be_days && std::popcount(firsts) > std::popcount(lasts);
   }
-  /// Whether the usual order of dotted dates would give several years, but fewer days of the month.
+  /// Returns whether reading the year last, as is usual for dotted dates, would give more than two distinct years and
+  /// fewer distinct days than years, which is implausible.
   [[nodiscard]] bool speak_against_last() const noexcept {
     return may_be_first && std::popcount(lasts) > std::max(std::popcount(firsts), 2);
   }
