@@ -107,12 +107,11 @@ class MeasuringService final : public EpochService {
   bool has_converged_ = false;
   AwaitedRecord awaited_;
   Rank coordinator_ = kNoRank;
-  // Each of the next members holds the last epoch with some property.
   std::uint32_t passed_ = epochs_.after;  ///< The last epoch that the run's progress has reached.
   std::uint32_t told_ = epochs_.after;    ///< The last epoch passed to `on_epoch_`.
   std::uint32_t sent_ = epochs_.after;    ///< The last epoch that this worker broadcast as the coordinator.
   std::uint32_t shared_ = epochs_.after;  ///< The last epoch that this worker has measured.
-  std::uint32_t disturbed_ = 0;           ///< The last epoch repeated because of missed deadlines.
+  std::uint32_t disturbed_ = 0;           ///< The last epoch with missed deadlines or reused shares.
   std::uint32_t borrowed_ = 0;            ///< The last epoch that took most of its shares from other epochs.
   std::uint32_t untrained_ = 0;           ///< The last epoch with a block that was never solved.
   std::uint32_t renewed_ = 0;             ///< The last epoch with only new shares, which are in `judged_`.
