@@ -1,4 +1,5 @@
-// Blocks are numbered through the plan: users' first.
+// Copies a worker's blocks after each epoch and answers readers from the copy (see epoch_shelf.hpp). Blocks are
+// numbered consecutively in the order of the plan, with the user blocks first.
 #include "cluster/reads/epoch_shelf.hpp"
 
 #include <map>
@@ -13,8 +14,9 @@
 namespace concerto {
 namespace {
 
-/// Twice over, as the other ranks of the machine make theirs at the same moment. Where memory is overcommitted, too
-/// little of it does not fail an allocation but kills the rank.
+/// Returns whether twice the size of the copy is available, because the machine's other workers make their copies at
+/// the same time. The check is needed because, with overcommitted memory, a shortage kills the worker instead of
+/// failing an allocation.
 bool has_room_for_copy(const ShardedTrainer& trainer, Rank place) {
   constexpr std::uint64_t kNotWorthALook = std::uint64_t{4} << 20U;
   std::uint64_t bytes = 0;
@@ -107,7 +109,7 @@ std::shared_ptr<const EpochShelf::Epoch> EpochShelf::copy(const ShardedTrainer& 
   }
   if (!offer_) offer_ = server_.offer(std::move(layout), copies_);
   return made;
-} catch (const std::bad_alloc&) {  // training matters more
+} catch (const std::bad_alloc&) {  // Skip the copy, because training matters more.
   return nullptr;
 }
 

@@ -1,5 +1,6 @@
-// What readers get of a rank that trains by collectives: its own blocks as the last decided epoch has left them, which
-// outlives any one rank. Steps write into the tables, so it is a copy; it is made only while a reader is connected.
+// Serves a synchronous worker's own blocks to readers of the running job. The blocks are those of the last completed
+// epoch, whose state survives the loss of any one worker. Steps write into the factor matrices, so the blocks are
+// copied, but only while a reader is connected.
 #pragma once
 
 #include <cstdint>
@@ -11,19 +12,20 @@
 
 namespace concerto {
 
-/// For the time of one roster. From one thread at a time.
+/// An instance serves one membership view. Use it from one thread at a time.
 class EpochShelf {
  public:
-  /// `start` and `term` as in BlockStamp. `server` outlives this.
+  /// `start` and `term` are as in `BlockStamp`. `server` must outlive this object.
   EpochShelf(ReplicaServer& server, std::uint32_t start, std::uint64_t term);
-  /// ShardedTrainer::decide(), which sets the tables aside: they are copied before it, and shown unless it throws.
-  /// `place`: this rank's in the trainer's plan.
+  /// Calls `ShardedTrainer::decide()` and returns its result. The blocks are copied first, because that call may set
+  /// the factor matrices aside, and the copy is published unless the call throws. `place` is this worker's position in
+  /// the trainer's plan.
   [[nodiscard]] bool decide(ShardedTrainer& trainer, Rank place, std::uint32_t epoch);
 
  private:
   class Copies;
   struct Epoch;
-  /// Null where nobody reads, or there is no memory for it.
+  /// Copies this worker's blocks. Returns null if there is no reader or not enough memory.
   [[nodiscard]] std::shared_ptr<const Epoch> copy(const ShardedTrainer& trainer, Rank place, std::uint32_t epoch);
 
   ReplicaServer& server_;

@@ -1,4 +1,5 @@
-// Little-endian numbers; a list has its length in front, unless it is the last.
+// Encodes and parses the messages of readers (see read_messages.hpp). Numbers are little-endian. A list is prefixed
+// with its length, unless it is the last field of a request or an answer.
 #include "cluster/reads/read_messages.hpp"
 
 #include <algorithm>

@@ -1,5 +1,5 @@
-// What readers of a running job ask its ranks, and are answered. A rank speaks only of blocks that it owns, and gives
-// only versions that are stable; whatever else it is asked for is not served, and the reader asks again.
+// The requests that readers of a running job send to its workers, and the replies. A worker answers only for blocks
+// that it owns, and returns only stable versions. It declines any other request, and the reader then asks again.
 #pragma once
 
 #include <cstddef>
@@ -16,15 +16,16 @@
 
 namespace concerto {
 
-/// The most bytes of rows, or of a description, in one answer; but one row always fits.
+/// The most bytes of rows, or of a description, in one answer. A single row is always allowed.
 inline constexpr std::size_t kMostReadBytes = std::size_t{2} << 20U;
 
-/// Which state of a block it is.
+/// Identifies a version of a block.
 struct BlockStamp {
-  std::uint32_t start = 0;  ///< the roster in which the run began, or was last rolled back; 0: no state at all
+  /// The epoch of the membership view in which the run began or was last rolled back. 0 means that there is no version.
+  std::uint32_t start = 0;
   std::uint64_t term = 0;
   std::uint64_t serial = 0;
-  std::uint32_t epoch = 0;  ///< that is complete in it
+  std::uint32_t epoch = 0;  ///< The last training epoch that is complete in this version.
 
   [[nodiscard]] bool is_before(const BlockStamp& other) const noexcept {
     return std::tie(start, term, serial) < std::tie(other.start, other.term, other.serial);
@@ -40,12 +41,12 @@ struct OwnedBlock {
 
 struct ReadQuestion {
   enum class Kind : std::uint8_t {
-    kSurvey,       ///< which blocks it owns, in which states
-    kRows,         ///< `rows` of `block`
-    kDescription,  ///< encode_description from `offset` on
+    kSurvey,       ///< Asks which blocks the worker owns, and in which versions.
+    kRows,         ///< Asks for `rows` of `block`.
+    kDescription,  ///< Asks for the output of `encode_description`, starting at `offset`.
   };
   Kind kind = Kind::kSurvey;
-  std::uint64_t layout = 0;  ///< that the other two are of
+  std::uint64_t layout = 0;  ///< The `layout_of()` value that a `kRows` or `kDescription` request refers to.
   std::uint32_t block = 0;
   std::uint64_t offset = 0;
   std::vector<RowIndex> rows{};
@@ -56,36 +57,37 @@ struct ReadQuestion {
 struct ReadAnswer {
   bool is_served = false;
   std::uint64_t layout = 0;
-  std::vector<OwnedBlock> blocks{};  ///< kRows: the one
-  std::uint64_t total = 0;           ///< bytes of the whole description
-  std::vector<std::byte> bytes{};    ///< of it; or each row's factors, and its bias if there are any
-  std::uint64_t id = 0;              ///< of the question
+  std::vector<OwnedBlock> blocks{};  ///< The worker's blocks for `kSurvey`, or the requested block for `kRows`.
+  std::uint64_t total = 0;           ///< The size of the whole description in bytes.
+  /// A part of the description, or each row's factors followed by its bias if the model has biases.
+  std::vector<std::byte> bytes{};
+  std::uint64_t id = 0;  ///< The `id` of the request.
   friend bool operator==(const ReadAnswer&, const ReadAnswer&) = default;
 };
 
 [[nodiscard]] Message encode_read(const ReadQuestion& question);
 [[nodiscard]] Message encode_read(const ReadAnswer& answer);
-/// Nothing for anything that encode_read does not write.
+/// These functions parse the output of `encode_read`, and return nullopt for any other message.
 [[nodiscard]] std::optional<ReadQuestion> parse_read_question(const Message& message);
 [[nodiscard]] std::optional<ReadAnswer> parse_read_answer(const Message& message);
 
 struct BlockRows {
   Side side = Side::kItems;
-  std::vector<RowRange> pieces;  ///< ascending
+  std::vector<RowRange> pieces;  ///< The block's row ranges in ascending order.
 };
-/// Tells one cutting of a run's tables from another. `mark`: Group::mark().
+/// Returns a checksum that identifies how a run's factor matrices are divided into blocks. `mark` is `Group::mark()`.
 [[nodiscard]] std::uint64_t layout_of(std::span<const BlockRows> blocks, const std::string& mark);
 
-/// What a reader must know beside factors.
+/// Everything that a reader needs besides the factors.
 struct JobDescription {
-  Model model;  ///< without tables
+  Model model;  ///< The model without its factor matrices.
   std::uint32_t rank = 0;
-  std::vector<BlockRows> blocks;  ///< cover both tables exactly once
-  std::string snapshots;          ///< their folder, absolute; empty: there are none
-  std::string data;               ///< SnapshotHead::data
+  std::vector<BlockRows> blocks;  ///< These cover every row of both matrices exactly once.
+  std::string snapshots;  ///< The absolute path of the checkpoint folder, or empty if the job writes no checkpoints.
+  std::string data;       ///< Identifies the training data (see `SnapshotHead::data`).
 };
 [[nodiscard]] std::vector<std::byte> encode_description(const JobDescription& description);
-/// Error{kCorrupt} for other bytes.
+/// Parses the output of `encode_description`. Throws Error{kCorrupt} if the bytes are malformed.
 [[nodiscard]] JobDescription parse_description(std::span<const std::byte> bytes);
 
 }  // namespace concerto

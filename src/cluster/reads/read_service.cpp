@@ -1,4 +1,5 @@
-// Questions cross from the network's thread to the node's by an inbox.
+// Answers readers on the node's thread (see read_service.hpp). Requests get there from the network's thread through an
+// inbox.
 #include "cluster/reads/read_service.hpp"
 
 #include <atomic>
@@ -11,7 +12,8 @@
 namespace concerto {
 namespace {
 
-/// That wait for the node, and that wait to be stable: readers cannot take more of a rank's memory.
+/// Limits both the requests in the inbox and the answers that wait for a stable version, which bounds the memory that
+/// readers can use on a worker.
 constexpr std::size_t kMostReadsWaiting = 128;
 constexpr double kLongestWaitToBeStable = 5.0;
 

@@ -1,5 +1,5 @@
-// What readers get of an asynchronous node: the states of the blocks that it owns. Rows are copied when they are asked
-// for, and sent once that version, or a later one, is stable.
+// Serves the blocks that an asynchronous worker owns to readers of the running job. Rows are copied when they are
+// requested, and are sent once that version or a later one is stable.
 #pragma once
 
 #include <cstdint>
@@ -10,7 +10,7 @@
 
 namespace concerto {
 
-/// `start` as in BlockStamp. `server` outlives the service.
+/// Creates the service. `start` is as in `BlockStamp`. `server` must outlive the service.
 [[nodiscard]] std::unique_ptr<RunService> make_read_service(const ServiceSetup& setup, ReplicaServer& server,
                                                             std::uint32_t start);
 

@@ -1,4 +1,4 @@
-// See replica_server.hpp.
+// Accepts readers' connections, checks their requests and passes them to the source (see replica_server.hpp).
 #include "cluster/reads/replica_server.hpp"
 
 #include <algorithm>
@@ -57,7 +57,8 @@ std::shared_ptr<void> ReplicaServer::offer(std::vector<BlockRows> blocks, std::s
 
 void ReplicaServer::follow(const ReaderRoll& roll) {
   const std::scoped_lock lock(mutex_);
-  // One that is its own authority may have taken any name, so all go with it; the others come back.
+  // A reader that is its own certificate authority may have connected under any name. If one loses its trust, all
+  // readers are therefore disconnected, and the trusted ones reconnect.
   const bool has_lost_trust = own_keyring_ && !std::ranges::includes(roll.readers, roll_.readers);
   roll_ = roll;
   update_trust();
@@ -70,7 +71,7 @@ void ReplicaServer::follow(const ReaderRoll& roll) {
 
 void ReplicaServer::update_trust() {
   if (!own_keyring_) return;
-  std::vector<std::string> authorities{"none"};  // without any, the keyring's own would be trusted
+  std::vector<std::string> authorities{"none"};  // With an empty list, the keyring's own authority would be trusted.
   for (const auto& [name, authority] : roll_.readers) authorities.push_back(authority);
   own_keyring_->trust(std::move(authorities));
 }
@@ -139,7 +140,7 @@ void ReplicaServer::answer(const std::weak_ptr<Channel>& channel, ReadQuestion q
   const std::shared_ptr<Offer> offer = offer_;
   lock.unlock();
   const auto reply = [&group = group_, channel, id = question.id, layout = offer ? offer->layout : 0](ReadAnswer made) {
-    // Asked last: what was read within the lease was this rank's to give.
+    // Check the lease last. If it is still valid, this worker owned the data when it was read.
     if (group.is_paused() || group.end()) made = {};
     made.id = id;
     made.layout = layout;
@@ -152,7 +153,7 @@ void ReplicaServer::answer(const std::weak_ptr<Channel>& channel, ReadQuestion q
     if (question.kind == ReadQuestion::Kind::kDescription) return reply(part_of_description(*offer, question.offset));
     if (question.kind == ReadQuestion::Kind::kRows && !are_rows_of_block(*offer, question)) return reply({});
     offer->source->ask(std::move(question), reply);
-  } catch (const std::exception&) {  // ids that cannot be read, or no memory: training matters more
+  } catch (const std::exception&) {  // The ids cannot be read, or memory is short. Training matters more.
     reply({});
   }
 }
@@ -179,7 +180,7 @@ ReadAnswer ReplicaServer::part_of_description(Offer& offer, std::uint64_t offset
     made.model.objective = inputs_.options.objective;
     made.model.objective.mean = offer.mean;
     made.model.values_ignored = !train.has_values() || !reading_rules(inputs_.config.model).use_values;
-    // Of the configuration, readers get what says how entries count.
+    // Readers get only the parts of the configuration that say how to interpret interactions.
     Config shown;
     shown.data = inputs_.config.data;
     shown.model = inputs_.config.model;

@@ -1,5 +1,6 @@
-// A rank's door for readers of the running job. It has no port and no thread until a reader asks for it in the store.
-// What it gives comes from a source, which training offers for as long as it goes on under one layout.
+// The server through which readers fetch factors from a worker of a running job. It opens no port and starts no thread
+// until a reader asks for it in the store. Its data comes from a `ReplicaSource`, which training registers for as long
+// as the division into blocks stays the same.
 #pragma once
 
 #include <atomic>
@@ -27,22 +28,23 @@ class ReplicaSource {
  public:
   using Reply = std::function<void(ReadAnswer)>;
   virtual ~ReplicaSource() = default;
-  /// A survey, or rows that are all of their block. On the network's thread; `reply` may be called later, from any.
+  /// Handles a `kSurvey` request, or a `kRows` request whose rows are known to be in its block. It is called on the
+  /// network's thread. `reply` may be called later, from any thread.
   virtual void ask(ReadQuestion question, Reply reply) = 0;
 };
 
-/// Thread-safe.
+/// This class is thread-safe.
 class ReplicaServer {
  public:
-  /// `group`, and what `inputs` refer to, outlive this.
+  /// `group` and the objects that `inputs` refers to must outlive the server.
   ReplicaServer(Group& group, const RankedInputs& inputs);
   ~ReplicaServer();
   ReplicaServer(const ReplicaServer&) = delete;
   ReplicaServer& operator=(const ReplicaServer&) = delete;
 
-  /// Before an offer.
+  /// Sets the run's origin and training data. Call this before `offer()`.
   void set_origin(const RunOrigin& origin, const Dataset& train);
-  /// Readers are answered by `source` until what is returned is destroyed, which is before this is.
+  /// Answers readers from `source` until the returned handle is destroyed. The handle must not outlive the server.
   [[nodiscard]] std::shared_ptr<void> offer(std::vector<BlockRows> blocks, std::shared_ptr<ReplicaSource> source);
   [[nodiscard]] bool has_readers() const noexcept { return has_readers_; }
 
@@ -54,7 +56,7 @@ class ReplicaServer {
     std::shared_ptr<ReplicaSource> source;
     double mean = 0.0;
     std::string data;
-    std::vector<std::byte> description{};  ///< while it is being fetched; of the network's thread
+    std::vector<std::byte> description{};  ///< Cached while a reader fetches it. Only the network's thread uses it.
   };
 
   void follow(const ReaderRoll& roll);
@@ -64,7 +66,7 @@ class ReplicaServer {
   void answer(const std::weak_ptr<Channel>& channel, ReadQuestion question);
   [[nodiscard]] ReadAnswer part_of_description(Offer& offer, std::uint64_t offset) const;
   [[nodiscard]] bool are_rows_of_block(const Offer& offer, const ReadQuestion& question) const;
-  /// With the mutex held.
+  /// Requires `mutex_` to be held.
   void update_trust();
 
   Group& group_;
@@ -72,12 +74,13 @@ class ReplicaServer {
   const Dataset* train_ = &inputs_.data.train;
   std::atomic<bool> has_readers_{false};
   std::optional<ReservedPort> port_;
-  std::mutex mutex_;  // of what follows
+  std::mutex mutex_;  // Guards the following fields.
   RunOrigin origin_;
   ReaderRoll roll_;
   std::shared_ptr<Offer> offer_;
   std::map<const Channel*, std::shared_ptr<Channel>> readers_;
-  std::shared_ptr<Keyring> own_keyring_;  ///< with etcd: readers are trusted at this door alone
+  /// With etcd, a separate keyring, so that readers are trusted only by this server.
+  std::shared_ptr<Keyring> own_keyring_;
   std::unique_ptr<Network> network_;
   std::unique_ptr<Listener> listener_;
   std::stop_source ending_;

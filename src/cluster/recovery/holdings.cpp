@@ -1,4 +1,4 @@
-// Versions of blocks in host memory (see holdings.hpp).
+// Stores versions of blocks in host memory (see holdings.hpp).
 #include "concerto/train/holdings.hpp"
 
 #include <algorithm>
@@ -77,7 +77,7 @@ BlockParcel Holdings::room_for(std::vector<EpochBlock> blocks) {
     if (values != nullptr && values->size() == floats) return {std::move(blocks), std::exchange(values, nullptr)};
   }
   if (std::ranges::any_of(unused_, [](const auto& values) { return values != nullptr; })) {
-    unused_.clear();  // They have other sizes after a recovery, and would be kept beside the new parcels.
+    unused_.clear();  // After a recovery, the spare buffers have the wrong sizes and would only waste memory.
     release_freed_memory();
   }
   return {std::move(blocks), std::make_shared<std::vector<float>>(floats)};

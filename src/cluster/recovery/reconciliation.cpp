@@ -1,4 +1,4 @@
-// The exchanges of a recovery (see reconciliation.hpp).
+// Implements the exchanges of a recovery (see reconciliation.hpp).
 #include "cluster/recovery/reconciliation.hpp"
 
 #include <algorithm>
@@ -21,7 +21,8 @@ namespace {
 
 using TransferWave = std::vector<RecoveryPlan::Transfer>;
 
-/// A wave has a piece of each transfer. That bounds the memory on its way, and the time of an operation.
+/// Splits the plan's transfers into waves, each with one piece of every unfinished transfer. This bounds the memory in
+/// transit and the duration of each operation.
 std::vector<TransferWave> cut_into_waves(const RecoveryPlan& plan, const Holdings& holdings) {
   constexpr std::size_t kPieceBytes = std::size_t{8} << 20U;
   std::vector<TransferWave> waves;
@@ -59,14 +60,16 @@ class Reconciler {
     const std::string progress = gather_messages(steps_, std::as_bytes(std::span(mine)))[plan_.leader];
     trainer_->take_facts(progress);
 
-    // Als approaches the users' solution for the present items, so that solution is nearer than older rows are.
+    // Only SGD restores users from a checkpoint. With ALS, solving them from the current items gets closer to the lost
+    // rows than older rows would.
     if (options_->layout.schedule == ScheduleKind::kRotating) {
       facts.blocks_restored += make_missing([&] { take_from_snapshot(); });
     }
     facts.blocks_recomputed += make_missing([&] { solve_from_items(); });
     CONCERTO_CHECK(plan_.missing.empty(), "users are missing that their owners have solved");
 
-    // All have what they need, since a wave ends with a barrier; and nobody returns before all have dropped the rest.
+    // All workers have what they need, since a wave ends with a barrier. No worker returns until all have dropped the
+    // rest.
     steps_.work_together([&] {
       if (!std::ranges::binary_search(options_->layout.staying, place())) return;
       trainer_->restore(options_->sharding, plan_, place(), progress);
@@ -119,11 +122,11 @@ class Reconciler {
   void wait(const OperationHandle& operation) {
     const Result<void> done = communicator_->wait(operation);
     if (done) return;
-    communicator_->abort(done.failure().message);  // before the parcels are freed
+    communicator_->abort(done.failure().message);  // Abort before the buffers are freed.
     throw Error(ErrorCode::kIo, done.failure().message, std::string(to_string(Purpose::kRecovery)));
   }
 
-  /// Returns how many fewer are missing, once all members have done `make`.
+  /// Runs `make` on all members, distributes the new blocks, and returns how many blocks are no longer missing.
   std::uint32_t make_missing(const std::function<void()>& make) {
     const std::size_t before = plan_.missing.size();
     if (before == 0) return 0;
@@ -132,7 +135,7 @@ class Reconciler {
     return static_cast<std::uint32_t>(before - plan_.missing.size());
   }
 
-  /// Only rows that will be trained further: in a result, old users would not fit the items.
+  /// Restores only rows that will be trained further, because in a final result, old users would not match the items.
   void take_from_snapshot() {
     if (place() != 0 || !options_->read_snapshot || plan_.standing.phase != Standing::Phase::kTraining) return;
     std::vector<EpochBlock> blocks;

@@ -1,5 +1,5 @@
-// What the members of a roster do before training under strong goes on: they tell each other what they hold, and
-// carry out the plan that follows from it (node/recovery.hpp).
+// The exchange that the members of a view perform before synchronous training resumes. They tell each other which block
+// versions they hold, and carry out the resulting plan (node/recovery.hpp).
 #pragma once
 
 #include <cstdint>
@@ -13,27 +13,29 @@
 
 namespace concerto {
 
-/// What it took to go on under a roster, in blocks.
+/// The work that was needed to resume training under a membership view, counted in blocks.
 struct RecoveryFacts {
-  std::uint32_t epoch = 0;              ///< complete ones
-  std::uint32_t blocks = 0;             ///< of both tables
-  std::uint32_t blocks_moved = 0;       ///< to other owners, by the last change that moved any
-  std::uint32_t blocks_recomputed = 0;  ///< of users that nobody held: solved from the items
-  std::uint32_t blocks_restored = 0;    ///< likewise: from a snapshot
+  std::uint32_t epoch = 0;              ///< The number of completed epochs.
+  std::uint32_t blocks = 0;             ///< The number of blocks in both matrices.
+  std::uint32_t blocks_moved = 0;       ///< The blocks that changed owner in the last change that moved any.
+  std::uint32_t blocks_recomputed = 0;  ///< The user blocks that no worker held and that were solved from the items.
+  std::uint32_t blocks_restored = 0;  ///< The user blocks that no worker held and that were restored from a checkpoint.
 };
 
 struct ReconcileOptions {
-  std::uint32_t membership = 1;  ///< in the tags of exchanges
+  std::uint32_t membership = 1;  ///< The `Roster::formed` of the view, for the tags of the exchanges.
   RecoveryLayout layout;
-  ShardedOptions sharding;  ///< that this rank goes on with, if it stays
-  /// Asked on the first member, where sgd has lost users with all their replicas. May be empty.
+  ShardedOptions sharding;  ///< The sharding with which this worker continues, if it stays.
+  /// Called on the coordinator if SGD has lost all copies of some users. May be empty.
   ReadState read_snapshot;
 };
 
-/// By all members. `has_standing`: the trainer has a state of this run; set when it gets one. Those who leave stay
-/// suspended. After an Error{kIo} of an exchange, nothing is torn and it may be done again with other members.
-/// Error{kIo} also where nobody has a state; the errors of ShardedTrainer::restore. What had to be made is
-/// added to `facts`, also where it fails afterwards.
+/// Brings all members to a common state. All members must call this. `has_standing` tells whether the trainer has a
+/// state of this run, and is set when it gets one. The trainers of leaving workers stay suspended. Recomputed and
+/// restored blocks are added to `facts`, even if the call fails later.
+///
+/// Throws Error{kIo} if an exchange fails. The state is then still consistent, and the call may be repeated with other
+/// members. Also throws Error{kIo} if no member has a state, and the errors of `ShardedTrainer::restore`.
 void reconcile(ShardedTrainer& trainer, bool& has_standing, Communicator& communicator, const ReconcileOptions& options,
                RecoveryFacts& facts);
 

@@ -1,4 +1,4 @@
-// The plan of a recovery (see recovery.hpp).
+// Computes the plan of a recovery (see recovery.hpp).
 #include "concerto/node/recovery.hpp"
 
 #include <algorithm>
@@ -36,7 +36,7 @@ class RecoveryPlanner {
     }
     for (std::uint32_t b = 0; b < plan_.item_clocks.size(); ++b) {
       std::set<std::uint32_t> epochs = with_best({plan_.item_clocks[b]});
-      // Users that are lost, now or later in this epoch, are solved from these.
+      // Keep these items, because users that are lost now or later in this epoch are solved from them.
       if (is_training() && plan_.standing.are_users_apart && !planted(NodeBug::kForgetOlderItems)) {
         epochs.insert(plan_.standing.epoch);
       }
@@ -53,7 +53,7 @@ class RecoveryPlanner {
   [[nodiscard]] bool holds(Rank place, const EpochBlock& block) const {
     return std::ranges::binary_search(members_[place].blocks, block);
   }
-  /// The holder that has least to send; kNoRank: none.
+  /// Returns the holder of `block` that has the fewest blocks to send so far, or `kNoRank` if there is none.
   [[nodiscard]] Rank source_of(const EpochBlock& block) const {
     Rank source = kNoRank;
     for (Rank place = 0; place < members_.size(); ++place) {
@@ -67,7 +67,7 @@ class RecoveryPlanner {
     const std::uint32_t base = is_training() ? plan_.standing.epoch : plan_.standing.best_epoch;
     plan_.user_clocks.assign(layout_->user_owners.size(), base);
     plan_.item_clocks.assign(layout_->item_blocks, base);
-    // A step of sgd changes both sides, so that part of its epoch is nothing to go on from.
+    // An SGD step changes both matrices, so training cannot resume from a partial epoch.
     const bool is_all_or_nothing =
         layout_->schedule == ScheduleKind::kRotating && !planted(NodeBug::kTrustUndecidedEpoch);
     if (!is_training() || is_all_or_nothing) return;
@@ -89,7 +89,7 @@ class RecoveryPlanner {
     return epochs;
   }
 
-  /// Where users are apart, the owner comes first.
+  /// Returns the members that must hold a user block. If users are current only on their owners, the owner comes first.
   [[nodiscard]] std::vector<Rank> holders_of_users(std::uint32_t block) const {
     const std::vector<Rank>& staying = layout_->staying;
     if (!plan_.standing.are_users_apart) return staying;
@@ -100,7 +100,7 @@ class RecoveryPlanner {
     return holders;
   }
 
-  /// False: nobody has it.
+  /// Plans the transfers that give `block` to all `places`. Returns false if no member holds it.
   bool supply(const EpochBlock& block, std::span<const Rank> places) {
     const Rank source = source_of(block);
     for (const Rank place : places) {
@@ -114,7 +114,7 @@ class RecoveryPlanner {
 
   const RecoveryLayout* layout_;
   std::span<const Inventory> members_;
-  std::vector<std::size_t> sent_;  ///< blocks, by place
+  std::vector<std::size_t> sent_;  ///< The number of blocks that each member must send.
   std::map<std::pair<Rank, Rank>, std::vector<EpochBlock>> transfers_;
   RecoveryPlan plan_;
 };
@@ -161,7 +161,8 @@ std::optional<Inventory> parse_inventory(std::span<const std::byte> bytes) {
 }
 
 std::vector<Rank> successor_distances(std::span<const std::string> hosts, std::uint32_t replicas) {
-  std::vector<std::pair<std::size_t, Rank>> by_risk;  // how many would share a host with their successor
+  // Each distance, with the number of members that would share a host with their successor.
+  std::vector<std::pair<std::size_t, Rank>> by_risk;
   for (Rank distance = 1; distance < hosts.size(); ++distance) {
     std::size_t together = 0;
     for (std::size_t p = 0; p < hosts.size(); ++p) together += hosts[p] == hosts[(p + distance) % hosts.size()] ? 1 : 0;

@@ -1,4 +1,4 @@
-// Turns and marks (see survivors.hpp).
+// Implements the file locks and manifest marks by which survivors coordinate (see survivors.hpp).
 #include "cluster/recovery/survivors.hpp"
 
 #include <algorithm>
@@ -27,7 +27,7 @@ FileIdentity identity_of_manifest(const std::filesystem::path& model) {
   return storage::identity_in(model_folder(model), "manifest.json");
 }
 
-/// Returns the kind of lock that the system answers with; F_UNLCK where it refuses.
+/// Runs an fcntl lock command on one byte. Returns the resulting lock type, or F_UNLCK if the call fails.
 int lock_byte(int descriptor, int command, short kind, std::int64_t byte) {
   struct flock range {};
   range.l_type = kind;
@@ -41,7 +41,7 @@ int lock_byte(int descriptor, int command, short kind, std::int64_t byte) {
 
 SurvivorsTurn::SurvivorsTurn(std::filesystem::path file, std::chrono::milliseconds limit) : file_(std::move(file)) {
   const auto end = std::chrono::steady_clock::now() + limit;
-  while (!try_to_take()) {  // flock cannot wait with a limit, and the holder may be frozen
+  while (!try_to_take()) {  // Poll, because flock has no timeout and the holder may be frozen.
     if (std::chrono::steady_clock::now() >= end) {
       throw Error(ErrorCode::kIo, "timed out waiting for another worker to finish saving the model", file_.string());
     }
@@ -53,7 +53,7 @@ bool SurvivorsTurn::try_to_take() {
   descriptor_ = open(file_.c_str(), O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0666);
   if (descriptor_ < 0) throw io_error("create", file_.string());
   const bool is_locked = flock(descriptor_, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK;
-  // The one before may have removed the file since it was opened.
+  // The previous holder may have removed the file since it was opened.
   struct stat held {};
   struct stat named {};
   if (is_locked && fstat(descriptor_, &held) == 0 && stat(file_.c_str(), &named) == 0 && held.st_ino == named.st_ino) {
@@ -101,7 +101,7 @@ ModelPlaces::ModelPlaces(std::vector<std::filesystem::path> places) : places_(st
   try {
     for (const std::filesystem::path& model : models()) before_.push_back(identity_of_manifest(model));
   } catch (const std::exception&) {
-    return;  // only rank 0 must be able to read there
+    return;  // Only rank 0 needs to be able to read these locations.
   }
 }
 

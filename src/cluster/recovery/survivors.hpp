@@ -1,5 +1,5 @@
-// How the survivors of a failed run agree on one writer for each file system, with nothing but that file system: they
-// take turns by a lock beside the model, and each looks whether the run has left a model already.
+// Lets the survivors of a failed run agree on one writer for each file system, using nothing but that file system. They
+// take turns through a lock beside the model, and each checks whether the run has already saved a model.
 #pragma once
 
 #include <chrono>
@@ -14,11 +14,12 @@
 
 namespace concerto {
 
-/// A lock on a file that is there only while somebody holds it, or was killed holding it.
+/// An exclusive lock on a file. The file exists only while a process holds the lock, or if one was killed while holding
+/// it.
 class SurvivorsTurn {
  public:
-  /// Waits for it. Error{kIo} when `limit` is over, or the file cannot be made. Where the file system has no locks,
-  /// everybody gets it.
+  /// Waits for the lock. Throws Error{kIo} if `limit` expires or the file cannot be created. If the file system has no
+  /// locks, every caller succeeds.
   SurvivorsTurn(std::filesystem::path file, std::chrono::milliseconds limit);
   ~SurvivorsTurn();
   SurvivorsTurn(const SurvivorsTurn&) = delete;
@@ -31,20 +32,20 @@ class SurvivorsTurn {
   int descriptor_ = -1;
 };
 
-/// Shows a rank that has lost the store whether its run goes on without it. Each member holds a shared lock on one
-/// byte of the folder around the model, which the run's mark chooses; so no file is made. Network file systems keep the
-/// locks of folders within a machine.
+/// Shows a worker that has lost the store whether its run continues without it. Each member holds a shared lock on one
+/// byte of the folder that contains the model, so no file is created. The run's identifier (`mark`) selects the byte.
+/// On network file systems, locks on folders are visible only within one machine.
 class RunPresence {
  public:
-  /// Where the folder cannot be opened or locked, nobody is seen.
+  /// Takes the shared lock. If the folder cannot be opened or locked, no other worker is detected.
   RunPresence(const std::filesystem::path& folder, const std::string& mark);
   ~RunPresence();
   RunPresence(const RunPresence&) = delete;
   RunPresence& operator=(const RunPresence&) = delete;
 
-  /// The run is over for this rank.
+  /// Releases the lock, because the run is over for this worker.
   void withdraw() const;
-  /// Waits up to `limit` for all others to withdraw or die. False: some have not.
+  /// Waits up to `limit` for all other workers to withdraw or die. Returns false if some have not.
   [[nodiscard]] bool await_absence(std::chrono::milliseconds limit) const;
 
  private:
@@ -52,21 +53,22 @@ class RunPresence {
   std::int64_t byte_;
 };
 
-/// The model's manifest will say that the run of this mark has failed.
+/// Records in the model's manifest that the run with the identifier `mark` has failed.
 void mark_as_salvaged(Model& model, const std::string& mark);
 
-/// The places where a run may leave a model, and what stood there when it began.
+/// The locations where a run may save a model, and the models that were there when the run began.
 class ModelPlaces {
  public:
   explicit ModelPlaces(std::vector<std::filesystem::path> places);
-  /// A model or version that has come since: one that bears `mark`, or none if that is empty.
+  /// Returns a model or model version that has appeared since construction and was salvaged by the run `mark`. If
+  /// `mark` is empty, it looks for a new model that was not salvaged.
   [[nodiscard]] std::optional<std::filesystem::path> newcomer(const std::string& mark) const;
 
  private:
   [[nodiscard]] std::vector<std::filesystem::path> models() const;
 
   std::vector<std::filesystem::path> places_;
-  std::vector<FileIdentity> before_;  ///< of manifests
+  std::vector<FileIdentity> before_;  ///< The identities of the manifests that existed at construction.
 };
 
 }  // namespace concerto

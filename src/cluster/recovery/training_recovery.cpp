@@ -1,4 +1,4 @@
-// How a training is taken apart into versions of blocks, and put together from them (see training.hpp).
+// Splits a `Training` into versions of blocks for a recovery, and rebuilds it from them (see training.hpp).
 #include <algorithm>
 #include <cstdint>
 #include <span>
@@ -19,7 +19,8 @@ namespace concerto {
 
 namespace {
 
-/// Blocks move between tables and holdings one by one. The allocator must give freed ones back meanwhile.
+/// Returns freed memory to the system every few blocks, while blocks move one by one between the factor matrices and
+/// the holdings.
 void release_now_and_then(std::uint32_t block) {
   constexpr std::uint32_t kBlocksAtATime = 16;
   if (block % kBlocksAtATime == kBlocksAtATime - 1) release_freed_memory();
@@ -81,7 +82,7 @@ void Training::leave_epoch() {
   for (const Side side : {Side::kUsers, Side::kItems}) {
     if (run_.is_partitioned(side)) continue;
     run_.table(side).kept_clocks = start_->kept_clocks(side);
-    // What ShardedTrainer::save_epoch() holds on a CPU.
+    // These are the blocks that `ShardedTrainer::save_epoch()` puts into the holdings on a CPU.
     const bool is_held = is_epoch_complete_ && side == Side::kItems && run_.are_users_apart;
     if (!sets_aside && !is_held) continue;
     TableState state = start_->read(side);
@@ -108,15 +109,17 @@ void Training::suspend() {
   is_suspended_ = true;
 }
 
-/// Rows are moved rather than copied, so that a recovery takes no more memory than training.
+/// Moves the blocks of `side` into the holdings. Rows are moved rather than copied, so that a recovery takes no more
+/// memory than training.
 void Training::suspend(Side side) {
   TrainedTable& mine = run_.table(side);
   Holdings& holdings = *run_.holdings;
   FactorTable& table = mine.store.factors();
-  FactorTable& kept = is_aside(side) ? kept_.of(side) : table;  // in the latter case, the backend has the same rows
+  // If the kept epoch is not set aside, the backend has the same rows as `table`.
+  FactorTable& kept = is_aside(side) ? kept_.of(side) : table;
   for (std::uint32_t b = 0; b < mine.clocks.size(); ++b) {
     const RowRange rows = mine.shards->blocks[b];
-    // A version with rates goes before the same one without.
+    // Save the newest version first. If it is also the best one, the copy with learning rates is then the one kept.
     const EpochBlock newest{side, b, mine.clocks[b]};
     if (newest.epoch != kNoClock && newest.epoch >= course_.epoch && !holdings.has(newest)) {
       mine.store.download(rows);
@@ -144,7 +147,7 @@ void Training::recompute(std::span<const EpochBlock> users) {
   for (auto next = ordered.begin(); next != ordered.end();) {
     const std::uint32_t epoch = next->epoch;
     for (std::uint32_t b = 0; b < run_.items.clocks.size(); ++b) {
-      // Only workers that all hold the whole model may have the next version of a block alone.
+      // If all workers hold the whole model, only the next version of an item block may be left.
       std::uint32_t held = holdings.has({Side::kItems, b, epoch}) ? epoch : epoch + 1;
       if (are_users_first && holdings.has({Side::kItems, b, epoch - 1})) held = epoch - 1;
       holdings.load({Side::kItems, b, held}, items.factors(), items.rates());
@@ -163,11 +166,12 @@ void Training::recompute(std::span<const EpochBlock> users) {
   }
 }
 
-/// What was measured of the kept epoch is measured again, should it be the result: not all members know it.
+/// Resumes from a recovery plan. The metrics of the kept epoch are dropped, because not all members know them. They are
+/// computed again if that epoch becomes the result.
 void Training::restore(const RecoveryPlan& plan, Rank place, Progress progress) {
   const Standing& standing = plan.standing;
   phase_ = static_cast<Phase>(standing.phase);
-  if (phase_ != Phase::kUnmeasured) adopted_.reset();  // another member has decided
+  if (phase_ != Phase::kUnmeasured) adopted_.reset();  // Another member has already evaluated the adopted factors.
   course_ = std::move(progress.course);
   find_last_epoch();
   was_stopped_ = progress.was_stopped;
@@ -190,7 +194,7 @@ void Training::restore(Side side, std::span<const std::uint32_t> clocks) {
   Holdings& holdings = *run_.holdings;
   FactorTable& table = mine.store.factors();
   const bool is_training = phase_ == Phase::kTraining;
-  // What remains in the holdings is what ShardedTrainer::save_epoch() would have saved, and the replicas.
+  // Afterwards, the holdings contain only what `ShardedTrainer::save_epoch()` would have saved, and the replicas.
   const bool is_saved =
       is_training && run_.are_users_apart && (side == Side::kItems || !run_.options.traits().solves_rows);
   if (is_aside(side)) kept_.of(side) = run_.blank_table(side);
@@ -277,7 +281,7 @@ Salvage Training::salvage() {
   run_.items.store.upload();
   const LostRows lost(run_.backend, run_.data, run_.settled_options(), run_.model_side(Side::kUsers), run_.items.store,
                       run_.priors(Side::kUsers));
-  // Under other levels blocks may have gone to other owners than the plan's.
+  // In asynchronous training, blocks may have moved to other owners than those in the plan.
   std::vector<RowRange> lacking;
   for (std::size_t b = 0; b < users.kept_clocks.size(); ++b) {
     const bool is_own = run_.plan.users.owners[b] == run_.sharding.rank;
@@ -288,7 +292,8 @@ Salvage Training::salvage() {
   // The backend has no users if it ran out of memory for a larger share. Those on the host are then kept as they are.
   const bool has_backend_users = users.ratings != nullptr;
   if (has_backend_users) users.store.upload();
-  // The loss of this epoch may not have been looked at. That of own users tells as much.
+  // This epoch's loss may not have been checked for divergence yet. The loss of this worker's own users is enough for
+  // that.
   double loss = 0.0;
   for (const RowRange rows : has_backend_users ? users.own : std::vector<RowRange>()) {
     loss += run_.backend.entry_loss(*users.ratings, users.numbers.local(rows), users.store.buffer(),

@@ -1,4 +1,5 @@
-// An event is a key, which the launcher erases when it has logged it.
+// Reports audit events through the store (see audit_trail.hpp). Each event is a key, which the launcher erases once it
+// has logged the event.
 #include "cluster/rendezvous/audit_trail.hpp"
 
 #include <filesystem>
@@ -14,7 +15,7 @@
 namespace concerto {
 namespace {
 
-/// Strangers can cause refusals, and must not keep the store busy by that.
+/// Outsiders can cause "refused" events, so these are limited to keep them from flooding the store.
 constexpr std::size_t kMostUnsentRefusals = 256;
 constexpr std::chrono::milliseconds kBetweenReports{10};
 constexpr std::chrono::seconds kScribePatience{5};

@@ -1,4 +1,4 @@
-// How a rank's events get into the job's audit log, which the first launcher writes: through the store.
+// Sends a worker's events through the store to the job's audit log, which the first launcher writes.
 #pragma once
 
 #include <chrono>
@@ -17,24 +17,26 @@
 
 namespace concerto {
 
-/// Rank 0's, before it meets the others: begins the file, names it to the launcher, and waits until that one writes it.
-/// The errors of AuditLog; Error{kIo} where no launcher does within `limit`.
+/// Starts the audit log file, tells the launcher its path, and waits until the launcher is writing it. Rank 0 calls
+/// this before the rendezvous. Throws the errors of `AuditLog`, and Error{kIo} if no launcher starts writing within
+/// `limit`.
 void begin_audit_log(Store& store, const std::string& path, const std::string& job, std::chrono::milliseconds limit);
 
-/// The key and value by which `who` reports an event; `name` tells it from their others.
+/// Returns the store entry by which `who` reports an event. `name` must be unique among the events of `who`.
 [[nodiscard]] StoreEntry reported_entry(const Identity& who, const std::string& name, const AuditEvent& event);
 
-/// Nothing where the job keeps no log, its launcher cannot write it, or the store does not answer.
+/// Returns the head of the audit log. Returns nullopt if the job keeps no log, the launcher cannot write it, or the
+/// store does not answer.
 [[nodiscard]] std::optional<AuditHead> audit_head_in(Store& store);
 
-/// Thread-safe. One thread of its own.
+/// Queues events and sends them from a background thread. This class is thread-safe.
 class AuditTrail {
  public:
-  /// `store` outlives this.
+  /// `store` must outlive this object.
   AuditTrail(Store& store, Identity self);
-  /// Never waits. Who it is by is this rank, whatever `event` says.
+  /// Queues an event without blocking. The event is attributed to this worker, whichever author `event` names.
   void add(const AuditEvent& event);
-  /// A head that has all that was added, if the launcher logs it within some seconds; else the newest.
+  /// Waits a few seconds for the launcher to log all added events, and then returns the newest head of the log.
   [[nodiscard]] std::optional<AuditHead> settled_head();
 
  private:
@@ -46,7 +48,7 @@ class AuditTrail {
   std::condition_variable_any changed_;
   std::deque<StoreEntry> unsent_;
   std::uint64_t added_ = 0;
-  std::uint64_t surplus_ = 0;  ///< refusals that found the queue full
+  std::uint64_t surplus_ = 0;  ///< The number of "refused" events that were dropped because the queue was full.
   std::string last_key_;
   std::jthread thread_;
 };

@@ -1,4 +1,4 @@
-// A write to the store that outlasts an outage of any length.
+// A write to the store that is retried through an outage of any length.
 #pragma once
 
 #include <chrono>
@@ -12,7 +12,7 @@
 
 namespace concerto {
 
-/// Tries until the store has taken or refused the value, or until `stop`.
+/// Retries until the store has accepted or permanently rejected the value, or until `stop` is requested.
 inline Result<Revision> put_until_stopped(Store& store, std::string_view key, std::string_view value,
                                           const std::stop_token& stop) {
   constexpr std::chrono::milliseconds kPause{200};

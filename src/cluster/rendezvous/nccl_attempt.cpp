@@ -1,4 +1,5 @@
-// Each worker writes its outcome once, so all workers that read all outcomes reach the same decision.
+// Shares the outcomes of connecting NCCL through the store (see nccl_attempt.hpp). Each worker writes its outcome once,
+// so all workers that read all outcomes reach the same decision.
 #include "cluster/rendezvous/nccl_attempt.hpp"
 
 #include <algorithm>
@@ -19,7 +20,7 @@ namespace {
 
 constexpr std::string_view kNcclConnected = "connected";
 constexpr std::string_view kNcclFailed = "failed: ";
-/// The attempt was ended by another worker, or by its loss.
+/// The attempt ended because another worker failed or was lost.
 constexpr std::string_view kNcclInterrupted = "interrupted: ";
 
 Result<std::unique_ptr<Communicator>> try_to_connect(const NcclAttempt::Connect& connect, const Formation& formation) {

@@ -1,4 +1,4 @@
-// Connecting NCCL so that all workers learn whether it worked for all of them.
+// Connects NCCL so that every worker learns whether it succeeded on all workers.
 #pragma once
 
 #include <functional>
@@ -21,14 +21,15 @@ class NcclAttempt {
   using Connect = std::function<Result<std::unique_ptr<Communicator>>(const Formation&)>;
 
   struct Outcome {
-    std::unique_ptr<Communicator> communicator;  ///< null on all workers if any of them failed
-    Failure failure;                             ///< then the cause, with its worker; the same on all workers
+    std::unique_ptr<Communicator> communicator;  ///< Null on all workers if any of them failed.
+    Failure failure;  ///< If so, the cause and the worker that had it. It is the same on all workers.
   };
 
   explicit NcclAttempt(Formation formation);
 
-  /// Calls `connect` and waits for the outcomes of all `size` workers. Returns a Failure only if the workers could not
-  /// agree, because one is missing, the store has failed or the formation was stopped. `prefix` is as in GlooOptions.
+  /// Calls `connect` and waits for the outcomes of all `size` workers. Returns a `Failure` only if the workers could
+  /// not agree, because one is missing, the store has failed or the formation was stopped. `prefix` is part of the
+  /// store keys, as in `GlooOptions`.
   [[nodiscard]] Result<Outcome> run(Store& store, Rank place, Rank size, const std::string& prefix,
                                     const CommLimits& limits, const Connect& connect);
 

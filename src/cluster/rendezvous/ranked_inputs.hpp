@@ -1,4 +1,4 @@
-// What a rank of a job trains on, at every level.
+// The inputs of one worker's training, at any consistency level.
 #pragma once
 
 #include <optional>
@@ -14,18 +14,19 @@ namespace concerto {
 class RunSnapshots;
 struct MemoryVerdict;
 
-/// The arguments of train() on this rank.
+/// The arguments of `train()` on this worker.
 struct RankedInputs {
   const Config& config;
   const LoadedData& data;
   TrainOptions options;
   const std::optional<WarmStart>& warm_start;
-  RunSnapshots* snapshots = nullptr;      ///< nullptr: none are taken
-  double load_seconds = 0.0;              ///< that `data` took
-  const MemoryVerdict* memory = nullptr;  ///< nullptr: there is enough for any layout
+  RunSnapshots* snapshots = nullptr;      ///< Null if no checkpoints are taken.
+  double load_seconds = 0.0;              ///< The time that loading `data` took.
+  const MemoryVerdict* memory = nullptr;  ///< Null means that there is enough memory for any layout.
   bool has_left_gpu = false;              ///< Some worker has fallen back to the CPU since the workers connected.
-  bool has_page = false;                  ///< The first worker keeps a history for `train --page`.
-  const RankedInputs* refit = nullptr;    ///< The second training of solver.refit, except for its number of epochs.
+  bool has_page = false;                  ///< Whether the coordinator keeps a history for `train --page`.
+  /// The inputs for the second training of `solver.refit`, except for its number of epochs.
+  const RankedInputs* refit = nullptr;
   std::optional<std::uint64_t> replaced_digest{};  ///< See FounderOrigin.
   double gpu_link = 0.0;                           ///< The gpu_link_speed() that the workers have agreed on.
 };

@@ -1,4 +1,4 @@
-// A run's origin as bytes (see run_origin.hpp).
+// Encodes and parses a `RunOrigin` (see run_origin.hpp).
 #include "cluster/rendezvous/run_origin.hpp"
 
 #include <algorithm>
