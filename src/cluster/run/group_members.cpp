@@ -1,4 +1,4 @@
-// Following rosters (see group_members.hpp).
+// Turns membership views into assignments of blocks for an asynchronous node (see group_members.hpp).
 #include "cluster/run/group_members.hpp"
 
 #include <utility>
@@ -67,7 +67,7 @@ void GroupMembers::conclude() {
   try {
     setup_.group.advance(roster_, RunStage::kConcluding);
   } catch (const Error&) {
-    // The driver hears of the group's end from follow(), and keeps what there is.
+    // The driver learns from `follow()` that the membership has ended, and saves what it has.
     if (!setup_.group.end()) throw;
   }
 }

@@ -1,8 +1,8 @@
-// Between a Group and the driver of an asynchronous node: rosters become records of owners, until one ends the
-// training.
+// Connects a `Group` to the driver of an asynchronous node. It turns each membership view into an assignment of blocks
+// to owners (a `Membership`), until a view ends the training.
 //
-// A roster with too few workers to hold the model never becomes a record. The node pauses under the last record, and
-// the lost blocks move when enough workers have joined. All workers skip the same rosters.
+// A view with too few workers to hold the model never becomes an assignment. The node pauses under the last assignment,
+// and the lost blocks move when enough workers have joined. All workers skip the same views.
 #pragma once
 
 #include <cstddef>
@@ -25,16 +25,16 @@ namespace concerto {
 
 class GroupMembers final : public RunMembers {
  public:
-  /// From the roster `start`, in kStarting. `setup` and `plan` outlive this.
+  /// Begins at the view `start`, whose stage is `kStarting`. `setup` and `plan` must outlive this object.
   GroupMembers(const AsynchronousSetup& setup, const BlockPlan& plan, const Roster& start);
 
-  /// Before follow(): they are told of every roster that has this rank.
+  /// Makes `follow()` pass every view that contains this worker on to `snapshots`. Call this before `follow()`.
   void lead(BlockSnapshots& snapshots) noexcept { snapshots_ = &snapshots; }
   [[nodiscard]] const BlockOwners& owners() const noexcept { return owners_; }
-  /// The last that was followed.
+  /// Returns the last view that `follow()` has processed.
   [[nodiscard]] const Roster& roster() const noexcept { return roster_; }
   [[nodiscard]] std::vector<BlockMoves> moves() const;
-  /// As Group's, at the last follow().
+  /// Returns the result of `Group::level_request` as of the last `follow()`.
   [[nodiscard]] const std::optional<OperatorRequest>& level_request() const noexcept { return level_request_; }
   /// Throws the error with which poll() ended the run, if it did.
   void throw_if_wait_failed() const;
@@ -62,19 +62,19 @@ class GroupMembers final : public RunMembers {
     BlockMoves moves;
   };
   [[nodiscard]] bool is_in(const Roster& roster) const;
-  /// Returns the new rosters up to the last one with enough workers, and starts or ends the wait for more.
+  /// Returns the new views up to the last one with enough workers, and starts or ends the wait for more workers.
   [[nodiscard]] std::vector<Roster> rosters_to_follow();
 
   const AsynchronousSetup& setup_;
   BlockOwners owners_;
   Roster roster_;
-  std::vector<Roster> followed_;  ///< and not taken
+  std::vector<Roster> followed_;  ///< The processed views that `take_rosters()` has not returned yet.
   std::optional<OperatorRequest> level_request_;
   BlockSnapshots* snapshots_ = nullptr;
   std::vector<Change> changes_;
-  std::size_t resumed_ = 0;  ///< so many of them have been trained under
+  std::size_t resumed_ = 0;  ///< The number of `changes_` under which training has resumed.
   std::optional<WorkerWait> wait_;
-  std::uint32_t wait_formed_ = 0;  ///< `formed` of the roster under which the wait began
+  std::uint32_t wait_formed_ = 0;  ///< The `Roster::formed` of the view under which the wait began.
   std::optional<Error> wait_failure_;
   bool is_over_ = false;
 };

@@ -1,4 +1,4 @@
-// docs/sizing.md has the same formulas.
+// Implements the predictions of job_sizes.hpp. docs/sizing.md has the same formulas.
 #include "cluster/run/job_sizes.hpp"
 
 #include <algorithm>

@@ -1,4 +1,4 @@
-// The disk space and the traffic of a job's worker, predicted from shapes alone.
+// Predicts a worker's disk usage and network traffic from the dimensions of the data and the model.
 #pragma once
 
 #include <cstdint>
@@ -8,10 +8,11 @@
 
 namespace concerto {
 
-/// Returns the prepared data that a worker keeps if it shares its disk with no other, without the ids.
+/// Returns the bytes of prepared data that a worker stores if it shares its disk with no other worker, not counting the
+/// ids.
 [[nodiscard]] std::uint64_t predict_stored_bytes(const WorkerMemory& job, Rank workers);
 
-/// Returns what a worker sends in an epoch. There is no prediction for SGD and for asynchronous training.
+/// Returns the bytes that a worker sends per epoch. Returns nullopt for SGD and for asynchronous training.
 [[nodiscard]] std::optional<std::uint64_t> predict_sent_bytes(const WorkerMemory& job, const ShardedOptions& layout);
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// See layout.hpp.
+// Chooses between the partitioned and the replicated layout (see layout.hpp).
 #include "cluster/run/layout.hpp"
 
 #include <algorithm>
@@ -20,7 +20,8 @@
 namespace concerto {
 namespace {
 
-/// The buffer of a round of factors takes a few megabytes, or a small share of a very large matrix.
+/// Returns the number of rounds with which each round's buffer takes a few megabytes, or a small fraction of a very
+/// large matrix.
 std::uint32_t rounds_for_small_buffers(RowIndex rows, const TrainOptions& options) {
   constexpr std::uint64_t kRoundBytes = std::uint64_t{4} << 20U;
   constexpr std::uint64_t kMostRounds = 64;
@@ -28,9 +29,10 @@ std::uint32_t rounds_for_small_buffers(RowIndex rows, const TrainOptions& option
       std::min(std::uint64_t{rows} * options.rank * sizeof(float) / kRoundBytes, kMostRounds));
 }
 
-/// Compares the predicted times of an epoch of conjugate gradient with partitioned and with replicated users. A CPU
-/// makes the same passes in both layouts, so only the bytes count. With all entries of an item, a GPU reads each of
-/// them once. With a part of them, it reads them again for each step, and waits for more exchanges.
+/// Returns whether an epoch of conjugate gradient is predicted to be faster with partitioned users, which exchange
+/// products, than with replicated users. A CPU makes the same passes in both layouts, so only the bytes count. A GPU
+/// that has all interactions of an item reads each of them once. If it has only some, it reads them again for each
+/// step, and waits for more exchanges.
 bool are_products_faster(const CollectiveBytes& bytes, const TrainOptions& options, EntryIndex own_entries,
                          double gpu_link) {
   constexpr double kGatheredBytesPerSecond = 1.5e12;

@@ -1,7 +1,7 @@
-// How a job that is partitioned under control = "auto" serves `concerto job level` (see ranked_training.hpp).
+// Serves `concerto job level` for a job that is partitioned under control = "auto" (see ranked_training.hpp).
 //
-// The workers pause after an epoch, and the first of them records the new level in a membership view. If that level is
-// relaxed, they gather the whole state and return to the stage kStarting, where they take the replicated layout.
+// The workers pause after an epoch, and the coordinator records the new level in a membership view. If that level is
+// relaxed, they gather the whole state and return to the stage `kStarting`, where they take the replicated layout.
 #include <algorithm>
 #include <memory>
 #include <utility>

@@ -1,4 +1,5 @@
-// The reports of one worker. Those of large jobs are less frequent, so that the store gets at most about 80 a second.
+// Sends one worker's progress reports. Large jobs report less often, so that the store gets at most about 80 reports a
+// second.
 #include "cluster/run/progress_reporter.hpp"
 
 #include <algorithm>
@@ -36,7 +37,7 @@ std::shared_ptr<void> ProgressReporter::start(const Group& group, const DialSett
   thread_ = std::jthread([this, pause](const std::stop_token& stop) {
     meter_.report_until(stop, std::chrono::milliseconds(pause), [this] { report(); });
   });
-  // The thread is joined later, when the group has shortened the calls of the store.
+  // The thread is joined later, after the group has shortened the store's timeouts.
   return {this, [](ProgressReporter* self) {
             const std::scoped_lock ending(self->mutex_);
             self->group_ = nullptr;

@@ -1,4 +1,4 @@
-// Tells the job's store how this worker is getting on, for `job status`, the metrics and the page.
+// Writes this worker's progress to the job's store, for `job status`, the metrics and the page of `train --page`.
 #pragma once
 
 #include <memory>
@@ -20,20 +20,24 @@ class RunSnapshots;
 
 [[nodiscard]] monitor::EpochPoint point_of(const EpochRecord& record);
 
-/// Adds what a meter does not know about this process. `began` is when training began, and `snapshots` may be null.
+/// Adds the facts about this process that a `WorkerMeter` lacks. `began` is when training began, and `snapshots` may be
+/// null.
 void complete_progress(monitor::WorkerProgress& progress, const RunSnapshots* snapshots, double began);
 
-/// A report that the store does not take is not repeated, because the next one follows within seconds.
+/// Reports progress from a background thread. A failed write is not retried, because the next report follows within
+/// seconds.
 class ProgressReporter {
  public:
   ProgressReporter(Store& store, const RankedInputs& inputs);
 
   [[nodiscard]] monitor::WorkerMeter& meter() noexcept { return meter_; }
-  /// Reports for as long as the result lives, which must not outlive `group`. `dial` is the setting at the start.
+  /// Starts reporting until the returned handle is destroyed. The handle must not outlive `group`. `dial` is the
+  /// setting at the start.
   [[nodiscard]] std::shared_ptr<void> start(const Group& group, const DialSetting& dial, bool is_synchronous);
   /// Makes a last report before the page is written. Does nothing if there is no page.
   void flush();
-  /// Null unless the run has a page and this worker has been the first member.
+  /// Returns the job's history for the page. It is null unless the run has a page and this worker has been the
+  /// coordinator.
   [[nodiscard]] monitor::JobWatch* watch();
 
  private:
@@ -45,10 +49,10 @@ class ProgressReporter {
   monitor::WorkerMeter meter_;
   double began_ = monitor::seconds_since_1970();
   std::mutex writing_;
-  std::mutex mutex_;  // guards the rest
+  std::mutex mutex_;  // Guards the following fields.
   const Group* group_ = nullptr;
   DialPosition dial_;
-  std::uint32_t followed_ = 0;  ///< the last membership view that `dial_` knows
+  std::uint32_t followed_ = 0;  ///< The epoch of the last membership view that was applied to `dial_`.
   bool is_synchronous_ = true;
   std::optional<monitor::JobWatch> watch_;
   std::jthread thread_;

@@ -1,4 +1,4 @@
-// Prediction of memory from shapes, the layout and the number of workers.
+// Predicts a worker's memory from the dimensions of the problem, the layout and the number of workers.
 #include "cluster/run/rank_memory.hpp"
 
 #include <algorithm>
@@ -24,7 +24,7 @@
 namespace concerto {
 namespace {
 
-/// The grids of a worker that trains by SGD.
+/// Returns the number of grids (partitions of its ratings into blocks) that an SGD worker keeps.
 std::uint64_t grids_of(const ShardedOptions& layout, Rank workers) {
   constexpr std::uint64_t kGridsOfSweep = 16;
   return layout.only_concludes ? kGridsOfSweep : std::uint64_t{kPartsPerRank} * workers;
@@ -36,7 +36,7 @@ MemoryShape trained_shape(MemoryShape shape, const ShardedOptions& layout) {
   return shape;
 }
 
-/// The sizes that a prediction is put together from, in bytes.
+/// Computes the components of a worker's predicted host memory, in bytes.
 class WorkerSizes {
  public:
   WorkerSizes(const WorkerMemory& job, const ShardedOptions& layout, Rank workers)
@@ -65,8 +65,8 @@ class WorkerSizes {
   [[nodiscard]] std::uint64_t share(std::uint64_t all) const { return all / std::max(workers_, 1U); }
   [[nodiscard]] std::uint64_t replicas() const { return std::clamp(job_->config.replication.replicas, 1U, workers_); }
 
-  /// The row offsets of a matrix of own users. On the CPU they cover the rows between these users too, which may be
-  /// nearly all rows once blocks have changed owners.
+  /// Returns the size of the row offsets in a sparse matrix of this worker's users. On the CPU, the offsets also cover
+  /// the rows between these users, which may be nearly all rows once blocks have changed owners.
   [[nodiscard]] std::uint64_t own_offsets() const {
     const bool are_contiguous = !descends_ && !job_->is_elastic;
     const bool are_local = layout_->is_partitioned && !layout_->only_concludes && (job_->is_cuda || are_contiguous);
@@ -84,7 +84,8 @@ class WorkerSizes {
     return sum;
   }
 
-  /// A worker releases its share of the interactions, and then reads its users again with their times.
+  /// Returns the memory needed after training. The worker releases its share of the interactions, and then reads its
+  /// users again with their timestamps.
   [[nodiscard]] std::uint64_t finishing() const {
     const Config& config = job_->config;
     const auto [users, items] = layout_->is_transposed ? std::pair(items_, users_) : std::pair(users_, items_);
@@ -93,14 +94,15 @@ class WorkerSizes {
     sum += share(2 * offsets_ + shape_.entries * ((shape_.values ? 8 : 4) + (has_times ? 16 : 0)));
     if (has_times && config.model.repeats) sum += share(4 * shape_.entries + 24 * job_->data->merging.merged);
     sum += share(24 * std::max(job_->data->test.facts().entries(), job_->data->validation.facts().entries()));
-    if (layout_->is_partitioned) sum += items_;  // Lost rows would be solved from them.
+    if (layout_->is_partitioned) sum += items_;  // Lost rows would be solved from the other matrix.
     if (!needs_all_items(config, *job_->data)) return sum;
-    // The trained model stays, because the work begins again after a loss.
+    // The trained model is kept, because this work is repeated if a worker is lost.
     sum += 2 * items + (layout_->is_partitioned && !layout_->is_transposed ? 0 : users);
     return sum + (config.model.recency > 0.0 ? share(users) + items : 0);
   }
 
-  /// After a loss, a synchronous worker reads its larger share while it still has the former one.
+  /// Returns the extra memory after a worker is lost. A synchronous worker then reads its larger share while it still
+  /// has the previous one.
   [[nodiscard]] std::uint64_t recovering() const {
     if (workers_ >= layout_->ranks || layout_->only_concludes) return 0;
     return offsets_ + share(shape_.entries * (shape_.values ? 8 : 4));
@@ -111,7 +113,8 @@ class WorkerSizes {
     if (layout_->is_partitioned) own.users = static_cast<RowIndex>(share(shape_.users));
     const std::uint64_t backend = job_->is_cuda ? cuda_host_bytes(own) : cpu_working_bytes(own);
     if (!descends_) return backend;
-    // Counts and rates of all users. A GPU needs the counts of each grid, and the CPU a list of its rows.
+    // SGD keeps counts and learning rates for all users. A GPU also needs the counts of each grid, and the CPU a list
+    // of each grid's rows.
     return backend + offsets_ / 2 + own_offsets() + 4 * own.entries +
            (job_->is_cuda ? grids_of(*layout_, workers_) * own_offsets() : 0);
   }
@@ -124,7 +127,7 @@ class WorkerSizes {
     const bool are_apart = descends_ || layout_->collective != Collective::kFactors;
     if (!job_->is_elastic || !are_apart || workers_ == 1) return sum;
     if (!descends_ && !keeps_best_) return sum;
-    // The last two epochs and the best one, of what cannot be computed again.
+    // The blocks that cannot be recomputed are saved for the last two epochs, and for the best one.
     return sum + (keeps_best_ ? 3 : 2) * (items_ + (descends_ ? replicas() * share(users_) : 0));
   }
 
@@ -136,7 +139,8 @@ class WorkerSizes {
     }
 
     const std::uint64_t rank = shape_.rank;
-    const std::uint64_t products = (shape_.biases ? 9 : 6) * rank + share(2 * rank);  // also the copies in channels
+    // Includes the copies in channels.
+    const std::uint64_t products = (shape_.biases ? 9 : 6) * rank + share(2 * rank);
     const std::uint64_t floats =
         layout_->collective == Collective::kGrams ? 2 * summed_floats(job_->options) : products;
     const std::uint64_t tile = shape_.items / std::max(kRoundsInFlight, layout_->item_tiles) + 1;
@@ -146,10 +150,10 @@ class WorkerSizes {
   [[nodiscard]] std::uint64_t asynchronous() const {
     const ReplicationConfig& replication = job_->config.replication;
     std::uint64_t sum = items_ + (layout_->is_partitioned ? replicas() * share(users_) : users_);
-    // States that are kept apart or on their way; with sgd also the deltas to the items.
+    // The separate copies of blocks and those in transit. SGD also has deltas to the items.
     sum += descends_ ? 2 * share(users_) + 3 * items_ : share(users_ + items_) + users_ / 2;
     if (replication.precision == "int8") sum += share(users_ + items_) / 4;  // The owner keeps its last changes.
-    // The best epoch, three that wait for their records, and one that is being measured.
+    // Early stopping keeps the best epoch, three epochs that wait for their metrics, and one that is being evaluated.
     if (keeps_best_) sum += 5 * (items_ + share(users_));
     return sum + (replication.sample_seconds > 0.0 ? predict_sampling_bytes(shape_) : 0);
   }
@@ -175,7 +179,8 @@ bool fits(const WorkerMemory& job, Rank workers, std::uint64_t room) {
   return job.required_bytes(job.layout_for(workers, room), workers) <= room;
 }
 
-/// The exchange buffers of a synchronous worker on a GPU, whether it exchanges in place or through the host.
+/// Returns the size of a synchronous worker's exchange buffers on a GPU, whether it exchanges in place or through the
+/// host.
 std::uint64_t exchange_on_device(const WorkerMemory& job, const ShardedOptions& layout, Rank workers) {
   const MemoryShape shape = trained_shape(job.shape, layout);
   const std::uint64_t row = (std::uint64_t{shape.rank} + 2) * sizeof(float);
@@ -194,7 +199,8 @@ std::uint64_t exchange_on_device(const WorkerMemory& job, const ShardedOptions& 
   return kRoundsInFlight * tile * floats * sizeof(float) + 64 * std::uint64_t{shape.items};
 }
 
-/// What a GPU holds beyond the two tables and one matrix in each orientation, or one grid.
+/// Returns the GPU memory needed beyond the two factor matrices and the interactions (in CSR and CSC form, or as one
+/// SGD grid).
 std::uint64_t more_on_device(const WorkerMemory& job, const ShardedOptions& layout, Rank workers) {
   const MemoryShape own = job.backend_shape(layout, workers);
   const bool descends = !job.options.traits().solves_rows;
@@ -203,7 +209,7 @@ std::uint64_t more_on_device(const WorkerMemory& job, const ShardedOptions& layo
   std::uint64_t sum = descends ? (grids_of(layout, workers) - 1) * sizeof(float) * rows : 0;
   const MemoryShape of_model = trained_shape(own, layout);
   sum += priors_device_bytes(job.options, of_model.users, of_model.items);
-  if (layout.only_concludes) {  // Own rows before a step and in 16 bits, and a batch of those of other workers.
+  if (layout.only_concludes) {  // This worker's rows before a step and in 16 bits, plus a batch of other workers' rows.
     constexpr std::uint64_t kOneBatchBytes = std::uint64_t{12} << 20U;
     if (!descends) return sum + 2 * row * rows / workers + kOneBatchBytes;
     // SGD holds the items of a step before and after it, and one block of users on its way to the host.
@@ -230,7 +236,7 @@ Rank least_to_replicate(WorkerMemory job, const ShardedOptions& from, Rank worke
   return least;
 }
 
-/// What would let a job of `workers` fit into `room`.
+/// Returns advice on the changes that would let a job of `workers` fit into `room` bytes each.
 std::string remedies(const WorkerMemory& job, Rank workers, std::uint64_t room) {
   std::vector<std::string> ways;
   WorkerMemory other = job;
@@ -251,7 +257,7 @@ std::string remedies(const WorkerMemory& job, Rank workers, std::uint64_t room) 
     }
     ways.push_back("partition the users, so that each worker holds only its own: " + change);
   }
-  if (!job.config.model.warm_start.empty()) {  // which fixes the rank
+  if (!job.config.model.warm_start.empty()) {  // A warm start fixes the number of factors.
     return ways.empty() ? "use less data," : fmt::format("{}", fmt::join(ways, ", or "));
   }
   other = job;
@@ -271,7 +277,7 @@ bool needs_all_items(const Config& config, const LoadedData& data) {
 std::uint64_t predict_sampling_bytes(const MemoryShape& shape) {
   const std::uint64_t rows = std::uint64_t{std::min(shape.users, kSampledRows)} + std::min(shape.items, kSampledRows);
   const std::uint64_t bytes = rows * (shape.rank + (shape.biases ? 1 : 0)) * sizeof(float);
-  return (most_samples(bytes) + 1) * bytes;  // one more where they are compared
+  return (most_samples(bytes) + 1) * bytes;  // Comparing the samples takes one more copy.
 }
 
 WorkerMemory::WorkerMemory(Config its_config, TrainOptions its_options, const LoadedData& its_data, unsigned threads)

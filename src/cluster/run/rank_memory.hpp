@@ -1,4 +1,4 @@
-// The host memory that a worker of a job takes, and how many workers a job therefore needs.
+// Predicts the memory that a worker of a job needs, and how many workers the job therefore needs.
 #pragma once
 
 #include <cstdint>
@@ -14,55 +14,59 @@
 
 namespace concerto {
 
-/// Predicts from shapes alone. The data outlives it.
+/// Predicts a worker's memory from the dimensions of the data and the model. The data must outlive this object.
 struct WorkerMemory {
   WorkerMemory(Config its_config, TrainOptions its_options, const LoadedData& its_data, unsigned threads);
 
-  /// What a worker takes beyond what it holds once the data is open, while `workers` share a job of this layout.
+  /// Returns the host memory that a worker needs, beyond what it uses once the data is open, if `workers` share a job
+  /// with this layout.
   [[nodiscard]] std::uint64_t bytes(const ShardedOptions& layout, Rank workers) const;
-  /// The same, but also enough for `min_workers`.
+  /// Like `bytes()`, but also leaves room for the job to shrink to `min_workers`.
   [[nodiscard]] std::uint64_t required_bytes(const ShardedOptions& layout, Rank workers) const;
-  /// What the backend of such a worker is given.
+  /// Returns the dimensions of the problem that one worker's backend gets.
   [[nodiscard]] MemoryShape backend_shape(const ShardedOptions& layout, Rank workers) const;
-  /// The layout that a job of so many workers gets if each has `room` bytes.
+  /// Returns the layout that a job of `workers` gets if each worker has `room` bytes.
   [[nodiscard]] ShardedOptions layout_for(Rank workers, std::uint64_t room) const;
-  /// The GPU memory of each of so many workers in the layout that takes the least, or with 0 that of a single process.
+  /// Returns the GPU memory per worker in the layout that needs the least. If `workers` is 0, returns that of a single
+  /// process.
   [[nodiscard]] std::uint64_t least_gpu_bytes(Rank workers) const;
-  /// The fewest workers with which the job fits into `room` bytes each; nothing if no number is enough.
+  /// Returns the fewest workers with which the job fits into `room` bytes each, or nullopt if no number is enough.
   [[nodiscard]] std::optional<Rank> fewest_workers(std::uint64_t room) const;
 
   Config config;
   TrainOptions options;
   const LoadedData* data;
   MemoryShape shape;
-  std::uint64_t comparison_bytes;  ///< for measuring the previous model
-  Rank min_workers = 0;            ///< --min-ranks; 0 if the job need not fit with fewer workers
-  std::uint64_t freed_bytes = 0;   ///< that each of these workers gains from lost workers on its machine
-  bool is_elastic = true;          ///< The job survives the loss of a worker.
+  std::uint64_t comparison_bytes;  ///< The memory for evaluating the previous model.
+  Rank min_workers = 0;            ///< The value of --min-ranks, or 0 if the job need not fit with fewer workers.
+  /// The memory that each of `min_workers` workers gains from the lost workers on its machine.
+  std::uint64_t freed_bytes = 0;
+  bool is_elastic = true;  ///< Whether the job survives the loss of a worker.
   bool is_cuda = false;
   double gpu_link = 0.0;  ///< See job_layout().
 };
 
-/// What a worker has found about its own memory.
+/// The result of a worker's check of its own memory.
 struct MemoryVerdict {
   std::optional<WorkerMemory> predictor{};
-  std::uint64_t held_bytes = 0;  ///< when the prediction was made
-  bool lacks_memory = false;     ///< for the replicated layout
-  Rank least_workers = 1;        ///< With fewer, its share would not fit.
+  std::uint64_t held_bytes = 0;  ///< The resident memory when the prediction was made.
+  bool lacks_memory = false;     ///< Whether the replicated layout does not fit.
+  Rank least_workers = 1;        ///< With fewer workers, this worker's share would not fit.
   /// A partitioned job needs this many workers to change to the replicated layout. It is kNoRank if that does not fit.
   Rank least_to_replicate = kNoRank;
 };
 
-/// Error{kOutOfMemory} if the share of this worker does not fit, also when the job has shrunk to --min-ranks. The
-/// message names the settings or the number of workers with which it would. `local_ranks` share the machine.
+/// Checks this worker's memory. Throws Error{kOutOfMemory} if its share does not fit, or would not fit after the job
+/// has shrunk to --min-ranks. The message names the settings or the number of workers with which it would fit.
+/// `local_ranks` is the number of workers on this machine.
 [[nodiscard]] MemoryVerdict require_rank_memory(const Config& config, const TrainOptions& options,
                                                 const LoadedData& data, Engine& engine, const JobEnvironment& job,
                                                 unsigned local_ranks, double gpu_link = 0.0);
 
-/// A rank's samples for the consistency index, as many as it may come to hold.
+/// Returns the most memory that a worker's samples for the consistency index can take.
 [[nodiscard]] std::uint64_t predict_sampling_bytes(const MemoryShape& shape);
 
-/// Whether each worker must collect partitioned items after training, to adjust or to judge the model.
+/// Returns whether each worker must collect the partitioned items after training, to adjust or to evaluate the model.
 [[nodiscard]] bool needs_all_items(const Config& config, const LoadedData& data);
 
 }  // namespace concerto

@@ -24,12 +24,13 @@ void take_costs_of(Rank place, RankSteps& steps, ReplicationFacts& facts) {
   facts.seconds = values_of_ranks(steps, facts.seconds)[place];
   facts.compute_seconds = values_of_ranks(steps, facts.compute_seconds)[place];
   facts.bytes_sent_at_end = values_of_ranks(steps, facts.bytes_sent_at_end)[place];
-  std::vector<std::uint64_t> sent = facts.bytes_sent;  // an exchange that fails leaves half a list
+  // Use a copy, because a failed exchange leaves the list incomplete.
+  std::vector<std::uint64_t> sent = facts.bytes_sent;
   broadcast_list(steps, place, sent);
   facts.bytes_sent = std::move(sent);
 }
 
-/// The records of a rank's own sweeps, the last of them with what was measured at the end.
+/// Returns the records of a worker's own sweeps, with the final metrics from `last` added to the last record.
 std::vector<EpochRecord> sweeps_with(EpochHistory sweeps, EpochRecord last) {
   sweeps.extend_to(last.epoch);
   std::vector<EpochRecord> epochs = sweeps.records();
@@ -88,7 +89,8 @@ void RankedTraining::gather_facts(const Roster& roster, Communicator& communicat
   if (pace_) facts_.pacing = pacing_of_all(pacing, *pace_);
 }
 
-/// The communicator of GPUs passes host memory on to another communicator.
+/// Returns the name of the transport in use. If a worker has fallen back to the CPU, that is the transport to which the
+/// GPU communicator delegates host memory.
 std::string RankedTraining::transport_name(Communicator& communicator) const {
   const DeviceCollectives* devices = origin_.has_left_gpu ? device_collectives(communicator) : nullptr;
   return std::string(devices != nullptr ? devices->host_transport() : communicator.name());
@@ -121,7 +123,7 @@ MembershipFacts RankedTraining::membership() const {
   facts.blocks_recomputed += without_copy_.recomputed;
   facts.blocks_restored += without_copy_.restored;
   if (asynchronous_ || facts.changes.empty()) return facts;
-  // Under strong, ranks go on once for several changes that come together.
+  // Synchronous workers resume only once after several simultaneous changes, so take each change's count from the plan.
   const std::vector<std::uint32_t> moved = strong_->blocks_moved(group_->rosters_after(0));
   for (MembershipChange& change : facts.changes) {
     if (change.resumption) change.resumption->moved = moved.at(change.epoch - 1);

@@ -1,4 +1,4 @@
-// Sample and baseline over the shares of all ranks (see share_measures.hpp).
+// Computes the pair sample and the popularity baseline over all workers' interactions (see share_measures.hpp).
 #include "cluster/run/share_measures.hpp"
 
 #include <algorithm>
@@ -13,7 +13,7 @@ namespace concerto {
 
 PairSample sample_pairs_together(RankSteps& steps, const Dataset& train, const PairSample& stored,
                                  const RankShare& share, ThreadPool& pool) {
-  constexpr std::size_t kNumbers = PairSample::kMost + 1;  // how many there are, and they
+  constexpr std::size_t kNumbers = PairSample::kMost + 1;  // The count, followed by the values.
   std::vector<std::uint64_t> numbers(kNumbers * steps.ranks());
   PairSample mine = stored;
   steps.work_together([&] {

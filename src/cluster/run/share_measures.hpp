@@ -1,5 +1,5 @@
-// What is measured after training of the entries that ranks share out. All call each function, and all get the same
-// answer. The errors of RankSteps.
+// Measurements after training on the interactions that are divided among the workers. All workers must call each
+// function, and all get the same result. The functions throw the errors of `RankSteps`.
 #pragma once
 
 #include <optional>
@@ -12,11 +12,12 @@
 
 namespace concerto {
 
-/// Of all training entries. A worker that has the `stored` sample needs no ids for it.
+/// Samples user-item pairs from all training interactions. A worker that has a non-empty `stored` sample uses it, and
+/// then needs no ids.
 [[nodiscard]] PairSample sample_pairs_together(RankSteps& steps, const Dataset& train, const PairSample& stored,
                                                const RankShare& share, ThreadPool& pool);
 
-/// The popularity baseline on the test part; nothing where there is none.
+/// Evaluates the popularity baseline on the test set. Returns nullopt if there is no test set.
 [[nodiscard]] std::optional<MetricValues> popularity_together(RankSteps& steps, const Dataset& train,
                                                               const ShardedTrainer& trainer,
                                                               const TrainOptions& options);

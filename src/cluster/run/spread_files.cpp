@@ -1,4 +1,5 @@
-// The workers alternate between working and exchanging, so that only a few megabytes are in transit.
+// Implements `SpreadFiles` (see spread_files.hpp). The workers alternate between working and exchanging, so that only a
+// few megabytes are in transit.
 #include "cluster/run/spread_files.hpp"
 
 #include <algorithm>

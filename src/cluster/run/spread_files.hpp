@@ -1,6 +1,6 @@
-// Files of which each worker has some ranges of bytes. A file consists of pieces of equal size, which are stored
-// whole. A worker stores the pieces that it has completely. It sends the others, or all if it cannot reach the files,
-// to a worker that puts them together.
+// Writes files whose byte ranges are spread over the workers. A file consists of pieces of equal size, and each piece
+// is stored as a whole. A worker stores the pieces for which it has all bytes. It sends its other bytes, or all of them
+// if it cannot reach the files, to a worker that assembles the pieces.
 #pragma once
 
 #include <cstddef>
@@ -19,22 +19,24 @@ class SpreadFiles {
  public:
   using Store = std::function<void(std::uint64_t piece, std::span<const std::byte> bytes)>;
 
-  /// `writers` are the ascending places of the workers that can store pieces. `steps` must outlive this.
+  /// `writers` lists the positions of the workers that can store pieces, in ascending order. `steps` must outlive this
+  /// object.
   SpreadFiles(RankSteps& steps, std::vector<Rank> writers);
 
-  /// All workers add the same files in the same order. Returns the number of the file.
+  /// Adds a file and returns its number. All workers must add the same files in the same order.
   std::size_t add(std::uint64_t size, std::uint64_t piece_bytes, Store store);
-  /// Is called by a task, or by the Store of an earlier file. It is fastest for consecutive ranges.
+  /// Writes bytes to a file. Call this from a task, or from the `Store` callback of an earlier file. It is fastest for
+  /// consecutive ranges.
   void write(std::size_t file, std::uint64_t offset, std::span<const std::byte> bytes);
-  /// How many bytes a task should write.
+  /// Returns how many bytes a task should write.
   [[nodiscard]] std::uint64_t task_bytes() const noexcept;
 
-  /// All workers call this together, each with its own tasks. It returns when all pieces are stored, and throws the
-  /// errors of RankSteps::work_together.
+  /// Runs the tasks and returns when all pieces are stored. All workers call this together, each with its own tasks.
+  /// Throws the errors of `RankSteps::work_together`.
   void run(std::span<const std::function<void()>> tasks);
 
  private:
-  /// Bytes within one piece.
+  /// A range of bytes within one piece.
   struct Fragment {
     std::uint64_t offset = 0;
     std::vector<std::byte> bytes;
@@ -44,7 +46,7 @@ class SpreadFiles {
     std::uint64_t piece_bytes;
     Store store;
     Fragment last{};
-    std::map<std::uint64_t, std::vector<Fragment>> waiting{};  ///< by piece
+    std::map<std::uint64_t, std::vector<Fragment>> waiting{};  ///< The received fragments of each incomplete piece.
   };
 
   void end_fragment(std::size_t file);

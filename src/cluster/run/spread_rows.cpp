@@ -1,4 +1,4 @@
-// See spread_rows.hpp.
+// Reads, locates and gathers the rows of a partitioned factor matrix (see spread_rows.hpp).
 #include "cluster/run/spread_rows.hpp"
 
 #include <utility>

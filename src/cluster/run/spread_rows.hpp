@@ -1,5 +1,5 @@
-// The partitioned side of a finished model, which no worker has whole. Each worker reads the rows that it holds, and
-// can compute lost ones from the other side.
+// Gives access to the partitioned factor matrix of a finished model, which no worker has in full. Each worker reads the
+// rows that it holds, and can recompute lost rows from the other matrix.
 #pragma once
 
 #include <span>
@@ -13,16 +13,16 @@
 
 namespace concerto {
 
-/// Moves the partial table of `side` behind its reader, which solves the other rows when they are asked for.
-/// Returns the rows that it held. The backend and the data outlive the model.
+/// Replaces the model's partial matrix of `side` by a reader, which returns the held rows and solves the others on
+/// demand. Returns the rows that the matrix held. `backend` and `data` must outlive the model.
 std::vector<RowRange> read_rows_on_demand(Model& model, Side side, Backend& backend, const Dataset& data,
                                           TrainOptions options);
 
-/// By all members. Gives each block to a worker that holds it, preferably its owner. Returns how many blocks
-/// nobody holds; their owners stay.
+/// Assigns each block to a worker that holds it, preferably its owner. Returns the number of blocks that no worker
+/// holds, which keep their owners. All members must call this.
 std::size_t locate_rows(RankSteps& steps, std::span<const RowRange> held, TableShards& shards);
 
-/// By all members. Gives each of them all items, if these are partitioned.
+/// Gives every member all item factors, if the items are partitioned. All members must call this.
 void gather_items(Model& model, const TableShards& items, const data::Team& team);
 
 }  // namespace concerto

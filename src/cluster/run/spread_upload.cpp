@@ -1,5 +1,6 @@
-// A file has two kinds of pieces. Those of the model are checksummed and encrypted, and then become ranges of the
-// stored object, whose pieces are the parts of its upload.
+// Implements `SpreadUpload` (see spread_upload.hpp). Each file is assembled twice. The pieces of the model file are
+// checksummed and encrypted, and then become byte ranges of the stored object. The pieces of that object are the parts
+// of its multipart upload.
 #include "cluster/run/spread_upload.hpp"
 
 #include "base/file_cipher.hpp"

@@ -1,5 +1,5 @@
-// The workers upload the large files of a model to an object store themselves, each the parts that it has. Only the
-// small files pass through the staged folder of the first worker.
+// Uploads the large files of a model to an object store, with each worker sending the parts that it has. Only the small
+// files pass through the first worker's staging folder.
 #pragma once
 
 #include <deque>
@@ -16,24 +16,24 @@ namespace concerto {
 
 class SpreadUpload {
  public:
-  /// Whether a file of this size is worth it.
+  /// Returns whether `directory` is remote and a file of this size is large enough for a joint upload.
   [[nodiscard]] static bool takes(const std::filesystem::path& directory, std::uint64_t bytes);
 
-  /// All workers call this together. The first one has staged the rest of the remote `directory` in `staged`, and both
-  /// paths count only there. Workers that cannot write to the store send their bytes to those that can.
+  /// All workers call this together. The first worker has staged the rest of the remote `directory` in `staged`, and
+  /// only its paths are used. Workers that cannot write to the object store send their bytes to those that can.
   SpreadUpload(RankSteps& steps, const std::filesystem::path& staged, const std::filesystem::path& directory);
-  /// Removes the uploads unless they have been published. The staged folder must still exist.
+  /// Removes the uploads unless they have been published. The staging folder must still exist.
   ~SpreadUpload();
   SpreadUpload(const SpreadUpload&) = delete;
   SpreadUpload& operator=(const SpreadUpload&) = delete;
 
   [[nodiscard]] SpreadFiles& files() noexcept { return *files_; }
   [[nodiscard]] const std::vector<Rank>& writers() const noexcept { return writers_; }
-  /// All workers call the next two together. This one begins to upload a file that `files()` has been given last, and
-  /// returns what stores its pieces.
+  /// Starts the upload of the file that was last added to `files()`, and returns the callback that stores its pieces.
+  /// All workers call this together.
   [[nodiscard]] SpreadFiles::Store begin(const std::string& name, std::uint64_t bytes, std::uint64_t piece_bytes,
                                          const SharedKey& key);
-  /// Completes the objects after `files().run`.
+  /// Completes the uploaded objects. All workers call this together, after `files().run()`.
   void finish();
 
  private:
@@ -41,7 +41,7 @@ class SpreadUpload {
     std::string address;
     std::uint64_t bytes = 0;
     std::string upload{};
-    std::vector<std::string> tags{};  ///< of the parts that this worker has sent
+    std::vector<std::string> tags{};  ///< The tags of the parts that this worker has uploaded.
   };
 
   RankSteps* steps_;

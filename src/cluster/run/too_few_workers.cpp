@@ -1,4 +1,4 @@
-// See too_few_workers.hpp.
+// Implements the wait for more workers and its messages (see too_few_workers.hpp).
 #include "cluster/run/too_few_workers.hpp"
 
 #include <algorithm>

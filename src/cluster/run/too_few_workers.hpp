@@ -1,4 +1,4 @@
-// Waiting for a replacement when the remaining workers have no room for the share of a lost one.
+// Waits for a replacement when the remaining workers lack the memory for the share of a lost worker.
 #pragma once
 
 #include <chrono>
@@ -12,18 +12,20 @@
 
 namespace concerto {
 
-/// Whether fewer than `least` members would train under `roster`.
+/// Returns whether `roster` is in stage `kTraining` and fewer than `least` of its members would train.
 [[nodiscard]] bool is_too_small(const Roster& roster, Rank least);
-/// Throws if the workers are too few while a run starts or concludes, because no worker can join then.
+/// Throws Error{kOutOfMemory} if there are too few workers while a run starts or concludes, because no worker can join
+/// then.
 void require_enough_workers(const Roster& roster, Rank least);
 
-/// The time that a job waits for another worker under a roster that is too small.
+/// A time-limited wait for another worker, under a membership view that is too small.
 class WorkerWait {
  public:
   /// Starts the wait. The first member of `roster` logs a warning.
   WorkerWait(const GroupSetup& setup, const Roster& roster, Rank least);
 
-  /// Returns Error{kOutOfMemory} after cluster.meet_limit_ms, and on a request to stop.
+  /// Returns Error{kOutOfMemory} once `cluster.meet_limit_ms` has passed or a stop is requested, and nullopt until
+  /// then.
   [[nodiscard]] std::optional<Error> failure(const std::stop_token& stop) const;
 
  private:
@@ -31,7 +33,8 @@ class WorkerWait {
   std::chrono::steady_clock::time_point end_;
 };
 
-/// Returns when `roster` has a successor or the group has ended. Throws WorkerWait::failure().
+/// Blocks until `roster` has a successor or this worker's membership has ended. Throws the error of
+/// `WorkerWait::failure()` if the wait ends first.
 void await_more_workers(const Group& group, const Roster& roster, Rank least, const std::stop_token& stop);
 
 }  // namespace concerto

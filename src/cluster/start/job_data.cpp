@@ -1,4 +1,4 @@
-// See job_data.hpp.
+// Prepares a job's data in a shared directory and loads it from there (see job_data.hpp).
 #include "cluster/start/job_data.hpp"
 
 #include <atomic>
@@ -25,7 +25,8 @@ namespace {
 
 constexpr const char* kPreparedName = "prepared";
 
-/// Changes with the files and with all settings that decide what is read from them.
+/// Returns a key for the prepared data. It changes with the input files and with every setting that affects what is
+/// read from them.
 std::string key_of_text(const Config& config, const ReadingRules& rules, const SharedKey& key) {
   Config reading;
   reading.data = config.data;
@@ -41,7 +42,8 @@ std::string key_of_text(const Config& config, const ReadingRules& rules, const S
   return checksum_text(checksum(std::as_bytes(std::span(text))));
 }
 
-/// Nothing for data that is read faster than it is written, and where this worker may write nowhere.
+/// Returns the folder in which to prepare the data. Returns nullopt if the data is small or already prepared, so that
+/// reading it directly is faster, or if this worker has no writable folder.
 std::optional<std::filesystem::path> place_for_text(const Config& config, const ReadingRules& rules, ThreadPool& pool) {
   constexpr std::uint64_t kSmallBytes = std::uint64_t{1} << 20U;
   const std::string& file = config.data.train;
@@ -69,7 +71,8 @@ void fill_alone(Preparation task, const std::filesystem::path& path) {
 /// While a team is still loading, a missing part means that a member has failed, and the others begin again.
 using TeamIsLoading = std::shared_ptr<std::atomic<bool>>;
 
-/// The result is for a worker in the middle of a job. It finds the times in the text only if the team has done so.
+/// Returns the fallback with which a worker prepares all data again in the middle of a job. It reads the timestamps
+/// from the text only if the team did.
 PartService::PrepareAll preparation_of_all(const Preparation& task, const std::filesystem::path& folder,
                                            const std::string& name, const std::filesystem::path& in_parts,
                                            const TeamIsLoading& is_loading) {
@@ -77,7 +80,7 @@ PartService::PrepareAll preparation_of_all(const Preparation& task, const std::f
   return [=, threads = task.pool->size()] {
     if (*is_loading) throw Error(ErrorCode::kIo, "no worker supplies a part of the prepared data", in_parts.string());
     task.log.warn("no other worker can supply a part of the prepared data, so this worker prepares all of it again");
-    ThreadPool pool(threads);  // The other one is reading the rows.
+    ThreadPool pool(threads);  // The task's own pool is busy reading the rows.
     Preparation alone = task;
     alone.pool = &pool;
     alone.stop = {};
@@ -94,7 +97,7 @@ PartService::PrepareAll preparation_of_all(const Preparation& task, const std::f
   };
 }
 
-/// Returns false if the members must prepare the data alone after all.
+/// Prepares the data together, one part per member. Returns false if the members must prepare it alone after all.
 bool prepare_in_parts(const Preparation& task, const JobLoading& job, std::size_t home, PartService& service) try {
   const data::Team& team = job.team;
   if (!can_prepare_together(task, team)) return false;
@@ -124,7 +127,8 @@ JobDirectory filled_directory(const std::filesystem::path& folder, const JobLoad
   Preparation alone = task;
   alone.log = job.log;
   std::unique_ptr<SharedDirectory> files = SharedDirectory::find(folder, name);
-  // Parts may be those of workers that have ended. A worker that is alone tries them, and a team makes new ones.
+  // An existing directory may rely on parts from workers that have exited. A sole worker tries it anyway, but a team
+  // prepares new parts.
   const bool is_filled =
       team.size() == 1 || !team.any(!files || PartService::needs_workers(files->path() / kPreparedName));
   if (!is_filled) files = SharedDirectory::make_for_team(folder, name, team);

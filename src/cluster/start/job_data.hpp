@@ -1,5 +1,6 @@
-// The data of a worker. The workers prepare text together, and each writes one part of it into a directory beside the
-// model. Each then reads only its own rows, from that directory or from the workers that have them.
+// Loads a worker's data. The workers convert the text input to prepared data together, and each writes one part of it
+// into a directory beside the model. Each worker then reads only its own rows, from that directory or from the workers
+// that have them.
 #pragma once
 
 #include <memory>
@@ -12,7 +13,8 @@
 
 namespace concerto {
 
-/// The data that a job has prepared for itself. Both are null if it was prepared before, is small, or had no place.
+/// The data that a job has prepared for itself. Both fields are null if the data was already prepared or is small, or
+/// if no folder was writable.
 struct JobDirectory {
   std::unique_ptr<SharedDirectory> files;
   std::shared_ptr<PartService> parts;
@@ -33,7 +35,8 @@ struct JobLoading {
   WorkerLinks links;
 };
 
-/// Gives the results of Loader::load. All members of the team call it within Team::together.
+/// Loads the same data as `Loader::load`, but shares the work. All members of the team must call it within
+/// `Team::together`.
 [[nodiscard]] JobData load_job_data(const JobLoading& job, ThreadPool& pool);
 
 }  // namespace concerto

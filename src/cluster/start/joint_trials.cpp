@@ -1,4 +1,5 @@
-// See joint_trials.hpp. A lost worker makes the others begin again, so the steps need no node and no recovery.
+// Implements `train_jointly` (see joint_trials.hpp). If a worker is lost, the others start over, so this needs no node
+// and no recovery.
 #include "cluster/start/joint_trials.hpp"
 
 #include "concerto/train/sharded.hpp"
@@ -9,7 +10,7 @@ namespace concerto {
 
 TrainResult train_jointly(RankSteps& steps, const data::Team& team, Backend& backend, const std::stop_token& stop,
                           const Dataset& sample, const TrainOptions& options, const std::optional<WarmStart>& start) {
-  // SGD on several workers visits the ratings in another order than one process does.
+  // Each worker runs SGD alone, because distributed SGD visits the ratings in a different order than one process does.
   if (team.size() == 1 || !options.traits().solves_rows)
     return train(backend, sample, nullptr, nullptr, options, start, {}, stop);
   const SharedHeldOut none;

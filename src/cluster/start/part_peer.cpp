@@ -1,4 +1,5 @@
-// A connection carries one request at a time, and is dropped after a failure, so that no late answer is taken.
+// Implements `PartPeer` (see part_peer.hpp). A connection carries one request at a time. It is dropped after a failure,
+// so that a late answer is never mistaken for the next one.
 #include "cluster/start/part_peer.hpp"
 
 #include <algorithm>
@@ -13,13 +14,13 @@
 namespace concerto {
 
 struct PartPeer::Connection {
-  std::mutex mutex;  // guards the rest
+  std::mutex mutex;  // Guards the following fields.
   std::condition_variable changed;
   std::shared_ptr<Channel> channel;
   std::optional<std::vector<std::byte>> answer;
   bool is_closed = false;
 
-  /// The network's thread may call this after the connection has been dropped.
+  /// Applies `edit` if the connection still exists. The network's thread may call this after it has been dropped.
   static void change(const std::weak_ptr<Connection>& weak, const std::function<void(Connection&)>& edit) {
     const std::shared_ptr<Connection> connection = weak.lock();
     if (!connection) return;

@@ -1,5 +1,5 @@
-// The connection over which a worker reads prepared data from another one. A request names a range by its place in the
-// table of parts. The answer has the bytes, or is empty if that worker lacks them.
+// The connection over which a worker reads prepared data from another worker. A request identifies a range by its index
+// in the table of parts. The answer has the bytes, or is empty if that worker lacks them.
 #pragma once
 
 #include <atomic>
@@ -30,9 +30,10 @@ class PartPeer {
   PartPeer(Identity identity, std::string address) : identity_(std::move(identity)), address_(std::move(address)) {}
 
   [[nodiscard]] const Identity& identity() const noexcept { return identity_; }
-  /// Tells which worker has this rank now, if any. One that was restarted answers at the same address.
+  /// Sets the incarnation that now has this peer's rank number, if any. A restarted worker answers at the same address.
   void follow(std::optional<std::uint64_t> incarnation) noexcept { incarnation_ = incarnation.value_or(kAbsent); }
-  /// Returns false if the worker lacks the bytes or does not answer. Calls from several threads take turns.
+  /// Reads the requested range into `bytes`. Returns false if the worker lacks the bytes or does not answer. Calls from
+  /// several threads are serialized.
   [[nodiscard]] bool ask(Network& network, const PartRequest& request, std::span<std::byte> bytes,
                          std::chrono::milliseconds patience, const std::stop_token& stop);
 
@@ -45,7 +46,8 @@ class PartPeer {
 
   Identity identity_;
   std::string address_;
-  /// A change ends a wait for the worker. 0 stands for any, because a worker that joins loads before it has a roster.
+  /// The peer's current incarnation. Changing it cancels a pending request. 0 matches any incarnation, because a
+  /// joining worker loads its data before it has a membership view.
   std::atomic<std::uint64_t> incarnation_ = 0;
   std::mutex turn_;
   std::shared_ptr<Connection> connection_;

@@ -1,4 +1,5 @@
-// The service has a network of its own, so its thread may wait for the disk while it answers.
+// Implements `PartService` (see part_service.hpp). The service has its own network, so its thread may wait for the disk
+// while it answers.
 #include "cluster/start/part_service.hpp"
 
 #include <algorithm>
@@ -145,7 +146,7 @@ class PartService::Impl {
           reply.payload.clear();
       }
     } catch (const Error&) {
-      reply.payload.clear();  // The other copy may be intact.
+      reply.payload.clear();  // Answer with nothing, because another copy may be intact.
     }
     (void)channel.send(std::move(reply));
   }
@@ -163,7 +164,8 @@ class PartService::Impl {
     return order;
   }
 
-  /// With a `home`, it asks only the workers there.
+  /// Reads from the first peer that has the bytes, and returns false if none does. If `home` is given, only the workers
+  /// that share that directory (see `PartHomes`) are asked.
   bool read_from_peers(const prepared::FileRange& range, std::uint64_t offset, std::span<std::byte> bytes,
                        const std::stop_token& stop, std::optional<std::uint64_t> home = {}) {
     const auto is_range = [&](const prepared::FileRange& one) {
@@ -184,7 +186,7 @@ class PartService::Impl {
     return true;
   }
 
-  /// Returns the first worker of a home that is still in the job.
+  /// Returns the first worker of a home (see `PartHomes`) that is still in the job.
   [[nodiscard]] std::optional<std::size_t> first_member_of(std::uint64_t home) const {
     for (std::size_t peer = 0; peer < peers_.size(); ++peer) {
       if (table_.homes[peer] == home && !peers_[peer].has_left) return peer;
@@ -192,7 +194,8 @@ class PartService::Impl {
     return std::nullopt;
   }
 
-  /// A restarted worker keeps copies like its predecessor, unless it has a new disk or address.
+  /// Returns whether some worker still serves the part of `home`. A restarted worker keeps copies like its predecessor,
+  /// unless it has a new disk or address.
   [[nodiscard]] bool serves_its_part(std::uint64_t home, const std::stop_token& stop) {
     const auto is_own = [home](const prepared::FileRange& range) { return range.part == home && range.bytes > 0; };
     const auto range = std::ranges::find_if(table_.ranges, is_own);
@@ -243,14 +246,14 @@ class PartService::Impl {
   prepared::PartTable table_;
   SharedKey key_;
   std::atomic<bool> is_open_ = false;
-  std::deque<PartPeer> peers_;      // by part
-  std::optional<std::size_t> own_;  // A worker that joined later has no part.
+  std::deque<PartPeer> peers_;      // Indexed by part.
+  std::optional<std::size_t> own_;  // This worker's part, if it serves one. A worker that joined later has none.
 
   std::once_flag preparing_;
   std::filesystem::path whole_;
   std::atomic<bool> has_whole_ = false;
 
-  std::mutex mutex_;  // guards the next two
+  std::mutex mutex_;  // Guards the next two fields.
   std::map<const Channel*, std::shared_ptr<Channel>> readers_;
   bool has_lost_peers_ = false;
   std::condition_variable_any peers_changed_;

@@ -1,7 +1,7 @@
-// Without a shared folder, a machine keeps only two copies' worth of the prepared data: the parts of its own workers
-// and those of one other machine. The workers read the other parts from each other.
+// Serves parts of the prepared data to other workers, and reads missing parts from them. Without a shared folder, each
+// part is stored on only two machines, so a machine has the parts of its own workers and those of one other machine.
 //
-// When a machine is lost, the next one in the order of PartHomes::keepers_of copies its parts. A worker that finds no
+// When a machine is lost, the next one in the order of `PartHomes::keepers_of` copies its parts. A worker that finds no
 // copy of a part prepares all the data again.
 #pragma once
 
@@ -27,15 +27,15 @@ namespace concerto {
 struct WorkerLinks {
   Identity self;
   std::function<std::unique_ptr<Network>()> make_network;
-  std::string host;  ///< Where it may listen. It is empty if the job has no port to spare.
+  std::string host;  ///< The address at which it may listen, or empty if the job has no port to spare.
   std::optional<PortRange> ports;
   std::chrono::milliseconds patience{};  ///< How long a member of the job may take to answer.
 };
 
-/// It is thread-safe after `open`.
+/// This class is thread-safe after `open`.
 class PartService {
  public:
-  /// Returns a directory that has all files whole.
+  /// Prepares all the data again, and returns a directory that has the complete files.
   using PrepareAll = std::function<std::filesystem::path()>;
 
   /// `directory` is the job's prepared directory on this machine, which need not exist yet.
@@ -44,17 +44,17 @@ class PartService {
   PartService(const PartService&) = delete;
   PartService& operator=(const PartService&) = delete;
 
-  /// All members call this together. Returns false, and serves nothing, unless all of them can listen. Otherwise a
-  /// home stores their addresses beside its directory.
+  /// Starts serving. All members call this together. Returns false, and serves nothing, unless all of them can listen.
+  /// Otherwise each worker with `is_home` (one per directory) stores all addresses beside its directory.
   [[nodiscard]] bool listen(const data::Team& team, bool is_home);
-  /// Whether the directory depends on workers that have called `listen`.
+  /// Returns whether the directory depends on workers that have called `listen`.
   [[nodiscard]] static bool needs_workers(const std::filesystem::path& directory);
 
-  /// Must be called when the directory exists, and before the next two.
+  /// Call this once the directory exists, and before `read` and `follow`.
   void open(prepared::PartTable table, SharedKey key);
-  /// See prepared::ReadElsewhere.
+  /// Reads bytes of a range that is not stored on this machine (see `prepared::ReadElsewhere`).
   void read(const prepared::FileRange& range, std::uint64_t first, std::uint64_t offset, std::span<std::byte> bytes);
-  /// Tells who is still in the job. It does not block.
+  /// Updates which workers are still in the job. Does not block.
   void follow(const Roster& roster);
 
  private:

@@ -1,4 +1,4 @@
-// See settled_run.hpp.
+// Writes a run's final settings to the store, and reads them for a joining worker (see settled_run.hpp).
 #include "cluster/start/settled_run.hpp"
 
 #include <algorithm>
@@ -54,7 +54,7 @@ RankFacts facts_of_worker(const JobEnvironment& job, const JobStore& meeting_pla
   RankFacts facts;
   facts.version = CONCERTO_VERSION;
   facts.world_size = job.world_size;
-  Config compared = config;  // machines may have one key in different places
+  Config compared = config;  // Compare the key's id, because machines may store it at different paths.
   const SharedKey key = AtRestKey::held_or_read(compared.security.at_rest_key);
   compared.security.at_rest_key = key ? "the key " + checksum_text(key->id()) : "";
   facts.config_json = comparable_config(config_to_json(compared));
@@ -103,7 +103,7 @@ std::optional<SettledRun> await_settled_run(Store& store, const ClusterConfig& c
     if (begun == rosters.end()) continue;
     const std::string key = settled_key(begun->members.front().rank);
     const auto entry = answer_of_store(cluster, "reading the settings", [&] { return store.get(key); });
-    if (!entry) return std::nullopt;  // The run is of another version.
+    if (!entry) return std::nullopt;  // The run uses a different version of Concerto.
     RecordDecoder record(entry->value);
     std::string settings;
     std::string facts;

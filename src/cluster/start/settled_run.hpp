@@ -1,4 +1,4 @@
-// What the workers settle while they load, and how a worker that starts later learns of it.
+// The settings that the workers finalize while they load the data, and how a worker that starts later obtains them.
 #pragma once
 
 #include <optional>
@@ -24,23 +24,24 @@ namespace concerto {
 [[nodiscard]] std::string shared_settings(const Config& config, bool began_warm);
 
 struct SettledRun {
-  std::string settings;  ///< See shared_settings.
-  RankFacts facts;       ///< of the first worker, with its settled configuration and its data
+  std::string settings;  ///< The result of `shared_settings`.
+  RankFacts facts;       ///< The first worker's facts, with its final configuration and its data.
   std::string choices;   ///< The encoded comparisons of model.auto, for the report.
   FounderOrigin founder{};
   Rank founders = 1;
   bool was_relaxed = false;  ///< Whether the level has been changed to a relaxed one since the start.
 };
 
-/// The first member calls this before training begins. Throws Error{kIo} if the store does not answer.
+/// Writes `run` to the store. The coordinator calls this before training begins. Throws Error{kIo} if the store does
+/// not answer.
 void record_settled_run(Store& store, Rank rank, const ClusterConfig& cluster, const SettledRun& run);
 
-/// Whether a worker that is to join replaces an initial worker in a run that is still loading.
+/// Returns whether this joining worker replaces an initial worker in a run that is still loading.
 [[nodiscard]] bool replaces_loading_founder(Store& store, const JobEnvironment& job, const ClusterConfig& cluster,
                                             const std::stop_token& stop);
 
-/// Waits for as long as the run is loading. Returns nothing if there is no run or it has failed, which joining then
-/// reports. Throws Error{kCancelled} on a stop.
+/// Waits for as long as the run is loading, and returns its settings. Returns nullopt if there is no run or it has
+/// failed, which the attempt to join then reports. Throws Error{kCancelled} if a stop is requested.
 [[nodiscard]] std::optional<SettledRun> await_settled_run(Store& store, const ClusterConfig& cluster,
                                                           const std::stop_token& stop);
 

@@ -1,4 +1,5 @@
-// See shared_directory.hpp. Readers share a lock on the file beside the directory. Filling and removing take it alone.
+// Implements `SharedDirectory` with a lock file beside the directory. Readers hold a shared lock. Filling and removing
+// the directory need an exclusive lock.
 #include "cluster/start/shared_directory.hpp"
 
 #include <chrono>
@@ -28,7 +29,7 @@ std::string lock_file_of(const std::filesystem::path& directory) {
   return directory.string() + kLockSuffix;
 }
 
-/// False also if the file has been removed since it was opened.
+/// Tries to lock the directory's lock file. Also returns false if the file has been removed since it was opened.
 bool try_lock(int descriptor, int kind, const std::filesystem::path& directory) {
   struct stat held {};
   struct stat named {};
@@ -47,7 +48,7 @@ void close_and_remove_if_unused(int descriptor, const std::filesystem::path& dir
   close(descriptor);
 }
 
-/// Returns the directories whose key begins with `key`, by their lock files.
+/// Returns the directories whose key begins with `key`, which are found through their lock files.
 std::vector<std::filesystem::path> directories_in(const std::filesystem::path& folder, const std::string& key) {
   std::vector<std::filesystem::path> found;
   std::error_code error;
@@ -71,7 +72,7 @@ std::unique_ptr<SharedDirectory> SharedDirectory::find(const std::filesystem::pa
     auto directory = std::make_unique<SharedDirectory>(path);
     if (directory->try_to_share(false) && directory->is_filled()) return directory;
   }
-  remove_unused_in(folder);  // Their room may be needed.
+  remove_unused_in(folder);  // Their disk space may be needed.
   return nullptr;
 }
 
@@ -79,7 +80,7 @@ std::unique_ptr<SharedDirectory> SharedDirectory::fill_or_await(const std::files
                                                                 const std::string& key, const Fill& fill,
                                                                 const std::stop_token& stop) {
   auto directory = std::make_unique<SharedDirectory>(folder / (kNamePrefix + key));
-  std::random_device random;  // Processes that try at the same moment keep each other out.
+  std::random_device random;  // Random delays keep processes from blocking each other in lockstep.
   while (!directory->try_to_use(fill)) {
     close(std::exchange(directory->lock_, -1));
     if (stop.stop_requested()) throw Error(ErrorCode::kCancelled, "stopped while loading data; nothing was saved");

@@ -20,25 +20,26 @@ class SharedDirectory {
   /// Returns a filled directory in `folder` for this key, or null.
   [[nodiscard]] static std::unique_ptr<SharedDirectory> find(const std::filesystem::path& folder,
                                                              const std::string& key);
-  /// For processes that know nothing of each other. It waits while another process fills the directory. Throws
-  /// Error{kIo}, Error{kCancelled}, and whatever `fill` throws.
+  /// Fills the directory for `key`, or waits while another process fills it. The processes need not know of each other.
+  /// Throws Error{kIo}, Error{kCancelled}, and whatever `fill` throws.
   [[nodiscard]] static std::unique_ptr<SharedDirectory> fill_or_await(const std::filesystem::path& folder,
                                                                       const std::string& key, const Fill& fill,
                                                                       const std::stop_token& stop);
-  /// Gives the members that share a file system one new, empty directory. Its name is new too, so a worker that has
-  /// frozen while it filled an earlier one is not in the way.
+  /// Gives the members that share a file system one new, empty directory. Its name is new too, so a worker that froze
+  /// while filling an earlier directory does not block it.
   [[nodiscard]] static std::unique_ptr<SharedDirectory> make_for_team(const std::filesystem::path& folder,
                                                                       const std::string& key, const data::Team& team);
 
-  /// Does not use the directory yet.
+  /// Only stores the path, without locking or creating the directory.
   explicit SharedDirectory(std::filesystem::path path) : path_(std::move(path)) {}
-  /// Also removes the unused directories that killed processes have left.
+  /// Releases the directory and removes it if it is unused. Also removes unused directories that killed processes have
+  /// left.
   ~SharedDirectory();
   SharedDirectory(const SharedDirectory&) = delete;
   SharedDirectory& operator=(const SharedDirectory&) = delete;
 
   [[nodiscard]] const std::filesystem::path& path() const noexcept { return path_; }
-  /// Returns the member of the team that has made it.
+  /// Returns the index of the team member that created the directory.
   [[nodiscard]] std::size_t maker() const noexcept { return maker_; }
   void mark_filled() const;
 

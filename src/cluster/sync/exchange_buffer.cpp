@@ -1,4 +1,4 @@
-// See exchange_buffer.hpp.
+// Implements `ExchangeBuffer` and the layout of an all-gather (see exchange_buffer.hpp).
 #include "cluster/sync/exchange_buffer.hpp"
 
 #include <algorithm>
@@ -14,7 +14,7 @@ ExchangeBuffer::ExchangeBuffer(TrainingRun& run, std::size_t transfers) : run_(&
 }
 
 void ExchangeBuffer::reserve(std::size_t floats) {
-  // The old memory is freed first, so that both are never held.
+  // Free the old memory first, so that the old and new buffers never exist at the same time.
   if (!run_->is_in_place() && floats > host_.size()) {
     host_ = std::vector<float>();
     host_ = large_array<float>(floats);

@@ -1,7 +1,7 @@
-// Memory that steps write and read, and that collectives move between workers.
+// Memory that training steps write and read, and that collectives transfer between workers.
 //
-// On a CPU it is host memory. On a GPU it is device memory, which NCCL uses in place and in the order of events. If the
-// transport is not NCCL, a copy on the host stands in for it.
+// On a CPU it is host memory. On a GPU it is device memory, which NCCL uses in place, synchronized by device events.
+// Other transports use a staging copy on the host.
 #pragma once
 
 #include <cstddef>
@@ -14,7 +14,7 @@
 
 namespace concerto {
 
-/// Consecutive floats of a buffer.
+/// A range of consecutive floats in a buffer.
 struct BufferPart {
   std::size_t first = 0;
   std::size_t size = 0;
@@ -23,19 +23,21 @@ struct BufferPart {
 
 class ExchangeBuffer {
  public:
-  /// Up to `transfers` transfers, numbered from 0, may use parts of it at the same time. The run outlives this.
+  /// Up to `transfers` transfers, numbered from 0, may use parts of the buffer at the same time. `run` must outlive the
+  /// buffer.
   explicit ExchangeBuffer(TrainingRun& run, std::size_t transfers = 1);
 
-  /// Makes room for so many floats. The contents may be lost.
+  /// Makes room for `floats` values. The contents may be lost.
   void reserve(std::size_t floats);
-  /// Where the backend reads and writes.
+  /// Returns the memory of `part` that the backend reads and writes.
   [[nodiscard]] std::span<float> floats(BufferPart part);
-  /// Where the communicator does.
+  /// Returns the memory of `part` that the communicator reads and writes.
   [[nodiscard]] std::span<std::byte> bytes(BufferPart part);
 
-  /// The work so far has filled this part, and has finished with those that the transfer will write.
+  /// Hands `part` to a transfer. The backend work issued so far must fill `part`, and must be the last to use the parts
+  /// that the transfer will write.
   void give(BufferPart part, std::size_t transfer = 0);
-  /// The transfer's handle is done, and later work reads this part.
+  /// Makes the received `part` visible to later backend work. Call this once the transfer's handle is done.
   void take(BufferPart part, std::size_t transfer = 0);
   [[nodiscard]] StreamOrder order(std::size_t transfer = 0) const;
 
@@ -52,8 +54,8 @@ class ExchangeBuffer {
   std::vector<Events> events_;
 };
 
-/// The blocks of an all-gather, relative to its first byte, in which worker k gives `floats[k]`. In place, each block
-/// is padded to the longest.
+/// The layout of an all-gather to which worker k contributes `floats[k]` values. Offsets are relative to the first byte
+/// of the all-gather. If it runs in place, each block is padded to the length of the longest.
 struct GatherLayout {
   GatherLayout(std::span<const std::size_t> floats, bool is_in_place);
 
@@ -62,10 +64,11 @@ struct GatherLayout {
   }
 
   std::vector<GatherBlock> blocks;
-  std::size_t size = 0;  ///< in floats
+  std::size_t size = 0;  ///< The total size in floats.
 };
 
-/// NCCL copies 16 bytes at a time between buffers that are aligned to that.
+/// Rounds `floats` up to a multiple of 16 bytes, because NCCL copies 16 bytes at a time between buffers with this
+/// alignment.
 [[nodiscard]] constexpr std::size_t aligned_floats(std::size_t floats) noexcept {
   return (floats + 3) / 4 * 4;
 }

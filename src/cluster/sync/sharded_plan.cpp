@@ -1,4 +1,4 @@
-// The blocks, rounds and schedule that follow from the options of synchronous training (see sharded.hpp).
+// Derives the blocks, rounds and schedule of synchronous training from its options (see sharded.hpp).
 #include <algorithm>
 #include <numeric>
 
@@ -17,7 +17,7 @@ ShardPlan shard_plan(const Dataset& data, const TrainOptions& options, const Sha
     Lineup& all = lineups.emplace_back(sharding.ranks);
     std::iota(all.begin(), all.end(), Rank{0});
   }
-  // The users of sgd are placed as the asynchronous node places them, whose result this plan may have to conclude.
+  // SGD users are placed as in asynchronous training, because this plan may have to finish an asynchronous run.
   const WorkModel work = make_row_solver(options)->work();
   if (!sharding.is_partitioned || !options.traits().solves_rows)
     return plan_shards_after(users, items, work, lineups, sharding.rounds);
@@ -25,8 +25,8 @@ ShardPlan shard_plan(const Dataset& data, const TrainOptions& options, const Sha
 }
 
 std::uint32_t best_rounds(const TrainOptions& options, const RowLengths& users, const RowLengths& items, Rank ranks) {
-  constexpr double kLeastWork = 2.5e8;  // multiply-adds of a step: some milliseconds of a core
-  constexpr double kLeastBytes = 2e6;   // of a step's rows: some milliseconds of a link of 1 to 10 Gbit/s
+  constexpr double kLeastWork = 2.5e8;  // The multiply-adds of a step, or a few milliseconds on one core.
+  constexpr double kLeastBytes = 2e6;   // The bytes of a step's rows, or a few milliseconds at 1 to 10 Gbit/s.
   constexpr double kFewest = 4;
   constexpr double kMost = 16;
   const WorkModel work = make_row_solver(options)->work();

@@ -1,4 +1,4 @@
-// Training under strong from roster to roster (see strong_training.hpp).
+// Runs synchronous training across membership changes (see strong_training.hpp).
 #include "cluster/sync/strong_training.hpp"
 
 #include <algorithm>
@@ -27,7 +27,8 @@ std::vector<Roster> history_up_to(const Group& group, const Roster& roster) {
   return history;
 }
 
-/// Ranks leave only while training goes on, and never all.
+/// Returns the members that own blocks under `roster`. Leaving workers are left out only during training, and only if
+/// some worker stays.
 Lineup lineup_of(const Roster& roster) {
   Lineup lineup;
   for (const RosterMember& member : roster.members) {
@@ -40,7 +41,7 @@ bool has_hand_over(const Roster& roster) {
   return lineup_of(roster).size() < roster.members.size();
 }
 
-/// Every member is known to hold what its place calls for.
+/// Returns whether every member is known to hold the blocks of its position already, so that no recovery is needed.
 bool is_as_started(std::span<const Roster> history) {
   const Roster& roster = history.back();
   if (roster.stage == RunStage::kConcluding) return roster.formed == history.front().formed;
@@ -49,7 +50,7 @@ bool is_as_started(std::span<const Roster> history) {
   });
 }
 
-/// What the group has come to since a roster, cheap to ask from any thread.
+/// Tracks whether later membership views have superseded or aborted a given view. It is cheap to query from any thread.
 class RosterNews {
  public:
   RosterNews(Group& group, const Roster& roster)
@@ -64,7 +65,7 @@ class RosterNews {
     if (group_->end()) is_void_ = true;
     for (const Roster& later : group_->rosters_after(roster_->epoch)) {
       if (later.formed != roster_->formed) is_superseded_ = true;
-      // A rank that trains alone has no exchanges that a loss could break, and saves no epoch to go back to.
+      // A worker that trains alone has no exchanges that a loss could break, and saves no epoch to go back to.
       const bool breaks = later.change == RosterChange::kLost || later.change == RosterChange::kReconnected;
       if (later.change == RosterChange::kRolledBack || (breaks && roster_->members.size() > 1)) is_void_ = true;
     }
@@ -99,7 +100,8 @@ ShardedOptions StrongTraining::sharding_of(std::span<const Roster> history) cons
   const Lineup& lineup = sharding.lineups.back();
   const auto own = std::ranges::find(lineup, setup_.sharding.rank);
   sharding.ranks = static_cast<Rank>(lineup.size());
-  sharding.rank = own != lineup.end() ? static_cast<Rank>(own - lineup.begin()) : 0;  // who leaves takes no step
+  // A leaving worker runs no step, so any position will do.
+  sharding.rank = own != lineup.end() ? static_cast<Rank>(own - lineup.begin()) : 0;
   return sharding;
 }
 
@@ -114,7 +116,7 @@ std::vector<Rank> StrongTraining::successors_in(const ConnectedRoster& formation
 
 void StrongTraining::load(const ShardedOptions& sharding) {
   holds_ = false;
-  trainer_.reset();  // a device need not have room for both
+  trainer_.reset();  // Free the old trainer first, because a GPU may lack room for both.
   trainer_ = std::make_unique<ShardedTrainer>(setup_.backend, setup_.data, setup_.test, setup_.validation,
                                               setup_.options, setup_.warm_start, sharding);
 }
@@ -156,7 +158,7 @@ void StrongTraining::adopt(AdoptedBlocks blocks) {
 void StrongTraining::train(Group& group, Assembly& assembly, const Roster& roster, const StrongHooks& hooks) {
   const Rank rank = setup_.sharding.rank;
   const std::vector<Roster> history = history_up_to(group, roster);
-  if (trainer_ == nullptr) {  // while the others end their epoch
+  if (trainer_ == nullptr) {  // A joining worker loads its data while the others finish their epoch.
     const OwedWork owed;
     load(sharding_of(history));
   }
@@ -191,7 +193,7 @@ void StrongTraining::train(Group& group, Assembly& assembly, const Roster& roste
 }
 
 StrongTraining::Ending StrongTraining::train(const ConnectedRoster& formation, const StrongHooks& hooks) {
-  // The users of sgd are with the holders of their leases, not where the plan has them.
+  // After load balancing, SGD users are on the workers that held their leases, not on the plan's owners.
   const bool have_users_moved = !setup_.options.traits().solves_rows &&
                                 std::ranges::count(formation.history, RosterChange::kLeased, &Roster::change) > 0;
   if (have_users_moved || !is_as_started(formation.history)) {
@@ -211,7 +213,8 @@ StrongTraining::Ending StrongTraining::train(const ConnectedRoster& formation, c
   return Ending::kGathered;
 }
 
-/// The trainer keeps its blocks, so an ordinary recovery can follow if a worker is lost meanwhile.
+/// Gives every worker the whole training state. The trainer keeps its blocks, so an ordinary recovery can follow if a
+/// worker is lost meanwhile.
 void StrongTraining::gather_state(const ConnectedRoster& formation, const StrongHooks& hooks) {
   RankSteps steps(formation.communicator, formation.history.back().formed, Purpose::kDataFacts);
   TrainingCourse course = Training::parse_progress(trainer_->encode_progress()).course;
@@ -269,7 +272,7 @@ RecoveryFacts StrongTraining::recover(const ConnectedRoster& formation, const St
   facts.blocks = static_cast<std::uint32_t>(plan.users.blocks.size() + plan.items.blocks.size());
   for (const std::uint32_t moved : plan.moved) facts.blocks_moved = moved > 0 ? moved : facts.blocks_moved;
   if (roster.change == RosterChange::kDialed) facts.blocks_moved = 0;
-  // Others may have decided an epoch whose sums never came here.
+  // Other workers may have completed an epoch whose final exchange never reached this worker.
   for (const EpochRecord& record : trainer_->epochs()) {
     if (record.epoch <= told_epoch_.value_or(facts.epoch)) continue;
     total_.bytes_sent.push_back(std::exchange(total_.bytes_sent_at_end, 0));
@@ -332,7 +335,8 @@ StrongTraining::Ending StrongTraining::drive(const ConnectedRoster& formation, c
   }
   if (outcome.failure) return Ending::kInterrupted;
   if (hooks.snapshots != nullptr && standing.phase != Standing::Phase::kOver) {
-    // A later formation would drop the checkpoint of a stop, and has no further epoch in which to write one.
+    // After a stop, finish the checkpoint now. A later membership change would drop it, and no further epoch would
+    // write another.
     const Standing last = trainer_->standing();
     if (last.phase == Standing::Phase::kOver && last.epoch < setup_.options.epochs) {
       RankSteps steps(formation.communicator, roster.formed, Purpose::kSnapshots);

@@ -1,5 +1,6 @@
-// A rank's training under strong from roster to roster, and the making of the result at every level. It owns the
-// trainer, and with it all that this rank holds of the model. What members do after a change is in reconciliation.hpp.
+// Runs a worker's synchronous training across membership changes, and computes the final result at every consistency
+// level. `StrongTraining` owns the trainer, and with it everything that this worker holds of the model. See
+// reconciliation.hpp for what the members do after a change.
 #pragma once
 
 #include <cstdint>
@@ -23,7 +24,7 @@ namespace concerto {
 class Assembly;
 class Group;
 
-/// What is referred to outlives the training.
+/// The referenced objects must outlive the training.
 struct StrongSetup {
   // NOLINTBEGIN(cppcoreguidelines-avoid-const-or-ref-data-members): arguments, never assigned
   Backend& backend;
@@ -33,25 +34,30 @@ struct StrongSetup {
   const TrainOptions& options;
   const std::optional<WarmStart>& warm_start;
   // NOLINTEND(cppcoreguidelines-avoid-const-or-ref-data-members)
-  /// `rank` is this rank's number. `ranks`, `rounds` and `collective` are the founders', also on a rank that joins.
+  /// `rank` is this worker's rank number. `ranks`, `rounds` and `collective` are those of the initial workers, even on
+  /// a worker that joins later.
   ShardedOptions sharding;
-  std::uint32_t replicas = 0;  ///< of users under sgd, the owner's included; 0: members never change
+  /// The copies of each user block with SGD, including the owner's. 0 means that the members never change.
+  std::uint32_t replicas = 0;
 };
 
-/// Each may be empty.
+/// Optional callbacks and collaborators of the training. Each may be empty.
 struct StrongHooks {
   std::function<void(const EpochRecord&)> on_epoch;
   std::stop_token stop;
   StepWatch watch;
   RunSnapshots* snapshots = nullptr;
-  /// On all members, when they have reconciled after a change, right before the first step. It may use the
-  /// communicator; trainer() has the new plan.
+  /// Called on all members after they have recovered from a change, right before the first step. It may use the
+  /// communicator, and `trainer()` already has the new plan.
   std::function<void(Communicator&, const RecoveryFacts&)> on_resumed;
-  /// The newest sound snapshot that this rank can read; asked on the first member. From another thread.
+  /// Returns the newest intact checkpoint that this worker can read. It is called on the coordinator, from another
+  /// thread.
   ReadState read_snapshot;
-  /// On all members, before adopted blocks are measured as that epoch: what was found of the epochs before.
+  /// Returns what is known about the epochs before `epoch`. It is called on all members, before the blocks from
+  /// asynchronous training are evaluated as that epoch.
   std::function<AdoptedCourse(Communicator&, std::uint32_t epoch)> agree_on_course;
-  std::function<void()> on_finished;  ///< If it is set, it proposes the next stage instead of kPublishing.
+  /// If set, it is called to propose the next stage, instead of `kPublishing` being proposed.
+  std::function<void()> on_finished;
   /// Returns the time since training began. If it is set, blocks of users move from slow workers to fast ones.
   std::function<double()> lease_clock;
   bool may_exchange_in_place = true;
@@ -59,82 +65,95 @@ struct StrongHooks {
   /// `on_adjourned` of that worker must propose a membership view under which they connect again.
   std::function<bool()> adjourns;
   std::function<void()> on_adjourned;
-  /// If it is set, no further epoch is trained. Every worker gets the whole state instead, unless no epoch is complete,
-  /// and the run returns to kStarting.
+  /// If set, no further epoch is trained. Instead, every worker passes the whole state to this function, unless no
+  /// epoch is complete, and the run returns to `kStarting`.
   std::function<void(TrainingState)> take_state;
 };
 
-/// What training under another level has left on this rank.
+/// The state that asynchronous training has left on this worker.
 struct AdoptedBlocks {
   FactorTable users;
   FactorTable items;
-  std::span<const float> user_rates;  ///< sgd: of all rows
+  std::span<const float> user_rates;  ///< For SGD, the learning rate state of all rows.
   std::span<const float> item_rates;
-  /// Where users are apart: the blocks of them that are final here, as their owner or as a replica.
+  /// Set if not every worker has all users. It lists the user blocks whose final version this worker has, as the owner
+  /// or as a replica.
   std::optional<std::vector<RowRange>> held_users;
-  std::vector<EpochRecord> records;  ///< of the epochs before `epochs`
-  std::uint32_t epochs = 0;          ///< complete, the same on all ranks; 0: nothing is to be kept
-  bool was_stopped = false;          ///< this rank was asked to
-  bool is_closed = false;            ///< See ShardedTrainer::close_adopted.
+  std::vector<EpochRecord> records;  ///< The records of the epochs before `epochs`.
+  /// The number of completed epochs, which is the same on all workers. 0 means that nothing is worth keeping.
+  std::uint32_t epochs = 0;
+  bool was_stopped = false;  ///< Whether this worker was asked to stop.
+  bool is_closed = false;    ///< See ShardedTrainer::close_adopted.
 };
 
-/// The members of a roster, connected.
+/// A membership view together with the communicator that connects its members.
 struct ConnectedRoster {
-  std::span<const Roster> history;  ///< from the first roster to this one
+  std::span<const Roster> history;  ///< All views from the first to the current one.
   Communicator& communicator;       // NOLINT(*-ref-data-members): an argument
-  std::vector<std::string> hosts;   ///< by rank; empty: one machine
+  std::vector<std::string> hosts;   ///< The host of each rank. Empty if all workers are on one machine.
   GroupLink group;
 };
 
-/// From one thread. Whatever reads entries throws Error{kCorrupt} where this rank's are damaged.
+/// Use this class from one thread only. Methods that read interactions throw Error{kCorrupt} if this worker's share of
+/// them is damaged.
 class StrongTraining {
  public:
-  /// Holds nothing, and reads nothing yet.
+  /// Starts without any state, and reads no data yet.
   explicit StrongTraining(StrongSetup setup);
 
-  /// Fewer workers than this wait for more instead of training, so no blocks move to them. The same on all members.
+  /// Sets the fewest workers that can train. Fewer workers wait for more, so no blocks move to them. The value must be
+  /// the same on all members.
   void set_least_workers(Rank least) noexcept { least_workers_ = least; }
-  /// Reads the entries of this worker among all initial workers.
+  /// Reads this worker's share of the interactions, assuming that all initial workers take part.
   void load_as_founder();
-  /// kStarting, by all members: drops what is held, takes the roster's share, and exchanges the facts of the data
-  /// (Purpose::kRecovery).
+  /// Runs the stage `kStarting`, which all members must do. Drops the current state, loads this worker's share under
+  /// the view, and exchanges the statistics of the data (tagged `Purpose::kRecovery`).
   void start(const Group& group, const Roster& roster, Communicator& communicator);
   void start(std::span<const Roster> history, Communicator& communicator);
-  /// Then, under strong: this rank holds that state, or the initial one.
+  /// Sets the state that synchronous training begins from, which is `from` or else the initial state. Call this after
+  /// `start()`.
   void begin(std::optional<TrainingState> from);
-  /// Under other levels, when training has ended or failed: this rank holds these blocks. Needs a trainer.
+  /// Takes over the blocks of asynchronous training after it has ended or failed. Requires that `trainer()` exists.
   void adopt(AdoptedBlocks blocks);
 
-  /// kTraining under strong, and kConcluding: reconciles, trains, makes the result and proposes kPublishing; or hands
-  /// over and departs. Returns when `roster` has a successor. Throws Regroup, the group's end, or what an exchange has
-  /// met; a failure of a step has been given to Group::give_up().
+  /// Runs the stage `kTraining` of a synchronous run, or the stage `kConcluding`. It recovers if needed, trains,
+  /// computes the result and proposes `kPublishing`. A leaving worker hands over its blocks and departs instead.
+  /// Returns when `roster` has a successor.
+  ///
+  /// Throws `Regroup`, the group's error if this worker's membership has ended, or the error of a failed exchange. The
+  /// failure of a step is first passed to `Group::give_up()`.
   void train(Group& group, Assembly& assembly, const Roster& roster, const StrongHooks& hooks);
 
   enum class Ending : std::uint8_t {
-    kFinished,     ///< every member has the result
-    kAdjourned,    ///< for a newer roster, with nothing lost
-    kHandedOver,   ///< those who leave may go
-    kGathered,     ///< every member has the whole state
-    kInterrupted,  ///< an exchange or a step has failed, or the roster is void
+    kFinished,     ///< Every member has the result.
+    kAdjourned,    ///< Training has paused for a newer membership view, without losing work.
+    kHandedOver,   ///< The leaving workers have handed over their blocks and may go.
+    kGathered,     ///< Every member has the whole state.
+    kInterrupted,  ///< An exchange or a step has failed, or a later membership view has aborted the training.
   };
-  /// What train() does between connecting and proposing. Error where reconciling fails.
+  /// Does the work of the other `train()` after connecting and before proposing the next view. Throws an `Error` if the
+  /// recovery fails.
   [[nodiscard]] Ending train(const ConnectedRoster& formation, const StrongHooks& hooks);
 
-  /// kPublishing, once: the result. It is the same on all members, except that partitioned users are partial.
+  /// Returns the result. Call this once, in the stage `kPublishing`. The result is the same on all members, except that
+  /// each has only its part of partitioned users.
   [[nodiscard]] TrainResult finish();
-  /// Makes trainer().plan() and share() those of `roster`, alone: after finish(), or on a rank that holds nothing.
+  /// Updates the trainer's `plan()` and `share()` to those of `roster`, without communicating. Call this after
+  /// `finish()`, or on a worker that has no state.
   void follow(const Group& group, const Roster& roster);
-  /// Fills in schedule, bytes and seconds of training under strong, over all rosters.
+  /// Fills in the schedule, bytes and seconds of synchronous training, totaled over all membership views.
   void describe(ReplicationFacts& facts) const;
-  /// For each roster of `history`: how many blocks it gave to other owners.
+  /// Returns, for each view in `history`, how many blocks it moved to other owners.
   [[nodiscard]] std::vector<std::uint32_t> blocks_moved(std::span<const Roster> history) const;
   [[nodiscard]] LeaseFacts lease_facts(std::span<const Roster> history) const;
-  /// The users that this worker owns under `roster`.
+  /// Returns the users that this worker owns under `roster`.
   [[nodiscard]] std::vector<RowRange> own_users(const Group& group, const Roster& roster) const;
 
-  /// After load_as_founder(), start(), follow() or a reconciliation. start() may make another.
+  /// Returns the trainer, which exists after `load_as_founder()`, `start()`, `follow()` or a recovery. `start()` may
+  /// replace it.
   [[nodiscard]] ShardedTrainer& trainer() const;
-  /// As ShardedTrainer's, at any point before finish(); 0 on a rank that holds nothing.
+  /// Returns `ShardedTrainer::kept_epoch()`, or 0 if this worker has no state. It may be called at any time before
+  /// `finish()`.
   [[nodiscard]] std::uint32_t kept_epoch() const noexcept;
   [[nodiscard]] Salvage salvage() const { return trainer().salvage(); }
 
@@ -152,14 +171,14 @@ class StrongTraining {
   StrongSetup setup_;
   Rank least_workers_ = 1;
   std::unique_ptr<ShardedTrainer> trainer_;
-  bool holds_ = false;        ///< the trainer has a state of this run
-  bool was_stopped_ = false;  ///< of adopted blocks
+  bool holds_ = false;        ///< Whether the trainer has a state of this run.
+  bool was_stopped_ = false;  ///< The `was_stopped` of the adopted blocks.
   std::optional<std::uint32_t>
-      told_epoch_;        ///< the last that on_epoch has got, or that was complete when this rank began
-  RecoveryFacts untold_;  ///< of reconciliations since on_resumed was last called
+      told_epoch_;  ///< The last epoch that was passed to `on_epoch`, or that was complete when this worker began.
+  RecoveryFacts untold_;  ///< The totals of the recoveries since `on_resumed` was last called.
   RankOutcome total_;
   MoveFacts moves_;
-  std::optional<std::string> order_;  ///< of leases, for which the workers have adjourned
+  std::optional<std::string> order_;  ///< The encoded block moves for which the workers have paused.
   std::string order_reason_;
 };
 
