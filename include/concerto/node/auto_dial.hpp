@@ -1,15 +1,18 @@
-// The automatic choice of level, max_lag and steps. A state machine: figures and changes in, wishes out. Every rank has
-// one that follows the changes; the coordinator's decides. Its rules, of which the first that applies wins:
+// Chooses the consistency level, `max_lag` and the number of steps automatically. This state machine takes measurements
+// and past changes as input, and returns requests for changes. Every worker has an instance that tracks the changes,
+// but only the coordinator's instance decides. The first of these rules that applies wins:
 //
-//   1. The last sweeps are strong where steps have read stale copies, the loss still falls, and it costs little.
-//   2. A loss that rises makes the run strong for a while.
-//   3. A table whose copies take many sweeps to arrive is bounded: eventual would use up the epochs on them.
-//   4. The level that costs least (level_costs.hpp); or a larger max_lag for the table that steps wait for.
-//   5. Fewer steps are tried where each has a cost of its own, and taken back unless half-sweeps get shorter.
+//   1. The last sweeps run at level strong if steps have read stale replicas, the loss still falls, and it costs
+//   little.
+//   2. If the loss rises, the run switches to strong for a while.
+//   3. A matrix whose updates take many sweeps to arrive is set to bounded, because eventual would waste epochs on it.
+//   4. The cheapest level is chosen (level_costs.hpp), or `max_lag` is raised for the matrix that steps wait for.
+//   5. If steps have a fixed overhead, fewer steps are tried. The change is undone unless half-sweeps get shorter.
 //
-// Hysteresis. What another level would have saved beyond a margin is summed up (Page's CUSUM), and the level changes
-// when the sum pays for a change. A large gain so acts within a sweep, and noise does not. Each recent change doubles
-// the rest before the next, but for one that loosens the level: a restless run stays where nobody waits.
+// For hysteresis, the time that another level would have saved beyond a margin is accumulated (Page's CUSUM), and the
+// level changes when this sum covers the cost of a change. A large gain therefore takes effect within a sweep, while
+// noise has no effect. Each recent change beyond the first few doubles the minimum interval before the next one. A
+// change that relaxes the level is exempt, so a run that keeps changing settles at a level where no worker waits.
 #pragma once
 
 #include <array>
@@ -29,35 +32,37 @@ namespace concerto {
 struct AutoDialOptions {
   DialSetting start;
   std::uint32_t epochs = 1;
-  bool is_adding = false;           ///< sgd
-  bool always_takes_turns = false;  ///< sgd under leases, which is alike at all levels
-  bool has_step_overhead = false;   ///< a step costs something however few its blocks
+  bool is_adding = false;           ///< Whether the solver is SGD, whose steps add deltas to shared blocks.
+  bool always_takes_turns = false;  ///< Whether the run uses SGD with leases, which behaves the same at all levels.
+  bool has_step_overhead = false;   ///< Whether a step has a fixed cost, however few blocks it updates.
   bool may_change_steps = true;
-  double window_bytes = 1 << 20;  ///< on their way to one rank
-  double stale_epochs = 1.0;      ///< So many asynchronous epochs make the progress of one synchronous epoch.
+  double window_bytes = 1 << 20;  ///< The most bytes that can be in flight to one worker.
+  double stale_epochs = 1.0;  ///< The number of asynchronous epochs that make the progress of one synchronous epoch.
 };
 
-/// Where the run is.
+/// The current progress of the run.
 struct AutoMoment {
-  double seconds = 0.0;          ///< since training began
-  double progress = 0.0;         ///< epochs that are done
-  std::optional<double> loss{};  ///< of the last epoch that was measured
+  double seconds = 0.0;          ///< The time since training began.
+  double progress = 0.0;         ///< The number of completed epochs.
+  std::optional<double> loss{};  ///< The loss of the last epoch that was evaluated.
 };
 
 class AutoDial {
  public:
   explicit AutoDial(const AutoDialOptions& options) : options_(options), setting_(options.start) {}
 
-  /// The ranks that work from now on. Nothing is decided before each has been heard anew.
+  /// Sets the workers that take part from now on. No decision is made until each of them has reported again.
   void set_members(const std::vector<Rank>& ranks);
   void heard(Rank rank, const RankFigures& figures, double seconds);
-  /// Every change of the run, in order, whoever wished it.
+  /// Records a change of the setting. Call this for every change of the run, in order, including those by an operator.
   void follow(const DialChange& change);
-  /// Regularly, on the coordinator, while the dial is free. A wish that no change follows may be made again. O(ranks).
+  /// Returns the change to request, if any. Call this regularly on the coordinator while no other change is in progress
+  /// and no operator has fixed the level. A request that did not lead to a change may be repeated. Takes O(workers)
+  /// time.
   [[nodiscard]] std::optional<DialWish> decide(const AutoMoment& now);
 
  private:
-  /// Of fewer steps.
+  /// A trial of fewer steps per half-sweep, with the values from before it began.
   struct Trial {
     std::array<std::uint32_t, 2> steps_before{};
     std::array<double, 2> seconds_before{};
@@ -67,7 +72,7 @@ class AutoDial {
   void weigh(const RunConditions& run, double elapsed);
   [[nodiscard]] bool has_rested(const RunConditions& run, double seconds) const;
   [[nodiscard]] double recent_changes(double seconds) const;
-  /// The stricter of the levels that steps read under.
+  /// Returns the strictest level of the matrices that steps read.
   [[nodiscard]] TableLevel level() const;
   [[nodiscard]] bool is_read(std::size_t table) const;
   [[nodiscard]] std::uint32_t last_sweeps() const;
@@ -84,28 +89,28 @@ class AutoDial {
 
   AutoDialOptions options_;
   std::map<Rank, RankFigures> figures_;
-  std::map<Rank, double> heard_at_;  ///< of all members
+  std::map<Rank, double> heard_at_;  ///< The time of each member's last report.
   std::optional<double> weighed_at_;
 
-  // From the changes, and so alike on all ranks.
+  // These fields are derived from the recorded changes, so they are the same on all workers.
   DialSetting setting_;
   SweepClock first_sweep_ = 0;
   double changed_at_ = 0.0;
-  double recent_changes_ = 0.0;  ///< then
+  double recent_changes_ = 0.0;  ///< The decaying count of recent changes, as of `changed_at_`.
   bool has_tried_steps_ = false;
 
-  // Seconds since the last change.
+  // The CUSUM sums since the last change, in seconds.
   double saved_by_eventual_ = 0.0;
   double saved_by_strong_ = 0.0;
   double stale_for_ = 0.0;
 
-  double damped_ = 0.0;  ///< before strong, which damps nothing
+  double damped_ = 0.0;  ///< The last `RankFigures::damped` from a level other than strong, which damps nothing.
   std::optional<Trial> trial_;
   std::optional<double> loss_;
   double least_loss_ = 0.0;
-  std::uint32_t rises_ = 0;  ///< of the loss, in a row
+  std::uint32_t rises_ = 0;  ///< The number of consecutive increases of the loss.
   bool has_converged_ = false;
-  double strong_until_ = 0.0;  ///< an epoch
+  double strong_until_ = 0.0;  ///< The epoch until which the level stays strong after the loss has risen.
 };
 
 }  // namespace concerto

@@ -1,4 +1,5 @@
-// What of a run may change while it lives, and the record of such a change.
+// The settings that can change while a job runs (the consistency levels and the number of steps), and the record of
+// such a change. The code calls these settings the "dial".
 #pragma once
 
 #include <array>
@@ -13,35 +14,38 @@
 namespace concerto {
 
 struct DialSetting {
-  std::array<TableLevel, 2> levels;            ///< by the Side that is read
-  std::array<std::uint32_t, 2> steps{16, 16};  ///< of a rank in a half-sweep, by the Side that is written
+  std::array<TableLevel, 2> levels;  ///< Indexed by the `Side` that is read.
+  /// A worker's steps per half-sweep, indexed by the `Side` that is written.
+  std::array<std::uint32_t, 2> steps{16, 16};
   friend bool operator==(const DialSetting&, const DialSetting&) = default;
 };
 
 enum class DialCause : std::uint8_t { kOperator, kAuto };
 
-/// What somebody asks for.
+/// A request to change the setting, from an operator or from automatic level selection.
 struct DialWish {
   DialSetting setting;
   DialCause cause = DialCause::kOperator;
-  std::string reason;     ///< one line for people
-  std::string request{};  ///< an operator's: its name in the store
+  std::string reason;     ///< A one-line explanation for the user.
+  std::string request{};  ///< The name of the operator's request in the store, or empty if there is none.
 };
 
-/// What all ranks follow: the order of a roster.
+/// An agreed change that all workers apply. It is stored in `Roster::order`.
 struct DialChange {
   DialWish wish;
-  SweepClock sweep = 0;  ///< the first under the new setting; no rank had begun it
-  double seconds = 0.0;  ///< since training began
-  double skipped = 0.0;  ///< sweeps that blocks which are behind leave out, in the mean over all; 0: none skips
-  /// For people, who count epochs: clocks begin anew with a resumed run, and include what was skipped.
+  SweepClock sweep = 0;  ///< The first sweep under the new setting. No worker had begun it yet.
+  double seconds = 0.0;  ///< The time since training began.
+  /// The number of sweeps that lagging blocks skip, averaged over all blocks. 0 means that no block skips a sweep.
+  double skipped = 0.0;
+  /// Added to `sweep` to get the epoch number that users see. The two differ because sweep clocks restart when a run
+  /// resumes, and because they count skipped sweeps.
   std::int32_t offset = 0;
   [[nodiscard]] std::int64_t counted_sweep() const noexcept { return std::int64_t{sweep} + offset; }
 };
 
-/// "eventual", "bounded (max_lag 2)", "items eventual, users bounded (max_lag 2)".
+/// Describes the levels, such as "eventual", "bounded (max_lag 2)" or "items eventual, users bounded (max_lag 2)".
 [[nodiscard]] std::string describe(const DialSetting& setting);
-/// For Roster::order, and back; nothing for other bytes.
+/// Encodes a change for `Roster::order`, and parses it. Parsing returns nullopt if the bytes are malformed.
 [[nodiscard]] std::string encode_dial_change(const DialChange& change);
 [[nodiscard]] std::optional<DialChange> parse_dial_change(std::string_view bytes);
 

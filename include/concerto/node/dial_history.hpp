@@ -1,8 +1,9 @@
-// The settings of a run by sweep, and what their changes do to clocks.
+// Records which setting applies to each sweep of a run, and how changes of the setting affect the sweep clocks.
 //
-// Where nothing bounds the lag, clocks drift apart. If the ranks that are behind had to replay every sweep before a
-// change, all others would wait for that. So they *skip*: their next update counts as the last sweep before the change.
-// From then on clocks are ahead of the epochs that were really done, by a mean that the change records.
+// If staleness is unbounded, the workers' clocks drift apart. If lagging workers had to run every sweep before a
+// change, all other workers would wait for them. Instead they *skip* sweeps, so that their next update counts as the
+// last sweep before the change. From then on, the clocks are ahead of the epochs that were really trained. The change
+// records the mean difference.
 #pragma once
 
 #include <vector>
@@ -14,28 +15,28 @@
 
 namespace concerto {
 
-/// The level at which `table` is read: strong where either table is.
+/// Returns the level at which `table` is read. If either matrix is strong, both are read at level strong.
 [[nodiscard]] TableLevel level_of_reads(const DialSetting& setting, Side table) noexcept;
 
-/// Each question costs the number of changes after the clock that it names.
+/// The cost of a query is linear in the number of changes after the given clock.
 class DialHistory {
  public:
-  /// The sweeps under one setting.
+  /// A range of consecutive sweeps with the same setting.
   struct Period {
     SweepClock first = 0;
     DialSetting setting;
-    double skipped = 0.0;  ///< sweeps, in the mean over blocks, in all periods before
+    double skipped = 0.0;  ///< The number of sweeps skipped in all earlier periods, averaged over the blocks.
   };
 
   explicit DialHistory(const DialSetting& start) : periods_{{0, start, 0.0}} {}
-  /// `skipped`: as DialChange's.
+  /// Starts a new period at sweep `first`. `skipped` is the `DialChange::skipped` of the change.
   void append(SweepClock first, const DialSetting& setting, double skipped);
 
   [[nodiscard]] const Period& at(SweepClock clock) const noexcept;
   [[nodiscard]] const Period& last() const noexcept { return periods_.back(); }
-  /// The sweep that follows `clock`.
+  /// Returns the sweep that follows `clock`, taking skips into account.
   [[nodiscard]] SweepClock next(SweepClock clock) const noexcept;
-  /// How many of the sweeps after `clock` are skipped.
+  /// Returns how many of the sweeps after `clock` are skipped.
   [[nodiscard]] SweepClock skips_after(SweepClock clock) const noexcept;
 
  private:

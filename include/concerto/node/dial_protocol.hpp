@@ -1,9 +1,11 @@
-// How all ranks agree on the sweep from which another setting holds. A state machine, one on each rank.
+// The protocol by which all workers agree on the first sweep of a new setting. Each worker runs one instance of this
+// state machine.
 //
-// The coordinator asks all members to hold. Each names a sweep that it has not begun, and works on up to it. The
-// highest of these is the change's, which the coordinator proposes as the successor of the roster under which it asked.
-// Whichever roster follows ends every hold; if it is another one, the coordinator asks again. While a member is silent
-// the others are released, and asked again when it has answered.
+// The coordinator asks all members to hold. Each member names a sweep that it has not begun, and keeps working until it
+// reaches that sweep. The change takes effect at the highest of these sweeps. The coordinator proposes it as the
+// successor of the membership view under which it asked. Any next view ends all holds. If that view is not the proposed
+// one, the coordinator asks again. If a member does not reply, the others are released, and are asked again once it has
+// replied.
 #pragma once
 
 #include <cstddef>
@@ -24,58 +26,63 @@ namespace concerto {
 struct DialMessage {
   enum class Kind : std::uint8_t { kHold, kRelease, kHeld };
   Kind kind = Kind::kHold;
-  std::uint32_t roster = 0;   ///< its epoch
-  std::uint32_t attempt = 0;  ///< of that roster's coordinator
-  SweepClock sweep = 0;       ///< that the sender holds before
+  std::uint32_t roster = 0;   ///< The epoch of the membership view that the message belongs to.
+  std::uint32_t attempt = 0;  ///< Numbers the coordinator's attempts to reach an agreement.
+  SweepClock sweep = 0;       ///< The sweep before which the sender holds.
   friend bool operator==(const DialMessage&, const DialMessage&) = default;
 };
 
-/// As it travels, and back; nothing for other bytes.
+/// Encodes a message for the network, and parses it. Parsing returns nullopt if the bytes are malformed.
 [[nodiscard]] std::vector<std::byte> encode_dial_message(const DialMessage& message);
 [[nodiscard]] std::optional<DialMessage> parse_dial_message(std::span<const std::byte> bytes);
 
 struct DialEffects {
   struct Send {
-    Rank peer = kNoRank;  ///< never this rank
+    Rank peer = kNoRank;  ///< Never this worker itself.
     DialMessage message;
   };
-  /// A roster kDialed, to follow the one of epoch `after`.
+  /// A proposal for a `kDialed` membership view, as the successor of the view with epoch `after`.
   struct Proposal {
     std::uint32_t after = 0;
     DialChange change;
   };
   struct Refusal {
     DialWish wish;
-    bool is_too_late = true;  ///< the run ends before it would hold; else another rank coordinates, and is to be asked
+    /// True if the run ends before the change would take effect. False if another worker is the coordinator and must be
+    /// asked instead.
+    bool is_too_late = true;
   };
-  std::vector<Send> sends;  ///< may be lost, if reachable() follows
+  std::vector<Send> sends;  ///< These messages may be lost, provided that `reachable()` is called afterwards.
   std::optional<Proposal> proposal;
   std::vector<Refusal> refusals;
 };
 
-/// What an event acts on.
+/// The state that the protocol reads and changes while it handles an event.
 struct DialContext {
   AsynchronousNode& node;
   AsynchronousEffects& of_node;
   DialEffects& out;
-  double seconds = 0.0;             ///< since training began
-  std::uint32_t epochs_before = 0;  ///< sweep 1 is the epoch after these
+  double seconds = 0.0;             ///< The time since training began.
+  std::uint32_t epochs_before = 0;  ///< The number of epochs that were completed before sweep 1.
 };
 
 class DialProtocol {
  public:
-  /// `patience`: seconds for which all are held for a silent member; it doubles each time that it runs out.
+  /// `patience` is how many seconds all workers are held for a member that does not reply. It doubles each time it runs
+  /// out.
   explicit DialProtocol(Rank self, double patience = 1.0) : self_(self), first_patience_(patience) {}
 
-  /// On the coordinator. Wishes are served in order; each ends in a roster or a refusal, unless this rank is lost.
+  /// Requests a change. Call this on the coordinator. Requests are served in order. Each one ends in a membership view
+  /// or a `Refusal`, unless this worker is lost.
   void wish(DialWish wish, const DialContext& context);
-  /// Every roster of the training in order, the first one too, once the node has its record. The change that it orders,
-  /// which the node then follows.
+  /// Applies a membership view, and returns the change that it orders, if any. The change is also applied to the node.
+  /// Call this with every view of the training in order, including the first, after the node has received the view's
+  /// `Membership`.
   std::optional<DialChange> follow(const Roster& roster, const DialContext& context);
   void received(Rank peer, const DialMessage& message, const DialContext& context);
-  /// What was sent to the peer may be lost.
+  /// Resends the current message to `peer`, because what was sent to it before may have been lost.
   void reachable(Rank peer, DialEffects& out) const;
-  /// Regularly while has_wish().
+  /// Advances the protocol. Call this regularly while `has_wish()` is true.
   void poll(const DialContext& context);
 
   [[nodiscard]] bool has_wish() const noexcept { return !wishes_.empty(); }
@@ -96,14 +103,15 @@ class DialProtocol {
   std::uint32_t roster_ = 0;
   std::vector<Rank> members_;
   bool is_training_ = true;
-  DialMessage directive_;              ///< the coordinator's latest; it may be of a roster that is yet to come here
-  std::optional<DialMessage> answer_;  ///< to it
+  /// The coordinator's latest hold or release. It may belong to a membership view that this worker has not seen yet.
+  DialMessage directive_;
+  std::optional<DialMessage> answer_;  ///< This worker's reply to `directive_`.
 
-  // The coordinator's.
+  // Only the coordinator uses the following fields.
   std::deque<DialWish> wishes_;
   Stage stage_ = Stage::kIdle;
-  std::map<Rank, SweepClock> holds_;  ///< in this attempt
-  std::string proposed_;              ///< the order
+  std::map<Rank, SweepClock> holds_;  ///< The sweep that each member has named in this attempt.
+  std::string proposed_;              ///< The encoded change that was proposed.
   double asked_at_ = 0.0;
   double patience_ = 0.0;
 };

@@ -1,6 +1,7 @@
-// How far the copies of an owner's blocks are from it, and since when, without seeing them. The owner notes how far
-// each version moved a block, and knows which version each holder has acknowledged; by the triangle inequality the
-// path since then bounds the distance. *Drift* is that distance over the norm of the owner's state.
+// Lets an owner bound how far the replicas of its blocks have drifted, and for how long, without seeing them. The owner
+// records how far each version moved a block, and knows which version each replica holder has acknowledged. By the
+// triangle inequality, the sum of the moves since that version bounds the distance. *Drift* is this distance divided by
+// the norm of the owner's copy.
 #pragma once
 
 #include <cstddef>
@@ -11,31 +12,33 @@
 namespace concerto {
 
 struct DriftLimits {
-  double max_drift = 0.05;      ///< D
-  double within_seconds = 2.0;  ///< T
+  double max_drift = 0.05;      ///< The drift limit, called D in the sentinel's comments.
+  double within_seconds = 2.0;  ///< How long a replica may exceed `max_drift`, called T in the sentinel's comments.
 };
 
-/// Upper bounds of one copy, which hold for every newer version too.
+/// Upper bounds on the drift of one replica. They also hold if the replica has a newer version than assumed.
 struct CopyDrift {
-  bool is_known = true;       ///< false: it is older than the ledger, which counts only what has happened since
-  double drift = 0.0;         ///< now
-  double lasting = 0.0;       ///< the drift that it had T ago
-  double far_seconds = 0.0;   ///< since its drift passed D; 0: it has not
-  double late_seconds = 0.0;  ///< since it has not been the newest
+  /// False if the replica is older than the ledger. The bounds then cover only the moves that the ledger has.
+  bool is_known = true;
+  double drift = 0.0;         ///< The current drift.
+  double lasting = 0.0;       ///< The drift that the replica had `within_seconds` ago.
+  double far_seconds = 0.0;   ///< The time since the drift exceeded `max_drift`, or 0 if it has not.
+  double late_seconds = 0.0;  ///< How long the replica has been out of date.
 };
 
-/// Of one block. Times are seconds by the owner's clock. Each call costs at most O(kMostMoves).
+/// Records the moves of one block. Times are in seconds on the owner's clock. Each call costs at most O(`kMostMoves`).
 class DriftLedger {
  public:
-  /// Beyond so many, moves that are close in time count as one, which can only raise the bounds.
+  /// Beyond this number, moves that are close in time are merged, which can only raise the bounds.
   static constexpr std::size_t kMostMoves = 64;
 
-  /// `first`: what the owner begins with; by default the initial values.
+  /// `first` is the version that the owner starts with. The default is the version of the initial factors.
   explicit DriftLedger(const Version& first = {1, 0}) : base_(first) {}
 
-  /// `version` is `distance` from the one before, and has that `norm`. What is no number counts as far.
+  /// Records that `version` is `distance` away from the previous version and has the given `norm`. A NaN counts as a
+  /// very large drift.
   void moved(const Version& version, double distance, double norm, double now);
-  /// Every holder has this version, or a newer one.
+  /// Discards the moves up to `version`. Call this when every replica holder has this version or a newer one.
   void forget_up_to(const Version& version);
 
   [[nodiscard]] CopyDrift of_copy(const Version& held, const DriftLimits& limits, double now) const;

@@ -1,10 +1,10 @@
-// Of which sums the figures of an epoch are made where ranks have no common end of one. State machines: no clock,
-// thread or socket.
+// Decides which partial sums make up the metrics of an epoch when the workers do not finish epochs together. These are
+// state machines without a clock, thread or socket.
 //
-// A rank that has finished a sweep measures a share: the blocks of users that it has just published. Under strong the
-// share is of that sweep's epoch, else of the one nearest to the run's mean progress. The figures of an epoch are the
-// sums of shares that have every block exactly once: the first ones of that epoch or a later one. For a rank that is
-// late, its newest share stands in.
+// A worker that has finished a sweep evaluates the user blocks that it has just published. The result is called a
+// share. At level strong, a share belongs to the epoch of that sweep. At other levels, it belongs to the epoch nearest
+// to the run's mean progress. The metrics of an epoch are the sums of shares that together contain every block exactly
+// once, using the earliest shares from that epoch or later. If a worker is late, its newest share is used instead.
 #pragma once
 
 #include <cstddef>
@@ -17,46 +17,49 @@
 
 namespace concerto {
 
-/// By how many epochs the run is past one when older shares stand in. Under strong all of it have come by then.
+/// Older shares are used for an epoch once the run is this many epochs past it. At level strong, all shares of the
+/// epoch have arrived by then.
 inline constexpr std::uint32_t kEpochsOfPatience = 2;
 
 struct MeasuredShare {
   std::uint32_t epoch = 0;
-  std::vector<BlockId> blocks;  ///< ascending, at least one
+  std::vector<BlockId> blocks;  ///< In ascending order, and never empty.
   std::vector<std::byte> sums{};
   friend bool operator==(const MeasuredShare&, const MeasuredShare&) = default;
 };
 
 [[nodiscard]] std::vector<std::byte> encode_shares(std::span<const MeasuredShare> shares);
-/// Nothing for other bytes than those.
+/// Parses the output of `encode_shares`. Returns nullopt if the bytes are malformed.
 [[nodiscard]] std::optional<std::vector<MeasuredShare>> parse_shares(std::span<const std::byte> bytes);
 
-/// The epochs after `after` up to `last` that `every` divides; none where that is 0. Sweep 1 is epoch `after` + 1.
+/// The epochs to evaluate, which are the multiples of `every` in (`after`, `last`]. If `every` is 0, there are none.
+/// Sweep 1 is epoch `after` + 1.
 struct MeasuredEpochs {
   std::uint32_t after = 0;
   std::uint32_t last = 0;
   std::uint32_t every = 1;
 };
 
-/// When a rank measures what: a block at most once in an epoch.
+/// Decides when a worker evaluates which user blocks. Each block is evaluated at most once per epoch.
 class ShareSchedule {
  public:
-  /// `users`: their blocks, ascending.
+  /// `users` lists the user blocks in ascending order.
   ShareSchedule(std::span<const BlockId> users, const MeasuredEpochs& epochs);
 
   void step_begins(const AsynchronousNode& node, const BlockStep& step);
-  /// This rank has published a block, of any table.
+  /// Records that this worker has published a block of either matrix.
   void published(BlockId block);
-  /// Between steps: what is to be measured before the next one, without sums. O(blocks) while users are being solved.
+  /// Returns the share to evaluate before the next step, if any, with empty `sums`. Call this between steps. Takes
+  /// O(blocks) time while users are being solved.
   [[nodiscard]] std::optional<MeasuredShare> take_due(const AsynchronousNode& node);
-  /// The last step was under strong.
+  /// Returns whether the last step ran at level strong.
   [[nodiscard]] bool is_in_lockstep() const noexcept { return is_in_lockstep_; }
 
  private:
   struct Users {
     BlockId block = 0;
-    std::uint32_t measured = 0;  ///< the last epoch
-    bool is_published = false;   ///< in this sweep
+    std::uint32_t measured = 0;  ///< The last epoch for which the block was evaluated.
+    bool is_published = false;   ///< Whether the block was published in this sweep.
   };
 
   std::vector<Users> users_;
@@ -70,26 +73,30 @@ class ShareSchedule {
   bool has_published_ = false;
 };
 
-/// The shares that may yet be needed: a rank's own, for the next coordinator, and on the coordinator everybody's.
+/// Stores the shares that may still be needed. The coordinator stores those of all workers. Every other worker stores
+/// its own, in case the coordinator changes.
 class EpochLedger {
  public:
   explicit EpochLedger(std::span<const BlockId> users) : users_(users.begin(), users.end()) {}
 
-  /// In any order, also twice. False: it has other blocks than those of users.
+  /// Adds a share. Shares may arrive in any order and more than once. Returns false if the share has no blocks, or a
+  /// block that is not a user block.
   [[nodiscard]] bool add(MeasuredShare share);
-  /// The shares of `epoch` by their first blocks, where the run has `passed` so many; nothing: not yet.
+  /// Returns the shares that make up `epoch`, sorted by their first block, or nullopt if they are not available yet.
+  /// `passed` is the number of epochs that the run has completed.
   [[nodiscard]] std::optional<std::vector<MeasuredShare>> cover(std::uint32_t epoch, std::uint32_t passed);
-  /// All epochs up to this one have their records.
+  /// Notes that the metrics of all epochs up to `epoch` are recorded, and drops the shares that are no longer needed.
   void recorded(std::uint32_t epoch);
   [[nodiscard]] std::span<const MeasuredShare> shares() const noexcept { return shares_; }
 
  private:
-  /// Takes what fits: from shares_[first] on, then perhaps backwards from there. Whether that has made `cover_`.
+  /// Picks non-overlapping shares from `shares_[first]` onward, and then backward from there if `takes_older` is set.
+  /// If they cover all user blocks, stores them in `cover_` and returns true.
   [[nodiscard]] bool cover_from(std::size_t first, bool takes_older);
 
   std::vector<BlockId> users_;
-  std::vector<MeasuredShare> shares_;  ///< by epoch
-  std::vector<MeasuredShare> cover_;   ///< the last that was found
+  std::vector<MeasuredShare> shares_;  ///< Sorted by epoch.
+  std::vector<MeasuredShare> cover_;   ///< The last complete set of shares that was found.
 };
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// How a rank's membership of a run ends.
+// Describes how a worker's membership in a run ends.
 #pragma once
 
 #include <cstdint>
@@ -7,14 +7,14 @@
 
 namespace concerto {
 
-/// Why the run is over for this rank, before it is done.
+/// The reason why the run is over for this worker before the run is done.
 struct GroupEnd {
   enum class Kind : std::uint8_t {
-    kFailed,    ///< for all: what is complete may be kept
-    kCutOff,    ///< the store is silent or gone; others may go on
-    kExpelled,  ///< the others go on; nothing of this rank's may be written
-    kLeft,      ///< on request
-    kTooLate,   ///< training was over before this rank had joined
+    kFailed,    ///< The run has failed for all workers. Completed work may be saved.
+    kCutOff,    ///< The store is unresponsive or gone. The other workers may continue.
+    kExpelled,  ///< This worker was evicted and must not write anything. The others continue.
+    kLeft,      ///< This worker has left on request.
+    kTooLate,   ///< Training ended before this worker had joined.
   };
   Kind kind = Kind::kFailed;
   FailRun why;

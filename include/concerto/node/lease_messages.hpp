@@ -1,4 +1,4 @@
-// What ranks say about leases: how long their work takes, and which blocks move.
+// The messages of load balancing, which say how long a worker's passes take and which blocks move.
 #pragma once
 
 #include <cstddef>
@@ -14,24 +14,24 @@
 
 namespace concerto {
 
-/// From a rank to the coordinator. One that is lost only delays a decision.
+/// A worker's report to the coordinator. A lost report only delays a decision.
 struct SpeedReport {
-  std::uint64_t record = 0;  ///< the membership whose blocks were worked on
+  std::uint64_t record = 0;  ///< The epoch of the `Membership` under which the time was measured.
   Side table = Side::kItems;
-  double seconds = 0.0;      ///< in steps, for one pass over the rank's blocks of the table; positive
-  bool is_estimate = false;  ///< from the first steps of the run
+  double seconds = 0.0;  ///< The time spent in steps for one pass over the worker's blocks of `table`. It is positive.
+  bool is_estimate = false;  ///< Whether the time is extrapolated from the first steps of the run.
   friend bool operator==(const SpeedReport&, const SpeedReport&) = default;
 };
 
-/// The order of a kLeased roster.
+/// The block moves that a `kLeased` membership view stores in `Roster::order`.
 struct LeaseOrder {
   std::vector<LeaseMove> moves;
-  SweepClock sweep = 0;  ///< that the coordinator was in
-  double seconds = 0.0;  ///< since training began
+  SweepClock sweep = 0;  ///< The sweep that the coordinator was in.
+  double seconds = 0.0;  ///< The time since training began.
   friend bool operator==(const LeaseOrder&, const LeaseOrder&) = default;
 };
 
-/// As they travel, and back; nothing for other bytes.
+/// These functions encode and parse the messages. Parsing returns nullopt if the bytes are malformed.
 [[nodiscard]] std::vector<std::byte> encode_speed_report(const SpeedReport& report);
 [[nodiscard]] std::optional<SpeedReport> parse_speed_report(std::span<const std::byte> bytes);
 [[nodiscard]] std::string encode_lease_order(const LeaseOrder& order);

@@ -1,11 +1,12 @@
-// The cost model of the automatic choice: for each level, the seconds in which a run gains what one strong epoch gains.
+// The cost model of automatic level selection. For each level, it predicts how many seconds a run needs to make the
+// progress of one epoch at level strong.
 //
-//   strong    every half-sweep lasts as long as its slowest rank's, and then its last block must travel
-//   bounded   all go at the slowest rank's pace, and at most max_lag + 1 sweeps in one delay
-//   eventual  each goes at its own pace. Rows that get more updates make up in part for those that get fewer: the
-//             mean of the ranks' times fits what was measured (docs/results.md), the mean of their rates does not
+//   strong    Each half-sweep lasts as long as the slowest worker takes, plus the time to deliver its last block.
+//   bounded   All workers run at the slowest worker's pace, and complete at most max_lag + 1 sweeps per network delay.
+//   eventual  Each worker runs at its own pace. Rows that get more updates partly make up for rows that get fewer. The
+//             mean of the workers' times fits the measurements (docs/results.md), but the mean of their rates does not.
 //
-// The last two hide the delay, but pay about half of it in steps on stale copies.
+// The last two levels hide the network delay, but lose about half of it to steps on stale replicas.
 #pragma once
 
 #include <array>
@@ -18,23 +19,26 @@
 
 namespace concerto {
 
-/// The figures of all ranks that work, in one. Units are RankFigures'.
+/// The combined measurements of all workers that have work. The units are those of `RankFigures`.
 struct RunConditions {
   std::uint32_t ranks = 0;
-  RankFigures mean;  ///< but `drift` is the largest
+  RankFigures mean;  ///< The mean over the workers, except that `drift` is the maximum.
   Rank slowest_rank = kNoRank;
-  double slowest = 0.0;             ///< its sweep
-  double lockstep = 0.0;            ///< a sweep of the slowest half-sweeps
-  std::array<double, 2> fastest{};  ///< half-sweeps, by Side: what stragglers leave as it is
-  double stale_epochs = 1.0;        ///< See AutoDialOptions.
+  double slowest = 0.0;   ///< The seconds per sweep of `slowest_rank`.
+  double lockstep = 0.0;  ///< The sum of the slowest half-sweep times of the two matrices.
+  /// The fastest worker's half-sweep time for each `Side`, which stragglers do not affect.
+  std::array<double, 2> fastest{};
+  double stale_epochs = 1.0;  ///< See AutoDialOptions.
 };
 
-/// `mean.sweeps` and `mean.waiting` are of the setting that began with that sweep. O(ranks).
+/// Combines the workers' measurements. `mean.sweeps` and `mean.waiting` count only measurements under the setting that
+/// began at sweep `setting`. Takes O(workers) time.
 [[nodiscard]] RunConditions conditions_of(const std::map<Rank, RankFigures>& figures, SweepClock setting);
 
-/// In seconds. `is_adding`: sgd.
+/// Returns the predicted seconds per epoch of progress at `level`. `is_adding` is true for SGD.
 [[nodiscard]] double predicted_cost(const RunConditions& conditions, const TableLevel& level, bool is_adding) noexcept;
-/// Of the level that holds: the prediction, or more where ranks wait longer than it says.
+/// Returns the cost of the current `level`. This is the predicted cost, or more if the workers wait longer than
+/// predicted.
 [[nodiscard]] double observed_cost(const RunConditions& conditions, const TableLevel& level, bool is_adding) noexcept;
 
 }  // namespace concerto

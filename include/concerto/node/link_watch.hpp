@@ -1,5 +1,6 @@
-// Links that stay dead between living members. Whether a rank lives is judged elsewhere, on other connections, and
-// sooner; where no verdict comes, steps and the end of the run would wait for ever. Pure: time is an argument.
+// Detects links that stay broken between live members. Worker failures are detected elsewhere, on other connections and
+// sooner. If both workers are alive, however, neither is evicted there, and steps and the end of the run would wait
+// forever. The class has no clock, and takes the time as an argument.
 #pragma once
 
 #include <optional>
@@ -13,10 +14,11 @@ namespace concerto {
 
 class LinkWatch {
  public:
-  /// A member has `first_within` for its first message, and `silence` from each to the next.
+  /// A member's first message must arrive within `first_within`, and each later one within `silence` of the previous.
   LinkWatch(Rank self, Tick first_within, Tick silence) : self_(self), first_within_(first_within), silence_(silence) {}
 
-  /// By rank; 0: not in the run. Time begins for the lives that are new.
+  /// Sets the incarnation of each rank, with 0 for a rank that is not in the run. Starts the timer of each new
+  /// incarnation.
   void members(std::span<const Incarnation> lives, Tick now);
   void heard(Rank peer, Tick now);
 
@@ -24,7 +26,7 @@ class LinkWatch {
     Rank peer = kNoRank;
     Tick silent_for{0};
   };
-  /// The first whose time is over.
+  /// Returns the first link whose time limit has passed, if any.
   [[nodiscard]] std::optional<DeadLink> dead_link(Tick now) const;
 
  private:
@@ -36,7 +38,7 @@ class LinkWatch {
   Rank self_;
   Tick first_within_;
   Tick silence_;
-  std::vector<Link> links_;  ///< by rank
+  std::vector<Link> links_;  ///< Indexed by rank number.
 };
 
 }  // namespace concerto

@@ -1,12 +1,16 @@
-// One life of a rank as a member of a run: whom it suspects, which roster it proposes next, whether it may work, and
-// when it is over. Pure: a driver passes time, tells what has happened, calls decide(), and does what is asked for.
+// The membership logic of one incarnation of a worker. It decides which workers to suspect, which membership view to
+// propose next, whether this worker may work, and when its membership ends. It is a pure state machine. A driver
+// advances the time, reports events, calls `decide()`, and carries out the requested actions.
 //
-// - Nothing is so before it is read from the store; a write, whatever its answer, is followed by a read. What to write
-//   is derived anew from what was read, so an answer that is lost and a write that lands late are no special cases.
-// - A suspect is expelled on its launcher's word, or when two observers miss it, of which one may be a launcher. Two
-//   ranks that miss only each other are the two observers of their link: the later to join goes, else the higher.
-//   Where only one misses the other, that other decides which of them goes, and so shows that it lives.
-// - The lease fences. Without it a member begins no step and judges nobody, until it has read the rosters again.
+// - Nothing takes effect until it has been read from the store, and every write is followed by a read, whatever its
+//   result. The next write is always derived from what was read, so lost replies and late writes need no special
+//   handling.
+// - A suspect is evicted if its launcher reports its death, or if two observers suspect it. One of the observers may be
+//   a launcher. If two workers suspect only each other, they count as the two observers of their link. The one that
+//   joined later is then evicted, or the higher rank if they joined together. If only one of them suspects the other,
+//   the suspect decides which of them goes, and thereby proves that it is alive.
+// - The lease acts as a fence. Without it, a member begins no step and judges no other worker until it has read the
+//   membership views again.
 #pragma once
 
 #include <cstdint>
@@ -26,17 +30,22 @@ namespace concerto {
 
 struct MemberOptions {
   RankLife self;
-  Rank min_ranks = 0;  ///< 0: the first suspicion ends the run
+  /// The fewest workers with which the run continues. 0 means that the first suspicion ends the run.
+  Rank min_ranks = 0;
   DetectorLimits limits;
   Tick store_silence{60'000};
-  std::string store = "the store";        ///< its name in messages
-  std::string store_remedy;               ///< follows the message that it is silent
-  std::string connect_remedy;             ///< follows the message that a joiner has not reached a member
-  std::function<std::string(Rank)> host;  ///< for messages; none, or empty: not worth saying
-  /// The store is this rank's own launcher, which is silent while it is suspended: a sole member waits for it.
+  std::string store = "the store";  ///< The name of the store in messages.
+  std::string store_remedy;         ///< Advice that is appended to the message that the store is unresponsive.
+  /// Advice that is appended to the message that a joining worker could not reach a member.
+  std::string connect_remedy;
+  /// Returns the host of a rank for messages. If it is unset or returns an empty string, the host is omitted.
+  std::function<std::string(Rank)> host;
+  /// Whether the store runs in this worker's own launcher, which does not respond while it is suspended. If so, a sole
+  /// member waits for the store without a time limit.
   bool has_own_store = false;
-  std::string level_refusal{};  ///< why the level of this run cannot change; empty: it can
-  /// How many workers it takes to hold the model, by the note of a roster in kTraining. If empty, one is enough.
+  std::string level_refusal{};  ///< The reason why the level of this run cannot change, or empty if it can.
+  /// Returns how many workers are needed to hold the model, given the note of a membership view in stage `kTraining`.
+  /// If it is unset, one worker is enough.
   std::function<Rank(const std::string& note)> least_workers{};
   /// Whether this worker may join while the others still load the data, in place of an initial worker that was lost.
   bool replaces_founder = false;
@@ -44,9 +53,9 @@ struct MemberOptions {
 
 struct StoreCall {
   enum class Kind : std::uint8_t {
-    kRead,    ///< list run_keys::kAll
-    kCreate,  ///< compare-and-swap: only where there is no such key
-    kPut,     ///< under this rank's lease
+    kRead,    ///< List the keys under `run_keys::kAll`.
+    kCreate,  ///< Write the key by compare-and-swap, only if it does not exist.
+    kPut,     ///< Write the key under this worker's lease.
     kErase,
   };
   Kind kind = Kind::kRead;
@@ -61,67 +70,69 @@ struct MemberLine {
 
 class Member {
  public:
-  /// `records` have a roster, and the store has just answered. A life that is not in it is a joiner.
+  /// `records` must contain a membership view, and must have just been read from the store. If the newest view lacks
+  /// this incarnation, the worker tries to join.
   Member(MemberOptions options, RunRecords records, Tick now);
 
-  /// Before anything is told, and at least every times().tick_every.
+  /// Advances the time. Call this before reporting any event, and at least every `times().tick_every`.
   void pass_time(Tick now);
-  /// After anything was told.
+  /// Decides what to do next. Call this after reporting any event.
   void decide();
 
-  // -- from the store and the others --
+  // -- events from the store and from other workers --
   void watched(const StoreEvent& event);
-  /// What a watch begins with.
+  /// Takes the listing with which a watch begins.
   void watched(Store::Listing listing);
-  /// The answer to a kRead.
+  /// Takes the result of a successful `kRead` call.
   void listed(Store::Listing listing);
-  /// Any other end of the call that was taken.
+  /// Records the end of the call from `take_call()`, unless it ended with `listed()`.
   void call_ended(bool has_succeeded);
-  /// A renewal of the lease that began at `began` has succeeded; after it, the store had a roster that was not known
-  /// here before it, or not.
+  /// Records the success of a lease renewal that started at `began`. `is_behind` tells whether the store then had a
+  /// membership view that this worker did not know before the renewal.
   void renewed(Tick began, bool is_behind);
-  /// It refuses this rank, for good.
+  /// Records that the store has rejected this worker permanently.
   void store_lost(const std::string& message);
-  /// Takes beats, and the ends of connections.
+  /// Returns the monitor, to which the driver reports heartbeats and closed connections.
   [[nodiscard]] PeerMonitor& monitor() noexcept { return monitor_; }
   [[nodiscard]] const PeerMonitor& monitor() const noexcept { return monitor_; }
 
-  // -- from this rank; cluster/membership/group.hpp says more --
+  // -- events from this worker, which cluster/membership/group.hpp describes --
   void has_channels(bool has) noexcept { has_channels_ = has; }
   void report(const Heartbeat& heartbeat, std::string place);
-  /// A joiner suits the members of that roster.
+  /// Records that this joining worker is compatible with the members of the membership view `epoch`.
   void suits(std::uint32_t epoch) noexcept { suited_epoch_ = epoch; }
   void advance(std::uint32_t from, RunStage stage, std::string note);
   void offer(std::uint32_t after, RosterChange change, std::string evidence, std::string order, bool reconnects);
   void offer(std::uint32_t after, RosterChange change, std::string evidence, std::string order);
   /// Replaces MemberOptions::level_refusal.
   void refuse_levels(std::string why) { options_.level_refusal = std::move(why); }
-  /// To the request that level_to_set() gave, where no roster will grant it.
+  /// Replies to the request from `level_to_set()`, if no membership view is going to grant it.
   void answer(std::string name, std::string words);
   void collective_failed(std::uint32_t formed, const Failure& failure, const std::vector<Rank>& suspects);
   void miss_link(RankLife peer, Tick silence);
   void depart();
   void give_up(const FailRun& why);
-  /// It has been asked to stop.
+  /// Records that this worker has been asked to stop.
   void hurry();
-  /// Returns the ticket for is_confirmed().
+  /// Starts a check that this worker is still a member. Returns the ticket for `is_confirmed()`.
   [[nodiscard]] std::uint64_t confirm();
-  /// Of the request that rollback_to_check() gave; `refusal` empty: the run can go back.
+  /// Records the result of checking the request from `rollback_to_check()`. An empty `refusal` allows the rollback.
   void rollback_checked(std::string name, std::string refusal);
 
-  // -- what is asked of the driver --
+  // -- actions for the driver --
   [[nodiscard]] bool has_call() const noexcept { return next_call_.has_value(); }
-  /// One at a time: there is no other before listed() or call_ended().
+  /// Returns the next call to make to the store, if any. No further call is returned until `listed()` or
+  /// `call_ended()`.
   [[nodiscard]] std::optional<StoreCall> take_call();
-  /// For all of channel_peers(), when one is due.
+  /// Returns the heartbeat to send to all `channel_peers()`, if one is due.
   [[nodiscard]] std::optional<Beat> take_beat();
   [[nodiscard]] std::vector<MemberLine> take_lines();
   [[nodiscard]] const std::vector<RankLife>& channel_peers() const noexcept { return channel_peers_; }
   [[nodiscard]] std::optional<OperatorRequest> rollback_to_check() const;
-  /// For the coordinator of the training to serve, by offer() or answer().
+  /// Returns the pending level request, which the coordinator of the training serves with `offer()` or `answer()`.
   [[nodiscard]] std::optional<OperatorRequest> level_to_set() const;
 
-  // -- what is so --
+  // -- queries --
   [[nodiscard]] const DetectorTimes& times() const noexcept { return monitor_.times(); }
   [[nodiscard]] const RunRecords& records() const noexcept { return records_; }
   [[nodiscard]] const Roster& roster() const noexcept { return unrecorded_ ? *unrecorded_ : records_.rosters().back(); }
@@ -129,16 +140,17 @@ class Member {
   [[nodiscard]] bool has_joined() const noexcept { return has_joined_; }
   [[nodiscard]] Tick works_until() const noexcept { return works_until_; }
   [[nodiscard]] bool is_paused() const noexcept { return is_paused_; }
-  /// The rosters have been read since the ticket was drawn, or cannot go on without this rank.
+  /// Returns whether this worker is known to be a member since `confirm()` returned `ticket`. That is the case if the
+  /// membership views have been read since then, or if the run cannot continue without this worker.
   [[nodiscard]] bool is_confirmed(std::uint64_t ticket) const noexcept;
   [[nodiscard]] const std::optional<GroupEnd>& end() const noexcept { return end_; }
-  /// Ended, or done.
+  /// Returns whether this worker's membership has ended or the run is done.
   [[nodiscard]] bool is_over() const noexcept { return end_ || roster().stage == RunStage::kDone; }
 
  private:
   using Peer = PeerMonitor::Peer;
   using Sign = PeerMonitor::Sign;
-  // Times are those of PeerMonitor::awake(), but for the lease's.
+  // Times are on the clock of `PeerMonitor::awake()`, except for those of the lease.
   struct Advance {
     std::uint32_t from = 0;
     RunStage stage = RunStage::kTraining;
@@ -151,7 +163,7 @@ class Member {
     Tick at{0};
   };
 
-  // member.cpp: records, lease and end
+  // Defined in member.cpp: following the records, the lease, and the end of the membership.
   void absorb();
   void enter(const Roster& next);
   void announce(const Roster& next);
@@ -169,7 +181,7 @@ class Member {
   [[nodiscard]] std::string name(Rank rank) const;
   [[nodiscard]] std::string here() const;
 
-  // member_verdicts.cpp: who is lost
+  // Defined in member_verdicts.cpp: deciding which workers are lost.
   [[nodiscard]] std::vector<Rank> accusers(RankLife suspect) const;
   [[nodiscard]] bool is_anybody_missed() const;
   [[nodiscard]] std::optional<StoreCall> update_suspicions() const;
@@ -177,14 +189,15 @@ class Member {
   [[nodiscard]] std::optional<Roster> judge(const Peer& suspect);
   void note_accuser();
   [[nodiscard]] std::optional<Roster> answer_accuser();
-  /// The epoch of the first roster that has the present life of that member.
+  /// Returns the epoch of the first membership view that contains the current incarnation of `rank`.
   [[nodiscard]] std::uint32_t member_since(Rank rank) const;
   [[nodiscard]] std::optional<Roster> judge_collective(const FailedCollective& failed);
   [[nodiscard]] FailRun blame_for(const FailedCollective& failed) const;
-  /// Nothing, and the run fails, where it cannot do without that life. `state`: "dead".
+  /// Returns a membership view that evicts `life`. If the run cannot continue without it, fails the run and returns
+  /// nullopt. `state` is a word for the message, such as "dead".
   [[nodiscard]] std::optional<Roster> expel(RankLife life, const char* state, const std::string& evidence, Tick took);
 
-  // member_changes.cpp: what is asked for
+  // Defined in member_changes.cpp: changes that a worker or an operator requests.
   [[nodiscard]] Roster successor(RosterChange change, RankLife subject = {}, std::string evidence = {}) const;
   [[nodiscard]] static StoreCall propose(const Roster& next);
   [[nodiscard]] std::optional<Roster> own_change() const;
@@ -198,20 +211,20 @@ class Member {
   RunRecords records_;
   PeerMonitor monitor_;
   Tick now_;
-  std::size_t entered_;  ///< of the rosters
+  std::size_t entered_;  ///< The number of membership views that have been applied.
   Tick entered_at_{0};
   bool has_joined_;
   bool is_paused_ = false;
   bool has_handed_over_ = false;
   std::uint32_t suited_epoch_ = 0;
-  std::uint32_t announced_ = 0;       ///< up to that epoch some first member has said the changes
-  std::optional<Roster> unrecorded_;  ///< kDone, which the store did not take
+  std::uint32_t announced_ = 0;       ///< The changes up to this epoch have been logged by some coordinator.
+  std::optional<Roster> unrecorded_;  ///< The final `kDone` view, if the store did not accept it in time.
   std::optional<GroupEnd> end_;
   std::vector<MemberLine> lines_;
 
-  Rank accuser_ = kNoRank;  ///< the only member that misses this one
+  Rank accuser_ = kNoRank;  ///< The member that suspects this worker, if there is exactly one.
   Tick accused_at_{0};
-  RankLife unlinked_;  ///< as of miss_link()
+  RankLife unlinked_;  ///< The peer that was last passed to `miss_link()`.
 
   std::vector<RankLife> channel_peers_;
   bool has_channels_ = false;
@@ -220,14 +233,15 @@ class Member {
   std::uint64_t job_progress_ = 0;
   std::string place_ = "in the setup phase";
   Tick moved_at_{0};
-  std::uint32_t furthest_epoch_ = 0;     ///< of training
-  std::uint32_t reconnections_ = 0;      ///< since the run last got further
-  std::uint32_t epochs_since_join_ = 0;  ///< of any rank
+  std::uint32_t furthest_epoch_ = 0;     ///< The highest training epoch that this worker has reported.
+  std::uint32_t reconnections_ = 0;      ///< The number of reconnections since the run last made progress.
+  std::uint32_t epochs_since_join_ = 0;  ///< The number of training epochs begun since any worker last joined.
 
   Tick works_until_;
   Tick renewed_at_{0};
-  std::optional<Tick> unread_renewal_;  ///< counts from the next read on
-  std::optional<Tick> read_renewal_;    ///< counts when the read under way is answered
+  std::optional<Tick> unread_renewal_;  ///< The start of a lease renewal that takes effect only after the next read.
+  /// The start of a lease renewal that takes effect when the current read completes.
+  std::optional<Tick> read_renewal_;
 
   std::optional<StoreCall> next_call_;
   bool is_calling_ = false;
@@ -239,12 +253,13 @@ class Member {
 
   std::optional<Advance> advance_;
   std::optional<FailedCollective> collective_;
-  std::optional<FailRun> failure_;  ///< to be written
-  std::optional<Tick> gave_up_at_;  ///< then it hardly waits for the store
+  std::optional<FailRun> failure_;  ///< The failure that must be written to the store.
+  /// The time at which this worker gave up. It then waits only briefly for the store.
+  std::optional<Tick> gave_up_at_;
   std::optional<Tick> hurried_at_;
   std::string checked_request_;
   std::string rollback_refusal_;
-  std::optional<Roster> offer_;  ///< of the next epoch
+  std::optional<Roster> offer_;  ///< The offered membership view for the next epoch.
   std::string answered_request_;
   std::string answer_;
 };

@@ -1,8 +1,9 @@
-// What one rank observes of the lives that it follows, and which of them it suspects. Pure; it expels nobody.
+// Tracks what one worker observes of the incarnations that it monitors, and which of them it suspects. The class is a
+// pure state machine, and it evicts no worker.
 //
-// A peer is heard over a channel; until one has carried a beat, by reading its key in the store. Silence is counted
-// only while this rank could have heard: not while it is stopped or starved of processor time, and through the store
-// only between answers.
+// A peer's heartbeats arrive over a channel. Until the first one has, the peer's key in the store is polled instead.
+// Silence is counted only while this worker could have received heartbeats. It is not counted while this worker is
+// suspended or starved of processor time, nor, for a polled peer, while the store does not answer.
 #pragma once
 
 #include <algorithm>
@@ -18,88 +19,95 @@
 
 namespace concerto {
 
-/// A member's sign of life.
+/// A member's heartbeat message.
 struct Beat {
   Heartbeat node;
-  std::uint32_t roster = 0;  ///< the epoch of the newest that it knows
+  std::uint32_t roster = 0;  ///< The epoch of the newest membership view that the sender knows.
   bool is_paused = false;
-  bool has_channels = false;  ///< for beats
+  bool has_channels = false;  ///< Whether the sender has channels for heartbeats.
   /// Rises whenever any worker makes progress. Workers pass it on, because in a large job each hears only a few others.
   std::uint64_t job_progress = 0;
   friend bool operator==(const Beat&, const Beat&) = default;
 };
-/// One line of text, and back; nothing where the text is none.
+/// Formats a heartbeat as one line of text, and parses it. Parsing returns nullopt if the text is malformed.
 [[nodiscard]] std::string to_text(const Beat& beat);
 [[nodiscard]] std::optional<Beat> parse_beat(std::string_view text);
 
-/// Times such that a silent death is confirmed within `dead_after`. In brackets: of the default limits.
+/// Intervals and timeouts that are chosen so that a silent death is confirmed within `dead_after`. The values in
+/// brackets result from the default limits.
 struct DetectorTimes : DetectorLimits {
   explicit DetectorTimes(const DetectorLimits& limits) : DetectorLimits(limits) {}
 
   Tick tick_every = std::min(dead_after / 20, Tick{100});
-  Tick beat_every = std::min(heartbeat_every, dead_after / 20);  ///< over channels [0.25 s]
-  Tick renew_every = std::min(heartbeat_every, dead_after / 5);  ///< the lease, with a beat to the store [1 s]
-  Tick poll_every = std::min(dead_after / 10, Tick{1'000});      ///< [0.5 s]
+  Tick beat_every = std::min(heartbeat_every, dead_after / 20);  ///< The interval of heartbeats over channels [0.25 s].
+  /// The interval of lease renewals, each of which also writes a heartbeat to the store [1 s].
+  Tick renew_every = std::min(heartbeat_every, dead_after / 5);
+  Tick poll_every = std::min(dead_after / 10, Tick{1'000});  ///< The interval of polling the store [0.5 s].
   Tick confirm_within = std::min(dead_after / 4, Tick{600});
-  Tick suspect_after = dead_after - confirm_within;  ///< [4.4 s]
-  /// For a connection to come back, and for a launcher to say that the end of the process ends the job [0.5 s].
+  Tick suspect_after = dead_after - confirm_within;  ///< The silence after which a peer is suspected [4.4 s].
+  /// How long a connection must stay closed to count as a sign of failure [0.5 s]. This gives it time to come back, and
+  /// gives a launcher time to report that the exit of the process ends the job.
   Tick closed_for = std::min(dead_after / 2, Tick{500});
   Tick lease = std::max(dead_after, Tick{1'000});
-  Tick pause_after = lease * 7 / 10;  ///< from the beginning of the last renewal [3.5 s]
+  /// A worker pauses this long after the start of its last successful lease renewal [3.5 s].
+  Tick pause_after = lease * 7 / 10;
 };
 
 class PeerMonitor {
  public:
   enum class Sign : std::uint8_t { kNone, kClosed, kSilent, kStalled, kUnlinked };
-  /// Times are those of awake(), unless they are called real.
+  /// What is known about one peer. Times are on the clock of `awake()`, except in the fields that start with `real_`.
   struct Peer {
     RankLife life;
     std::optional<Beat> last;
-    bool has_channel = false;  ///< has been heard over one; from then on the store does not speak for it
+    /// Whether a heartbeat has arrived over a channel. From then on, the peer's heartbeats in the store are ignored.
+    bool has_channel = false;
     Sign sign = Sign::kNone;
-    Tick suspected{0};  ///< since when it shows a sign
-    Tick silence{0};    ///< that counts against it
+    Tick suspected{0};  ///< Since when the peer has shown a sign of failure.
+    Tick silence{0};    ///< The duration of silence that counts against the peer.
     Tick heard{0};
     Tick moved{0};
     Tick polled{0};
-    Revision revision = 0;  ///< of its beat in the store
+    Revision revision = 0;  ///< The revision of the peer's last heartbeat in the store.
     std::optional<Tick> closed;
     Tick real_heard{0};
     Tick real_closed{0};
-    Tick link_silence{0};  ///< as of miss_link()
+    Tick link_silence{0};  ///< The `silence` that was passed to `miss_link()` for this peer, or 0.
   };
 
   PeerMonitor(const DetectorLimits& limits, Tick now) : times_(limits), now_(now) {}
   [[nodiscard]] const DetectorTimes& times() const noexcept { return times_; }
-  /// At least every `tick_every`; what is told next has happened at `now`.
+  /// Advances the time. Call this at least every `tick_every`. Events reported afterwards count as having happened at
+  /// `now`.
   void pass_time(Tick now);
-  /// How long this rank has been able to run.
+  /// Returns how long this worker has been able to run.
   [[nodiscard]] Tick awake() const noexcept { return awake_; }
 
-  /// From now on these and no others. New ones have `grace` more for their first beat.
+  /// Sets the incarnations to monitor. New ones get an additional `grace` period for their first heartbeat.
   void follow(const std::vector<RankLife>& lives, Tick grace);
-  // Of lives that are not followed nothing is kept.
+  // Events about incarnations that are not monitored are ignored.
   void heard(Rank rank, const Beat& beat);
-  /// The store has answered with the key of `rank`, written at `revision`.
+  /// Records the result of polling the heartbeat key of `rank`, which was written at `revision`.
   void polled(Rank rank, const std::optional<Beat>& beat, Revision revision);
-  /// The connection for beats has ended.
+  /// Records that the heartbeat connection to `life` has closed.
   void closed(RankLife life);
-  /// Another connection has ended, as those of living ranks do too.
+  /// Records that some other connection to `rank` has closed, which can also happen to a live worker.
   void lost_touch(Rank rank);
-  /// The link for factors with `life`, and with no other, has carried nothing for `silence`, which is too long.
+  /// Records that the data link to `life` has carried nothing for `silence`, which is too long. This replaces any
+  /// earlier such report about another peer.
   void miss_link(RankLife life, Tick silence);
-  /// This rank may have been the one that was cut off: everything counts from now.
+  /// Restarts the timers of all peers, because this worker may have been the one that was cut off.
   void excuse_all();
   void excuse_stalls();
 
-  /// Brings the signs of peers() up to date.
+  /// Updates the `sign` of each peer.
   void judge();
   [[nodiscard]] const std::vector<Peer>& peers() const noexcept { return peers_; }
-  /// nullptr where it is not followed.
+  /// Returns the peer with this rank number, or nullptr if it is not monitored.
   [[nodiscard]] const Peer* peer(Rank rank) const;
-  /// "no heartbeat for 4.5 s"
+  /// Describes why the peer is suspected, such as "no heartbeat for 4.5 s".
   [[nodiscard]] std::string evidence(const Peer& peer) const;
-  /// Since the first sign of its loss, or else the last of its life.
+  /// Returns the time since the first sign of the peer's failure, or else since its last sign of life.
   [[nodiscard]] Tick missed_for(const Peer& peer) const;
 
  private:

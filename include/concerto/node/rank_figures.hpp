@@ -1,5 +1,6 @@
-// What a rank measures of itself for the automatic choice (auto_dial.hpp). Figures are moving averages and complete in
-// themselves: a lost message is not missed, and a new coordinator knows all after one from each rank.
+// The measurements that each worker takes of itself for automatic level selection (auto_dial.hpp). They are moving
+// averages, and each message is self-contained. A lost message therefore does no harm, and a new coordinator needs only
+// one message from each worker.
 #pragma once
 
 #include <array>
@@ -19,54 +20,60 @@ struct AsynchronousOptions;
 struct BlockStep;
 struct ReplicatedBlock;
 
-/// Arrays are by Side. Nothing is negative.
+/// One worker's measurements. Arrays are indexed by `Side`, and no value is negative.
 struct RankFigures {
-  SweepClock setting = 0;           ///< the first sweep of the setting that its last step was under
-  double sweeps = 0.0;              ///< that it has done under that one
-  std::array<double, 2> compute{};  ///< seconds of a half-sweep that writes the table; 0: it has no such work
-  std::array<double, 2> waiting{};  ///< seconds a sweep for which steps waited to read the table
-  std::array<double, 2> drift{};    ///< of others' copies of its blocks, as a share of their norm
-  double delay = 0.0;               ///< seconds from a publication to its acknowledgement
-  double bytes = 0.0;               ///< sent in a sweep
-  double lag = 0.0;                 ///< sweeps by which the oldest block that a step read was behind
-  double damped = 0.0;              ///< sgd: the share of deltas that merging dropped, because others crossed them
+  SweepClock setting = 0;  ///< The first sweep of the setting under which the worker's last step ran.
+  double sweeps = 0.0;     ///< The number of sweeps that the worker has done under that setting.
+  /// The seconds of a half-sweep that writes the matrix, or 0 if the worker has no such work.
+  std::array<double, 2> compute{};
+  std::array<double, 2> waiting{};  ///< The seconds per sweep that steps waited to read the matrix.
+  /// The drift of other workers' replicas of this worker's blocks, relative to the blocks' norm.
+  std::array<double, 2> drift{};
+  double delay = 0.0;  ///< The seconds from publishing a version to its acknowledgment.
+  double bytes = 0.0;  ///< The bytes sent per sweep.
+  double lag = 0.0;    ///< The staleness in sweeps of the oldest block that a step read.
+  /// For SGD, the fraction of the deltas that was dropped when they were merged with concurrent deltas of other
+  /// workers.
+  double damped = 0.0;
 
   [[nodiscard]] double sweep_seconds() const noexcept { return compute[0] + compute[1]; }
   friend bool operator==(const RankFigures&, const RankFigures&) = default;
 };
 
-/// As they travel, in 92 bytes, and back; nothing for other bytes.
+/// Encodes the measurements in 92 bytes, and parses them. Parsing returns nullopt if the bytes are malformed.
 [[nodiscard]] std::vector<std::byte> encode_rank_figures(RankFigures figures);
 [[nodiscard]] std::optional<RankFigures> parse_rank_figures(std::span<const std::byte> bytes);
 
 struct StepSample {
   Side table = Side::kItems;
-  double work = 0.0;                 ///< predicted, of the step
-  std::array<double, 2> own_work{};  ///< likewise of the rank's half-sweeps, by Side
+  double work = 0.0;                 ///< The predicted work of the step.
+  std::array<double, 2> own_work{};  ///< The predicted work of the worker's half-sweep for each `Side`.
   double lag = 0.0;
   SweepClock setting = 0;
 };
 
-/// Of a step that begins. O(blocks).
+/// Describes a step that is about to begin. Takes O(blocks) time.
 [[nodiscard]] StepSample sample_step(const AsynchronousNode& node, const AsynchronousOptions& options,
                                      std::span<const ReplicatedBlock> blocks, const BlockStep& step);
 
-/// Forgets by work, not by time, so that it serves sweeps of milliseconds and of hours alike. All is O(1).
+/// Maintains a worker's moving averages. They decay with the work done rather than with time, so they suit sweeps of
+/// milliseconds and of hours alike. All methods take O(1) time.
 class RankMeter {
  public:
   void stepped(const StepSample& step, double seconds);
   void waited(Side table, double seconds);
-  /// `seconds`: the sum of `count` delays.
+  /// Records `count` acknowledgments whose delays add up to `seconds`.
   void acknowledged(double seconds, std::uint64_t count);
   void sent(std::uint64_t bytes);
-  /// `unseen`: as ReplicaEffect's.
+  /// Records the merge of a delta. `unseen` is the merge's `ReplicaEffect::unseen`.
   void merged(std::uint32_t unseen);
 
-  /// Without drift. A table that has had no step yet is predicted from the other.
+  /// Returns all measurements except the drift. If a matrix has had no step yet, its time is predicted from the other
+  /// one.
   [[nodiscard]] RankFigures figures() const;
 
  private:
-  /// Of two sums that fade alike.
+  /// The ratio of two sums that decay at the same rate.
   struct Ratio {
     double sum = 0.0;
     double weight = 0.0;

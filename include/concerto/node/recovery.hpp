@@ -1,9 +1,9 @@
-// Where training under strong goes on after a change of members, and who sends which blocks to whom: a pure function
-// of what the members hold, that each computes alike.
+// Plans where synchronous training resumes after a membership change, and which worker sends which blocks to which. The
+// plan is a pure function of what the members hold, so every member computes the same one.
 //
-// A block is written once in an epoch, so the epoch names its version. That stays true, and a recovery may be broken
-// off anywhere, by two rules: nobody drops a version before all have what the plan gives them, and nobody takes a step
-// before all have dropped what it does not name.
+// A block is written once per epoch, so the epoch identifies its version. Two rules keep this true and allow a recovery
+// to be interrupted at any point. No worker drops a version until all workers have what the plan gives them. No worker
+// runs a step until all workers have dropped what the plan does not list.
 #pragma once
 
 #include <compare>
@@ -19,7 +19,7 @@
 
 namespace concerto {
 
-/// A block as an epoch has left it; epoch 0 has the initial values.
+/// The version of a block at the end of an epoch. Epoch 0 has the initial factors.
 struct EpochBlock {
   Side side = Side::kUsers;
   std::uint32_t block = 0;
@@ -28,70 +28,75 @@ struct EpochBlock {
   friend auto operator<=>(const EpochBlock&, const EpochBlock&) = default;
 };
 
-/// How far a member knows training to be. The greater is the later.
+/// How far training has progressed, as far as one member knows. A greater value means further progress.
 struct Standing {
   enum class Phase : std::uint8_t {
     kTraining,
-    kUnmeasured,  ///< trained under another level
-    kOver,        ///< only the result is left to make
+    kUnmeasured,  ///< The factors were trained asynchronously and have not been evaluated yet.
+    kOver,        ///< Training is over, and only the result remains to be computed.
   };
   Phase phase = Phase::kTraining;
-  std::uint32_t epoch = 0;       ///< complete ones
-  std::uint32_t best_epoch = 0;  ///< that is kept; 0: none
+  std::uint32_t epoch = 0;       ///< The number of completed epochs.
+  std::uint32_t best_epoch = 0;  ///< The epoch whose factors are kept for the result, or 0 if there is none.
   bool are_users_apart = false;
   // NOLINTNEXTLINE(modernize-use-nullptr,readability-implicit-bool-conversion): as above
   friend auto operator<=>(const Standing&, const Standing&) = default;
 };
 
-/// What a member holds.
+/// The progress and the block versions that a member holds.
 struct Inventory {
-  std::optional<Standing> standing;  ///< nothing: a newcomer
-  std::vector<EpochBlock> blocks;    ///< in order
+  std::optional<Standing> standing;  ///< Empty for a joining worker, which has no state yet.
+  std::vector<EpochBlock> blocks;    ///< In ascending order.
   friend bool operator==(const Inventory&, const Inventory&) = default;
 };
-/// 9 bytes a block; and back, nothing for other bytes.
+/// Encodes an inventory with 9 bytes per block, and parses it. Parsing returns nullopt if the bytes are malformed.
 [[nodiscard]] std::vector<std::byte> encode_inventory(const Inventory& inventory);
 [[nodiscard]] std::optional<Inventory> parse_inventory(std::span<const std::byte> bytes);
 
-/// How many places after a member, round the ring, those are who keep replicas of its users: `replicas` - 1 distances,
-/// fewer where members are. Those that lead to other hosts most often come first. `hosts`: by place.
+/// Chooses the members that keep replicas of each member's users, as distances along the ring of members. Returns
+/// `replicas` - 1 distances, or fewer if there are too few members. The distances that most often lead to a different
+/// host come first. `hosts` is indexed by position in the membership view.
 [[nodiscard]] std::vector<Rank> successor_distances(std::span<const std::string> hosts, std::uint32_t replicas);
 
-/// Who is to hold what.
+/// Describes which member must hold which blocks after the recovery.
 struct RecoveryLayout {
   ScheduleKind schedule = ScheduleKind::kAlternating;
-  std::vector<Rank> staying;  ///< places of the members that go on
+  std::vector<Rank> staying;  ///< The positions of the members that continue training.
   std::uint32_t item_blocks = 0;
-  std::vector<Rank> user_owners;   ///< by block; indices into `staying`
-  std::vector<Rank> successors;    ///< distances in `staying`
-  bool keeps_best_users = true;    ///< Otherwise the kept epoch is always the last, and newer users replace its users.
+  std::vector<Rank> user_owners;  ///< The owner of each user block, as an index into `staying`.
+  std::vector<Rank> successors;   ///< The distances within `staying` from an owner to the holders of its replicas.
+  /// If false, the kept epoch is always the last one, and newer user blocks replace those of that epoch.
+  bool keeps_best_users = true;
   Side first_side = Side::kItems;  ///< See NodeOptions.
 };
 
-/// Members are named by their places.
+/// The result of `plan_recovery`. Members are identified by their positions in the membership view.
 struct RecoveryPlan {
   struct Transfer {
     Rank from = 0;
     Rank to = 0;
     std::vector<EpochBlock> blocks;
   };
-  /// Users that nobody holds. After the transfers their owner has the items of their epoch.
+  /// A user block that no member holds. After the transfers, its owner has the items of that epoch to recompute it
+  /// from.
   struct Missing {
     EpochBlock block;
     Rank owner = 0;
   };
-  Rank leader = 0;  ///< whose course all take
+  Rank leader = 0;  ///< The member whose training history all members adopt.
   Standing standing;
-  /// By block: the epoch of the version that training goes on from. One that is beyond the standing's is not solved
-  /// again.
+  /// For each block, the epoch of the version that training resumes from. A block that is ahead of `standing` is not
+  /// solved again.
   std::vector<std::uint32_t> user_clocks;
   std::vector<std::uint32_t> item_clocks;
-  std::vector<std::vector<EpochBlock>> needs;  ///< by place, in order: all else may be dropped
-  std::vector<Transfer> transfers;             ///< one for a pair at most
-  std::vector<Missing> missing;                ///< to be made; then another plan spreads them
+  /// The versions that each member needs, in ascending order. It may drop all others.
+  std::vector<std::vector<EpochBlock>> needs;
+  std::vector<Transfer> transfers;  ///< At most one for each pair of sender and receiver.
+  std::vector<Missing> missing;     ///< These blocks must be recreated. A second plan then distributes them.
 };
 
-/// `members`: by place. Nothing where they have no training to go on with. O(members * blocks * log blocks).
+/// Plans the recovery. `members` is indexed by position in the membership view. Returns nullopt if the members have no
+/// state from which training can resume. Takes O(members * blocks * log blocks) time.
 [[nodiscard]] std::optional<RecoveryPlan> plan_recovery(const RecoveryLayout& layout,
                                                         std::span<const Inventory> members);
 

@@ -1,6 +1,6 @@
-// What full connections have not taken: a queue for each peer, of which block a message is due about, and not of what
-// it says. That is made up when there is room, so that a newer version takes the older one's place, and there is one
-// entry for each peer, block and kind at most.
+// Queues the messages that did not fit into full connections. Each peer's queue records which blocks need a message,
+// but not the blocks' contents. The contents are filled in once there is room, so a newer version replaces an older
+// one, and there is at most one queued message per peer, block and message kind.
 #pragma once
 
 #include <vector>
@@ -14,15 +14,15 @@ class RefusedSends {
  public:
   explicit RefusedSends(Rank ranks) : peers_(ranks) {}
 
-  /// The connection with the peer takes nothing until there is room.
+  /// Returns whether the connection to `peer` is full and accepts nothing until `resume()` is called.
   [[nodiscard]] bool is_full(Rank peer) const noexcept { return peers_[peer].is_full; }
   void refuse(Rank peer) noexcept { peers_[peer].is_full = true; }
   void refuse(Rank peer, const ReplicaMessage& message);
-  /// The connection is gone, and what it was to carry with it.
+  /// Drops the queue of `peer` because its connection has ended.
   void forget(Rank peer) { peers_[peer] = {}; }
-  /// There is room: appends the messages, as they are now, in their order. False: what some would say is not this
-  /// rank's to say any more, because blocks have other owners; then the peer is to be told anew of all that it may not
-  /// know.
+  /// Appends the queued messages for `peer` to `out`, in order and brought up to date. Call this when the connection
+  /// has room again. Returns false if some messages were dropped because their blocks have changed owners. The caller
+  /// must then resend everything that the peer may have missed.
   [[nodiscard]] bool resume(Rank peer, const Replicator& replicator, ReplicaEffects& out);
 
  private:

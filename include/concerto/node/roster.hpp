@@ -1,6 +1,7 @@
-// Who is in a run, and how far the run is: a chain of records in the store. Each is written once, by compare-and-swap
-// on the key of its epoch, by whoever has a reason first; so all ranks see one history. Who owns which block is a
-// function of that history (replication/membership.hpp).
+// The membership view (`Roster`), which says who is in a run and which stage the run is in. The views form a chain of
+// records in the store. Each is written once, by compare-and-swap on the key of its epoch, by the first worker that has
+// a reason to. All workers therefore see the same history. The assignment of blocks to owners is a function of that
+// history (replication/membership.hpp).
 #pragma once
 
 #include <chrono>
@@ -14,30 +15,33 @@
 
 namespace concerto {
 
-/// A collective may succeed on some ranks and fail on others, so a run passes from stage to stage by a record.
+/// The stage of a run. A collective may succeed on some workers and fail on others, so a run enters each stage by
+/// writing a membership view.
 enum class RunStage : std::uint8_t {
-  kStarting,    ///< members load the data, and get the first state or that of a snapshot
-  kTraining,    ///< the only stage in which further ranks join, leave, and go back to a snapshot
-  kConcluding,  ///< levels but strong: all replicas are equal, and the result is made of them
-  kPublishing,  ///< every member has the result; the model and the report are written
+  kStarting,  ///< The members load the data, and get the initial state or that of a checkpoint.
+  /// The only stage in which further workers can join, workers can leave, and the run can roll back to a checkpoint.
+  kTraining,
+  kConcluding,  ///< After asynchronous training, all replicas are equal and the result is computed from them.
+  kPublishing,  ///< Every member has the result. The model and the report are written.
   kDone,
 };
 
-/// What a record changes.
+/// How a membership view differs from its predecessor.
 enum class RosterChange : std::uint8_t {
   kFounded,
-  kAdvanced,     ///< to the next stage
-  kLost,         ///< `subject` is expelled
-  kJoined,       ///< `subject` is new, or a new life of a rank that was lost
-  kLeaving,      ///< `subject` is to hand over what it owns
-  kLeft,         ///< and has done so
-  kReconnected,  ///< collectives have failed though all live
-  kRolledBack,   ///< to kStarting, with `snapshot`
-  kDialed,       ///< `order` is a DialChange (node/dial.hpp), `evidence` its reason
-  kLeased,       ///< `order` gives blocks to other owners
+  kAdvanced,     ///< The run has entered the next stage.
+  kLost,         ///< `subject` is evicted.
+  kJoined,       ///< `subject` is a new worker, or a new incarnation of a lost one.
+  kLeaving,      ///< `subject` must hand over its blocks.
+  kLeft,         ///< `subject` has handed over its blocks and has left.
+  kReconnected,  ///< Collectives have failed although all workers are alive.
+  kRolledBack,   ///< The run returns to `kStarting`, from the checkpoint `snapshot`.
+  kDialed,       ///< The level changes. `order` is a `DialChange` (node/dial.hpp), and `evidence` is its reason.
+  kLeased,       ///< `order` moves blocks to other owners.
 };
 
-/// Does it only give an order to the same members? Whatever follows members passes over it.
+/// Returns whether the change is an order, which changes levels or block owners but not the members. Code that only
+/// tracks the members skips such views.
 [[nodiscard]] constexpr bool is_order(RosterChange change) noexcept {
   return change == RosterChange::kDialed || change == RosterChange::kLeased;
 }
@@ -50,24 +54,25 @@ struct RosterMember {
 };
 
 struct Roster {
-  std::uint32_t epoch = 1;   ///< of membership, not of training
-  std::uint32_t formed = 1;  ///< the last epoch whose change needs new communicators
+  std::uint32_t epoch = 1;   ///< The number of this view. It is unrelated to training epochs.
+  std::uint32_t formed = 1;  ///< The epoch of the last view whose change required new communicators.
   RunStage stage = RunStage::kStarting;
-  std::vector<RosterMember> members;  ///< by rising rank, at least one; the first speaks for the run
-  std::string snapshot;               ///< that the run was last rolled back to; empty: none
-  std::string note;                   ///< what a rank that joins must know of the start; at most 4 KiB of any bytes
+  std::vector<RosterMember> members;  ///< Sorted by rank number, and never empty. The first member is the coordinator.
+  std::string snapshot;               ///< The checkpoint that the run was last rolled back to, or empty.
+  std::string note;  ///< What a joining worker must know about the start of the run, as up to 4 KiB of arbitrary bytes.
 
   RosterChange change = RosterChange::kFounded;
   RosterMember subject;
-  std::string evidence;               ///< one line: "no heartbeat for 4.6 s at ranks 0 and 3"
-  std::chrono::milliseconds took{0};  ///< kLost: from the first sign of it, or the last of life, to the verdict
-  std::string order{};                ///< kDialed, kLeased: any bytes; the next roster does not inherit them
+  std::string evidence;  ///< The reason for the change in one line, such as "no heartbeat for 4.6 s at ranks 0 and 3".
+  /// For `kLost`, the time from the first sign of failure, or the last sign of life, to the verdict.
+  std::chrono::milliseconds took{0};
+  std::string order{};  ///< For `kDialed` and `kLeased`, the encoded order. The next view does not inherit it.
 
-  /// Whether the workers are still loading, before their first epoch.
+  /// Returns whether the workers are still loading, before their first epoch.
   [[nodiscard]] bool is_first_start() const noexcept {
     return stage == RunStage::kStarting && note.empty() && snapshot.empty();
   }
-  /// Its place in `members`, which is its rank in collectives.
+  /// Returns the position of `rank` in `members`, which is the worker's index in collectives.
   [[nodiscard]] std::optional<Rank> index_of(Rank rank) const noexcept;
   [[nodiscard]] bool has(Rank rank, Incarnation incarnation) const noexcept;
   [[nodiscard]] std::vector<Rank> ranks() const;
@@ -76,13 +81,13 @@ struct Roster {
 
 [[nodiscard]] std::string_view to_string(RunStage stage) noexcept;
 [[nodiscard]] std::string_view to_string(RosterChange change) noexcept;
-/// The change in one line, for people.
+/// Describes the view's change in one line for the user.
 [[nodiscard]] std::string describe(const Roster& roster);
 
-/// The name of the operator's request that it grants; empty: none.
+/// Returns the name of the operator's request that this view grants, or an empty string.
 [[nodiscard]] std::string granted_request(const Roster& roster);
 
-/// For the store, and back; nothing for other bytes.
+/// Encodes a view for the store, and parses it. Parsing returns nullopt if the bytes are malformed.
 [[nodiscard]] std::string encode_roster(const Roster& roster);
 [[nodiscard]] std::optional<Roster> parse_roster(std::string_view bytes);
 

@@ -1,5 +1,6 @@
-// A rank's copy of the keys under run_keys::kAll. Changes are taken in the store's order, whether a watch or a listing
-// brings them, so all ranks agree on what came first: an expulsion, or the failure that the expelled rank wrote.
+// A worker's copy of the store's keys under `run_keys::kAll`. Changes are applied in the store's revision order,
+// whether they come from a watch or a listing. All workers therefore agree on which came first, an eviction or the
+// failure that the evicted worker wrote.
 #pragma once
 
 #include <functional>
@@ -17,53 +18,56 @@
 
 namespace concerto {
 
-/// A key of run_keys::suspicion.
+/// A parsed `run_keys::suspicion` key.
 struct Accusation {
   Rank observer = kNoRank;
   RankLife suspect;
 };
 
-/// A key of run_keys::request. None of the three: not understood.
+/// A parsed `run_keys::request` key. If `leaver`, `snapshot` and `level` are all empty, the request was not recognized.
 struct OperatorRequest {
   std::string name;
   std::optional<RankLife> leaver{};
   std::string snapshot{};
-  std::string level{};  ///< the words after "level"
+  std::string level{};  ///< The text that follows "level" in the request.
 };
 
 struct RunFailure {
-  Rank author = kNoRank;  ///< kNoRank: a launcher
+  Rank author = kNoRank;  ///< The worker that wrote the failure, or `kNoRank` for a launcher.
   FailRun why;
 };
-/// The value of run_keys::failure_of; a long message is cut.
+/// Encodes the value of a `run_keys::failure_of` key. A long message is truncated.
 [[nodiscard]] std::string encode_failure(const FailRun& why);
 
 class RunRecords {
  public:
-  /// `first`: the roster of a founder, which need not wait to read it.
+  /// An initial worker passes the first membership view as `first`, so that it need not wait to read it.
   explicit RunRecords(std::optional<Roster> first = std::nullopt);
-  /// Both ignore what is older than the copy. Linear in the number of keys.
+  /// Applies an event or a listing, unless it is older than this copy. Takes time linear in the number of keys.
   void take(const StoreEvent& event);
   void take(Store::Listing listing);
 
-  /// From epoch 1, without a gap; none follows a failure.
+  /// Returns the membership views from epoch 1, without gaps. Views that were written after a failure are left out.
   [[nodiscard]] const std::vector<Roster>& rosters() const noexcept { return rosters_; }
-  /// The first that a member or a launcher wrote before the run was done.
+  /// Returns the first failure that a member or a launcher wrote before the run was done.
   [[nodiscard]] const std::optional<RunFailure>& failure() const noexcept { return failure_; }
   [[nodiscard]] const std::vector<Accusation>& accusations() const noexcept { return accusations_; }
-  /// Members that a launcher says are dead.
+  /// Returns the members that a launcher has reported dead.
   [[nodiscard]] const std::vector<RankLife>& deaths() const noexcept { return deaths_; }
-  /// Lives that wait to join, of ranks that are no members: the latest of each.
+  /// Returns the incarnations that are waiting to join. It has the latest one for each rank that is not a member.
   [[nodiscard]] const std::vector<RankLife>& applicants() const noexcept { return applicants_; }
-  /// The oldest that is neither granted nor refused, of those that are not for a level.
+  /// Returns the oldest request that is neither granted nor rejected, not counting level requests.
   [[nodiscard]] const std::optional<OperatorRequest>& request() const noexcept { return request_; }
-  /// Likewise, of those that are. They wait apart: a rank that holds up a change of level may be the one to send away.
+  /// Returns the oldest level request that is neither granted nor rejected. Level requests have their own queue,
+  /// because a later request may be needed to remove the worker that delays the level change.
   [[nodiscard]] const std::optional<OperatorRequest>& level_request() const noexcept { return level_request_; }
-  /// Of any key but a roster's; nullptr where there is none. Valid until the next take().
+  /// Returns the value of a key other than a membership view, or nullptr if there is none. The pointer is valid until
+  /// the next `take()`.
   [[nodiscard]] const std::string* value(std::string_view key) const;
-  /// Likewise all that begin with `prefix`, by the rest of their names.
+  /// Returns the values of all keys that begin with `prefix`, other than membership views. The map's keys omit the
+  /// prefix.
   [[nodiscard]] std::map<std::string, std::string> values_under(std::string_view prefix) const;
-  /// The latest life of `rank` that has been a member; 0: none.
+  /// Returns the latest incarnation of `rank` that has been a member, or 0 if there is none.
   [[nodiscard]] Incarnation latest_life(Rank rank) const;
 
  private:
@@ -87,7 +91,7 @@ class RunRecords {
   std::vector<RankLife> applicants_;
   std::optional<OperatorRequest> request_;
   std::optional<OperatorRequest> level_request_;
-  std::set<std::string, std::less<>> granted_;  ///< names of requests
+  std::set<std::string, std::less<>> granted_;  ///< The names of the granted requests.
 };
 
 }  // namespace concerto

@@ -1,17 +1,20 @@
-// One rank's part in the promise that no step reads a copy that has been further than D from its owner's for longer
-// than T. A step reads when it begins. A state machine beside a node: no clock, thread or socket.
+// One worker's part in bounding drift. The guarantee is that no step reads a replica whose drift has exceeded D
+// (`max_drift`) for longer than T (`within_seconds`). A step reads its replicas when it begins. The sentinel is a state
+// machine that runs alongside a node, without a clock, thread or socket.
 //
-// Permits keep the promise. A reader asks every member about its copies, and each answers from its ledgers
-// (drift_ledger.hpp) when they last were within D. The permit runs for T from the earliest such moment, counted from
-// the question by the reader's own clock, as a lease is (Gray and Cheriton, SOSP 1989): no delay and no frozen process
-// makes it longer. Clocks need not agree; their rates may differ by 1 %.
+// Permits enforce the guarantee. A reader asks every other member about its replicas of that member's blocks. Each
+// owner answers from its ledgers (drift_ledger.hpp) when the replicas were last within D. The permit lasts for T from
+// the earliest of these times. Like a lease (Gray and Cheriton, SOSP 1989), it is counted from the request on the
+// reader's own clock, so no delay or frozen process can extend it. Clocks need not agree, and their rates may differ by
+// 1 %.
 //
-// The watcher mends. It is the lowest member of the record. At an alarm, from an owner whose copies have been beyond D
-// for half of T or from its own samples, it forces a synchronization: all stop and drain, copies become equal, all go
-// on. A new record ends that; if the drift is still there, so is the alarm.
+// The watcher, which is the member with the lowest rank number, repairs drift. An alarm is raised by an owner whose
+// replicas have exceeded D for half of T, or by the watcher's own samples. The watcher then forces a synchronization,
+// in which all workers stop and drain their updates, the replicas become equal, and all workers continue. A new
+// `Membership` cancels the synchronization. If the drift remains, the alarm is raised again.
 //
-// Turns. Where a round trip takes about T, every permit is over when it arrives. Ranks then step one at a time within
-// a synchronization, each on exact copies: slow, but the promise holds and the run ends.
+// If a round trip takes about T, every permit has expired by the time it arrives. The workers then take turns within a
+// synchronization, each running steps on exact replicas. This is slow, but the guarantee holds and the run finishes.
 #pragma once
 
 #include <array>
@@ -31,18 +34,21 @@ namespace concerto {
 struct SentinelOptions {
   Rank self = 0;
   DriftLimits limits;
-  bool is_enforced = true;  ///< false: it measures, sends nothing and allows every step
-  /// Of a rank that begins with the initial values: a moment at which no rank had changed them.
+  bool is_enforced = true;  ///< If false, the sentinel only measures. It sends nothing and allows every step.
+  /// For a worker that starts with the initial factors, a time at which no worker had changed them yet.
   std::optional<double> exact_at{};
 };
 
-/// The largest so far. But for the last, of the others' copies of this rank's blocks, looked at every 20 ms.
+/// The largest values seen so far. All fields but the last describe other workers' replicas of this worker's blocks,
+/// which are checked every 20 ms.
 struct DriftMeasures {
   double peak = 0.0;
-  double lasting = 0.0;            ///< as CopyDrift's
-  double lasting_permitted = 0.0;  ///< of copies that had not been beyond D for T
+  double lasting = 0.0;  ///< The largest `CopyDrift::lasting`.
+  /// The largest `CopyDrift::lasting` among replicas that had not exceeded D for longer than T.
+  double lasting_permitted = 0.0;
   double far_seconds = 0.0;
-  double unvouched_seconds = 0.0;  ///< from the last moment that all owners vouched for to the beginning of a step
+  /// The time from the last moment for which all owners confirmed this worker's replicas to the start of a step.
+  double unvouched_seconds = 0.0;
 };
 
 struct SentinelEffects {
@@ -51,62 +57,67 @@ struct SentinelEffects {
     SentinelMessage message;
   };
   std::vector<Send> sends;
-  std::vector<Synchronization> news;  ///< at the watcher: one has begun, or has made all copies equal
+  /// On the watcher, the synchronizations that have just begun or have just made all replicas equal.
+  std::vector<Synchronization> news;
 };
 
-/// Times are seconds by this rank's steady clock. Events only take note; poll() acts, and must follow each.
+/// Times are in seconds on this worker's steady clock. The event methods only record what happened. `poll()` acts on
+/// it, and must be called after each event.
 class Sentinel {
  public:
-  /// Of the synchronizations, so many are kept.
+  /// The most synchronizations that the history keeps.
   static constexpr std::size_t kMostKept = 1000;
 
   Sentinel(const SentinelOptions& options, std::span<const ReplicatedBlock> blocks, Rank ranks);
 
   // -- events --
-  /// Older ones than the last are ignored, at no cost.
+  /// Applies a new assignment of blocks. One that is not newer than the current assignment is ignored at no cost.
   void membership(const Membership& record);
-  /// This rank has made a version, as of DriftLedger::moved.
+  /// Records that this worker has created a version of `block`. See `DriftLedger::moved` for the arguments.
   void moved(BlockId block, const Version& version, double distance, double norm, double now);
   void took_over(BlockId block, const Version& version) { ledgers_[block] = DriftLedger(version); }
   void received(Rank peer, const SentinelMessage& message, double now);
-  /// What was sent to the peer may be lost.
+  /// Repeats the current messages to `peer`, because what was sent to it before may have been lost.
   void reachable(Rank peer, SentinelEffects& out);
   void step_begins(const BlockStep& step, double now);
-  /// Ignored while there is an alarm or a synchronization already.
+  /// Raises an alarm. It is ignored if an alarm is already pending or a synchronization is in progress.
   void raise(const DriftAlarm& alarm);
-  /// After every event, and regularly. O(ranks); O(blocks) every 20 ms and during a synchronization.
+  /// Acts on the recorded events. Call this after every event, and regularly in between. It takes O(workers) time, plus
+  /// O(blocks) every 20 ms and during a synchronization.
   void poll(const AsynchronousNode& node, double now, SentinelEffects& out);
 
-  // -- what is so --
+  // -- queries --
   [[nodiscard]] bool allows_steps(double now) const noexcept;
-  /// kNoRank before the first record.
+  /// Returns the watcher, or `kNoRank` before the first call to `membership()`.
   [[nodiscard]] Rank watcher() const noexcept { return watcher_; }
   [[nodiscard]] bool is_synchronizing() const noexcept { return stage() != SyncStage::kGo; }
-  /// The member whose word on this rank's copies is oldest; kNoRank: there is no other.
+  /// Returns the member whose confirmation of this worker's replicas is oldest, or `kNoRank` if there is no other
+  /// member.
   [[nodiscard]] Rank awaited() const noexcept;
-  /// By Side, the root mean square of the drift of all copies of own blocks, smoothed.
+  /// Returns, for each `Side`, the smoothed root mean square drift of all replicas of this worker's blocks.
   [[nodiscard]] const std::array<double, 2>& drift() const noexcept { return drift_; }
-  /// The longest that a version of this rank's has been on its way now.
+  /// Returns the age of this worker's oldest version that some peer has not yet acknowledged.
   [[nodiscard]] double late_seconds() const noexcept { return late_seconds_; }
   [[nodiscard]] const DriftMeasures& measures() const noexcept { return measures_; }
-  /// Those that this rank has heard of, and the highest number of any.
+  /// Returns the synchronizations that this worker knows of. `synchronization_count()` returns their highest number.
   [[nodiscard]] const std::vector<Synchronization>& synchronizations() const noexcept { return history_; }
   [[nodiscard]] std::uint64_t synchronization_count() const noexcept { return count_; }
 
  private:
   static constexpr double kNever = -std::numeric_limits<double>::infinity();
 
-  /// A peer as the owner of what is read here, under the record.
+  /// The state of a peer as the owner of blocks that this worker reads, under the current `Membership`.
   struct Owner {
     double vouched_at = kNever;
     double asked_at = kNever;
     bool is_asked = false;
-    std::uint32_t vain_answers = 0;  ///< in a row that made no permit
+    std::uint32_t vain_answers = 0;  ///< The number of consecutive answers that did not yield a usable permit.
     double round_trip = 0.0;
   };
-  /// A peer as a reader of what is owned here. What it says under a later record waits for that record.
+  /// The state of a peer as a reader of this worker's blocks. A question that was sent under a later `Membership` is
+  /// not answered until this worker has that `Membership` too.
   struct Reader {
-    std::uint64_t record = 0;  ///< of the question
+    std::uint64_t record = 0;  ///< The epoch of the `Membership` under which the question was sent.
     double asked_at = kNever;
     double arrived_at = 0.0;
     bool is_waiting = false;
@@ -117,7 +128,7 @@ class Sentinel {
     SyncReport report;
   };
 
-  // sentinel.cpp
+  // Defined in sentinel.cpp.
   void survey(const Replicator& replicator, double now);
   void answer(Rank peer, const Replicator& replicator, double now, SentinelEffects& out);
   void take_answer(Rank peer, const PermitAnswer& answer, double now);
@@ -125,7 +136,7 @@ class Sentinel {
   void ask(double now, SentinelEffects& out);
   [[nodiscard]] bool has_owners_of_record(const Replicator& replicator) const noexcept;
 
-  // sentinel_watcher.cpp
+  // Defined in sentinel_watcher.cpp.
   [[nodiscard]] SyncStage stage() const noexcept {
     return directive_record_ == record_ ? directive_.stage : SyncStage::kGo;
   }
@@ -142,25 +153,26 @@ class Sentinel {
   std::uint64_t record_ = 0;
   std::vector<Rank> members_;
   std::vector<Rank> peers_;
-  std::vector<Term> terms_;   ///< by block
-  std::vector<BlockId> own_;  ///< by the record, of those that all read
+  std::vector<Term> terms_;  ///< Indexed by block.
+  /// The blocks that all workers read and that the current `Membership` assigns to this worker.
+  std::vector<BlockId> own_;
   Rank watcher_ = kNoRank;
 
-  std::vector<DriftLedger> ledgers_;  ///< by block
-  std::vector<Reader> readers_;       ///< by rank
+  std::vector<DriftLedger> ledgers_;  ///< Indexed by block.
+  std::vector<Reader> readers_;       ///< Indexed by rank number.
   double surveyed_at_ = kNever;
   std::array<double, 2> drift_{};
   double late_seconds_ = 0.0;
   DriftMeasures measures_;
 
-  std::vector<Owner> owners_;  ///< by rank
-  double vouched_at_;          ///< every copy here was within D then, or has been since
+  std::vector<Owner> owners_;  ///< Indexed by rank number.
+  double vouched_at_;          ///< Each of this worker's replicas was within D at this time or at some later time.
 
   std::uint64_t directive_record_ = 0;
   SyncDirective directive_;
-  std::vector<Reported> reports_;  ///< by rank; this rank's too
+  std::vector<Reported> reports_;  ///< Indexed by rank number, including this worker's own.
   DriftAlarm alarm_;
-  std::size_t turn_blocks_ = 0;  ///< that are left of this rank's turn
+  std::size_t turn_blocks_ = 0;  ///< The number of blocks that this worker may still update in its turn.
   double worked_at_ = 0.0;
   std::vector<Synchronization> history_;
   std::uint64_t count_ = 0;

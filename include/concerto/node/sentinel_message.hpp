@@ -1,4 +1,5 @@
-// What sentinels say to each other (sentinel.hpp). Each message says what is so, and may be lost, doubled or late.
+// The messages that sentinels exchange (see sentinel.hpp, which also defines the limits D and T). Each message
+// describes a state rather than an event, so it may be lost, duplicated or delayed.
 #pragma once
 
 #include <cstddef>
@@ -12,73 +13,75 @@
 
 namespace concerto {
 
-/// Why a synchronization is forced, and what the alarm's value then is.
+/// The reason for a forced synchronization. It determines the meaning of `DriftAlarm::value`.
 enum class AlarmCause : std::uint8_t {
   kNone,
-  kDrift,      ///< of the farthest copy, while one has been beyond D for half of T
-  kIndex,      ///< the consistency index
-  kLoss,       ///< the share by which the loss is higher
-  kRoundTrip,  ///< seconds; permits are over when they arrive
+  kDrift,      ///< A replica has exceeded D for half of T. The value is the largest drift of such a replica.
+  kIndex,      ///< The consistency index is too low. The value is the index.
+  kLoss,       ///< The sampled loss is too high on a worker's replicas. The value is the relative increase.
+  kRoundTrip,  ///< Permits expire before they arrive. The value is the round-trip time in seconds.
 };
 
 struct DriftAlarm {
   AlarmCause cause = AlarmCause::kNone;
-  Rank rank = 0;  ///< that has the copies
+  Rank rank = 0;  ///< The worker that holds the affected replicas.
   double value = 0.0;
 };
 
 struct Synchronization {
   DriftAlarm alarm;
-  double seconds = 0.0;          ///< when it began, by the watcher's clock
-  double mended_seconds = -1.0;  ///< from then until all copies were equal; negative: they have not been
-  std::uint64_t number = 0;      ///< from 1, over all watchers
+  double seconds = 0.0;  ///< The start time on the watcher's clock.
+  /// The time from the start until all replicas were equal. Negative if they have not become equal.
+  double mended_seconds = -1.0;
+  std::uint64_t number = 0;  ///< Counts from 1, and continues when the watcher changes.
 };
 
-/// Of a reader: how are my copies of your blocks?
+/// A reader's request for an owner to confirm that the reader's replicas of the owner's blocks are within D.
 struct PermitQuestion {
-  double asked_at = 0.0;  ///< by the reader's clock
+  double asked_at = 0.0;  ///< The time of the request on the reader's clock.
 };
 
 struct PermitAnswer {
   double asked_at = 0.0;
-  double held_seconds = 0.0;  ///< from the question's arrival to the answer
-  double far_seconds = 0.0;   ///< so long before the answer, or since, each copy was within D
+  double held_seconds = 0.0;  ///< The time from the arrival of the question to the answer.
+  double far_seconds = 0.0;   ///< Each replica was within D this long before the answer, or at some later time.
 };
 
 enum class SyncStage : std::uint8_t {
   kGo,
-  kDrain,   ///< begin no step; done when none runs and all deltas are stable
-  kSettle,  ///< done when all holders have what the rank owns
-  kTurn,    ///< one rank steps without a permit, since nobody else changes anything; then as kDrain
+  kDrain,   ///< Begin no steps. A worker is done when no step is running and all its deltas are stable.
+  kSettle,  ///< A worker is done when all replica holders have the current versions of its blocks.
+  /// One worker runs steps without a permit, since no other worker changes anything. Then all drain as in `kDrain`.
+  kTurn,
 };
 
-/// Of the watcher.
+/// The watcher's instruction to all workers.
 struct SyncDirective {
-  std::uint64_t serial = 0;  ///< rises under one record
+  std::uint64_t serial = 0;  ///< Increases with each directive under the same `Membership`.
   SyncStage stage = SyncStage::kGo;
-  Rank turn = kNoRank;  ///< who has it, or had the last one
+  Rank turn = kNoRank;  ///< The worker whose turn it is, or that had the last turn.
   Synchronization synchronization{};
 };
 
-/// To the watcher: the directive is done, or, under kGo, there is an alarm.
+/// Tells the watcher that a directive has been carried out or, in stage `kGo`, that there is an alarm.
 struct SyncReport {
   std::uint64_t serial = 0;
   DriftAlarm alarm{};
 };
 
-/// Of the watcher, without values: send your copies of the fixed sample. With values: here they are.
+/// With empty `values`, the watcher's request for a worker's copies of the fixed sample's rows. Otherwise, the reply.
 struct SampledCopies {
   std::uint32_t number = 0;
-  double late_seconds = 0.0;  ///< the longest that a version of the sender's has been on its way
+  double late_seconds = 0.0;  ///< The age of the sender's oldest version that some peer has not yet acknowledged.
   std::vector<float> values{};
 };
 
 struct SentinelMessage {
-  std::uint64_t record = 0;  ///< the epoch of the membership under which it is said
+  std::uint64_t record = 0;  ///< The epoch of the `Membership` under which the message was sent.
   std::variant<PermitQuestion, PermitAnswer, SyncDirective, SyncReport, SampledCopies> body;
 };
 
-/// For the network, and back; nothing for other bytes.
+/// Encodes a message for the network, and parses it. Parsing returns nullopt if the bytes are malformed.
 [[nodiscard]] std::vector<std::byte> encode_sentinel_message(const SentinelMessage& message);
 [[nodiscard]] std::optional<SentinelMessage> parse_sentinel_message(std::span<const std::byte> bytes);
 

@@ -1,6 +1,7 @@
-// Whom the first rank has still to ask for what, for one snapshot of a run whose ranks do not wait for each other. A
-// question is repeated until it is answered, so lost, late and doubled messages change nothing but when. A rank has
-// one question at a time, so that answers do not crowd out training. A state machine: time is an argument.
+// Tracks what the coordinator still has to request from which worker, for one checkpoint of an asynchronous run. A
+// request is repeated until it is answered, so lost, late and duplicated messages affect only the timing. Each worker
+// has one outstanding request at a time, so that the answers do not crowd out training traffic. This state machine
+// takes the time as an argument.
 #pragma once
 
 #include <cstdint>
@@ -16,22 +17,22 @@ class SnapshotRound {
  public:
   struct Question {
     Rank peer = kNoRank;
-    std::uint32_t epoch = 0;  ///< of the snapshot
+    std::uint32_t epoch = 0;  ///< The epoch of the checkpoint.
     std::uint32_t subject = 0;
   };
 
   explicit SnapshotRound(Tick repeat_after) : repeat_after_(repeat_after) {}
 
   void add(const Question& question) { peers_[question.peer].open.push_back(question); }
-  /// What is to be sent now.
+  /// Returns the requests that must be sent or repeated now.
   [[nodiscard]] std::vector<Question> due(Tick now);
-  /// True once for each question.
+  /// Records an answer. Returns true if it answers the peer's outstanding request, which happens once per request.
   [[nodiscard]] bool answered(const Question& question);
   [[nodiscard]] bool is_over() const noexcept { return peers_.empty(); }
 
  private:
   struct Peer {
-    std::vector<Question> open;  ///< never none; the last is asked
+    std::vector<Question> open;  ///< The unanswered requests, never empty. The last one is outstanding.
     Tick ask_at{0};
   };
   Tick repeat_after_;
