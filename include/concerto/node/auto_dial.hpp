@@ -2,8 +2,7 @@
 // and past changes as input, and returns requests for changes. Every worker has an instance that tracks the changes,
 // but only the coordinator's instance decides. The first of these rules that applies wins:
 //
-//   1. The last sweeps run at level strong if steps have read stale replicas, the loss still falls, and it costs
-//   little.
+//   1. The last sweeps are strong if steps have read stale replicas, the loss still falls, and it costs little.
 //   2. If the loss rises, the run switches to strong for a while.
 //   3. A matrix whose updates take many sweeps to arrive is set to bounded, because eventual would waste epochs on it.
 //   4. The cheapest level is chosen (level_costs.hpp), or `max_lag` is raised for the matrix that steps wait for.
