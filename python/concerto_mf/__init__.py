@@ -32,14 +32,14 @@ if TYPE_CHECKING:
     from ._engine import __version__
     from ._frames import split_by_time, split_by_user
     from ._messages import ConflictError
-    from ._stored import list_checkpoints, list_versions, use_version
+    from ._versions import list_checkpoints, list_versions, use_version
     from .factorization import ConcertoWarning, Factorization, Metrics, NotFittedError
 
 __all__ = ["ConcertoWarning", "ConflictError", "Factorization", "Metrics", "NotFittedError", "__version__",
            "list_checkpoints", "list_versions", "split_by_time", "split_by_user", "use_version"]
 
 _MODULES = {"__version__": "_engine", "split_by_time": "_frames", "split_by_user": "_frames",
-            "list_checkpoints": "_stored", "list_versions": "_stored", "use_version": "_stored",
+            "list_checkpoints": "_versions", "list_versions": "_versions", "use_version": "_versions",
             "ConflictError": "_messages"}
 
 # NVIDIA's packages may be in any folder of sys.path. The engine reads this variable, here and in the programs.

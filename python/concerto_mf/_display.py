@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 _WIDTH, _HEIGHT, _LEFT, _TOP, _BOTTOM, _RIGHT = 280, 170, 66, 28, 24, 12
-_MOST_CURVES = 4
+_MAX_CURVES = 4
 
 
 def model_html(title: str, facts: Mapping[str, Any], history: Sequence[Mapping[str, Any]]) -> str:
@@ -16,12 +16,12 @@ def model_html(title: str, facts: Mapping[str, Any], history: Sequence[Mapping[s
     rows = "".join(f'<tr><th style="text-align:left">{html.escape(name)}</th>'
                    f'<td style="text-align:left">{html.escape(str(value))}</td></tr>' for name, value in facts.items())
     names = dict.fromkeys(name for epoch in history for name in epoch if name not in ("epoch", "seconds"))
-    curves = [curve for name in names if (curve := _curve(name, history))][:_MOST_CURVES]
+    curves = [curve for name in names if (curve := _curve_svg(name, history))][:_MAX_CURVES]
     return (f'<div><code>{html.escape(title)}</code><div style="display:flex;flex-wrap:wrap;gap:12px;'
             f'align-items:flex-start;margin-top:8px"><table>{rows}</table>{"".join(curves)}</div></div>')
 
 
-def _curve(name: str, history: Sequence[Mapping[str, Any]]) -> str:
+def _curve_svg(name: str, history: Sequence[Mapping[str, Any]]) -> str:
     points = [(epoch["epoch"], epoch[name]) for epoch in history
               if epoch.get(name) is not None and math.isfinite(epoch[name])]
     if len(points) < 2:

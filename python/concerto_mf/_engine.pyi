@@ -7,7 +7,7 @@ from typing import Any, overload
 import numpy as np
 import numpy.typing as npt
 
-from ._trained import ListOptions
+from ._model_helpers import ListOptions
 
 __version__: str
 

@@ -12,11 +12,11 @@ from typing import Any
 import numpy as np
 
 from . import _engine, _job
-from ._cells import LISTS, literal, of_lists, of_texts, reader_of
+from ._cells import LIST_TYPES, column_reader, list_cells, text_cells, to_builtin
 from ._frames import library_of
-from ._tables import ROLES, ParquetPath, opened
+from ._tables import ROLES, ParquetPath, resolve_input
 
-_FORMS = "a path, a data frame, a dict, a sparse matrix, a 2-D array, or a tuple of ids and a matrix"
+_ACCEPTED_FORMS = "a path, a data frame, a dict, a sparse matrix, a 2-D array, or a tuple of ids and a matrix"
 
 
 @contextlib.contextmanager
@@ -35,9 +35,9 @@ def feature_files(item_features: Any, user_features: Any, for_workers: bool = Fa
             elif (columns := _columns_of(features, name)) is None:
                 temporary[name] = _write_matrix(features, name, space().path(name))
             elif for_workers:
-                temporary[name] = _engine.store_frame(space().path(name), *_frame(columns))
+                temporary[name] = _engine.store_frame(space().path(name), *_table_arguments(columns))
             else:
-                lent.append(_engine.Table(name, *_frame(columns), [""] * len(ROLES), False, []))
+                lent.append(_engine.Table(name, *_table_arguments(columns), [""] * len(ROLES), False, []))
                 temporary[name] = lent[-1].path
         try:
             yield {f"data.{name}": path for name, path in (files | temporary).items()}
@@ -52,30 +52,31 @@ def feature_files(item_features: Any, user_features: Any, for_workers: bool = Fa
 
 def _engine_path(path: str) -> str:
     """In a setting, a folder of Parquet files with unrelated names must be a glob."""
-    return os.path.join(path, "*") if isinstance(opened(path), ParquetPath) and _engine.needs_glob(path) else path
+    return (os.path.join(path, "*") if isinstance(resolve_input(path), ParquetPath) and _engine.needs_glob(path)
+            else path)
 
 
-def _frame(columns: Mapping[str, Any]) -> tuple[list[str], int, Any]:
+def _table_arguments(columns: Mapping[str, Any]) -> tuple[list[str], int, Any]:
     """Returns the names, the number of rows and the reader of cells. Each column has one type for all of its rows."""
-    cells = [_cells(column) for column in columns.values()]
+    cells = [_column_cells(column) for column in columns.values()]
     return ([f"column {label}" if label.isdigit() else label for label in columns],  # A number would mean a position.
             min(map(len, columns.values()), default=0), lambda column, first, _: cells[column].starting_at(first))
 
 
-def _cells(column: Any) -> _engine.Cells:
+def _column_cells(column: Any) -> _engine.Cells:
     if str(getattr(column, "dtype", "")).lower().startswith(("timedelta", "duration")):
         column = list(column)  # Its text has a unit.
-    return reader_of(column, _write_objects)(slice(None))
+    return column_reader(column, _convert_objects)(slice(None))
 
 
-def _write_objects(values: list[Any]) -> _engine.Cells:
+def _convert_objects(values: list[Any]) -> _engine.Cells:
     """Objects other than flat lists become the texts that a file would have."""
-    lists = (tuple, frozenset, *LISTS)
-    if cells := of_lists(values, lists, _write_objects):
+    lists = (tuple, frozenset, *LIST_TYPES)
+    if cells := list_cells(values, lists, _convert_objects):
         return cells
-    texts = ("" if one is None else json.dumps(literal(one), ensure_ascii=False) if isinstance(one, lists)
-             else str(literal(one) if isinstance(one, Mapping) else one) for one in values)
-    return of_texts([text.encode(errors="replace").decode() for text in texts])
+    texts = ("" if one is None else json.dumps(to_builtin(one), ensure_ascii=False) if isinstance(one, lists)
+             else str(to_builtin(one) if isinstance(one, Mapping) else one) for one in values)
+    return text_cells([text.encode(errors="replace").decode() for text in texts])
 
 
 def _columns_of(features: Any, name: str) -> Mapping[str, Any] | None:
@@ -90,7 +91,7 @@ def _write_matrix(features: Any, name: str, stem: str) -> str:
     """Returns the path of the file."""
     ids, matrix = features if isinstance(features, tuple) and len(features) == 2 else (None, features)
     if getattr(matrix, "ndim", 0) != 2:
-        raise ValueError(f"{name} must be {_FORMS}, not {type(matrix).__name__}")
+        raise ValueError(f"{name} must be {_ACCEPTED_FORMS}, not {type(matrix).__name__}")
     if ids is not None:
         ids = [str(one) for one in (ids.tolist() if hasattr(ids, "tolist") else ids)]
         if len(ids) != matrix.shape[0] or len(set(ids)) != len(ids):
@@ -124,8 +125,8 @@ def _columns_of_records(rows: list[Mapping[Any, Any]]) -> dict[str, list[Any]]:
 def _columns_of_frame(frame: Any, name: str) -> dict[str, Any]:
     if library_of(frame) == "polars":
         if not hasattr(frame, "lazy"):
-            raise ValueError(f"{name} must be {_FORMS}, not {type(frame).__name__}")
-        return dict(opened(frame).to_dict())
+            raise ValueError(f"{name} must be {_ACCEPTED_FORMS}, not {type(frame).__name__}")
+        return dict(resolve_input(frame).to_dict())
     if frame.ndim == 1:
         frame = frame.to_frame(frame.name or "features")
     columns = {str(label): frame.iloc[:, k] for k, label in enumerate(frame.columns)}

@@ -10,15 +10,15 @@ from typing import Any, TypeVar
 import numpy as np
 import numpy.typing as npt
 
-from . import _engine, _trained
-from ._metrics import Metrics, metrics_of
-from ._settings import chosen_settings, column_settings, layout_of, opening_settings, restored_parameters
+from . import _engine, _model_helpers
+from ._metrics import Metrics, metrics_from_engine
+from ._settings import chosen_settings, column_settings, layout_settings, opening_settings, restored_parameters
 
 Self = TypeVar("Self", bound="FittedModel")
 
 # Their defaults, for pickles from before they existed.
-_LATER_PARAMETERS = {**dict.fromkeys(("loss", "temperature", "balance", "device", "consistency", "checkpoints")),
-                     "workers": 1, "events": None, "auto": False}
+_OLD_PICKLE_DEFAULTS = {**dict.fromkeys(("loss", "temperature", "balance", "device", "consistency", "checkpoints")),
+                        "workers": 1, "events": None, "auto": False}
 
 
 class NotFittedError(ValueError, AttributeError):
@@ -62,22 +62,22 @@ class FittedModel:
     @property
     def user_factors_(self) -> npt.NDArray[np.float32]:
         """The user factors: a read-only float32 array of shape (n_users, rank), in the order of `user_ids_`."""
-        return self._learned("factors", True, self._fitted().factors(True))
+        return self._learned_array("factors", True, self._fitted().factors(True))
 
     @property
     def item_factors_(self) -> npt.NDArray[np.float32]:
         """The item factors: a read-only float32 array of shape (n_items, rank), in the order of `item_ids_`."""
-        return self._learned("factors", False, self._fitted().factors(False))
+        return self._learned_array("factors", False, self._fitted().factors(False))
 
     @property
     def user_biases_(self) -> npt.NDArray[np.float32]:
         """The user biases, of shape (n_users,) in the order of `user_ids_`. Empty if the model has no biases."""
-        return self._learned("biases", True, self._fitted().biases(True))
+        return self._learned_array("biases", True, self._fitted().biases(True))
 
     @property
     def item_biases_(self) -> npt.NDArray[np.float32]:
         """The item biases, of shape (n_items,) in the order of `item_ids_`. Empty if the model has no biases."""
-        return self._learned("biases", False, self._fitted().biases(False))
+        return self._learned_array("biases", False, self._fitted().biases(False))
 
     @property
     def mean_(self) -> float:
@@ -87,7 +87,7 @@ class FittedModel:
     @property
     def metrics_(self) -> Metrics:
         """The test metrics. Empty unless a test set is held out, as with `settings={"data.split.test": 0.1}`."""
-        return metrics_of(*self._fitted().test_evaluation()) if self._metrics is None else self._metrics
+        return metrics_from_engine(*self._fitted().test_evaluation()) if self._metrics is None else self._metrics
 
     @property
     def settings_(self) -> dict[str, Any]:
@@ -109,12 +109,12 @@ class FittedModel:
     @property
     def user_ids_(self) -> npt.NDArray[Any]:
         """The user id of each row of `user_factors_`: a read-only array of shape (n_users,)."""
-        return self._learned("ids", True, self._ids(True))
+        return self._learned_array("ids", True, self._ids(True))
 
     @property
     def item_ids_(self) -> npt.NDArray[Any]:
         """The item id of each row of `item_factors_`: a read-only array of shape (n_items,)."""
-        return self._learned("ids", False, self._ids(False))
+        return self._learned_array("ids", False, self._ids(False))
 
     def user_vectors(self) -> npt.NDArray[np.float32]:
         """Get the query vectors for an inner-product index of `item_vectors`.
@@ -124,7 +124,7 @@ class FittedModel:
         vectors : ndarray of float32 of shape (n_users, rank) or (n_users, rank + 2)
             A new contiguous array, in the order of `user_ids_`. A model with biases has two more columns.
         """
-        return self._ordered(True, self._fitted().index_vectors(True))
+        return self._in_public_order(True, self._fitted().index_vectors(True))
 
     def item_vectors(self) -> npt.NDArray[np.float32]:
         """Get the items' vectors for an inner-product index, such as FAISS, with the biases folded in.
@@ -136,7 +136,7 @@ class FittedModel:
             `recommend` does, except that they lack the `own_counts` of a model with repeats. For a model with biases,
             they are the predicted ratings.
         """
-        return self._ordered(False, self._fitted().index_vectors(False))
+        return self._in_public_order(False, self._fitted().index_vectors(False))
 
     def save(self, path: str | os.PathLike[str], *, tag: str | None = None, keep_seen: bool | None = None) -> None:
         """Atomically write a model directory that `open` and the `concerto` command can read.
@@ -191,8 +191,8 @@ class FittedModel:
         model = cls()
         vars(model).update(parameters, threads=threads, device=device, rank=engine_model.factors(False).shape[1])
         model._restored_columns = parameters.get("columns")
-        layout = layout_of(parameters.get("settings") or {}) | column_settings(model._restored_columns)
-        model._take(engine_model, layout)
+        layout = layout_settings(parameters.get("settings") or {}) | column_settings(model._restored_columns)
+        model._set_model(engine_model, layout)
         return model
 
     def __copy__(self: Self) -> Self:
@@ -209,20 +209,20 @@ class FittedModel:
     def __getstate__(self) -> dict[str, Any]:
         state = {name: value for name, value in self.__dict__.items() if name not in ("_model", "_known_ids")}
         if hasattr(self, "_model"):
-            state["_files"] = _trained.files_of(self._model)
+            state["_files"] = _model_helpers.dump_files(self._model)
             state["_lineage"] = self._model.lineage()
         return state
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         files, lineage = state.pop("_files", None), state.pop("_lineage", ({}, False))
-        self.__dict__.update(_LATER_PARAMETERS | state, _known_ids={})
+        self.__dict__.update(_OLD_PICKLE_DEFAULTS | state, _known_ids={})
         if files is not None:  # The machine that loads a pickle may have no GPU.
             backend = "auto" if str(self.device).startswith(("cuda", "auto")) else "cpu"
-            self._model = _trained.open_files(
+            self._model = _model_helpers.open_files(
                 files, opening_settings({"compute.threads": self.threads, "compute.backend": backend}))
             self._model.set_lineage(*lineage)
 
-    def _take(self, model: _engine.Recommender, layout: Mapping[str, Any]) -> None:
+    def _set_model(self, model: _engine.Recommender, layout: Mapping[str, Any]) -> None:
         self._model, self._layout = model, layout
         self._has_numbers, self._metrics = (None, None), None
         self._known_ids: dict[Any, npt.NDArray[Any]] = {}
@@ -236,16 +236,16 @@ class FittedModel:
     def _ids(self, of_users: bool) -> npt.NDArray[Any]:
         model = self._fitted()
         if of_users not in self._known_ids:
-            self._known_ids[of_users] = _trained.ids_of(model, of_users, self._has_numbers[0 if of_users else 1])
+            self._known_ids[of_users] = _model_helpers.ids_of(model, of_users, self._has_numbers[0 if of_users else 1])
         return self._known_ids[of_users]
 
-    def _ordered(self, of_users: bool, by_row: npt.NDArray[Any]) -> npt.NDArray[Any]:
+    def _in_public_order(self, of_users: bool, by_row: npt.NDArray[Any]) -> npt.NDArray[Any]:
         """Selects the rows of the learned attributes. After a fit on a sparse matrix, they have its order."""
         rows = self._fitted().shown_rows(of_users)
         return by_row[rows] if len(rows) and len(by_row) else by_row
 
-    def _learned(self, name: str, of_users: bool, by_row: npt.NDArray[Any]) -> npt.NDArray[Any]:
+    def _learned_array(self, name: str, of_users: bool, by_row: npt.NDArray[Any]) -> npt.NDArray[Any]:
         if (name, of_users) not in self._known_ids:
-            self._known_ids[name, of_users] = self._ordered(of_users, by_row)
+            self._known_ids[name, of_users] = self._in_public_order(of_users, by_row)
             self._known_ids[name, of_users].setflags(write=False)
         return self._known_ids[name, of_users].view()

@@ -12,7 +12,7 @@ import numpy.typing as npt
 
 from . import _engine
 from ._settings import period_text
-from ._tables import UNUSED, Table, opened
+from ._tables import UNUSED, Table, resolve_input
 
 _LIBRARIES = ("pandas", "polars")
 
@@ -100,7 +100,7 @@ def _split(frame: Any, test_size: Any, by: str, seed: int, columns: Mapping[str,
     elif not isinstance(test_size, (float, np.floating)) or not 0 < test_size < 1:
         others = ', a duration such as "14d" or a date' if by == "time" else ""
         raise ValueError(f"test_size must be a fraction between 0 and 1{others}, not {test_size!r}")
-    frame = opened(frame)
+    frame = resolve_input(frame)
     if len(frame) == 0:
         raise ValueError("frame has no interactions")
     unused = ["value", "event", *(["time"] if by == "user" else [])]
@@ -108,7 +108,7 @@ def _split(frame: Any, test_size: Any, by: str, seed: int, columns: Mapping[str,
     ratings = _engine.Ratings.read(table.path, [])
     if by != "user" and not ratings.has_times():
         raise ValueError("frame has no column of timestamps; select it with columns={\"time\": NAME}")
-    first_ids = (next(iter(table.columns[place])) for place in table.id_places())
+    first_ids = (next(iter(table.columns[place])) for place in table.id_positions())
     if len(ratings) != len(frame) or any(np.ndim(one) > 0 and not isinstance(one, tuple) for one in first_ids):
         raise ValueError("frame: a cell contains a list of ids; give each id its own row, for example with explode()")
     is_test = ratings.held_out(float(share), by, seed, period)

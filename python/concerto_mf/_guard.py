@@ -22,7 +22,7 @@ import tempfile
 _SET_CHILD_SUBREAPER = 36
 
 
-def _serve(folder: str, parent: int, started: list[subprocess.Popen[bytes]]) -> None:
+def _run_commands(folder: str, parent: int, started: list[subprocess.Popen[bytes]]) -> None:
     pending = b""
     while os.getppid() == parent:
         if started and started[0].poll() is not None:
@@ -50,7 +50,7 @@ def _main() -> None:
     try:
         with contextlib.suppress(BrokenPipeError):
             os.write(1, json.dumps(folder).encode() + b"\n")
-            _serve(folder, int(sys.argv[1]), started)
+            _run_commands(folder, int(sys.argv[1]), started)
     finally:
         for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
             signal.signal(number, signal.SIG_IGN)

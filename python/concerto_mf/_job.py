@@ -58,9 +58,9 @@ class Workspace:
         """Yields the lines of a command's log, and then sets `status`."""
         self._send(json.dumps(command))
         self._is_running = True
-        return self._lines()
+        return self._read_log()
 
-    def _lines(self) -> Iterator[str]:
+    def _read_log(self) -> Iterator[str]:
         for line in self._output:
             if line.startswith(b"\0"):
                 self.status, self._is_running = int(line[1:]), False
@@ -77,7 +77,7 @@ class Workspace:
     def stop_and_wait(self) -> None:
         """Stops the command, and waits until it has saved its epoch."""
         self.stop()
-        for _ in self._lines() if self._is_running else ():
+        for _ in self._read_log() if self._is_running else ():
             pass
 
     def _send(self, line: str) -> None:
@@ -107,11 +107,11 @@ def train(space: Workspace, data: str, settings: Mapping[str, _engine.SettingVal
     warned: set[str] = set()
     for line in filter(None, space.run(command)):
         last = line.replace(json.dumps(data, ensure_ascii=False)[1:-1], "X") if is_temporary(data) else line
-        event = event_of(last)
+        event = parse_event(last)
         if event["level"] == "error":
             errors.append(last)
         elif event["level"] == "info" or event["program"] != "concerto":
-            tell(False, text_of(event).encode())
+            tell(False, format_event(event).encode())
         elif event["message"] not in warned:
             warned.add(event["message"])
             tell(True, event["message"].encode())
@@ -120,10 +120,10 @@ def train(space: Workspace, data: str, settings: Mapping[str, _engine.SettingVal
     if os.path.exists(report) and (space.status == 0 or space.is_stopping):
         with open(report, encoding="utf-8") as file:
             return cast(dict[str, Any], json.load(file))
-    raise error_of([*errors, last], space.status)
+    raise error_from_log([*errors, last], space.status)
 
 
-def event_of(line: str) -> dict[str, Any]:
+def parse_event(line: str) -> dict[str, Any]:
     """Parses a line of a JSON log. Any other line, such as that of a crash, becomes an event of the kind "output"."""
     event = {"level": "info", "program": "", "event": "output", "message": line}
     with contextlib.suppress(ValueError, TypeError):
@@ -131,16 +131,16 @@ def event_of(line: str) -> dict[str, Any]:
     return event
 
 
-def text_of(event: dict[str, Any]) -> str:
+def format_event(event: dict[str, Any]) -> str:
     """Returns the line of the text log for an event, without its rank and time."""
     is_named = event["level"] == "error" or (event["program"], event["event"]) == ("concerto-launch", "log")
-    message = "  | " + text_of(event_of(event["quoted"])) if "quoted" in event else event["message"]
+    message = "  | " + format_event(parse_event(event["quoted"])) if "quoted" in event else event["message"]
     return ": ".join([event["program"]] * is_named + [event["level"]] * (event["level"] != "info") + [message])
 
 
-def error_of(log: Iterable[str], status: int) -> Exception:
+def error_from_log(log: Iterable[str], status: int) -> Exception:
     """Finds the cause of a failure in a log, and returns the exception that the engine would raise in this process."""
-    events = [event_of(event_of(line).get("quoted", line)) for line in log if line]
+    events = [parse_event(parse_event(line).get("quoted", line)) for line in log if line]
     last = events[-1]["message"] if events else "no message"
     # The launcher reports only the consequences of an error, and so may a worker with one of these codes.
     doubt = {"bad_input": 1, "io": 2, "cancelled": 3}

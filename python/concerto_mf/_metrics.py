@@ -44,18 +44,18 @@ class Metrics(dict[str, float]):
         vars(self).update({"parts": {}, "standard_errors": {}, "per_user": {}} | state)  # Older pickles lack these.
 
 
-def metrics_of(values: Pairs, baselines: Mapping[str, Pairs], counts: dict[str, int], errors: Pairs,
-               parts: Mapping[str, Part] | None = None) -> Metrics:
+def metrics_from_engine(values: Pairs, baselines: Mapping[str, Pairs], counts: dict[str, int], errors: Pairs,
+                        parts: Mapping[str, Part] | None = None) -> Metrics:
     """Converts an evaluation of the engine."""
     metrics = Metrics(values)
     metrics.baselines = {name: dict(pairs) for name, pairs in baselines.items()}
     metrics.counts = counts
     metrics.standard_errors, metrics.per_user = dict(errors), {}
-    metrics.parts = {name: metrics_of(*part) for name, part in (parts or {}).items()}
+    metrics.parts = {name: metrics_from_engine(*part) for name, part in (parts or {}).items()}
     return metrics
 
 
-def metrics_of_report(final: Mapping[str, Any]) -> Metrics:
+def metrics_from_report(final: Mapping[str, Any]) -> Metrics:
     """Converts the final results in the report of `concerto train`."""
     def part_of(results: Mapping[str, Any]) -> Part:
         names = ("popularity", "recent_popularity", "item_to_item", "without_features", "content_only",
@@ -64,4 +64,4 @@ def metrics_of_report(final: Mapping[str, Any]) -> Metrics:
         counts = results.get("evaluated", {})
         return results["metrics"].items(), baselines, counts, results.get("standard_errors", {}).items()
 
-    return metrics_of(*part_of(final), {name: part_of(part) for name, part in final.get("parts", {}).items()})
+    return metrics_from_engine(*part_of(final), {name: part_of(part) for name, part in final.get("parts", {}).items()})

@@ -19,16 +19,16 @@ def environment() -> dict[str, str]:
 
 def concerto() -> None:
     """Replaces this process with the `concerto` command."""
-    _become("concerto")
+    _exec_program("concerto")
 
 
 def concerto_launch() -> None:
     """Replaces this process with the launcher. Its workers find `concerto` even if the environment is not activated."""
     os.environ["PATH"] = os.environ.get("PATH", os.defpath) + os.pathsep + os.path.dirname(path_of("concerto"))
-    _become("concerto-launch")
+    _exec_program("concerto-launch")
 
 
-def _become(program: str) -> None:
+def _exec_program(program: str) -> None:
     for number in (signal.SIGPIPE, signal.SIGXFSZ):  # Python ignores these, and the program would inherit that.
         signal.signal(number, signal.SIG_DFL)
     os.execv(path_of(program), [path_of(program), *sys.argv[1:]])

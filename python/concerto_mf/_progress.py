@@ -19,7 +19,7 @@ class _NoBar:
         pass
 
 
-def bar(total: int | None, shows: bool) -> Any:
+def progress_bar(total: int | None, shows: bool) -> Any:
     """A progress bar, where one is wanted and tqdm is installed."""
     if not shows:
         return _NoBar()

@@ -9,9 +9,9 @@ import numpy.typing as npt
 import scipy.sparse
 
 from . import _engine
-from ._sparse import floats, to_engine
+from ._sparse import as_float32, to_engine
 
-LOWEST = np.finfo(np.float32).min
+LOWEST_SCORE = np.finfo(np.float32).min
 
 Lists = tuple[npt.NDArray[np.int32], npt.NDArray[np.float32]]
 
@@ -27,17 +27,17 @@ def rank(factors: Any, candidates: Any, count: int, seen: Any, hidden: Any, amon
         hidden: candidates that stand last for all.
         among: rank only these candidates; IndexError for those that are not there. Called `name`.
     """
-    queries = floats(factors if factors.ndim > 1 else factors[None])
+    queries = as_float32(factors if factors.ndim > 1 else factors[None])
     if queries.shape[1] != candidates.shape[1]:
         raise ValueError(f"user and item factors have different lengths: {queries.shape[1]} and {candidates.shape[1]}")
     if hidden is not None:
-        hidden = _ids_of(hidden, candidates.shape[0], f"filter_{name}")
+        hidden = _checked_ids(hidden, candidates.shape[0], f"filter_{name}")
         hidden = hidden if hidden.size else None
     if among is not None:
         if hidden is not None:
             raise ValueError(f"{name} and filter_{name} cannot be used together")
-        among = np.sort(_ids_of(among, candidates.shape[0], name))
-    seen = _over_candidates(seen, among, candidates.shape[0])
+        among = np.sort(_checked_ids(among, candidates.shape[0], name))
+    seen = _seen_candidates(seen, among, candidates.shape[0])
     if among is not None:
         # `take` is faster, but it would first copy a whole array that is not contiguous.
         candidates = candidates.take(among, axis=0) if candidates.flags.c_contiguous else candidates[among]
@@ -50,15 +50,15 @@ def rank(factors: Any, candidates: Any, count: int, seen: Any, hidden: Any, amon
         if hidden is not None:
             is_listed = np.ones(candidates.shape[0], dtype=np.uint8)
             is_listed[hidden] = 0
-        ids, scores = _engine.rank(queries, floats(candidates), count, rows, is_listed, cosine, True, threads)
+        ids, scores = _engine.rank(queries, as_float32(candidates), count, rows, is_listed, cosine, True, threads)
         if seen is not None or hidden is not None or count > candidates.shape[0]:
-            _fill(ids, scores, seen, hidden)
+            _pad_results(ids, scores, seen, hidden)
     if among is not None:
         ids = among[ids]
     return (ids, scores) if factors.ndim == 2 else (ids[0], scores[0])
 
 
-def _ids_of(given: Any, known: int, name: str) -> Any:
+def _checked_ids(given: Any, known: int, name: str) -> Any:
     """An array of ids, from one id, any collection of them, or a boolean mask."""
     ids = np.asarray(list(given) if isinstance(given, (set, frozenset)) else given).ravel()
     if ids.dtype.kind == "f" and not np.array_equal(ids, np.floor(ids)):
@@ -69,7 +69,7 @@ def _ids_of(given: Any, known: int, name: str) -> Any:
     return ids
 
 
-def _over_candidates(seen: Any, among: Any, width: int) -> Any:
+def _seen_candidates(seen: Any, among: Any, width: int) -> Any:
     """The seen items as a CSR matrix with a column for each candidate, or None."""
     if seen is None:
         return None
@@ -80,7 +80,7 @@ def _over_candidates(seen: Any, among: Any, width: int) -> Any:
     return seen if among is None else seen[:, among]
 
 
-def _fill(ids: npt.NDArray[np.int32], scores: npt.NDArray[np.float32], seen: Any, hidden: Any) -> None:
+def _pad_results(ids: npt.NDArray[np.int32], scores: npt.NDArray[np.float32], seen: Any, hidden: Any) -> None:
     """Puts excluded candidates, the last first, into places that are left; and zeros where there are none."""
     for row in (ids[:, -1] < 0).nonzero()[0]:
         begin = int(np.argmax(ids[row] < 0))
@@ -91,4 +91,4 @@ def _fill(ids: npt.NDArray[np.int32], scores: npt.NDArray[np.float32], seen: Any
         ids[row, begin:] = 0
         scores[row, begin:] = 0.0
         ids[row, begin:begin + len(rest)] = rest
-        scores[row, begin:begin + len(rest)] = LOWEST
+        scores[row, begin:begin + len(rest)] = LOWEST_SCORE

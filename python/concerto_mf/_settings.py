@@ -21,10 +21,10 @@ KEYS = {  # The configuration key of each parameter that has one.
     "loss": "model.loss", "temperature": "model.temperature", "balance": "model.balance", "events": "data.events",
     "device": "compute.backend", "consistency": "replication.level", "checkpoints": "output.checkpoints",
     "auto": "model.auto"}
-_OF_ONE_RUN = ("compute.threads", "compute.backend", "replication.level", "output.checkpoints")
-_NAMES = {key: name for name, key in KEYS.items()}
-_COLUMNS = "data.columns."
-_LAYOUT = ("data.format", "data.separator", "data.header", "data.encoding", "data.missing")
+_PER_RUN_KEYS = ("compute.threads", "compute.backend", "replication.level", "output.checkpoints")
+_PARAMETER_OF = {key: name for name, key in KEYS.items()}
+_COLUMN_PREFIX = "data.columns."
+_LAYOUT_KEYS = ("data.format", "data.separator", "data.header", "data.encoding", "data.missing")
 
 
 class DefaultText(str):
@@ -49,7 +49,8 @@ def engine_settings(parameters: Mapping[str, Any], settings: Mapping[str, Any] |
         if value is None:
             continue
         if key in found:
-            raise ValueError(f"settings: {key} is already set by the parameter {_NAMES[key]}; use that parameter")
+            raise ValueError(f"settings: {key} is already set by the parameter {_PARAMETER_OF[key]}; "
+                             "use that parameter")
         found[key] = value
     if isinstance(found.get("data.events"), Mapping):
         found["data.events"] = _events_text(found["data.events"])
@@ -58,7 +59,7 @@ def engine_settings(parameters: Mapping[str, Any], settings: Mapping[str, Any] |
         found["model.objective"] = "implicit" if is_implicit else "explicit"
     found.setdefault("model.defaults", "auto")
     found.setdefault("compute.backend", "cpu")
-    return [(key, _plain(key, value)) for key, value in found.items()]
+    return [(key, _engine_value(key, value)) for key, value in found.items()]
 
 
 def _events_text(events: Mapping[Any, Any]) -> str:
@@ -82,7 +83,7 @@ def errors_in_terms_of(parameters: Mapping[str, Any]) -> Iterator[None]:
 
 def opening_settings(settings: Mapping[str, Any]) -> list[tuple[str, _engine.SettingValue]]:
     """Returns the settings that apply to opening a model and to its queries."""
-    found = {key: _plain(key, value) for key, value in settings.items()
+    found = {key: _engine_value(key, value) for key, value in settings.items()
              if value is not None and (key.startswith("compute.") or key == "security.at_rest_key")}
     return list(({"compute.backend": "cpu"} | found).items())
 
@@ -96,18 +97,18 @@ def chosen_settings(config_json: str) -> dict[str, Any]:
 
 def column_settings(columns: Mapping[str, Any] | None) -> dict[str, _engine.SettingValue]:
     """Converts the parameter `columns` to configuration keys."""
-    return {_COLUMNS + role: str(column) for role, column in (columns or {}).items()}
+    return {_COLUMN_PREFIX + role: str(column) for role, column in (columns or {}).items()}
 
 
-def columns_among(settings: Mapping[str, Any] | None) -> dict[str, Any]:
+def columns_from_settings(settings: Mapping[str, Any] | None) -> dict[str, Any]:
     """Converts configuration keys to the parameter `columns`."""
-    return {key.removeprefix(_COLUMNS): column for key, column in (settings or {}).items()
-            if key.startswith(_COLUMNS) and column not in (None, "")}
+    return {key.removeprefix(_COLUMN_PREFIX): column for key, column in (settings or {}).items()
+            if key.startswith(_COLUMN_PREFIX) and column not in (None, "")}
 
 
-def layout_of(settings: Mapping[str, _engine.SettingValue]) -> dict[str, _engine.SettingValue]:
+def layout_settings(settings: Mapping[str, _engine.SettingValue]) -> dict[str, _engine.SettingValue]:
     """Returns the settings that say how a file is parsed."""
-    return {key: value for key, value in settings.items() if key in _LAYOUT or key.startswith(_COLUMNS)}
+    return {key: value for key, value in settings.items() if key in _LAYOUT_KEYS or key.startswith(_COLUMN_PREFIX)}
 
 
 def restored_parameters(config_json: str, given_keys: list[str] | None) -> dict[str, Any]:
@@ -117,7 +118,7 @@ def restored_parameters(config_json: str, given_keys: list[str] | None) -> dict[
         return {}
     least = {key: config[key] for key in ("model.objective", "solver.kind")}
     try:
-        found = {key: config[key] for key in (_older_keys(config) if given_keys is None else given_keys)
+        found = {key: config[key] for key in (_infer_given_keys(config) if given_keys is None else given_keys)
                  if config.get(key) is not None and not is_temporary(config[key])} | least
         validation = config.get("data.validation")
         if validation and isinstance(validation, str) and not _engine.is_period(validation):  # It suits only that data.
@@ -132,15 +133,17 @@ def restored_parameters(config_json: str, given_keys: list[str] | None) -> dict[
     if found.get("data.events"):
         parts = (part.rpartition("=") for part in found["data.events"].split(",") if part)
         found["data.events"] = {kind.strip(): parse_number(weight.strip()) for kind, _, weight in parts}
-    columns = {key.removeprefix(_COLUMNS): value for key, value in found.items() if key.startswith(_COLUMNS)}
-    others = {key: value for key, value in found.items() if key not in _NAMES and not key.startswith(_COLUMNS)}
-    return {**{_NAMES[key]: value for key, value in found.items() if key in _NAMES},
+    columns = {key.removeprefix(_COLUMN_PREFIX): value for key, value in found.items()
+               if key.startswith(_COLUMN_PREFIX)}
+    others = {key: value for key, value in found.items()
+              if key not in _PARAMETER_OF and not key.startswith(_COLUMN_PREFIX)}
+    return {**{_PARAMETER_OF[key]: value for key, value in found.items() if key in _PARAMETER_OF},
             "columns": columns or None, "settings": others or None}
 
 
-def _older_keys(config: dict[str, Any]) -> list[str]:
+def _infer_given_keys(config: dict[str, Any]) -> list[str]:
     """Older models do not record which keys were set. Returns those that are needed to train the same model."""
-    named = [key for key in _NAMES if config.get(key) is not None and key not in _OF_ONE_RUN]
+    named = [key for key in _PARAMETER_OF if config.get(key) is not None and key not in _PER_RUN_KEYS]
     usual = _flattened(json.loads(_engine.full_config([(key, config[key]) for key in named])))
     return named + [key for key, value in config.items()
                     if key.startswith(("data.", "model.", "solver.", "evaluate.")) and value != usual.get(key)
@@ -159,13 +162,14 @@ def tuned_parameters(found: list[tuple[str, _engine.SettingValue]],
     """Returns the parameters that store the result of a search, including an updated copy of `settings`."""
     # If the search chose between the losses, the settings of the other loss no longer apply.
     foreign = _engine.keys_foreign_to(str(dict(found).get("model.loss", "squared")))
-    parameters: dict[str, Any] = dict.fromkeys(_NAMES[key] for key in ("model.loss", *foreign) if key in _NAMES)
+    parameters: dict[str, Any] = dict.fromkeys(_PARAMETER_OF[key] for key in ("model.loss", *foreign)
+                                               if key in _PARAMETER_OF)
     others = {key: value for key, value in (settings or {}).items() if key not in foreign}
     for key, value in found:
-        if key in _OF_ONE_RUN or key == "data.events":
+        if key in _PER_RUN_KEYS or key == "data.events":
             continue
-        if key in _NAMES:
-            parameters[_NAMES[key]] = value
+        if key in _PARAMETER_OF:
+            parameters[_PARAMETER_OF[key]] = value
         elif key.startswith(("model.", "solver.")):
             others[key] = value
     if "data.validation" not in others:  # The search had a validation set that `fit` will lack.
@@ -196,7 +200,7 @@ def period_text(value: Any) -> Any:
     return value.isoformat() if isinstance(value, datetime.date) else value
 
 
-def _plain(key: str, value: Any) -> _engine.SettingValue:
+def _engine_value(key: str, value: Any) -> _engine.SettingValue:
     """Converts NumPy scalars and tuples to the types that the engine accepts."""
     value = period_text(value)
     if isinstance(value, np.generic):

@@ -21,7 +21,7 @@ def is_csr(matrix: Any) -> bool:
     return getattr(matrix, "format", None) == "csr" and scipy.sparse.issparse(matrix)
 
 
-def _ready(matrix: Any) -> Any | None:
+def _csr_or_none(matrix: Any) -> Any | None:
     """`matrix` if it is in the CSR format; a row taken of a sparse array, which has one dimension, as a matrix of one
     row; None for all else.
     """
@@ -33,7 +33,7 @@ def _ready(matrix: Any) -> Any | None:
 
 def require_csr(matrix: Any, name: str) -> Any:
     """`matrix` if it is in the CSR format, or one row; ValueError that names the argument if not."""
-    ready = _ready(matrix)
+    ready = _csr_or_none(matrix)
     if ready is None:
         raise ValueError(
             f"{name} must be a SciPy CSR matrix, not {type(matrix).__name__}; convert it with tocsr()")
@@ -42,7 +42,7 @@ def require_csr(matrix: Any, name: str) -> Any:
 
 def as_csr(matrix: Any, name: str) -> Any:
     """`matrix` in the CSR format, with a warning where that takes a copy. ValueError for what is no sparse matrix."""
-    ready = _ready(matrix)
+    ready = _csr_or_none(matrix)
     if ready is not None:
         return ready
     if not scipy.sparse.issparse(matrix):
@@ -52,7 +52,7 @@ def as_csr(matrix: Any, name: str) -> Any:
     return given.tocsr()
 
 
-def _check_places(matrix: Any, name: str) -> None:
+def _check_indices(matrix: Any, name: str) -> None:
     """SciPy lets matrices be made that point outside of themselves."""
     offsets, columns = matrix.indptr, matrix.indices
     is_right = (len(offsets) == matrix.shape[0] + 1 and offsets[0] == 0 and offsets[-1] <= len(columns)
@@ -69,7 +69,7 @@ def to_engine(matrix: Any, name: str, with_values: bool = True, columns: int | N
     `columns`: how many there are, if more than the matrix says. Copies 8 bytes a row, and entries only if their types
     or order are others than the engine's (int32, float32).
     """
-    _check_places(matrix, name)
+    _check_indices(matrix, name)
     if not matrix.has_canonical_format:
         matrix = matrix.copy()
         matrix.sum_duplicates()
@@ -78,6 +78,6 @@ def to_engine(matrix: Any, name: str, with_values: bool = True, columns: int | N
     return SparseRows(matrix.indptr.astype(np.uint64), indices, values, matrix.shape[1] if columns is None else columns)
 
 
-def floats(rows: npt.ArrayLike) -> npt.NDArray[np.float32]:
+def as_float32(rows: npt.ArrayLike) -> npt.NDArray[np.float32]:
     """Factors as the engine takes them."""
     return np.ascontiguousarray(rows, dtype=np.float32)

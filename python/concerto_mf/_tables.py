@@ -12,7 +12,7 @@ from typing import Any
 import numpy as np
 
 from . import _engine
-from ._cells import has_structs, leaves, reader_of
+from ._cells import column_reader, flatten_structs, has_structs
 
 ROLES = ("user", "item", "value", "time", "event")
 UNUSED = object()  # The column of a role that is not read.
@@ -43,7 +43,7 @@ class ParquetPath:
         return self._path
 
 
-def opened(data: Any) -> Any:
+def resolve_input(data: Any) -> Any:
     """Returns a `ParquetPath` for a path to Parquet, the rows of a lazy frame, and any other data unchanged."""
     if type(data).__module__.startswith("polars") and hasattr(data, "collect"):
         return data.collect()
@@ -59,20 +59,21 @@ def opened(data: Any) -> Any:
 
 def is_text_file(data: Any) -> bool:
     """Whether `data` is the path of a file whose ids have no types."""
-    return isinstance(data, (str, os.PathLike)) and not isinstance(opened(data), ParquetPath)
+    return isinstance(data, (str, os.PathLike)) and not isinstance(resolve_input(data), ParquetPath)
 
 
-def labels_of(data: Any) -> list[Any]:
+def column_labels(data: Any) -> list[Any]:
     """Returns the column labels of a data frame or a structured array, and none for other data."""
     if hasattr(data, "collect_schema"):
         return list(data.collect_schema())
-    data = opened(data)
+    data = resolve_input(data)
     if isinstance(data, np.ndarray):
         return list(data.dtype.names or ())
-    return [*(data.column_names if hasattr(data, "column_names") else getattr(data, "columns", ())), *_index_of(data)]
+    return [*(data.column_names if hasattr(data, "column_names") else getattr(data, "columns", ())),
+            *_index_names(data)]
 
 
-def _index_of(data: Any) -> list[Any]:
+def _index_names(data: Any) -> list[Any]:
     """Returns the names of the levels of a pandas index. As in the frame's Parquet file, they count as columns."""
     if not hasattr(data, "set_index"):
         return []
@@ -95,27 +96,27 @@ class Table:
                  has_events: bool = False) -> None:
         if unknown := sorted(set(roles) - set(ROLES)):
             raise ValueError(f"columns: unknown key {unknown[0]!r}; valid keys are {', '.join(ROLES)}")
-        data = opened(data)
-        labels = data.leaves if isinstance(data, ParquetPath) else labels_of(data)
+        data = resolve_input(data)
+        labels = data.leaves if isinstance(data, ParquetPath) else column_labels(data)
         if len(set(labels)) < len(labels):
             raise ValueError(f"{name} has two columns named {next(one for one in labels if labels.count(one) > 1)!r}")
         self.is_empty = False
         if isinstance(data, ParquetPath):  # A number counts the top-level fields.
             fields = {str(number): field for number, field in enumerate(data.column_names, 1)}
             roles = {role: one if one in labels else fields.get(str(one), one) for role, one in roles.items()}
-            self._lent = _engine.Table(os.fspath(data), _settings(roles, labels))
+            self._table = _engine.Table(os.fspath(data), _role_columns(roles, labels))
             return
-        index = _index_of(data)
+        index = _index_names(data)
         if labels:
             self.columns = [data.index.get_level_values(label) if label in index else data[label] for label in labels]
         else:
-            named = _by_position(data, name, has_events)
+            named = _columns_by_position(data, name, has_events)
             labels, self.columns = [role + "s" for role in named], list(named.values())
             roles = {role: role + "s" if role in named and roles.get(role) is not UNUSED else UNUSED for role in ROLES}
         self.names = [str(label) for label in labels]
         if values is not None:
             self.names.append("y")
-            self.columns.append(_column(values, "y"))
+            self.columns.append(_as_column(values, "y"))
         for label, column in zip(self.names, self.columns, strict=True):
             if len(column) != len(self.columns[0]):
                 raise ValueError(f"{name}: {label}: the length differs from the length of {self.names[0]}")
@@ -123,16 +124,17 @@ class Table:
         index = [str(label) for label in index]
         nested = {place for place in range(len(labels)) if has_structs(self.columns[place])}
         with contextlib.suppress(*([ValueError] if nested else [])):  # Structs count only if the ids are in them.
-            self._lend(name, _settings(roles, labels), values is not None, index)
-            if not nested or nested.isdisjoint(self.id_places()):
+            self._create_table(name, _role_columns(roles, labels), values is not None, index)
+            if not nested or nested.isdisjoint(self.id_positions()):
                 return
-        flat = [leaf for label, column in zip(labels, self.columns, strict=False) for leaf in leaves(label, column)]
+        flat = [leaf for label, column in zip(labels, self.columns, strict=False)
+                for leaf in flatten_structs(label, column)]
         self.names[:len(labels)] = [str(label) for label, _ in flat]
         self.columns[:len(labels)] = [column for _, column in flat]
-        self._lend(name, _settings(roles, [label for label, _ in flat]), values is not None, index)
+        self._create_table(name, _role_columns(roles, [label for label, _ in flat]), values is not None, index)
 
-    def _lend(self, name: str, settings: list[str], has_values: bool, index: list[str]) -> None:
-        readers = [reader_of(np.char.decode(one, "latin-1") if _has_bytes(one) else one) for one in self.columns]
+    def _create_table(self, name: str, settings: list[str], has_values: bool, index: list[str]) -> None:
+        readers = [column_reader(np.char.decode(one, "latin-1") if _has_bytes(one) else one) for one in self.columns]
 
         def convert(column: int, first: int, count: int) -> _engine.Cells:
             return readers[column](slice(first, first + count))
@@ -141,19 +143,19 @@ class Table:
             return (convert if first else convert_once)(column, first, count)
 
         convert_once = functools.cache(convert)  # The first rows are sampled several times.
-        self._lent = _engine.Table(name, self.names, len(self.columns[0]), read, settings, has_values, index)
-        for place in self.id_places() if any(map(_prints_differently, self.columns)) else ():
-            if _prints_differently(ids := self.columns[place]):  # Ids are looked up by `str(id)`.
-                readers[place] = reader_of(ids.tolist() if _has_bytes(ids) else list(ids))
+        self._table = _engine.Table(name, self.names, len(self.columns[0]), read, settings, has_values, index)
+        for place in self.id_positions() if any(map(_needs_python_str, self.columns)) else ():
+            if _needs_python_str(ids := self.columns[place]):  # Ids are looked up by `str(id)`.
+                readers[place] = column_reader(ids.tolist() if _has_bytes(ids) else list(ids))
                 convert_once.cache_clear()
 
     @property
     def path(self) -> str:
-        return self._lent.path
+        return self._table.path
 
-    def id_places(self) -> list[int]:
+    def id_positions(self) -> list[int]:
         """Returns the positions of the users and the items in `columns`."""
-        found = self.names[:2] if self.is_empty else self._lent.id_columns()
+        found = self.names[:2] if self.is_empty else self._table.id_columns()
         return [self.names.index(name if name in self.names else "") for name in found]
 
 
@@ -161,21 +163,21 @@ def _has_bytes(column: Any) -> bool:
     return isinstance(column, np.ndarray) and column.dtype.kind == "S"
 
 
-def _prints_differently(column: Any) -> bool:
+def _needs_python_str(column: Any) -> bool:
     """Whether the engine would write these cells otherwise than Python: bytes, durations and times with a zone."""
     dtype = getattr(column, "dtype", None)
     return _has_bytes(column) or str(dtype).lower().startswith(("timedelta", "duration")) or any(
         getattr(dtype, zone, None) for zone in ("tz", "time_zone"))
 
 
-def _settings(roles: Mapping[str, Any], labels: list[Any]) -> list[str]:
+def _role_columns(roles: Mapping[str, Any], labels: list[Any]) -> list[str]:
     """A label may be a number itself, so the engine gets the position of its column."""
     wanted = (roles.get(role, "") for role in ROLES)
     return ["none" if one is UNUSED else str(labels.index(one) + 1 if one in labels and one != "" else one)
             for one in wanted]
 
 
-def _column(column: Any, name: str) -> Any:
+def _as_column(column: Any, name: str) -> Any:
     if isinstance(column, (list, tuple)) and not (column and isinstance(column[0], (list, tuple))):
         return column
     if len(getattr(column, "shape", ())) == 1 or hasattr(column, "to_pylist"):
@@ -186,7 +188,7 @@ def _column(column: Any, name: str) -> Any:
     return array.ravel()
 
 
-def _by_position(data: Any, name: str, has_events: bool) -> dict[str, Any]:
+def _columns_by_position(data: Any, name: str, has_events: bool) -> dict[str, Any]:
     """Returns the columns of an array or a tuple by their roles."""
     parts = data
     if not isinstance(data, tuple):
@@ -198,7 +200,7 @@ def _by_position(data: Any, name: str, has_events: bool) -> dict[str, Any]:
     if not 2 <= len(parts) <= 4:
         raise ValueError(f"{name} has {len(parts)} columns; expected user, item, and optionally value and time")
     roles = ("user", "item", "event" if has_events else "value", "time")
-    columns = {role: _column(part, f"{name}: {role}s") for role, part in zip(roles, parts, strict=False)
+    columns = {role: _as_column(part, f"{name}: {role}s") for role, part in zip(roles, parts, strict=False)
                if part is not None or role in roles[:2]}
     for role in roles[:2]:  # Nothing else would tell a dense matrix from rows of interactions.
         for one in itertools.islice(columns[role], 1000):

@@ -10,8 +10,8 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from . import _engine, _job
-from ._metrics import Metrics, metrics_of_report
-from ._progress import bar
+from ._metrics import Metrics, metrics_from_report
+from ._progress import progress_bar
 from ._settings import opening_settings
 
 Epoch = dict[str, Any]
@@ -71,7 +71,7 @@ def train(request: Request) -> Result:
             settings["model.warm_start"] = space.path("init_model")
         elif request.start is not None:
             settings["model.warm_start"] = request.start
-        shown = stack.enter_context(bar(None, request.progress))
+        shown = stack.enter_context(progress_bar(None, request.progress))
         last_told = 0
 
         def on_epoch(record: dict[str, Any], epochs: int) -> bool:
@@ -81,7 +81,7 @@ def train(request: Request) -> Result:
             if request.callback is None or record["epoch"] <= last_told:  # A refit and a recovery repeat epochs.
                 return False
             last_told = record["epoch"]
-            answer = request.callback(_flat(record))
+            answer = request.callback(_flatten_epoch(record))
             return isinstance(answer, (bool, np.bool_)) and bool(answer)
 
         lacks_update = request.resume and _engine.was_updated_since(str(settings["output.checkpoints"]),
@@ -92,7 +92,7 @@ def train(request: Request) -> Result:
             assert isinstance(request.data, _engine.Ratings)
             model = _engine.train(request.data, list(settings.items()),
                                   on_epoch if request.progress or request.callback else None)
-            result = Result(model, [_flat(record) for record in model.history()], None, model.choices())
+            result = Result(model, [_flatten_epoch(record) for record in model.history()], None, model.choices())
         if isinstance(request.start, _engine.Recommender):
             result.model.set_lineage(request.start.lineage()[0], True)
         if lacks_update:  # No stored model has this digest, so the result cannot replace the one that it started from.
@@ -130,11 +130,11 @@ def _train_by_command(request: Request, settings: dict[str, _engine.SettingValue
     if settings.get("output.publish_if"):
         _engine.attach_test_set(model, [*settings.items(), ("data.train", data)])
     final = report["final"]
-    return Result(model, [_flat({**epoch, "test": epoch["metrics"]}) for epoch in report["epochs"]],
-                  metrics_of_report(final) if final["metrics"] or final.get("parts") else None,
+    return Result(model, [_flatten_epoch({**epoch, "test": epoch["metrics"]}) for epoch in report["epochs"]],
+                  metrics_from_report(final) if final["metrics"] or final.get("parts") else None,
                   [choice["text"] for choice in report.get("choices", [])])
 
 
-def _flat(record: Mapping[str, Any]) -> Epoch:
+def _flatten_epoch(record: Mapping[str, Any]) -> Epoch:
     metrics = {f"{part}_{name}": value for part in ("validation", "test") for name, value in dict(record[part]).items()}
     return {"epoch": record["epoch"], "seconds": record["seconds"], "loss": record["loss"], **metrics}

@@ -20,10 +20,19 @@ import numpy.typing as npt
 import scipy.linalg
 
 from . import _engine
-from ._factors import check_ids, divergence_as, initial_factors, list_length, named_options, norms, take_rows, with_rows
-from ._progress import bar
+from ._als_helpers import (
+    check_ids,
+    initial_factors,
+    list_length,
+    norms,
+    recommend_all_options,
+    store_rows,
+    take_rows,
+    translate_errors,
+)
+from ._progress import progress_bar
 from ._ranking import rank
-from ._sparse import ParameterWarning, as_csr, floats, require_csr, to_engine
+from ._sparse import ParameterWarning, as_csr, as_float32, require_csr, to_engine
 
 __all__ = ["AlternatingLeastSquares", "ModelFitError", "ParameterWarning", "calculate_loss"]
 
@@ -31,15 +40,15 @@ Factors = npt.NDArray[np.floating[Any]]
 Lists = tuple[npt.NDArray[np.int32], npt.NDArray[np.float32]]
 Callback = Callable[[int, float, float | None], None]
 
-_SAVED = ("factors", "regularization", "alpha", "use_native", "use_cg", "cg_steps", "iterations",
-          "calculate_training_loss", "num_threads", "random_state")
+_SAVED_PARAMETERS = ("factors", "regularization", "alpha", "use_native", "use_cg", "cg_steps", "iterations",
+                     "calculate_training_loss", "num_threads", "random_state")
 
 
 class ModelFitError(ValueError):
     """Raised if the training matrix or the trained factors contain NaN or infinite values."""
 
 
-_FEW = 16  # rows that are solved here, with the products of all rows that are kept
+_MAX_NUMPY_ROWS = 16  # rows that are solved here, with the products of all rows that are kept
 
 
 class AlternatingLeastSquares:
@@ -152,22 +161,22 @@ class AlternatingLeastSquares:
         callback = callback or self.fit_callback
         iterations = iter(range(self.iterations))
         begin = time.perf_counter()
-        with bar(self.iterations, show_progress) as shown:
+        with progress_bar(self.iterations, show_progress) as shown:
             def on_iteration(loss: float | None, factors: tuple[Factors, Factors] | None) -> None:
                 nonlocal begin
                 shown.update(1)
                 if loss is not None:
                     shown.set_postfix({"loss": loss})
                 if callback is not None and factors is not None:
-                    self._take_factors(*factors)  # so that it can measure the model
+                    self._set_factors(*factors)  # so that it can measure the model
                     callback(next(iterations), time.perf_counter() - begin, loss)
                 begin = time.perf_counter()
             if self.iterations > 0 and min(matrix.shape) > 0:
-                with divergence_as(ModelFitError):
+                with translate_errors(ModelFitError):
                     users, items = _engine.alternate(to_engine(matrix, "user_items"), users, items, settings,
                                                      self.iterations, bool(self.calculate_training_loss),
                                                      callback is not None, on_iteration)
-        self._take_factors(users, items)
+        self._set_factors(users, items)
 
     def recalculate_user(self, userid: Any, user_items: Any) -> Any:
         """Solve exactly for user factors with the item factors fixed (fold-in). The model does not change.
@@ -213,7 +222,7 @@ class AlternatingLeastSquares:
         user_items : sparse matrix of shape (n_queries, n_items)
             One row of interactions for each id.
         """
-        self.user_factors = with_rows(self.user_factors, userids, self.recalculate_user(userids, user_items))
+        self.user_factors = store_rows(self.user_factors, userids, self.recalculate_user(userids, user_items))
         self._XtX = None
 
     def partial_fit_items(self, itemids: Sequence[int], item_users: Any) -> None:
@@ -226,7 +235,7 @@ class AlternatingLeastSquares:
         item_users : sparse matrix of shape (n_queries, n_users)
             One row of interactions for each id.
         """
-        self.item_factors = with_rows(self.item_factors, itemids, self.recalculate_item(itemids, item_users))
+        self.item_factors = store_rows(self.item_factors, itemids, self.recalculate_item(itemids, item_users))
         self._YtY = None
 
     # -- answers --
@@ -265,7 +274,7 @@ class AlternatingLeastSquares:
         self._fitted()
         rows = None
         if filter_already_liked_items or recalculate_user:
-            rows = self._rows_for(userid, user_items, "user_items")
+            rows = self._checked_rows(userid, user_items, "user_items")
         factors = (self.recalculate_user(userid, rows) if recalculate_user
                    else take_rows(self.user_factors, userid, "userid"))
         seen = rows if filter_already_liked_items else None
@@ -368,7 +377,7 @@ class AlternatingLeastSquares:
         confidence = self.alpha * matrix.data[row].astype(np.float64)
         factors = self.item_factors[liked].astype(np.float64)
         if user_weights is None:
-            user_weights = scipy.linalg.cho_factor(self._system("item_factors", factors, confidence))
+            user_weights = scipy.linalg.cho_factor(self._system_matrix("item_factors", factors, confidence))
         direction = scipy.linalg.cho_solve(user_weights, self.item_factors[itemid].astype(np.float64))
         added = np.where(confidence > 0, confidence, 0.0) * (factors @ direction)
         order = np.argsort(-added, kind="stable")
@@ -402,9 +411,9 @@ class AlternatingLeastSquares:
         ids : ndarray of int32 of shape (n_users, N)
             The item ids, sorted by descending score.
         """
-        named = named_options(options, {"recalculate_user": recalculate_user, "filter_items": filter_items,
-                                        "filter_already_liked_items": filter_already_liked_items,
-                                        "users_items_offset": users_items_offset})
+        named = recommend_all_options(options, {"recalculate_user": recalculate_user, "filter_items": filter_items,
+                                                "filter_already_liked_items": filter_already_liked_items,
+                                                "users_items_offset": users_items_offset})
         users = np.arange(user_items.shape[0]) + named.pop("users_items_offset", 0)
         return self.recommend(users, user_items, N, **named)[0]
 
@@ -455,7 +464,7 @@ class AlternatingLeastSquares:
         fileobj_or_path : str, path-like or binary file
             The destination. The suffix ".npz" is appended to a path that lacks it.
         """
-        kept: dict[str, Any] = {name: getattr(self, name) for name in _SAVED}
+        kept: dict[str, Any] = {name: getattr(self, name) for name in _SAVED_PARAMETERS}
         if not isinstance(self.random_state, int):
             del kept["random_state"]  # a generator is no part of a model
         kept |= {"dtype": self.dtype.name, "user_factors": self.user_factors, "item_factors": self.item_factors}
@@ -487,7 +496,7 @@ class AlternatingLeastSquares:
 
     # -- within --
 
-    def _take_factors(self, users: Factors, items: Factors) -> None:
+    def _set_factors(self, users: Factors, items: Factors) -> None:
         self.user_factors = users.astype(self.dtype, copy=False)
         self.item_factors = items.astype(self.dtype, copy=False)
         self._XtX = self._YtY = None
@@ -503,7 +512,7 @@ class AlternatingLeastSquares:
         return _engine.Settings(float(self.regularization), float(self.alpha), steps, int(self.num_threads),
                                 bool(getattr(self, "use_gpu", False)))  # Earlier pickles lack it.
 
-    def _system(self, side: str, factors: Factors, confidence: Any) -> Any:
+    def _system_matrix(self, side: str, factors: Factors, confidence: Any) -> Any:
         """The matrix whose inverse gives a row's factors from its entries, in double."""
         kept = "_YtY" if side == "item_factors" else "_XtX"
         if getattr(self, kept) is None:
@@ -517,7 +526,7 @@ class AlternatingLeastSquares:
             raise ValueError("this model is not fitted yet; call fit first")
         return self
 
-    def _rows_for(self, ids: Any, matrix: Any, name: str) -> Any:
+    def _checked_rows(self, ids: Any, matrix: Any, name: str) -> Any:
         rows = require_csr(matrix, name)
         count = 1 if np.ndim(ids) == 0 else len(ids)
         if rows.shape[0] != count:
@@ -527,16 +536,17 @@ class AlternatingLeastSquares:
 
     def _solve(self, ids: Any, matrix: Any, side: str, name: str) -> Any:
         fixed = getattr(self._fitted(), side)
-        rows = self._rows_for(ids, as_csr(matrix, name), name)
+        rows = self._checked_rows(ids, as_csr(matrix, name), name)
         if rows.shape[1] > fixed.shape[0]:
             raise ValueError(f"{name} has {rows.shape[1]} columns, but the model expects at most {fixed.shape[0]}")
-        solved = self._solve_few(rows, side, name) if rows.shape[0] <= _FEW else None
+        solved = self._solve_with_numpy(rows, side, name) if rows.shape[0] <= _MAX_NUMPY_ROWS else None
         if solved is None:
-            solved = _engine.solve_rows(to_engine(rows, name, columns=fixed.shape[0]), floats(fixed), self._settings(0))
+            solved = _engine.solve_rows(to_engine(rows, name, columns=fixed.shape[0]), as_float32(fixed),
+                                        self._settings(0))
         solved = solved.astype(self.dtype, copy=False)
         return solved[0] if np.ndim(ids) == 0 else solved
 
-    def _solve_few(self, rows: Any, side: str, name: str) -> Any:
+    def _solve_with_numpy(self, rows: Any, side: str, name: str) -> Any:
         """By NumPy; None where a system has no exact solution, of which the engine finds one that is small."""
         to_engine(rows, name)  # which checks them
         table = getattr(self, side)
@@ -548,7 +558,7 @@ class AlternatingLeastSquares:
             if not (confidence > 0).any():
                 continue
             try:
-                weights = scipy.linalg.cho_factor(self._system(side, factors, confidence))
+                weights = scipy.linalg.cho_factor(self._system_matrix(side, factors, confidence))
             except np.linalg.LinAlgError:
                 return None
             solved[row] = scipy.linalg.cho_solve(weights, factors.T @ np.where(confidence > 0, confidence, 0.0))
@@ -585,7 +595,7 @@ def calculate_loss(user_items: Any, user_factors: npt.ArrayLike, item_factors: n
     0.25
     """
     matrix = as_csr(user_items, "user_items")
-    users, items = floats(user_factors), floats(item_factors)
+    users, items = as_float32(user_factors), as_float32(item_factors)
     if (len(users), len(items)) != matrix.shape or users.shape[1] != items.shape[1]:
         raise ValueError(f"the factors have shapes {users.shape} and {items.shape}, but user_items has {matrix.shape}")
     settings = _engine.Settings(float(regularization), 1.0, 0, num_threads)

@@ -11,35 +11,35 @@ from typing import Any
 
 import numpy as np
 
-from . import _engine, _given, _trained, _training
-from ._answers import Answers
+from . import _engine, _from_factors, _model_helpers, _training
 from ._display import model_html
-from ._entries import columns_by_contents, has_ratings
 from ._features import feature_files
 from ._fitted import FittedModel, NotFittedError
 from ._frames import library_of
+from ._interactions import detect_columns, has_ratings
 from ._messages import ConcertoWarning, warn
 from ._metrics import Metrics
 from ._paths import may_exist
-from ._progress import bar
+from ._progress import progress_bar
+from ._queries import ModelQueries
 from ._settings import (
     DEFAULT_OBJECTIVE,
     KEYS,
     column_settings,
     errors_in_terms_of,
-    layout_of,
+    layout_settings,
     parse_number,
     period_text,
     tuned_parameters,
 )
-from ._tables import is_text_file, opened
+from ._tables import is_text_file, resolve_input
 
 __all__ = ["ConcertoWarning", "Factorization", "Metrics", "NotFittedError"]
 
 _warned_of_defaults = threading.Event()
 
 
-class Factorization(Answers, FittedModel):
+class Factorization(ModelQueries, FittedModel):
     """Matrix factorization of ratings or implicit feedback, trained by ALS, iALS++, SGD or the softmax loss.
 
     Ids can be strings or integers; results use the same type. The `concerto` command uses the same model format.
@@ -207,8 +207,8 @@ class Factorization(Answers, FittedModel):
         >>> model.recommend("gus", n=1, include_seen=True)[0].tolist()
         ['sencha']
         """
-        users = _given.side("user", user_factors, user_ids, user_biases)
-        items = _given.side("item", item_factors, item_ids, item_biases)
+        users = _from_factors.convert("user", user_factors, user_ids, user_biases)
+        items = _from_factors.convert("item", item_factors, item_ids, item_biases)
         if parameters.get("rank") is None:
             parameters["rank"] = users.factors.shape[1]
         model = cls(objective, **parameters)
@@ -217,7 +217,7 @@ class Factorization(Answers, FittedModel):
             if len(users.biases) or len(items.biases):
                 implied["model.biases"] = True
             model.settings = {**implied, **(model.settings or {})} or None
-        model._take(_engine.Recommender.from_factors(*users, *items, float(mean), model._settings()), {})
+        model._set_model(_engine.Recommender.from_factors(*users, *items, float(mean), model._settings()), {})
         return model
 
     # -- scikit-learn --
@@ -332,20 +332,21 @@ class Factorization(Answers, FittedModel):
         """
         if not isinstance(self.workers, (int, np.integer)) or self.workers < 1:
             raise ValueError(f"workers must be a positive integer, not {self.workers!r}")
-        start = self._start_of(init_model)
-        X = opened(X)  # noqa: N806
+        start = self._initial_model(init_model)
+        X = resolve_input(X)  # noqa: N806
         data: _engine.Ratings | str
         uses_command = _training.needs_command(dict(self._settings()), self.workers)
         with errors_in_terms_of({name: getattr(self, name) for name in ("device", "consistency", "checkpoints")}), \
                 feature_files(item_features, user_features, uses_command) as features, \
-                self._for_data(X, y, validation) as run:
+                self._configured_for(X, y, validation) as run:
             if uses_command and is_text_file(X) and y is None and may_exist(X):
                 data, settings = os.fsdecode(X), dict(run._settings()) | column_settings(self.columns)
             else:
                 data, settings = run._training_data(X, y)
             result = _training.train(_training.Request(data, settings | features, int(self.workers), start,
                                                        bool(resume), callback, self.progress))
-        self._take(result.model, {key: value for key, value in layout_of(settings).items() if key != "data.format"})
+        self._set_model(result.model,
+                        {key: value for key, value in layout_settings(settings).items() if key != "data.format"})
         self._choices, self._has_ratings = tuple(result.choices), run._has_ratings
         self._history, self._metrics, self._frame_library = tuple(result.history), result.metrics, library_of(X)
         self._warn_of_defaults()
@@ -389,8 +390,8 @@ class Factorization(Answers, FittedModel):
                 raise ValueError(f"{name} needs a fitted model; call fit or open first")
             return self.fit(X, y)
         self._warn_of_ignored_values(X, y)
-        earlier = None if history is None else self._entries(history, None, "history")
-        added = _engine.Ratings() if X is None and event_store else self._entries(X, y, "X")
+        earlier = None if history is None else self._read_interactions(history, None, "history")
+        added = _engine.Ratings() if X is None and event_store else self._read_interactions(X, y, "X")
         self._model = self._fitted().updated(added, earlier, os.fsdecode(event_store or ""), bool(again))
         self._known_ids, self._metrics = {}, None
         return self
@@ -454,7 +455,7 @@ class Factorization(Answers, FittedModel):
         if users is None and items is None:
             raise ValueError("there is nothing to remove; pass users or items")
         model, metrics = self._fitted(), self.metrics_
-        self._model = model.without(_trained.texts_of(users), _trained.texts_of(items))
+        self._model = model.without(_model_helpers.id_strings(users), _model_helpers.id_strings(items))
         self._known_ids, self._metrics = {}, metrics
         return self
 
@@ -501,25 +502,25 @@ class Factorization(Answers, FittedModel):
         if epochs < 1:
             raise ValueError(f"epochs must be at least 1, not {epochs}")
         trials: list[dict[str, Any]] = []
-        with feature_files(item_features, user_features) as features, bar(None, self.progress) as shown, \
-                self._for_data(X, y, validation) as run:
+        with feature_files(item_features, user_features) as features, progress_bar(None, self.progress) as shown, \
+                self._configured_for(X, y, validation) as run:
             ratings, _ = run._training_data(X, y)
 
-            def tell(trial: dict[str, Any]) -> None:
+            def on_trial(trial: dict[str, Any]) -> None:
                 trial["settings"] = {key: parse_number(text) for key, text in trial["settings"].items()}
                 trials.append(trial)
                 shown.set_postfix({"score": trial["score"]})
                 shown.update(1)
             settings = [one for one in run._settings() if not one[0].startswith(("output.checkpoint", "replication."))]
             found = _engine.tune(ratings, list((dict(settings) | features).items()),
-                                 epochs, seconds, metric or "", tell)
+                                 epochs, seconds, metric or "", on_trial)
         self.set_params(**tuned_parameters(found, self.settings))
         self.trials_ = trials
         return self
 
     # -- within --
 
-    def _start_of(self, init_model: Any) -> _engine.Recommender | str | None:
+    def _initial_model(self, init_model: Any) -> _engine.Recommender | str | None:
         if init_model is None or isinstance(init_model, (str, os.PathLike)):
             return None if init_model is None else os.fsdecode(init_model)
         if not isinstance(init_model, FittedModel):
@@ -530,11 +531,11 @@ class Factorization(Answers, FittedModel):
         return init_model._fitted()
 
     @contextlib.contextmanager
-    def _for_data(self, data: Any, values: Any, validation: Any) -> Iterator[Factorization]:
+    def _configured_for(self, data: Any, values: Any, validation: Any) -> Iterator[Factorization]:
         """Yields a copy whose settings have the objective that suits the data, and the validation set."""
         run, settings = copy.copy(self), dict(self._settings())
         if settings.get("model.auto") and is_text_file(data):
-            layout = layout_of(settings | column_settings(self.columns))
+            layout = layout_settings(settings | column_settings(self.columns))
             run._has_ratings = may_exist(data) and _engine.has_ratings(os.fsdecode(data), list(layout.items()))
         elif settings.get("model.auto") and not settings.get("data.events"):
             run._has_ratings = has_ratings(data, values, self._columns(data))
@@ -542,16 +543,16 @@ class Factorization(Answers, FittedModel):
             part = period_text(validation)
             is_period = isinstance(part, str) and _engine.is_period(part)
             if not (part is None or is_period or isinstance(part, (int, float, np.number)) or is_text_file(part)):
-                ratings, settings = run._training_data(part, None, "validation", run._columns_by_contents(data))
+                ratings, settings = run._training_data(part, None, "validation", run._detected_columns(data))
                 part = stack.enter_context(_training.validation_file(ratings, settings["model.objective"]))
             if part is not None:
                 run.settings = {**(self.settings or {}), "data.validation": part}
             yield run
 
-    def _columns_by_contents(self, data: Any) -> dict[str, _engine.SettingValue]:
+    def _detected_columns(self, data: Any) -> dict[str, _engine.SettingValue]:
         """Returns the settings with which other tables get the columns of the training data."""
-        layout = layout_of(dict(self._settings()) | column_settings(self.columns))
-        found = columns_by_contents(data, self._columns(data), layout)
+        layout = layout_settings(dict(self._settings()) | column_settings(self.columns))
+        found = detect_columns(data, self._columns(data), layout)
         if dict(self._settings()).get("data.events") or not _engine.uses_values(list(self._reading_settings().items())):
             found.pop("value", None)
         return column_settings(found)
@@ -573,7 +574,7 @@ class Factorization(Answers, FittedModel):
         if settings.get("data.columns.value", "none") == "none":  # Otherwise the engine warns.
             self._warn_of_ignored_values(data, values)
         if name == "X" and _training.needs_command(settings, self.workers):  # Workers do not see the columns.
-            settings = self._columns_by_contents(data) | settings
+            settings = self._detected_columns(data) | settings
         return ratings, settings
 
     def _warn_of_ignored_values(self, data: Any, values: Any) -> None:

@@ -4,7 +4,7 @@ import inspect
 import re
 
 import concerto_mf
-import concerto_mf._answers
+import concerto_mf._queries
 import concerto_mf.als
 import concerto_mf.factorization
 import pytest
@@ -36,7 +36,7 @@ def documented_parameters(thing):
     return re.findall(r"^\*{0,2}(\w+) : (.+)\n    \S", section[1], re.MULTILINE) if section else []
 
 
-@pytest.mark.parametrize("module", [*MODULES, concerto_mf._answers], ids=lambda module: module.__name__)
+@pytest.mark.parametrize("module", [*MODULES, concerto_mf._queries], ids=lambda module: module.__name__)
 def test_examples_work(module):
     failed, attempted = doctest.testmod(module, verbose=False, extraglobs={"Factorization": concerto_mf.Factorization})
     assert attempted > 0 and failed == 0

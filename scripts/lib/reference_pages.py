@@ -12,8 +12,8 @@ from pathlib import Path
 import solver_support
 
 ROOT = Path(__file__).resolve().parents[2]
-PYTHON_MODULES = {"concerto_mf": ["__init__.py", "factorization.py", "_answers.py", "_metrics.py", "_messages.py",
-                                  "_fitted.py", "_frames.py", "_stored.py"],
+PYTHON_MODULES = {"concerto_mf": ["__init__.py", "factorization.py", "_queries.py", "_metrics.py", "_messages.py",
+                                  "_fitted.py", "_frames.py", "_versions.py"],
                   "concerto_mf.als": ["als.py"]}
 KEY_NAME = re.compile(
     r"\b(?:data|model|solver|compute|replication|cluster|security|evaluate|output|emulation)(?:\.[a-z_]+)+"

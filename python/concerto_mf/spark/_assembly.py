@@ -14,15 +14,15 @@ from pyspark.sql import DataFrame, functions
 from .._messages import exception, warn
 from ._model import ConcertoALSModel
 from ._params import EstimatorParams
-from ._pieces import pinned
+from ._pieces import pin_rdd
 from ._saving import read_factors, write_factors, write_spark_metadata
 
 
 def model_in_session(results: DataFrame, params: EstimatorParams) -> Any:
     """Evaluates a frame of `ResultRows`, and returns a model whose factors the executors keep."""
-    results = pinned(results.repartition(params.getNumUserBlocks(), "user", "item"))
-    users, items, fits_spark = _factors_of(results)
-    items = pinned(items.repartition(params.getNumItemBlocks(), "id"))
+    results = pin_rdd(results.repartition(params.getNumUserBlocks(), "user", "item"))
+    users, items, fits_spark = _split_results(results)
+    items = pin_rdd(items.repartition(params.getNumItemBlocks(), "id"))
     if not fits_spark:
         return ConcertoALSModel(params.getRank(), users, items)
     java_class = results.sparkSession._jvm.org.apache.spark.ml.recommendation.ALSModel
@@ -35,7 +35,7 @@ def model_in_folder(results: DataFrame, params: EstimatorParams) -> Any:
     spark, path = results.sparkSession, f"{params.getStagingPath().rstrip('/')}/concerto-{uuid.uuid4().hex}"
     results = results.repartition(params.getNumUserBlocks(), "user", "item").persist()
     try:
-        users, items, fits_spark = _factors_of(results)
+        users, items, fits_spark = _split_results(results)
         write_factors(path, users, items)
     finally:
         results.unpersist()
@@ -55,7 +55,7 @@ def _java_estimator(spark: Any, params: EstimatorParams) -> Any:
     return estimator
 
 
-def _factors_of(results: DataFrame) -> tuple[DataFrame, DataFrame, bool]:
+def _split_results(results: DataFrame) -> tuple[DataFrame, DataFrame, bool]:
     """Returns the factors of users and of items, and whether all ids are 32-bit integers. Raises training's error."""
     summary = results.agg(functions.max("error"), functions.collect_set("warning"), functions.min("user"),
                           functions.max("user"), functions.min("item"), functions.max("item")).collect()[0]

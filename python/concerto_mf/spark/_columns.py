@@ -19,9 +19,9 @@ class Interactions(NamedTuple):
     names: tuple[str, str, str]
 
 
-def _ids_of(dataset: DataFrame, name: str, parameter: str) -> str:
+def _id_sql(dataset: DataFrame, name: str, parameter: str) -> str:
     """Returns SQL for a column of ids as strings or integers. A number that is not a 64-bit integer becomes null."""
-    kind = _type_of(dataset, name, parameter)
+    kind = _column_type(dataset, name, parameter)
     # Spark 3.5 has `try_cast` only in SQL, where each part of a nested name must be quoted.
     column = re.sub(r"((?:`[^`]*`)+)|[^.]+", lambda part: part[1] or f"`{part[0]}`", name)
     if isinstance(kind, types.StringType):
@@ -36,16 +36,16 @@ def _ids_of(dataset: DataFrame, name: str, parameter: str) -> str:
 
 def ids_like(factors: DataFrame, dataset: DataFrame, name: str, parameter: str) -> Column:
     """Returns a column of ids in the type of a model's ids. An id that has no such form becomes null."""
-    return functions.expr(f"try_cast({_ids_of(dataset, name, parameter)} as {dict(factors.dtypes)['id']})")
+    return functions.expr(f"try_cast({_id_sql(dataset, name, parameter)} as {dict(factors.dtypes)['id']})")
 
 
-def interactions_of(dataset: DataFrame, params: EstimatorParams) -> Interactions:
+def select_interactions(dataset: DataFrame, params: EstimatorParams) -> Interactions:
     """Selects the training data."""
     user, item, rating = params.getUserCol(), params.getItemCol(), params.getRatingCol()
-    if rating and not isinstance(kind := _type_of(dataset, rating, "ratingCol"), types.NumericType):
+    if rating and not isinstance(kind := _column_type(dataset, rating, "ratingCol"), types.NumericType):
         raise ValueError(f"ratingCol: the column {rating!r} has the type {kind.simpleString()}; cast it to numbers")
     value = functions.col(rating) if rating else functions.lit(1)
-    users, items = map(functions.expr, (_ids_of(dataset, user, "userCol"), _ids_of(dataset, item, "itemCol")))
+    users, items = map(functions.expr, (_id_sql(dataset, user, "userCol"), _id_sql(dataset, item, "itemCol")))
     frame = dataset.select(users.alias("user"), items.alias("item"), value.cast("float").alias("value"))
     if params.getLoss() == "softmax":  # It has no use for dislikes. Nulls stay, so that they are reported.
         frame = frame.where("value > 0 or value is null")
@@ -62,7 +62,7 @@ def check_values(rows: Any, names: tuple[str, str, str]) -> None:
         raise ValueError(f"the column {names[2]!r} has ratings that are null, NaN or infinite; drop these rows")
 
 
-def _type_of(dataset: DataFrame, name: str, parameter: str) -> types.DataType:
+def _column_type(dataset: DataFrame, name: str, parameter: str) -> types.DataType:
     try:
         return dataset.select(functions.col(name)).schema[0].dataType
     except AnalysisException:

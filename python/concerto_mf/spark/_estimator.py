@@ -10,7 +10,7 @@ from pyspark.sql import DataFrame
 from pyspark.sql.utils import is_remote
 
 from ._assembly import model_in_folder, model_in_session
-from ._columns import interactions_of
+from ._columns import select_interactions
 from ._one_task import train_in_one_task
 from ._params import EstimatorParams
 from ._resources import sharing_cores
@@ -69,7 +69,7 @@ class ALS(Estimator, EstimatorParams, DefaultParamsReadable, MLWritable):
             raise ValueError("Spark Connect supports these models only from Spark 4 on; upgrade, or use spark-submit")
         if is_remote() and not self.getStagingPath():
             raise ValueError("stagingPath is required under Spark Connect; set it to a folder that Spark can write")
-        data = interactions_of(dataset, self)
+        data = select_interactions(dataset, self)
         if workers > 1:
             results = train_with_workers(data, settings, self)
         else:

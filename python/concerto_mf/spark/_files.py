@@ -17,14 +17,14 @@ import pyarrow as pa
 import pyarrow.csv
 from pyspark.sql import DataFrame, functions, types
 
-from .._job import Workspace, error_of
+from .._job import Workspace, error_from_log
 from .._programs import path_of
 from ._columns import check_values
 from ._pieces import Piece
 from ._resources import task_threads
 from ._results import ResultRows
 
-_EXPORTED_ROWS = 1 << 16
+_EXPORT_BATCH_ROWS = 1 << 16
 _PIECE_BYTES = 1 << 18
 # The keys that `concerto prepare` applies, with its options.
 PREPARING_OPTIONS = {"data.duplicates": "--duplicates", "data.ids": "--ids", "data.outliers": "--outliers",
@@ -44,9 +44,9 @@ def prepare(names: tuple[str, str, str], settings: dict[str, Any], threads: int,
     with Workspace() as space:
         try:
             _write_text(Path(space.path("text")), names, interactions)
-            _run(space, "prepare", space.path("text"), "--out", space.path("prepared"), "--format", "text",
-                 "--separator", "comma", "--header", "no", "--columns", "user=1,item=2,value=3",
-                 "--threads", str(task_threads(threads)), *_preparing_options(settings))
+            _run_concerto(space, "prepare", space.path("text"), "--out", space.path("prepared"), "--format", "text",
+                          "--separator", "comma", "--header", "no", "--columns", "user=1,item=2,value=3",
+                          "--threads", str(task_threads(threads)), *_preparing_options(settings))
         except (MemoryError, RuntimeError, ValueError) as error:
             yield Piece("error", 0, pickle.dumps(error)).row()
             return
@@ -70,13 +70,13 @@ def receive(space: Workspace, pieces: Iterable[Piece]) -> None:
 def export(space: Workspace, rows: ResultRows) -> Iterator[pa.RecordBatch]:
     """Streams the factors from the folder "model"."""
     out = space.path("factors")
-    _run(space, "export", space.path("model"), "--format", "npy", "--out", out)
+    _run_concerto(space, "export", space.path("model"), "--format", "npy", "--out", out)
     for side in ("user", "item"):
         is_text = pa.types.is_string(rows.schema.field(side).type)
         with open(f"{out}/{side}_ids.txt", encoding="ascii") as lines, open(f"{out}/{side}s.npy", "rb") as file:
             np.lib.format.read_magic(file)
             rank = np.lib.format.read_array_header_1_0(file)[0][1]
-            while some := list(itertools.islice(lines, _EXPORTED_ROWS)):
+            while some := list(itertools.islice(lines, _EXPORT_BATCH_ROWS)):
                 ids = [bytes.fromhex(line[1:]) if is_text else int(line) for line in some]
                 factors = np.frombuffer(file.read(4 * rank * len(ids)), dtype=np.float32).reshape(-1, rank)
                 yield from rows.factors(side, pa.array(ids), factors)
@@ -94,10 +94,10 @@ def _write_text(folder: Path, names: tuple[str, str, str], interactions: Iterabl
         raise ValueError("the data frame has no interactions to train on; check its filters")
 
 
-def _run(space: Workspace, *arguments: str) -> None:
+def _run_concerto(space: Workspace, *arguments: str) -> None:
     log = list(space.run([path_of("concerto"), *arguments]))
     if space.status != 0:
-        raise error_of(log, space.status)
+        raise error_from_log(log, space.status)
 
 
 def _preparing_options(settings: dict[str, Any]) -> list[str]:

@@ -95,20 +95,20 @@ def top_lists(queries: Side, candidates: Side, count: int, subset: DataFrame | N
     if exclude is not None:
         pairs = exclude.select(queries.ids_in(exclude).alias("id"), candidates.ids_in(exclude).alias("seen"))
         rows = rows.join(pairs.groupBy("id").agg(functions.collect_list("seen").alias("seen")), "id", "left")
-    table = _collected(candidates.factors).sort_by("id")  # Of equal scores, the engine prefers the earlier row.
+    table = _collect_arrow(candidates.factors).sort_by("id")  # Of equal scores, the engine prefers the earlier row.
     entry = types.StructType().add(candidates.column, candidates.factors.schema["id"].dataType).add("rating", "float")
     schema = types.StructType().add(queries.column, queries.factors.schema["id"].dataType).add(
         "recommendations", types.ArrayType(entry))
-    rank = partial(_rank, table["id"].combine_chunks(), _matrix(table["features"]), min(count, len(table)),
+    rank = partial(_rank, table["id"].combine_chunks(), _factor_matrix(table["features"]), min(count, len(table)),
                    queries.column, candidates.column)
     return rows.mapInArrow(rank, schema)
 
 
-def _collected(frame: DataFrame) -> pa.Table:
+def _collect_arrow(frame: DataFrame) -> pa.Table:
     return frame.toArrow() if hasattr(frame, "toArrow") else pa.Table.from_batches(frame._collect_as_arrow())
 
 
-def _matrix(features: Any) -> npt.NDArray[np.float32]:
+def _factor_matrix(features: Any) -> npt.NDArray[np.float32]:
     return np.array(pc.list_flatten(features), dtype=np.float32).reshape(len(features), -1)
 
 
@@ -117,7 +117,7 @@ def _rank(ids: pa.Array, factors: npt.NDArray[np.float32], count: int, query_col
     step = max(1, _BATCH_RESULTS // count)
     for batch in (whole.slice(begin, step) for whole in batches for begin in range(0, len(whole), step)):
         seen = _seen_rows(batch["seen"], ids) if "seen" in batch.schema.names else None
-        best, scores = _engine.rank(_matrix(batch["features"]), factors, count, seen, None, cosine=False,
+        best, scores = _engine.rank(_factor_matrix(batch["features"]), factors, count, seen, None, cosine=False,
                                     reverses_ties=False, threads=task_threads(0))
         is_found = best >= 0
         offsets = np.concatenate([[0], np.cumsum(is_found.sum(axis=1))]).astype(np.int32)

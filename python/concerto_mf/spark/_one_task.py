@@ -17,7 +17,7 @@ from pyspark.sql import DataFrame
 from .._job import Workspace
 from ..factorization import ConcertoWarning, Factorization
 from ._columns import Interactions, check_values
-from ._pieces import Piece, gathered, map_pieces
+from ._pieces import Piece, gather_pieces, map_pieces
 from ._resources import request_cores, task_gpu, task_threads
 from ._results import ResultRows
 
@@ -27,7 +27,7 @@ def train_in_one_task(data: Interactions, settings: dict[str, Any], threads: int
     rows = ResultRows(data.frame)
     threads, profile = request_cores(data.frame.sparkSession, 1, threads)
     train = partial(_train, data.names, settings, threads, rows)
-    return map_pieces(gathered(data.frame), train, profile, rows.spark_schema)
+    return map_pieces(gather_pieces(data.frame), train, profile, rows.spark_schema)
 
 
 def _train(names: tuple[str, str, str], settings: dict[str, Any], threads: int, rows: ResultRows,

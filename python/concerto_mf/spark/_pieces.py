@@ -13,8 +13,8 @@ from pyspark.sql import DataFrame
 from pyspark.sql.utils import is_remote
 
 _SCHEMA = "name string, position bigint, data binary"
-_PACKED_ROWS = 1 << 16
-_MOST_COPIES = 39  # Spark's limit
+_ROWS_PER_PIECE = 1 << 16
+_MAX_COPIES = 39  # Spark's limit
 
 
 class Piece(NamedTuple):
@@ -39,14 +39,14 @@ Task = Callable[[Iterable[Piece]], Iterator[pa.RecordBatch]]
 def pack(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
     """Converts batches to pieces with the name "batch"."""
     for batch in batches:
-        for begin in range(0, len(batch), _PACKED_ROWS):
+        for begin in range(0, len(batch), _ROWS_PER_PIECE):
             packed = pa.BufferOutputStream()
             with pa.ipc.new_stream(packed, batch.schema) as stream:
-                stream.write_batch(batch.slice(begin, _PACKED_ROWS))
+                stream.write_batch(batch.slice(begin, _ROWS_PER_PIECE))
             yield Piece("batch", TaskContext.get().partitionId(), packed.getvalue().to_pybytes()).row()
 
 
-def gathered(frame: DataFrame) -> DataFrame:
+def gather_pieces(frame: DataFrame) -> DataFrame:
     """Returns all rows of a frame as pieces in one partition."""
     return frame.mapInArrow(pack, _SCHEMA).repartition(1)
 
@@ -58,10 +58,10 @@ def map_pieces(pieces: DataFrame, task: Task, profile: Any = None, schema: str =
     # Spark 3.5 limits a batch only by its number of rows, and 10,000 pieces can exceed the JVM's memory.
     session = pieces.sparkSession.newSession()
     session.conf.set("spark.sql.execution.arrow.maxRecordsPerBatch", "1")
-    mapped = pinned(pieces, session).mapInArrow(partial(_run, task), schema)
+    mapped = pin_rdd(pieces, session).mapInArrow(partial(_run, task), schema)
     if profile is not None:
         mapped._jdf.rdd().withResources(profile._java_resource_profile)
-    return pinned(mapped, pieces.sparkSession)
+    return pin_rdd(mapped, pieces.sparkSession)
 
 
 def _run(task: Task, batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
@@ -70,7 +70,7 @@ def _run(task: Task, batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBat
     collections.deque(pieces, maxlen=0)  # Spark expects a task to read all of its input.
 
 
-def pinned(frame: DataFrame, session: Any = None) -> DataFrame:
+def pin_rdd(frame: DataFrame, session: Any = None) -> DataFrame:
     """Returns a frame that reuses one RDD, and thus the files of its shuffle, in every query.
 
     Unlike a cached frame, it is released when nothing refers to it.
@@ -79,12 +79,12 @@ def pinned(frame: DataFrame, session: Any = None) -> DataFrame:
     return DataFrame(spark._jsparkSession.createDataFrame(frame._jdf.rdd(), frame._jdf.schema()), spark)
 
 
-def replicated(frame: DataFrame, copies: int) -> DataFrame:
+def replicate(frame: DataFrame, copies: int) -> DataFrame:
     """Evaluates a frame once, and keeps it on the disks of several executors until `release(frame)` is called."""
     level = StorageLevel(useDisk=True, useMemory=False, useOffHeap=False, deserialized=False,
-                         replication=min(copies, _MOST_COPIES))
+                         replication=min(copies, _MAX_COPIES))
     frame._jdf.rdd().persist(frame.sparkSession.sparkContext._getJavaStorageLevel(level)).localCheckpoint().count()
-    return pinned(frame)
+    return pin_rdd(frame)
 
 
 def release(frame: DataFrame) -> None:

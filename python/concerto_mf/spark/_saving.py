@@ -34,7 +34,7 @@ def metadata_context(spark: Any) -> Any:
     return spark.sparkContext if spark.version.startswith("3.") else spark
 
 
-def staged(results: DataFrame, folder: str, name: str) -> DataFrame:
+def stage_results(results: DataFrame, folder: str, name: str) -> DataFrame:
     """Returns a copy of a frame that lasts until the driver exits. If that fails, warns and returns the frame."""
     spark = results.sparkSession
     path = os.path.join(folder if re.match(r"\w+:/", folder) else f"file:{os.path.abspath(folder)}", name)

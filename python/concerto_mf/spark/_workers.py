@@ -27,20 +27,20 @@ import pyarrow as pa
 from pyspark import TaskContext
 from pyspark.sql import DataFrame
 
-from .._job import Workspace, error_of, event_of, text_of
+from .._job import Workspace, error_from_log, format_event, parse_event
 from .._messages import tell, warn
 from .._programs import environment, path_of
 from ._columns import Interactions
 from ._files import export, prepare, receive, with_encoded_ids
 from ._params import EstimatorParams
-from ._pieces import Piece, gathered, map_pieces, pack, release, replicated
+from ._pieces import Piece, gather_pieces, map_pieces, pack, release, replicate
 from ._resources import request_cores, task_gpu, task_threads
 from ._results import ResultRows
-from ._saving import staged
+from ._saving import stage_results
 
-_KEPT_LINES = 200
+_MAX_LOG_LINES = 200
 _BAD_INPUT = 2
-_TASK_PATIENCE_SECONDS = 3.0
+_TASK_WAIT_SECONDS = 3.0
 _RESERVATION = threading.Lock()  # Concurrent fits could otherwise each reserve some executors and wait for the rest.
 
 
@@ -70,7 +70,7 @@ def train_with_workers(data: Interactions, settings: dict[str, Any], params: Est
                                "the cause in the executors' logs, and fit again")
         factors = batches.where(batches.position == writer.position)  # After a failure, two tasks may have the model.
         results = map_pieces(factors, lambda pieces: map(Piece.batch, pieces), schema=job.rows.spark_schema)
-        kept = staged(results, params.getStagingPath(), job.name) if params.getStagingPath() else results
+        kept = stage_results(results, params.getStagingPath(), job.name) if params.getStagingPath() else results
         if kept is results:
             cached.pop_all()  # The executors have the only copies.
         return kept
@@ -86,10 +86,10 @@ def _prepare_and_train(data: Interactions, settings: dict[str, Any], job: _Job,
         speculates = spark.sparkContext.getConf().get("spark.speculation", "").lower() == "true"
         if not profile and not speculates:
             stack.close()  # Other fits need not wait for this one.
-        preparing = map_pieces(gathered(with_encoded_ids(data.frame)), partial(prepare, data.names, settings, threads),
-                               profile)
+        preparing = map_pieces(gather_pieces(with_encoded_ids(data.frame)),
+                               partial(prepare, data.names, settings, threads), profile)
         stack.callback(release, preparing)
-        prepared = replicated(preparing, job.workers)  # Spark starts tasks where their input is, so this spreads them.
+        prepared = replicate(preparing, job.workers)  # Spark starts tasks where their input is, so this spreads them.
         if (first := prepared.first()).name == "error":
             raise pickle.loads(first.data)
         threads, worker_profile = request_cores(spark, job.workers, job.threads)
@@ -147,22 +147,22 @@ def _coordinate(copies: DataFrame, job: _Job, profile: Any, cached: contextlib.E
     """Runs launcher 0 and the tasks, and ends each of them if the other has failed. Returns what the tasks yield."""
     context = copies.sparkSession.sparkContext
     host = context.getConf().get("spark.driver.host")
-    log: collections.deque[str] = collections.deque(maxlen=_KEPT_LINES)
+    log: collections.deque[str] = collections.deque(maxlen=_MAX_LOG_LINES)
     tasks_ended = threading.Event()
     with _launcher(job, 0, f"{host}:0") as (launcher, lines):
         for line in lines:
             log.append(line)
-            if address := event_of(line).get("rendezvous"):
+            if address := parse_event(line).get("rendezvous"):
                 break
         else:
-            raise error_of(log, launcher.wait())
+            raise error_from_log(log, launcher.wait())
 
         def follow() -> None:
             with contextlib.suppress(ValueError):  # The log is closed if the fit has failed.
                 for line in lines:
                     log.append(line)
-                    tell(False, text_of(event_of(line)).encode())
-            while launcher.wait() != 0 and not tasks_ended.wait(_TASK_PATIENCE_SECONDS):  # Tasks may await a slot.
+                    tell(False, format_event(parse_event(line)).encode())
+            while launcher.wait() != 0 and not tasks_ended.wait(_TASK_WAIT_SECONDS):  # Tasks may await a slot.
                 context.cancelJobsWithTag(job.name)
 
         follower = threading.Thread(target=follow, daemon=True)
@@ -171,7 +171,7 @@ def _coordinate(copies: DataFrame, job: _Job, profile: Any, cached: contextlib.E
         try:
             working = map_pieces(copies, partial(_work, job, address), profile)
             cached.callback(release, working)
-            outputs = replicated(working, 2)
+            outputs = replicate(working, 2)
             reports = outputs.where("name != 'batch'").collect()
         except Exception:
             if not launcher.poll():
@@ -184,12 +184,12 @@ def _coordinate(copies: DataFrame, job: _Job, profile: Any, cached: contextlib.E
             tasks_ended.set()
             context.removeJobTag(job.name)
         if errors := [report.data.decode() for report in reports if report.name == "error"]:
-            follower.join(_TASK_PATIENCE_SECONDS)
+            follower.join(_TASK_WAIT_SECONDS)
             if launcher.poll() != 0:  # A repeated task also fails if the others have finished without it.
-                raise error_of(errors, _BAD_INPUT)
+                raise error_from_log(errors, _BAD_INPUT)
         follower.join()
     if launcher.returncode != 0:
-        error = error_of(log, launcher.returncode)
+        error = error_from_log(log, launcher.returncode)
         if vars(error)["reason"] == "join_timeout":
             error.args = (f"not all {job.workers} workers started within {job.join_limit:g} s, which includes copying "
                           f"the data to them; Spark must run {job.workers} tasks at once, and they must be able to "
@@ -211,7 +211,7 @@ def _has_ended(address: str) -> bool:
     """Whether launcher 0 is gone. Some networks do not answer for a closed port, so any error ends a repeated task."""
     host, _, port = address.rpartition(":")
     try:
-        socket.create_connection((host.strip("[]"), int(port)), _TASK_PATIENCE_SECONDS).close()
+        socket.create_connection((host.strip("[]"), int(port)), _TASK_WAIT_SECONDS).close()
     except OSError as error:
         return isinstance(error, ConnectionRefusedError) or TaskContext.get().attemptNumber() > 0
     return False
@@ -219,16 +219,16 @@ def _has_ended(address: str) -> bool:
 
 def _train(job: _Job, address: str, space: Workspace) -> Iterator[pa.RecordBatch]:
     """Runs the launcher of one task, and yields the pieces "error", "warning" and "batch". It logs to the executor."""
-    log: collections.deque[str] = collections.deque(maxlen=_KEPT_LINES)
+    log: collections.deque[str] = collections.deque(maxlen=_MAX_LOG_LINES)
     warnings, has_model = [], False
     with _launcher(job, TaskContext.get().partitionId() + 1, address, space.path(""), task_gpu(),
                    task_threads(job.threads)) as (launcher, lines):
         for line in lines:
-            event = event_of(line)
+            event = parse_event(line)
             prefix = f"[rank {event['rank']}] " if "rank" in event else ""
             if event["program"] == "concerto" and event["level"] != "error":
                 prefix += f"{datetime.now().astimezone():%Y-%m-%dT%H:%M:%S%z} "
-            print(prefix + text_of(event), file=sys.stderr, flush=True)
+            print(prefix + format_event(event), file=sys.stderr, flush=True)
             log.append(line)
             has_model |= event["event"] == "summary"
             if event["level"] == "warning":
@@ -237,7 +237,7 @@ def _train(job: _Job, address: str, space: Workspace) -> Iterator[pa.RecordBatch
     if status not in (0, _BAD_INPUT):
         if _has_ended(address):  # Launcher 0 has decided the result, and a failed task could still abort the stage.
             return
-        raise error_of(log, status)  # Spark then repeats the task.
+        raise error_from_log(log, status)  # Spark then repeats the task.
     for text in log if status else warnings:
         yield Piece("error" if status else "warning", 0, text.encode()).row()
     if has_model and not status:

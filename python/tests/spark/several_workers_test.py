@@ -56,7 +56,7 @@ def test_a_staged_model_leaves_nothing_behind(spark, tmp_path):
 
 def test_failed_staging_leaves_no_folder(spark, tmp_path):
     with pytest.warns(ConcertoWarning, match="stagingPath"):
-        _saving.staged(spark.range(1).selectExpr("string(raise_error('full')) text"), str(tmp_path), "factors")
+        _saving.stage_results(spark.range(1).selectExpr("string(raise_error('full')) text"), str(tmp_path), "factors")
     assert not list(tmp_path.iterdir())
 
 

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from ._engine import SettingValue
 
 NO_ROW = np.uint32(2**32 - 1)
-_PAIRS = 1 << 18  # predicted at a time
+_PAIRS_PER_BATCH = 1 << 18  # predicted at a time
 
 
 class ListOptions(NamedTuple):
@@ -46,9 +46,9 @@ def rows_of(model: Recommender, of_users: bool, ids: Any) -> npt.NDArray[np.uint
     return model.rows_of_texts(of_users, [str(one) for one in wanted.ravel().tolist()])
 
 
-def texts_of(ids: Any) -> list[str]:
+def id_strings(ids: Any) -> list[str]:
     """Converts one id, several ids or None to a list of strings."""
-    return [] if ids is None else [str(one) for one in np.asarray(listed(ids), dtype=object).ravel().tolist()]
+    return [] if ids is None else [str(one) for one in np.asarray(as_sequence(ids), dtype=object).ravel().tolist()]
 
 
 def user_rows(model: Recommender, users: Any, allows_unknown: bool) -> tuple[npt.NDArray[np.uint32], list[str]]:
@@ -57,13 +57,14 @@ def user_rows(model: Recommender, users: Any, allows_unknown: bool) -> tuple[npt
     if allows_unknown:
         return rows, [str(one) for one in np.asarray(users).ravel()[rows == NO_ROW].tolist()]
     if (rows == NO_ROW).any():
-        raise ValueError(f"users: the model does not know {_some(np.asarray(users)[rows == NO_ROW])}; check ids with "
-                         "knows(users), use recommend_from for new users, or pass fallback=\"popular\"")
+        raise ValueError(f"users: the model does not know {_describe_ids(np.asarray(users)[rows == NO_ROW])}; "
+                         "check ids with knows(users), use recommend_from for new users, or pass "
+                         "fallback=\"popular\"")
     return rows, []
 
 
-def ids_in_lists(ids: npt.NDArray[Any], rows: npt.NDArray[np.int64], scores: npt.NDArray[np.float32],
-                 is_one: bool) -> tuple[npt.NDArray[Any], npt.NDArray[np.float32]]:
+def rows_to_ids(ids: npt.NDArray[Any], rows: npt.NDArray[np.int64], scores: npt.NDArray[np.float32],
+                is_one: bool) -> tuple[npt.NDArray[Any], npt.NDArray[np.float32]]:
     """Converts lists of rows, padded with -1, to ids. A single list is returned without its padding."""
     if is_one:
         found = rows[0] >= 0
@@ -78,11 +79,11 @@ def known_rows(model: Recommender, of_users: bool, ids: Any) -> npt.NDArray[np.u
     is_unknown = (rows == NO_ROW) | np.isin(rows, model.unused(of_users))
     if is_unknown.any():
         raise ValueError(f"{'users' if of_users else 'items'}: the model does not know "
-                         f"{_some(np.asarray(ids).ravel()[is_unknown])}")
+                         f"{_describe_ids(np.asarray(ids).ravel()[is_unknown])}")
     return rows
 
 
-def in_own_type(model: Recommender, own_ids: npt.NDArray[Any], users: npt.NDArray[Any]) -> npt.NDArray[Any]:
+def canonical_user_ids(model: Recommender, own_ids: npt.NDArray[Any], users: npt.NDArray[Any]) -> npt.NDArray[Any]:
     """Returns the users as the model spells them, if it knows all of them. Raises ValueError for a missing id."""
     rows = rows_of(model, True, users)
     for position in np.flatnonzero(rows == NO_ROW):
@@ -95,7 +96,7 @@ def candidate_rows(model: Recommender, items: Any) -> npt.NDArray[np.uint32]:
     """Returns the sorted rows of the known `items`. For None the result is empty, which means all items."""
     if items is None:
         return np.empty(0, dtype=np.uint32)
-    rows = rows_of(model, False, listed(items))
+    rows = rows_of(model, False, as_sequence(items))
     known: npt.NDArray[np.uint32] = np.unique(rows[rows != NO_ROW])
     if not len(known):
         raise ValueError("items: the model knows none of these items")
@@ -110,14 +111,14 @@ def ids_of(model: Recommender, of_users: bool, has_numbers: bool | None) -> npt.
     if isinstance(ids, list):
         if has_numbers is None:  # a file, where small numbers are numbers
             has_numbers = all(text.isdecimal() and text == str(int(text)) for text in ids)
-        known = _numbers(ids) if has_numbers else np.asarray(ids, dtype=object)
+        known = _parse_integers(ids) if has_numbers else np.asarray(ids, dtype=object)
     else:
         known = ids if has_numbers is not False else np.asarray(ids.astype(str), dtype=object)
     known.setflags(write=False)
     return known
 
 
-def scores_of(model: Recommender, users: Any, items: Any) -> npt.NDArray[np.float32]:
+def predict_scores(model: Recommender, users: Any, items: Any) -> npt.NDArray[np.float32]:
     """Returns the score of each user-item pair. An unknown user or item adds nothing to the mean."""
     rows = [rows_of(model, True, users), rows_of(model, False, items)]
     scores = np.full(len(rows[0]), model.mean(), dtype=np.float32)
@@ -126,13 +127,13 @@ def scores_of(model: Recommender, users: Any, items: Any) -> npt.NDArray[np.floa
             known = place != NO_ROW
             scores[known] += biases[place[known]]
     both = np.flatnonzero((rows[0] != NO_ROW) & (rows[1] != NO_ROW))
-    for begin in range(0, len(both), _PAIRS):
-        some = both[begin:begin + _PAIRS]
+    for begin in range(0, len(both), _PAIRS_PER_BATCH):
+        some = both[begin:begin + _PAIRS_PER_BATCH]
         scores[some] += np.einsum("ij,ij->i", model.factors(True)[rows[0][some]], model.factors(False)[rows[1][some]])
     return scores
 
 
-def files_of(model: Recommender) -> dict[str, bytes]:
+def dump_files(model: Recommender) -> dict[str, bytes]:
     """Returns the name and the content of each file of the model directory."""
     import tempfile
     from pathlib import Path
@@ -142,7 +143,7 @@ def files_of(model: Recommender) -> dict[str, bytes]:
 
 
 def open_files(files: dict[str, bytes], settings: list[tuple[str, SettingValue]]) -> Recommender:
-    """Opens a model from the result of `files_of`."""
+    """Opens a model from the result of `dump_files`."""
     import tempfile
     from pathlib import Path
     with tempfile.TemporaryDirectory() as folder:
@@ -167,7 +168,7 @@ def array_of_ids(kind: type, texts: list[str]) -> npt.NDArray[Any]:
     return np.array(ids, dtype=np.int64 if all(isinstance(one, int) and abs(one) < 2**63 for one in ids) else object)
 
 
-def listed(ids: Any) -> Any:
+def as_sequence(ids: Any) -> Any:
     """Converts sets and other iterables to lists. Arrays and single ids stay as they are."""
     is_one = isinstance(ids, (str, bytes)) or not isinstance(ids, Iterable)
     return ids if is_one or hasattr(ids, "__array__") else list(ids)
@@ -180,31 +181,31 @@ def list_length(n: Any, name: str = "n") -> int:
     return int(n)
 
 
-def conditions_of(where: Mapping[str, Any] | None) -> list[tuple[str, str, list[str]]]:
+def parse_where(where: Mapping[str, Any] | None) -> list[tuple[str, str, list[str]]]:
     """Returns a column, a comparison and its values for each condition."""
-    return [(str(column), str(comparison), texts_of([None] if values is None else values))
-            for column, given in _by_column(where, "where").items()
+    return [(str(column), str(comparison), id_strings([None] if values is None else values))
+            for column, given in _checked_dict(where, "where").items()
             for comparison, values in (given if isinstance(given, Mapping) else {"=": given}).items()]
 
 
-def caps_of(cap: Mapping[str, int] | None) -> list[str]:
+def parse_caps(cap: Mapping[str, int] | None) -> list[str]:
     """Returns COLUMN=N for each cap."""
-    return [f"{column}={most}" for column, most in _by_column(cap, "cap").items()]
+    return [f"{column}={most}" for column, most in _checked_dict(cap, "cap").items()]
 
 
-def _by_column(columns: Mapping[str, Any] | None, name: str) -> Mapping[str, Any]:
+def _checked_dict(columns: Mapping[str, Any] | None, name: str) -> Mapping[str, Any]:
     if columns is not None and not isinstance(columns, Mapping):
         raise ValueError(f"{name} must be a dict whose keys are columns of the catalog")
     return columns or {}
 
 
-def _numbers(texts: list[str]) -> npt.NDArray[Any]:
+def _parse_integers(texts: list[str]) -> npt.NDArray[Any]:
     """Converts to 64-bit integers, or to Python integers if one does not fit."""
     numbers = [int(text) for text in texts]
     fits = all(-2**63 <= number < 2**63 for number in numbers)
     return np.asarray(numbers, dtype=np.int64 if fits else object)
 
 
-def _some(ids: npt.NDArray[Any]) -> str:
+def _describe_ids(ids: npt.NDArray[Any]) -> str:
     return repr(ids[0].item() if hasattr(ids[0], "item") else ids[0]) + (f" and {len(ids) - 1} more" if len(ids) > 1
                                                                         else "")

@@ -10,7 +10,7 @@ import numpy as np
 import numpy.typing as npt
 
 from ._messages import exception
-from ._sparse import floats
+from ._sparse import as_float32
 
 
 def list_length(count: Any) -> int:
@@ -58,11 +58,11 @@ def initial_factors(model: Any, shape: tuple[int, int]) -> tuple[npt.NDArray[np.
         elif known.shape != (count, model.factors):
             raise ValueError(f"user_items has shape {shape}, but {name} has shape {known.shape}; "
                              "set user_factors and item_factors to None to train from scratch")
-        found.append(floats(known))
+        found.append(as_float32(known))
     return found[0], found[1]
 
 
-def with_rows(factors: npt.NDArray[Any], ids: Sequence[int], rows: npt.NDArray[Any]) -> npt.NDArray[Any]:
+def store_rows(factors: npt.NDArray[Any], ids: Sequence[int], rows: npt.NDArray[Any]) -> npt.NDArray[Any]:
     """Stores `rows` at `ids`. If an id is beyond the last row, the result is a copy that is extended with zeros."""
     if np.min(ids) < 0:
         raise IndexError("ids must be non-negative integers")
@@ -73,7 +73,7 @@ def with_rows(factors: npt.NDArray[Any], ids: Sequence[int], rows: npt.NDArray[A
     return factors
 
 
-def named_options(positional: Sequence[Any], named: dict[str, Any]) -> dict[str, Any]:
+def recommend_all_options(positional: Sequence[Any], named: dict[str, Any]) -> dict[str, Any]:
     """Names the positional options of `recommend_all`, and returns them with the `named` ones that are not None.
 
     Release 0.2.0 had no `recalculate_user` in front. Its order is used unless a call can only be meant for implicit.
@@ -93,7 +93,7 @@ def named_options(positional: Sequence[Any], named: dict[str, Any]) -> dict[str,
 
 
 @contextmanager
-def divergence_as(error_type: type[Exception]) -> Iterator[None]:
+def translate_errors(error_type: type[Exception]) -> Iterator[None]:
     """Converts the engine's errors for diverged training and for a missing GPU."""
     try:
         yield

@@ -7,7 +7,7 @@ import os
 import subprocess
 from typing import Any
 
-from ._job import error_of
+from ._job import error_from_log
 from ._paths import absolute
 from ._programs import environment, path_of
 
@@ -25,7 +25,7 @@ def list_versions(path: str | os.PathLike[str]) -> list[dict[str, Any]]:
     versions : list of dict
         The facts about each version that `concerto versions --json` prints, including "name" and "current".
     """
-    versions: list[dict[str, Any]] = _ask("versions", absolute(path), "list")["versions"]
+    versions: list[dict[str, Any]] = _run_concerto("versions", absolute(path), "list")["versions"]
     return versions
 
 
@@ -39,7 +39,7 @@ def use_version(path: str | os.PathLike[str], name: str) -> None:
     name : str
         The name of the version. An unknown name raises `ValueError`.
     """
-    _ask("versions", absolute(path), "use", name)
+    _run_concerto("versions", absolute(path), "use", name)
 
 
 def list_checkpoints(path: str | os.PathLike[str]) -> list[dict[str, Any]]:
@@ -55,13 +55,13 @@ def list_checkpoints(path: str | os.PathLike[str]) -> list[dict[str, Any]]:
     checkpoints : list of dict
         The facts about each checkpoint that `concerto checkpoint list --json` prints, including "name" and "epoch".
     """
-    checkpoints: list[dict[str, Any]] = _ask("checkpoint", "list", absolute(path))["snapshots"]
+    checkpoints: list[dict[str, Any]] = _run_concerto("checkpoint", "list", absolute(path))["snapshots"]
     return checkpoints
 
 
-def _ask(command: str, *arguments: str) -> Any:
+def _run_concerto(command: str, *arguments: str) -> Any:
     done = subprocess.run([path_of("concerto"), command, "--json", "--", *arguments], capture_output=True,
                           encoding="utf-8", errors="replace", check=False, env=environment())
     if done.returncode != 0:
-        raise error_of(done.stderr.split("\n"), done.returncode)
+        raise error_from_log(done.stderr.split("\n"), done.returncode)
     return json.loads(done.stdout)

@@ -8,18 +8,18 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from . import _engine, _trained
-from ._entries import Reading, pairs_of, read_entries
+from . import _engine, _model_helpers
 from ._features import feature_files
 from ._fitted import FittedModel
 from ._frames import library_of, recommendation_frame
-from ._metrics import Metrics, metrics_of
-from ._settings import KEYS, chosen_settings, column_settings, columns_among, engine_settings, layout_of
-from ._tables import labels_of
-from ._trained import ListOptions, as_id, caps_of, conditions_of, id_type, list_length, listed
+from ._interactions import ReadOptions, id_columns_of, read_interactions
+from ._metrics import Metrics, metrics_from_engine
+from ._model_helpers import ListOptions, as_id, as_sequence, id_type, list_length, parse_caps, parse_where
+from ._settings import KEYS, chosen_settings, column_settings, columns_from_settings, engine_settings, layout_settings
+from ._tables import column_labels
 
 
-class Answers(FittedModel):
+class ModelQueries(FittedModel):
     """A base class of `Factorization`."""
 
     objective: str
@@ -91,16 +91,16 @@ class Answers(FittedModel):
         [['keemun', 'bancha'], ['keemun', None]]
         """
         model = self._fitted()
-        users = listed(users)
+        users = as_sequence(users)
         is_one = np.ndim(users) == 0
         given = self._list_options(users, n, exclude=exclude, items=items, include_seen=include_seen,
                                    min_count=min_count, fallback=fallback, recent=recent, where=where, cap=cap,
                                    overlap=overlap, offset=offset, exclude_items=exclude_items,
                                    only_in_catalog=only_in_catalog)
-        rows, other_ids = _trained.user_rows(model, [users] if is_one else users,
-                                             given.falls_back or given.recent is not None)
+        rows, other_ids = _model_helpers.user_rows(model, [users] if is_one else users,
+                                                   given.falls_back or given.recent is not None)
         places, scores = model.recommend(rows, other_ids, given)
-        return _trained.ids_in_lists(self._ids(False), places, scores, is_one)
+        return _model_helpers.rows_to_ids(self._ids(False), places, scores, is_one)
 
     def recommend_frame(self, users: Any = None, n: int = 10, *, exclude: Any = True, items: Any = None,
                         include_seen: bool = False, min_count: int = 1, fallback: str | None = None,
@@ -146,10 +146,10 @@ class Answers(FittedModel):
         library = library_of(users) or self._frame_library
         if users is None:
             users = np.sort(np.delete(self._ids(True), self._fitted().unused(True)))
-        users = np.atleast_1d(np.asarray(listed(users)))
+        users = np.atleast_1d(np.asarray(as_sequence(users)))
         if users.ndim != 1:
             raise ValueError(f"users must be a column of ids, but its shape is {users.shape}")
-        users = _trained.in_own_type(self._fitted(), self._ids(True), users)
+        users = _model_helpers.canonical_user_ids(self._fitted(), self._ids(True), users)
         ids, scores = self.recommend(users, n, exclude=exclude, items=items, include_seen=include_seen,
                                      min_count=min_count, fallback=fallback, recent=recent, where=where, cap=cap,
                                      overlap=overlap, **options)
@@ -184,7 +184,7 @@ class Answers(FittedModel):
         """
         if not self._fitted().has_catalog():
             raise ValueError("the model has no catalog; call set_catalog first")
-        return self._fitted().titles([str(one) for one in np.ravel(listed(items)).tolist()])
+        return self._fitted().titles([str(one) for one in np.ravel(as_sequence(items)).tolist()])
 
     def audience(self, item: Any, n: int = 10, *, include_seen: bool = False) -> list[tuple[Any, float]]:
         """Find the users who score highest for an item.
@@ -220,8 +220,8 @@ class Answers(FittedModel):
         known : ndarray of bool of shape (n_queries,)
             True for each user who has training interactions.
         """
-        rows = _trained.rows_of(self._fitted(), True, listed(users))
-        known: npt.NDArray[np.bool_] = (rows != _trained.NO_ROW) & ~np.isin(rows, self._fitted().unused(True))
+        rows = _model_helpers.rows_of(self._fitted(), True, as_sequence(users))
+        known: npt.NDArray[np.bool_] = (rows != _model_helpers.NO_ROW) & ~np.isin(rows, self._fitted().unused(True))
         return known
 
     def recommend_from(self, histories: Any, n: int = 10, **options: Any) -> dict[Any, list[tuple[Any, float]]]:
@@ -249,7 +249,7 @@ class Answers(FittedModel):
         >>> [item for item, score in model.recommend_from([("zoe", "sencha")], n=1)["zoe"]]
         ['bancha']
         """
-        lists = self._fitted().recommend_from(self._entries(histories, None, "histories"),
+        lists = self._fitted().recommend_from(self._read_interactions(histories, None, "histories"),
                                               self._list_options(None, n, **options))
         user, item = (id_type(ids) for ids in (self._ids(True), self._ids(False)))
         return {as_id(user, name): [(as_id(item, one), score) for one, score in best] for name, best in lists}
@@ -281,7 +281,7 @@ class Answers(FittedModel):
         neighbors : list of tuple
             `(item, similarity)` pairs, most similar first, without the item itself.
         """
-        if np.ndim(listed(item)) != 0:
+        if np.ndim(as_sequence(item)) != 0:
             raise ValueError("item must be a single id")
         kind = id_type(self._ids(False))
         given = self._list_options(user, n, history, where=where, cap=cap, **options)
@@ -312,10 +312,11 @@ class Answers(FittedModel):
         similarities : ndarray of float32, with the shape of `ids`
             The cosine similarities.
         """
-        model, items, given = self._fitted(), listed(items), self._list_options(user, n, history, **options)
-        rows = _trained.rows_of(model, False, items) if given.falls_back else _trained.known_rows(model, False, items)
+        model, items, given = self._fitted(), as_sequence(items), self._list_options(user, n, history, **options)
+        rows = (_model_helpers.rows_of(model, False, items) if given.falls_back
+                else _model_helpers.known_rows(model, False, items))
         places, cosines = model.similar_items(rows, given, None if user is None else str(user))
-        return _trained.ids_in_lists(self._ids(False), places, cosines, np.ndim(items) == 0)
+        return _model_helpers.rows_to_ids(self._ids(False), places, cosines, np.ndim(items) == 0)
 
     def similar_users(self, users: Any, n: int = 10) -> tuple[npt.NDArray[Any], npt.NDArray[np.float32]]:
         """Find the most similar users by cosine, for one user or a batch. The first call copies the user factors.
@@ -334,9 +335,9 @@ class Answers(FittedModel):
         similarities : ndarray of float32, with the shape of `ids`
             The cosine similarities.
         """
-        model, users = self._fitted(), listed(users)
-        rows, cosines = model.similar_users(_trained.known_rows(model, True, users), list_length(n))
-        return _trained.ids_in_lists(self._ids(True), rows, cosines, np.ndim(users) == 0)
+        model, users = self._fitted(), as_sequence(users)
+        rows, cosines = model.similar_users(_model_helpers.known_rows(model, True, users), list_length(n))
+        return _model_helpers.rows_to_ids(self._ids(True), rows, cosines, np.ndim(users) == 0)
 
     def explain(self, user: Any, item: Any, entries: Any = None) -> list[tuple[Any, float]]:
         """Compute how much each interaction of a user contributes to the score of an item.
@@ -358,7 +359,7 @@ class Answers(FittedModel):
             the item's bias. For this score, the user's factors are recomputed from the interactions (fold-in).
             With the softmax loss, the numbers are cosine similarities to the item, and do not add up to the score.
         """
-        given = None if entries is None else self._entries(entries, None, "entries")
+        given = None if entries is None else self._read_interactions(entries, None, "entries")
         kind = id_type(self._ids(False))
         return [(as_id(kind, name), adds) for name, adds in self._fitted().explain(str(user), str(item), given)]
 
@@ -403,11 +404,11 @@ class Answers(FittedModel):
         (True, 3.0)
         """
         columns = self._columns(X)
-        if not columns.keys() & {"user", "item"} and (labels := labels_of(X)):
-            trained = columns_among(chosen_settings(self._fitted().config()))
+        if not columns.keys() & {"user", "item"} and (labels := column_labels(X)):
+            trained = columns_from_settings(chosen_settings(self._fitted().config()))
             columns = {role: name for role, name in trained.items() if name in labels and not name.isdecimal()}
-        users, items = pairs_of(X, columns, "X")
-        return _trained.scores_of(self._fitted(), users, items)
+        users, items = id_columns_of(X, columns, "X")
+        return _model_helpers.predict_scores(self._fitted(), users, items)
 
     def evaluate(self, X: Any, y: Any = None, *, exclude: Any = True,  # noqa: N803
                  metrics: str | Iterable[str] = (), item_to_item: bool | None = None,
@@ -460,18 +461,18 @@ class Answers(FittedModel):
         trained = None if exclude is True else _engine.Ratings()
         if not isinstance(exclude, bool):
             try:
-                trained = self._entries(exclude, None, "exclude")
+                trained = self._read_interactions(exclude, None, "exclude")
             except ValueError:  # Without its values, all of it counts as trained on.
-                trained = self._entries(exclude, None, "exclude", only_pairs=True)
+                trained = self._read_interactions(exclude, None, "exclude", only_pairs=True)
         if include_seen is not None:
             include_seen = bool(include_seen) or exclude is False
         evaluation, rows, names, columns = model.evaluate(
-            self._entries(X, y, "X"), trained, wanted, settings.get("evaluate.clip") == "range", bool(item_to_item),
-            include_seen, None if lists is None else self._other_lists(lists), bool(per_user),
+            self._read_interactions(X, y, "X"), trained, wanted, settings.get("evaluate.clip") == "range",
+            bool(item_to_item), include_seen, None if lists is None else self._read_other_lists(lists), bool(per_user),
             self._list_options(None, 0, history, **options))
-        result = metrics_of(*evaluation)
+        result = metrics_from_engine(*evaluation)
         if per_user:
-            users = _trained.array_of_ids(id_type(self._ids(True)), names) if names else self._ids(True)[rows]
+            users = _model_helpers.array_of_ids(id_type(self._ids(True)), names) if names else self._ids(True)[rows]
             result.per_user = {"user": users} | {key: np.asarray(one) for key, one in columns.items()}
         return result
 
@@ -518,19 +519,19 @@ class Answers(FittedModel):
         if min_count != int(min_count) or not 1 <= min_count < 2**32:
             raise ValueError(f"min_count must be a positive integer, not {min_count}")
         is_all = exclude is None or isinstance(exclude, bool) or (isinstance(exclude, list) and not exclude)
-        recent_entries = self._entries_of_users(recent, users, "recent")
+        recent_entries = self._read_user_items(recent, users, "recent")
         histories = None
         if history is not None:  # For the user of similar items, ratings do not matter.
             only_pairs = users is not None and not self._fitted().is_implicit()
-            histories = self._entries_of_users(history, users, "history", only_pairs) or _engine.Ratings()
+            histories = self._read_user_items(history, users, "history", only_pairs) or _engine.Ratings()
         return ListOptions(
             list_length(n), list_length(offset, "offset"), bool(include_seen) or exclude is False,
-            None if is_all else self._entries(exclude, None, "exclude", only_pairs=True),
-            _trained.candidate_rows(self._fitted(), items), _trained.texts_of(exclude_items), int(min_count),
-            fallback == "popular", recent_entries, conditions_of(where), caps_of(cap),
+            None if is_all else self._read_interactions(exclude, None, "exclude", only_pairs=True),
+            _model_helpers.candidate_rows(self._fitted(), items), _model_helpers.id_strings(exclude_items),
+            int(min_count), fallback == "popular", recent_entries, parse_where(where), parse_caps(cap),
             bool(only_in_catalog), float(overlap), histories)
 
-    def _entries_of_users(self, data: Any, users: Any, name: str, only_pairs: bool = False) -> _engine.Ratings | None:
+    def _read_user_items(self, data: Any, users: Any, name: str, only_pairs: bool = False) -> _engine.Ratings | None:
         """Reads interactions, or a list of the items of a single user. Returns None if there are none."""
         data = list(data) if isinstance(data, (set, frozenset)) else data
         is_sequence = isinstance(data, (list, tuple, np.ndarray)) or len(getattr(data, "shape", ())) == 1
@@ -540,34 +541,34 @@ class Answers(FittedModel):
             if users is None or np.size(users) != 1:
                 raise ValueError(f"{name} must have (user, item) rows, unless there is exactly one user")
             data = [(np.ravel(users).tolist()[0], item) for item in data]
-        return self._entries(data, None, name, only_pairs)
+        return self._read_interactions(data, None, name, only_pairs)
 
-    def _other_lists(self, lists: Any) -> _engine.Ratings:
-        labels = labels_of(lists)
+    def _read_other_lists(self, lists: Any) -> _engine.Ratings:
+        labels = column_labels(lists)
         columns = {role: column for role, column in self._columns(lists).items()
                    if role in ("user", "item") and column in labels}
-        return read_entries(lists, None, Reading(columns, True, lambda path, _: self._fitted().read_lists(path)),
-                            "lists")
+        return read_interactions(lists, None,
+                                 ReadOptions(columns, True, lambda path, _: self._fitted().read_lists(path)), "lists")
 
     def _columns(self, data: Any) -> Mapping[str, Any]:
         """The columns that `open` restored apply only to data that has them."""
-        columns = columns_among(self.settings) | dict(self.columns or {})
+        columns = columns_from_settings(self.settings) | dict(self.columns or {})
         if not columns or self.columns is None or self.columns is not self._restored_columns:
             return columns
-        labels = labels_of(data)
+        labels = column_labels(data)
         return {role: column for role, column in columns.items() if column in labels}
 
     def _read(self, data: Any, values: Any, name: str, read_path: Callable[[str, bool], _engine.Ratings],
               only_pairs: bool = False, is_training: bool = False) -> _engine.Ratings:
         settings = dict(self._settings())
-        reading = Reading(self._columns(data), settings.get("model.objective") == "implicit", read_path,
-                          bool(settings.get("data.events")), is_training)
-        return read_entries(data, values, reading, name, only_pairs)
+        reading = ReadOptions(self._columns(data), settings.get("model.objective") == "implicit", read_path,
+                              bool(settings.get("data.events")), is_training)
+        return read_interactions(data, values, reading, name, only_pairs)
 
-    def _entries(self, data: Any, values: Any, name: str, only_pairs: bool = False) -> _engine.Ratings:
+    def _read_interactions(self, data: Any, values: Any, name: str, only_pairs: bool = False) -> _engine.Ratings:
         """Reads other data for the fitted model, which applies the layout that it remembers where that fits."""
         model = self._fitted()
-        layout = layout_of(dict(self._settings()) | column_settings(self.columns))
+        layout = layout_settings(dict(self._settings()) | column_settings(self.columns))
         changed = {key: value for key, value in layout.items() if self._layout.get(key) != value}
         given = list((changed if set(changed) <= {"data.format"} else layout).items())
         given += [(key, value) for key, value in self._settings() if key == "data.events"]

@@ -12,12 +12,12 @@ import numpy as np
 from . import _engine
 from ._messages import warn
 from ._paths import may_exist
-from ._tables import ROLES, UNUSED, ParquetPath, Table, is_text_file, labels_of, opened, read_errors
+from ._tables import ROLES, UNUSED, ParquetPath, Table, column_labels, is_text_file, read_errors, resolve_input
 
-MOST_ROWS = 2**32 - 1
+MAX_ROWS = 2**32 - 1
 
 
-class Reading(NamedTuple):
+class ReadOptions(NamedTuple):
     """How an estimator reads interactions."""
 
     columns: Mapping[str, Any]  # Labels or numbers by role, where they are not detected.
@@ -27,7 +27,8 @@ class Reading(NamedTuple):
     is_training: bool = False  # Other data may lack the event types.
 
 
-def read_entries(data: Any, values: Any, reading: Reading, name: str, only_pairs: bool = False) -> _engine.Ratings:
+def read_interactions(data: Any, values: Any, reading: ReadOptions, name: str,
+                      only_pairs: bool = False) -> _engine.Ratings:
     """Reads interactions.
 
     Args:
@@ -40,28 +41,28 @@ def read_entries(data: Any, values: Any, reading: Reading, name: str, only_pairs
     if hasattr(data, "tocoo"):
         if reading.has_events and reading.is_training:
             raise ValueError(f"{name} is a sparse matrix, which has no event types; remove events")
-        return _of_matrix(data, values, reading.is_implicit, name)
+        return _read_matrix(data, values, reading.is_implicit, name)
     is_path = isinstance(data, (str, os.PathLike))
     if is_path and values is not None:
         raise ValueError(f"y must be None if {name} is a file; the values are read from the file")
     if is_path and not may_exist(data):
         raise FileNotFoundError(f"{name}: {os.fspath(data)} does not exist")
-    data = opened(data)
+    data = resolve_input(data)
     if is_path and not isinstance(data, ParquetPath):
         ratings = reading.read_path(os.fspath(data), False)
     else:
         with read_errors() if is_path else contextlib.nullcontext():
-            ratings = _of_table(data, values, reading, os.fspath(data) if is_path else name, only_pairs)
+            ratings = _read_table(data, values, reading, os.fspath(data) if is_path else name, only_pairs)
     if ratings.warning() and not only_pairs:
         warn(ratings.warning())
     return ratings
 
 
-def _of_table(data: Any, values: Any, reading: Reading, name: str, only_pairs: bool) -> _engine.Ratings:
+def _read_table(data: Any, values: Any, reading: ReadOptions, name: str, only_pairs: bool) -> _engine.Ratings:
     roles = dict(reading.columns) | ({"value": UNUSED, "time": UNUSED} if only_pairs else {})
     event = roles.get("event", "none")
-    if not reading.is_training and event not in ["none", *labels_of(data)] and not (
-            str(event).isdecimal() and int(event) <= len(labels_of(data))):
+    if not reading.is_training and event not in ["none", *column_labels(data)] and not (
+            str(event).isdecimal() and int(event) <= len(column_labels(data))):
         del roles["event"]
     table = Table(data, name, roles, values, reading.has_events)
     if table.is_empty:
@@ -69,7 +70,7 @@ def _of_table(data: Any, values: Any, reading: Reading, name: str, only_pairs: b
     ratings = reading.read_path(table.path, True)
     if not (reading.is_implicit or only_pairs or ratings.has_values()):
         raise ValueError(f"{name} has no values, but objective=\"explicit\" needs ratings; " + (
-            "select the rating column with columns={\"value\": NAME}, or pass auto=True" if len(labels_of(data)) > 2
+            "select the rating column with columns={\"value\": NAME}, or pass auto=True" if len(column_labels(data)) > 2
             else "use objective=\"implicit\" for implicit feedback such as clicks"))
     return ratings
 
@@ -79,17 +80,17 @@ def has_ratings(data: Any, values: Any, columns: Mapping[str, Any]) -> bool:
     if values is not None or hasattr(data, "tocoo"):
         return True
     table = Table(data, "X", columns)
-    if not labels_of(data):
+    if not column_labels(data):
         return "values" in table.names
     return not table.is_empty and _engine.has_ratings(table.path, [])
 
 
-def columns_by_contents(data: Any, columns: Mapping[str, Any], layout: Mapping[str, Any]) -> dict[str, str]:
+def detect_columns(data: Any, columns: Mapping[str, Any], layout: Mapping[str, Any]) -> dict[str, str]:
     """Returns the columns of a table if their contents overruled their names, which a smaller table may not show."""
-    with contextlib.suppress(ValueError, OSError):  # Reading the data reports what is wrong with it.
+    with contextlib.suppress(ValueError, OSError):  # ReadOptions the data reports what is wrong with it.
         if is_text_file(data):
             found = _engine.columns_by_contents(os.fsdecode(data), list(layout.items()))
-        elif labels_of(data):
+        elif column_labels(data):
             table = Table(data, "X", columns)
             found = _engine.columns_by_contents(table.path, [])
         else:
@@ -98,22 +99,22 @@ def columns_by_contents(data: Any, columns: Mapping[str, Any], layout: Mapping[s
     return {}
 
 
-def pairs_of(data: Any, columns: Mapping[str, Any], name: str) -> list[Any]:
+def id_columns_of(data: Any, columns: Mapping[str, Any], name: str) -> list[Any]:
     """Returns the users and the items of an array or a data frame."""
     if isinstance(data, (str, os.PathLike)) or hasattr(data, "tocoo"):
         raise ValueError(f"{name} must be an array or a data frame of users and items, not {type(data).__name__}")
     table = Table(data, name, {**columns, "value": UNUSED, "time": UNUSED, "event": UNUSED})
-    return [table.columns[place] for place in table.id_places()]
+    return [table.columns[place] for place in table.id_positions()]
 
 
-def _of_matrix(matrix: Any, values: Any, drops_zeros: bool, name: str) -> _engine.Ratings:
+def _read_matrix(matrix: Any, values: Any, drops_zeros: bool, name: str) -> _engine.Ratings:
     """Rows are users and columns items, whether they have entries or not; entries of one place add up."""
     if values is not None:
         raise ValueError(f"y must be None if {name} is a sparse matrix; the values are taken from the matrix")
     if matrix.ndim != 2:
         raise ValueError(f"{name} must have 2 dimensions (users, items), not {matrix.ndim}")
-    if max(matrix.shape) >= MOST_ROWS:
-        raise ValueError(f"{name} is too large: its shape is {matrix.shape}, but dimensions must be below {MOST_ROWS}")
+    if max(matrix.shape) >= MAX_ROWS:
+        raise ValueError(f"{name} is too large: its shape is {matrix.shape}, but dimensions must be below {MAX_ROWS}")
     rows = matrix.tocsr()
     has_zeros = drops_zeros and not rows.data.all()
     if not rows.has_canonical_format or has_zeros:

@@ -9,12 +9,12 @@ import numpy as np
 import numpy.typing as npt
 
 from . import _engine
-from ._cells import reader_of
+from ._cells import column_reader
 from ._messages import warn
-from ._trained import listed
+from ._model_helpers import as_sequence
 
 
-class Side(NamedTuple):
+class FactorArrays(NamedTuple):
     """The arrays of the users or the items."""
 
     factors: npt.NDArray[np.float32]
@@ -22,24 +22,24 @@ class Side(NamedTuple):
     biases: npt.NDArray[np.float32]
 
 
-def side(noun: str, factors: Any, ids: Any, biases: Any) -> Side:
+def convert(noun: str, factors: Any, ids: Any, biases: Any) -> FactorArrays:
     """Checks the shapes of the arguments whose names begin with `noun`, which is "user" or "item"."""
-    matrix = _floats(factors, f"{noun}_factors")
+    matrix = _float_array(factors, f"{noun}_factors")
     if matrix.ndim != 2 or 0 in matrix.shape:
         raise ValueError(f"{noun}_factors must have shape (n_{noun}s, rank) and not be empty, but its shape is "
                          f"{matrix.shape}")
-    vector = _floats([] if biases is None else biases, f"{noun}_biases")
-    ids = _in_row_order(ids, f"{noun}_ids") if isinstance(ids, Mapping) else listed(ids)
+    vector = _float_array([] if biases is None else biases, f"{noun}_biases")
+    ids = _ids_in_row_order(ids, f"{noun}_ids") if isinstance(ids, Mapping) else as_sequence(ids)
     if ids is None and hasattr(factors, "iloc") and list(factors.index) != list(range(len(matrix))):
         warn(f"the index of {noun}_factors is ignored, and its rows get the ids from 0; pass the index as {noun}_ids")
     for name, given in (("ids", ids), ("biases", biases)):
         if given is not None and np.shape(given) != (len(matrix),):
             raise ValueError(f"{noun}_{name} must have shape ({len(matrix)},), one for each row of {noun}_factors, "
                              f"not {np.shape(given)}")
-    return Side(matrix, None if ids is None else _ids(ids, f"{noun}_ids"), vector)
+    return FactorArrays(matrix, None if ids is None else _engine_ids(ids, f"{noun}_ids"), vector)
 
 
-def _in_row_order(ids: Mapping[Any, Any], name: str) -> list[Any]:
+def _ids_in_row_order(ids: Mapping[Any, Any], name: str) -> list[Any]:
     """Takes the keys of a dict. If its values are the numbers of the rows, they give the order."""
     rows = list(range(len(ids)))
     if all(isinstance(one, (int, np.integer)) for one in ids.values()) and sorted(ids.values()) == rows:
@@ -51,12 +51,12 @@ def _in_row_order(ids: Mapping[Any, Any], name: str) -> list[Any]:
     raise ValueError(f"{name} is a dict whose keys may be rows rather than ids; pass a list with the id of each row")
 
 
-def _ids(given: Any, name: str) -> _engine.Ids:
+def _engine_ids(given: Any, name: str) -> _engine.Ids:
     ids = given if isinstance(given, list) else np.asarray(given, dtype=object).tolist()
-    return _engine.Ids(reader_of(ids)(slice(None)), len(ids), name)
+    return _engine.Ids(column_reader(ids)(slice(None)), len(ids), name)
 
 
-def _floats(values: Any, name: str) -> npt.NDArray[np.float32]:
+def _float_array(values: Any, name: str) -> npt.NDArray[np.float32]:
     if getattr(values, "ndim", 0) == 1 and len(values) and np.ndim(next(iter(values))) == 1:  # a column of vectors
         values = list(values)
     try:
