@@ -7,16 +7,16 @@ const latestLoads = new Map();
 
 const nameOf = item => item.title ?? item.item;
 const isSingleColumn = () => getComputedStyle(byId("latest")).display !== "none";
-const remark = text => element("li", {class: "soft small"}, text);
+const noteRow = text => element("li", {class: "soft small"}, text);
 
 // Shows the rows of the latest call for a list, whichever answer arrives last.
-async function load(list, makeRows) {
+async function loadList(list, makeRows) {
   latestLoads.set(list, makeRows);
-  const rows = await makeRows().catch(error => [remark(error.message)]);
-  if (latestLoads.get(list) === makeRows) byId(list).replaceChildren(...(rows.length ? rows : [remark("No items.")]));
+  const rows = await makeRows().catch(error => [noteRow(error.message)]);
+  if (latestLoads.get(list) === makeRows) byId(list).replaceChildren(...(rows.length ? rows : [noteRow("No items.")]));
 }
 
-function row(item, note = "", kind = "") {
+function itemRow(item, note = "", kind = "") {
   return element("li", {class: kind},
     element("button", {class: "name", title: `Item ${item.item}`, click: () => toggleClick(item)}, nameOf(item)),
     element("button", {class: "small", "aria-label": `Similar to ${nameOf(item)}`, click: () => showSimilar(item)}, "similar"),
@@ -32,12 +32,12 @@ function toggleClick(item) {
 
 function showRecommendations() {
   const note = model.highest_rating === null ? "Just clicked" : `Just rated ${model.highest_rating}`;
-  const clicked = item => row(item, `${note}. Click again to undo.`, "clicked");
+  const clicked = item => itemRow(item, `${note}. Click again to undo.`, "clicked");
   byId("clicks").replaceChildren(...clicks.map(clicked).reverse());
   byId("latest").replaceChildren(...clicks.slice(-1).map(clicked));
   const who = {user: user || null, recent: clicks.map(({item}) => ({item, value: model.highest_rating}))};
   const where = Object.fromEntries([...byId("filters").children].filter(one => one.value).map(one => [one.name, one.value]));
-  load("recommendations", async () => {
+  loadList("recommendations", async () => {
     const list = await ask("/recommend", {...who, where, fallback: "popular"});
     const items = list.items.map(one => one.item);
     const before = previous ?? items;
@@ -48,47 +48,47 @@ function showRecommendations() {
       const parts = reasons?.items[k].because ?? [], size = one => one.adds ?? one.cosine;
       const because = parts.filter(one => size(one) > Math.abs(size(parts[0])) / 3).map(nameOf).join(" and ");
       const why = list.fallback ? "Popular" : `${item.score.toFixed(2)}${because && `, because of ${because}`}`;
-      return row(item, why, before.includes(item.item) ? "" : "new");
+      return itemRow(item, why, before.includes(item.item) ? "" : "new");
     });
   });
 }
 
 // The user is in the fragment of the address, which browsers do not send to servers or proxies.
-const addressOf = id => `#${new URLSearchParams({user: id})}`;
+const userFragment = id => `#${new URLSearchParams({user: id})}`;
 
 function chooseUser(id) {
-  if (id !== user) history.pushState(null, "", addressOf(id));
+  if (id !== user) history.pushState(null, "", userFragment(id));
   showUser();
 }
 
 function showUser() {
   user = new URLSearchParams(location.hash.slice(1)).get("user") ?? model.example_users[0] ?? "";
-  history.replaceState(null, "", addressOf(user));
+  history.replaceState(null, "", userFragment(user));
   byId("user").value = user;
   clicks = [];
   previous = null;
   showRecommendations();
-  load("history", async () => {
-    if (!user) return [remark("A new visitor has no earlier interactions.")];
+  loadList("history", async () => {
+    if (!user) return [noteRow("A new visitor has no earlier interactions.")];
     const {items, count, is_complete: isComplete} = await ask("/history", {user, top: 100});
     const unit = model.highest_rating === null ? "weight" : "rating";
     const noteOf = ({type, value, time}) =>
       [type, value !== undefined && `${unit} ${Number(value.toPrecision(3))}`, time && new Date(1000 * time).toLocaleString()];
-    const rows = items.map(item => row(item, noteOf(item).filter(Boolean).join(", ")));
-    if (count > items.length) rows.push(remark(`and ${count - items.length} more`));
-    return isComplete ? rows : [...rows, remark("This model does not store its training interactions.")];
+    const rows = items.map(item => itemRow(item, noteOf(item).filter(Boolean).join(", ")));
+    if (count > items.length) rows.push(noteRow(`and ${count - items.length} more`));
+    return isComplete ? rows : [...rows, noteRow("This model does not store its training interactions.")];
   });
 }
 
 function showSimilar(item) {
   byId("browsing").textContent = `Similar to ${nameOf(item)}`;
   byId("browsing").scrollIntoView({block: isSingleColumn() ? "start" : "nearest"});
-  load("items", async () => (await ask("/similar", {item: item.item})).items.map(one => row(one, `cosine ${one.score.toFixed(2)}`)));
+  loadList("items", async () => (await ask("/similar", {item: item.item})).items.map(one => itemRow(one, `cosine ${one.score.toFixed(2)}`)));
 }
 
 function showSearch() {
   byId("browsing").textContent = "Items";
-  load("items", async () => (await ask("/items", {search: byId("search").value, top: 15})).items.map(item => row(item)));
+  loadList("items", async () => (await ask("/items", {search: byId("search").value, top: 15})).items.map(item => itemRow(item)));
 }
 
 async function start() {
@@ -114,10 +114,10 @@ async function start() {
   showSearch();
 }
 
-let typing;
+let searchTimer;
 byId("search").addEventListener("input", () => {
-  clearTimeout(typing);
-  typing = setTimeout(showSearch, 150);
+  clearTimeout(searchTimer);
+  searchTimer = setTimeout(showSearch, 150);
 });
 byId("user").addEventListener("change", () => chooseUser(byId("user").value.trim()));
 addEventListener("popstate", () => model && showUser());

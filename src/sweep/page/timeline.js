@@ -3,24 +3,24 @@
 // list in words. Made of elements, not drawn, so that it can be searched and read aloud.
 
 const LEVELS = ["strong", "bounded", "eventual"];
-const TABLES = ["items", "users"];
+const MATRICES = ["items", "users"];
 const MARKS = {change: "\u25bc", lease: "\u25c6", synchronization: "\u25cf", target: "\u2713"};
 /// The rest of a list is folded away.
-const MOST_LISTED = 14;
+const MAX_VISIBLE_EVENTS = 14;
 
 const timed = (value) => list(value).map(object).filter(({seconds}) => number(seconds) !== null);
 const decisionsOf = (run) => object(run.decisions);
 const secondsText = (value) => (value < 1 ? `${Number((1e3 * value).toPrecision(3))} ms` : `${threeDigits(value)} s`);
 const sentence = (words) => words.charAt(0).toUpperCase() + words.slice(1) + (/^$|[.!?]$/.test(words) ? "" : ".");
-const fromSweep = ({sweep}) => (number(sweep) === null ? "" : `, from sweep ${sweep}`);
-const whyText = ({reason}) => (text(reason) === "" ? "" : `Reason: ${reason}`);
+const fromSweepText = ({sweep}) => (number(sweep) === null ? "" : `, from sweep ${sweep}`);
+const reasonText = ({reason}) => (text(reason) === "" ? "" : `Reason: ${reason}`);
 
-function decides(level) {
+function hasDecisions(level) {
   return ["auto", "sentinel"].includes(level.control) || level.placement === "leased" ||
-      doneRuns(level).some((run) => timed(decisionsOf(run).changes).length > 0);
+      doneRuns(level).some((run) => timedRecords(decisionsOf(run).changes).length > 0);
 }
 
-function tableLevelText({level, max_lag: lag}) {
+function matrixLevelText({level, max_lag: lag}) {
   return text(level) + (level === "bounded" && number(lag) !== null ? `, staleness \u2264 ${lag}` : "");
 }
 
@@ -44,24 +44,24 @@ function effectText(change) {
 
 function changeEvent(change) {
   const who = change.by === "operator" ? "an operator" : "auto";
-  const [items, users] = TABLES.map((table) => number(object(change[table]).steps) ?? "?");
+  const [items, users] = MATRICES.map((table) => number(object(change[table]).steps) ?? "?");
   const what = change.from === change.to ?
       `${who} keeps ${text(change.to)}, with ${items} steps over the items and ${users} over the users` :
       `${who} changes ${text(change.from)} to ${text(change.to)}`;
-  const details = [whyText(change), effectText(change)];
-  return {seconds: change.seconds, kind: "change", what: what + fromSweep(change), details};
+  const details = [reasonText(change), effectText(change)];
+  return {seconds: change.seconds, kind: "change", what: what + fromSweepText(change), details};
 }
 
 function leaseEvent(move) {
-  const what = `${plural(number(move.blocks) ?? list(move.blocks).length, "block")} reassigned${fromSweep(move)}`;
-  return {seconds: move.seconds, kind: "lease", what, details: [whyText(move)]};
+  const what = `${plural(number(move.blocks) ?? list(move.blocks).length, "block")} reassigned${fromSweepText(move)}`;
+  return {seconds: move.seconds, kind: "lease", what, details: [reasonText(move)]};
 }
 
 function synchronizationEvent(forced) {
   const effect = number(forced.mended_ms) === null ? "The report has no completion time" :
                                                      `Effect: in sync after ${secondsText(forced.mended_ms / 1e3)}`;
   const what = "the sentinel forces a synchronization";
-  return {seconds: forced.seconds, kind: "synchronization", what, details: [whyText(forced), effect]};
+  return {seconds: forced.seconds, kind: "synchronization", what, details: [reasonText(forced), effect]};
 }
 
 function decisionEvents(run) {
@@ -84,7 +84,7 @@ function levelBands(level, run, table) {
       .map((from) => {
         const setting = object(from[table]);
         const look = LEVELS.includes(setting.level) ? setting.level : "calm";
-        return {seconds: from.seconds, words: tableLevelText(setting), look};
+        return {seconds: from.seconds, words: matrixLevelText(setting), look};
       })
       .filter((band, k, all) => k === 0 || band.words !== all[k - 1].words);
 }
@@ -119,7 +119,7 @@ function eventList(events) {
       element(
           "span", {}, element(kind in MARKS ? "b" : "span", {}, sentence(what)), " ", details.map(sentence).join(" ")));
   const items = [...events].sort((a, b) => a.seconds - b.seconds).map(item);
-  const rest = items.splice(MOST_LISTED);
+  const rest = items.splice(MAX_VISIBLE_EVENTS);
   const listOf = (some) => element("ol", {class: "events"}, ...some);
   return [
     listOf(items),
@@ -151,7 +151,7 @@ function timeline(one, level, run) {
   const phases = conditions.flatMap(
       ([name, bands]) => bands.filter(({seconds}) => seconds > 0 && seconds < end)
                              .map(({seconds, words}) => ({seconds, kind: "phase", what: `${name} now: ${words}`})));
-  const levels = TABLES.map((table) => [table, levelBands(level, run, table)]);
+  const levels = MATRICES.map((table) => [table, levelBands(level, run, table)]);
   const start = `the run starts: ${levels.map(([table, [first]]) => `${table} ${first.words}`).join("; ")}`;
   const count = decided.length === 0 ? "no changes" : plural(decided.length, "decision");
   return element(
@@ -163,7 +163,7 @@ function timeline(one, level, run) {
 
 /// Null where no level of the case decides anything.
 function timelineFigure(one) {
-  const timelines = one.levels.filter((level) => decides(level) && medianRun(level) !== null).flatMap((level) => {
+  const timelines = one.levels.filter((level) => hasDecisions(level) && medianRun(level) !== null).flatMap((level) => {
     const middle = medianRun(level);
     const others = doneRuns(level).filter((run) => run !== middle).map((run) => timeline(one, level, run));
     const summary = element("summary", {}, `${plural(others.length, "other repeat")} of ${level.name}`);
