@@ -19,7 +19,7 @@ from ._saving import read_factors, write_factors, write_spark_metadata
 
 
 def model_in_session(results: DataFrame, params: EstimatorParams) -> Any:
-    """Evaluates a frame of `ResultRows`, and returns a model whose factors the executors keep."""
+    """Evaluates a frame of `ResultRows`, and returns a model whose factors are stored on the executors."""
     results = pin_rdd(results.repartition(params.getNumUserBlocks(), "user", "item"))
     users, items, fits_spark = _split_results(results)
     items = pin_rdd(items.repartition(params.getNumItemBlocks(), "id"))
@@ -50,13 +50,17 @@ def _java_estimator(spark: Any, params: EstimatorParams) -> Any:
     estimator = spark._jvm.org.apache.spark.ml.recommendation.ALS(params.uid)
     for param, value in params.extractParamMap().items():
         if estimator.hasParam(param.name):
-            with contextlib.suppress(IllegalArgumentException):  # Spark also checks those that have no effect here.
+            # Spark also validates parameters that Concerto ignores.
+            with contextlib.suppress(IllegalArgumentException):
                 estimator.set(estimator.getParam(param.name).w(value))
     return estimator
 
 
 def _split_results(results: DataFrame) -> tuple[DataFrame, DataFrame, bool]:
-    """Returns the factors of users and of items, and whether all ids are 32-bit integers. Raises training's error."""
+    """Returns the user factors, the item factors, and whether all ids are 32-bit integers.
+
+    Raises the error and issues the warnings that training has returned as rows.
+    """
     summary = results.agg(functions.max("error"), functions.collect_set("warning"), functions.min("user"),
                           functions.max("user"), functions.min("item"), functions.max("item")).collect()[0]
     error, warnings, *extremes = summary

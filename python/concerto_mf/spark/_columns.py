@@ -35,7 +35,7 @@ def _id_sql(dataset: DataFrame, name: str, parameter: str) -> str:
 
 
 def ids_like(factors: DataFrame, dataset: DataFrame, name: str, parameter: str) -> Column:
-    """Returns a column of ids in the type of a model's ids. An id that has no such form becomes null."""
+    """Returns a column of ids, cast to the id type of `factors`. An id that cannot be cast becomes null."""
     return functions.expr(f"try_cast({_id_sql(dataset, name, parameter)} as {dict(factors.dtypes)['id']})")
 
 
@@ -47,7 +47,8 @@ def select_interactions(dataset: DataFrame, params: EstimatorParams) -> Interact
     value = functions.col(rating) if rating else functions.lit(1)
     users, items = map(functions.expr, (_id_sql(dataset, user, "userCol"), _id_sql(dataset, item, "itemCol")))
     frame = dataset.select(users.alias("user"), items.alias("item"), value.cast("float").alias("value"))
-    if params.getLoss() == "softmax":  # It has no use for dislikes. Nulls stay, so that they are reported.
+    # The softmax loss uses only positive values. Nulls are kept so that `check_values` reports them.
+    if params.getLoss() == "softmax":
         frame = frame.where("value > 0 or value is null")
     return Interactions(frame, (user, item, rating))
 

@@ -26,7 +26,7 @@ from ._results import ResultRows
 
 _EXPORT_BATCH_ROWS = 1 << 16
 _PIECE_BYTES = 1 << 18
-# The keys that `concerto prepare` applies, with its options.
+# The option of `concerto prepare` for each configuration key that it applies.
 PREPARING_OPTIONS = {"data.duplicates": "--duplicates", "data.ids": "--ids", "data.outliers": "--outliers",
                      "data.min_value": "--min-value", "data.max_value": "--max-value", "data.min_count": "--min-count"}
 
@@ -40,7 +40,10 @@ def with_encoded_ids(interactions: DataFrame) -> DataFrame:
 
 def prepare(names: tuple[str, str, str], settings: dict[str, Any], threads: int,
             interactions: Iterable[Piece]) -> Iterator[pa.RecordBatch]:
-    """Yields the pieces of the folder "prepared", or an exception in a piece "error". Large data is sorted on disk."""
+    """Runs `concerto prepare`, and yields the files of the folder "prepared" as pieces.
+
+    On failure, it yields one piece named "error" with the pickled exception. Large data is sorted on disk.
+    """
     with Workspace() as space:
         try:
             _write_text(Path(space.path("text")), names, interactions)

@@ -23,14 +23,14 @@ _BATCH_RESULTS = 1 << 22
 
 
 class Side(NamedTuple):
-    """The users or the items of a model."""
+    """The user or the item factors of a model, with the name of their id column and of the parameter that sets it."""
 
     factors: DataFrame
     column: str
     parameter: str
 
     def ids_in(self, dataset: DataFrame) -> Any:
-        """Returns the column of another frame that has these ids."""
+        """Returns this side's id column of `dataset`, cast to the model's id type."""
         return ids_like(self.factors, dataset, self.column, self.parameter)
 
 
@@ -95,7 +95,7 @@ def top_lists(queries: Side, candidates: Side, count: int, subset: DataFrame | N
     if exclude is not None:
         pairs = exclude.select(queries.ids_in(exclude).alias("id"), candidates.ids_in(exclude).alias("seen"))
         rows = rows.join(pairs.groupBy("id").agg(functions.collect_list("seen").alias("seen")), "id", "left")
-    table = _collect_arrow(candidates.factors).sort_by("id")  # Of equal scores, the engine prefers the earlier row.
+    table = _collect_arrow(candidates.factors).sort_by("id")  # The engine breaks ties in favor of the earlier row.
     entry = types.StructType().add(candidates.column, candidates.factors.schema["id"].dataType).add("rating", "float")
     schema = types.StructType().add(queries.column, queries.factors.schema["id"].dataType).add(
         "recommendations", types.ArrayType(entry))

@@ -14,18 +14,21 @@ from pyspark.sql.utils import is_remote
 
 _SCHEMA = "name string, position bigint, data binary"
 _ROWS_PER_PIECE = 1 << 16
-_MAX_COPIES = 39  # Spark's limit
+_MAX_COPIES = 39  # The highest replication that Spark allows in a storage level.
 
 
 class Piece(NamedTuple):
-    """A row of a frame of pieces. `position` is an offset in a file, or the partition that a batch came from."""
+    """A binary row that holds a part of a file, an Arrow batch or a message.
+
+    `position` is the offset in the file, or the partition that the batch came from.
+    """
 
     name: str
     position: int
     data: bytes
 
     def row(self) -> pa.RecordBatch:
-        """Returns the piece in the form that a task yields."""
+        """Returns the piece as an Arrow batch with one row, which a task can yield."""
         return pa.record_batch([pa.array([value]) for value in self], names=self._fields)
 
     def batch(self) -> pa.RecordBatch:
@@ -88,5 +91,5 @@ def replicate(frame: DataFrame, copies: int) -> DataFrame:
 
 
 def release(frame: DataFrame) -> None:
-    """Removes the copies that `replicated` has made. Spark also does so when nothing refers to them."""
+    """Removes the copies that `replicate` has made. Spark also does so when nothing refers to them."""
     frame._jdf.rdd().unpersist(False)

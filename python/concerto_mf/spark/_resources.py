@@ -19,7 +19,7 @@ _FITTING_THREADS: set[int] = set()
 
 @contextlib.contextmanager
 def sharing_cores() -> Iterator[None]:
-    """Counts this block among the concurrent fits, which divide the cores in local mode."""
+    """Registers the calling thread as a running fit during the block. In local mode, running fits share the cores."""
     _FITTING_THREADS.add(threading.get_ident())
     try:
         yield
@@ -30,8 +30,8 @@ def sharing_cores() -> Iterator[None]:
 def request_cores(spark: Any, workers: int, wanted: int) -> tuple[int, Any]:
     """Returns the argument of `task_threads` for each worker, and a `ResourceProfile` that reserves cores, or None.
 
-    Nothing is reserved under dynamic allocation, where a profile waits for new executors that may never come, or
-    beside other jobs, whose small tasks could take each core as soon as it is free.
+    No cores are reserved under dynamic allocation, because a profile would wait for new executors that may never
+    start. None are reserved while other jobs run either, because their small tasks could take each core that is freed.
     """
     if is_remote():
         return wanted, None
@@ -70,7 +70,7 @@ def task_gpu() -> str | None:
     if assigned is None or not assigned.addresses:
         return None
     address: str = assigned.addresses[0]
-    # If the executor sees only some GPUs, an address that is not one of their names counts among them.
+    # If the executor sees only some GPUs, a numeric address that is not in their list is an index into it.
     visible = [name for name in os.environ.get("CUDA_VISIBLE_DEVICES", "").split(",") if name]
     if address not in visible and address.isdecimal() and int(address) < len(visible):
         return visible[int(address)]

@@ -18,7 +18,7 @@ _BATCH_FLOATS = 1 << 18
 
 
 class ResultRows:
-    """Builds the rows for interactions of given id types. Each row has a user, an item, a warning or an error."""
+    """Builds result rows with the id types of `interactions`. Each row has a user, an item, a warning or an error."""
 
     def __init__(self, interactions: DataFrame) -> None:
         user, item = ("string" if isinstance(field.dataType, types.StringType) else field.dataType.simpleString()

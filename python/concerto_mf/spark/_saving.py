@@ -35,7 +35,10 @@ def metadata_context(spark: Any) -> Any:
 
 
 def stage_results(results: DataFrame, folder: str, name: str) -> DataFrame:
-    """Returns a copy of a frame that lasts until the driver exits. If that fails, warns and returns the frame."""
+    """Writes a frame to `folder`, and returns a frame that reads this copy, which is deleted when the driver exits.
+
+    If writing fails, warns and returns `results` itself.
+    """
     spark = results.sparkSession
     path = os.path.join(folder if re.match(r"\w+:/", folder) else f"file:{os.path.abspath(folder)}", name)
     cleanup = contextlib.ExitStack()
@@ -51,7 +54,7 @@ def stage_results(results: DataFrame, folder: str, name: str) -> DataFrame:
         if copy.count() == results.count():
             return copy
         cause = "the machines do not share it"
-    except Exception as error:  # Each file system has its own errors, and none of them should cost the trained model.
+    except Exception as error:  # Each file system has its own errors, and none of them should lose the trained model.
         cause = str(getattr(error, "java_exception", error)).partition("\n")[0]
     cleanup.close()
     warn(f"stagingPath: Spark cannot write to {folder} ({cause}), so only the executors keep the factors; choose "

@@ -45,14 +45,14 @@ _RESERVATION = threading.Lock()  # Concurrent fits could otherwise each reserve 
 
 
 class _Job(NamedTuple):
-    """What every launcher needs to know."""
+    """The settings that all launchers of a job share."""
 
     name: str
     workers: int
     threads: int
     join_limit: float
     token: str
-    arguments: list[str]  # of `concerto train`
+    arguments: list[str]  # The arguments of `concerto train`.
     rows: ResultRows
 
 
@@ -144,7 +144,7 @@ def _launcher(job: _Job, node: int, address: str, folder: str = "", gpu: str | N
 
 
 def _coordinate(copies: DataFrame, job: _Job, profile: Any, cached: contextlib.ExitStack) -> DataFrame:
-    """Runs launcher 0 and the tasks, and ends each of them if the other has failed. Returns what the tasks yield."""
+    """Runs launcher 0 and the Spark tasks, and stops either if the other fails. Returns what the tasks yield."""
     context = copies.sparkSession.sparkContext
     host = context.getConf().get("spark.driver.host")
     log: collections.deque[str] = collections.deque(maxlen=_MAX_LOG_LINES)
@@ -162,7 +162,8 @@ def _coordinate(copies: DataFrame, job: _Job, profile: Any, cached: contextlib.E
                 for line in lines:
                     log.append(line)
                     tell(False, format_event(parse_event(line)).encode())
-            while launcher.wait() != 0 and not tasks_ended.wait(_TASK_WAIT_SECONDS):  # Tasks may await a slot.
+            # Cancel repeatedly, because tasks may still be waiting for a slot.
+            while launcher.wait() != 0 and not tasks_ended.wait(_TASK_WAIT_SECONDS):
                 context.cancelJobsWithTag(job.name)
 
         follower = threading.Thread(target=follow, daemon=True)
@@ -208,7 +209,10 @@ def _work(job: _Job, address: str, prepared: Iterable[Piece]) -> Iterator[pa.Rec
 
 
 def _has_ended(address: str) -> bool:
-    """Whether launcher 0 is gone. Some networks do not answer for a closed port, so any error ends a repeated task."""
+    """Whether launcher 0 has exited.
+
+    Some networks drop connections to a closed port instead of refusing them, so in a repeated task any error counts.
+    """
     host, _, port = address.rpartition(":")
     try:
         socket.create_connection((host.strip("[]"), int(port)), _TASK_WAIT_SECONDS).close()
