@@ -18,7 +18,7 @@ from .installing import Installation
 from .steps import PROGRESS_S, Step, StepError, table
 from .training import Training
 
-# The time limits in seconds. Those of the tests add up to 15 minutes.
+# The time limits in seconds. The limits of `TESTS` add up to 15 minutes.
 PREPARATION = {"machine": 60, "install": 7200, "libraries": 1200}
 TESTS = {"self_check": 90, "dense": 150, "sparse": 270, "implicit": 150, "two_gpus": 150, "eventual": 90}
 
@@ -47,7 +47,7 @@ class Report:
         with partial.open("w", encoding="utf-8") as file:
             file.write(self.text())
             file.flush()
-            os.fsync(file.fileno())  # A faulty kernel may take the whole machine down.
+            os.fsync(file.fileno())  # A faulty GPU kernel may crash the whole machine.
         partial.replace(self.path)
 
     def failures(self) -> list[Step]:

@@ -30,7 +30,7 @@ def wheel_for(wheel: pathlib.Path, driver_cuda: int) -> pathlib.Path:
 
 
 def usable_copy(checkout: pathlib.Path, copy: pathlib.Path) -> pathlib.Path:
-    """Copy uploaded sources, which may be read-only or may have lost the permission to run their scripts."""
+    """Copy a checkout that is read-only or whose scripts are not executable, as may happen after an upload."""
     for path in checkout.rglob("*"):
         name = path.relative_to(checkout)
         if path.is_file() and name.parts[0] not in (".git", "build"):

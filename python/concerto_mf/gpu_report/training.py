@@ -106,7 +106,7 @@ class Training:
                     self.step.problems.append(f"{name}: expected NCCL, found {transport} and {calls} calls of NCCL")
 
     def eventual(self) -> None:
-        """Compare one GPU with two at the level `eventual`, whose hosts send the factors through queues."""
+        """Compare one GPU with two at the level `eventual`, where the factors pass through queues on the host."""
         self._generate(TWO_GPU_DATA, "implicit")
         job = self._against_one_gpu("implicit als", IMPLICIT_ALS, {"replication.level": "eventual"}, ORDER_TOLERANCE)
         sent = job["replication"]["bytes_by_kind"]["put"]
