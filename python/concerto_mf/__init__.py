@@ -42,7 +42,8 @@ _MODULES = {"__version__": "_engine", "split_by_time": "_frames", "split_by_user
             "list_checkpoints": "_versions", "list_versions": "_versions", "use_version": "_versions",
             "ConflictError": "_messages"}
 
-# NVIDIA's packages may be in any folder of sys.path. The engine reads this variable, here and in the programs.
+# NVIDIA's packages may be in any folder of sys.path. This variable tells the engine where they are, both in this
+# process and in the programs that it starts.
 if _nvidia := [os.path.abspath(f"{folder}/nvidia") for folder in sys.path
                if folder and os.path.isdir(f"{folder}/nvidia")]:
     os.environ.setdefault("CONCERTO_NVIDIA_PATH", os.pathsep.join(_nvidia))

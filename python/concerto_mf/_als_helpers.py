@@ -74,9 +74,10 @@ def store_rows(factors: npt.NDArray[Any], ids: Sequence[int], rows: npt.NDArray[
 
 
 def recommend_all_options(positional: Sequence[Any], named: dict[str, Any]) -> dict[str, Any]:
-    """Names the positional options of `recommend_all`, and returns them with the `named` ones that are not None.
+    """Merges the positional options of `recommend_all` with the `named` ones that are not None.
 
-    Release 0.2.0 had no `recalculate_user` in front. Its order is used unless a call can only be meant for implicit.
+    In `implicit`, the first positional option is `recalculate_user`, which release 0.2.0 did not have. The order of
+    0.2.0 is used unless the call is valid only in the order of `implicit`.
     """
     options = {name: value for name, value in named.items() if value is not None}
     order = ["recalculate_user", "filter_already_liked_items", "filter_items", "users_items_offset"]
@@ -94,7 +95,7 @@ def recommend_all_options(positional: Sequence[Any], named: dict[str, Any]) -> d
 
 @contextmanager
 def translate_errors(error_type: type[Exception]) -> Iterator[None]:
-    """Converts the engine's errors for diverged training and for a missing GPU."""
+    """Raises `error_type` if training diverges, and rewords the engine's error for a missing GPU."""
     try:
         yield
     except ValueError as error:

@@ -1,4 +1,4 @@
-"""Hands the columns of pandas, polars, pyarrow and NumPy to the engine as typed cells, which the engine interprets."""
+"""Converts columns of pandas, polars, pyarrow and NumPy to `Cells`, the typed column slices that the engine reads."""
 
 from __future__ import annotations
 
@@ -12,11 +12,12 @@ import numpy.typing as npt
 
 from ._engine import Cells, CellType
 
-Fallback = Callable[[list[Any]], Cells]  # It converts objects that are neither strings nor numbers.
-LIST_TYPES = (list, set, np.ndarray)  # A tuple or a frozenset may be a composite id.
+Fallback = Callable[[list[Any]], Cells]  # Converts a column whose values are not all strings or all numbers.
+LIST_TYPES = (list, set, np.ndarray)  # Tuples and frozensets are left out, because they may be composite ids.
 _LIBRARIES = ("pandas", "polars", "pyarrow")
-_ARRAY_SUFFIXES = ("Array", "Categorical", "Index", "Series")  # The names of their types for lists end with these.
-_SAMPLE_ROWS = 100
+# The names of the array types of `_LIBRARIES` end with one of these.
+_ARRAY_SUFFIXES = ("Array", "Categorical", "Index", "Series")
+_SAMPLE_ROWS = 100  # The number of rows that `has_structs` examines.
 _NO_NULLS = np.empty(0, dtype=np.uint8)
 
 
@@ -28,13 +29,14 @@ def is_missing(value: Any) -> bool:
 
 
 def text_cells(texts: list[str], kind: CellType = CellType.TEXT, holds_numbers: bool = False) -> Cells:
+    """Converts strings to cells. Raises ValueError if a string is not valid Unicode."""
     if cells := Cells.of_objects(texts, kind, holds_numbers):
         return cells
     raise ValueError("a string is not valid Unicode; decode the data with its right encoding")
 
 
 def list_cells(values: list[Any], kinds: tuple[type, ...], fallback: Fallback) -> Cells | None:
-    """Converts values that are each None or a flat list of one of `kinds`. Returns None for any others."""
+    """Converts values that are each None or a flat list of a type in `kinds`. Returns None for other values."""
     if not all(one is None or (isinstance(one, kinds) and getattr(one, "ndim", 1) == 1) for one in values):
         return None
     lists = [sorted(one, key=str) if isinstance(one, (set, frozenset)) else one for one in values
@@ -52,6 +54,7 @@ def list_cells(values: list[Any], kinds: tuple[type, ...], fallback: Fallback) -
 
 
 def _convert_objects(values: list[Any]) -> Cells:
+    """The default `Fallback`. Keeps flat lists as lists, and converts other lists to JSON and the rest to strings."""
     def text(value: Any) -> str:
         if not isinstance(value, LIST_TYPES) or getattr(value, "ndim", 1) == 0:
             return "" if value is None else str(value)
@@ -66,7 +69,7 @@ def _convert_objects(values: list[Any]) -> Cells:
 
 
 def column_reader(column: Any, fallback: Fallback = _convert_objects) -> Callable[[slice], Cells]:
-    """Returns a function that converts some rows of a column, so that no whole column is copied."""
+    """Returns a function that converts a slice of a column to cells, which avoids copying the whole column."""
     if hasattr(column, "array") and hasattr(column, "to_frame"):  # pandas
         column = np.asarray(column) if isinstance(column.dtype, np.dtype) else column.array
     if hasattr(column, "categories"):
@@ -93,13 +96,14 @@ def _to_cells(part: Any, fallback: Fallback) -> Cells:
         if str(part.type.value_type).endswith("_view"):  # pyarrow cannot decode these.
             return _object_cells(as_list(part), fallback)
         part = part.cast(part.type.value_type)
-    elif getattr(part, "tz", None) is not None:  # pandas would make objects of these.
+    elif getattr(part, "tz", None) is not None:  # pandas would convert timestamps with a time zone to Python objects.
         part = part.tz_convert(None)
     kind = str(getattr(part, "dtype", getattr(part, "type", ""))).lower()
     if kind.startswith(("string", "large_string")) and hasattr(part, "__arrow_c_stream__"):
         return Cells.of_stream(part.__arrow_c_stream__()) or _object_cells(as_list(part), fallback)
     values = None if "struct" in kind or "int128" in kind else np.asarray(part)
-    if values is None or ("int" in kind and values.dtype.kind not in "iu"):  # NumPy rounds integers beside nulls.
+    # NumPy converts an integer column with nulls to floats, which can round its values.
+    if values is None or ("int" in kind and values.dtype.kind not in "iu"):
         return _object_cells(as_list(part), fallback)
     return _array_cells(values, fallback)
 
@@ -127,6 +131,7 @@ def _array_cells(values: npt.NDArray[Any], fallback: Fallback) -> Cells:
 
 
 def _validity_bitmap(is_null: Any) -> npt.NDArray[np.uint8]:
+    """Returns a bitmap with a 1 for each value that is not null, or an empty array if there are no nulls."""
     return np.packbits(np.logical_not(is_null), bitorder="little") if np.any(is_null) else _NO_NULLS
 
 
@@ -168,7 +173,10 @@ def has_structs(column: Any) -> bool:
 
 
 def flatten_structs(label: Any, column: Any) -> Iterator[tuple[Any, Any]]:
-    """Yields the label and the cells of each field, named as in Parquet ("lines.sku"), or else the column itself."""
+    """Yields a label and a column for each field of a column of structs, or the column itself if it has no structs.
+
+    Fields are named as in Parquet, such as "lines.sku".
+    """
     if not has_structs(column):
         yield label, column
         return
@@ -192,7 +200,8 @@ def _field(cell: Any, key: Any) -> Any:
 
 
 def to_builtin(value: Any) -> Any:
-    """Converts a value to dicts, lists, strings and numbers. pyarrow gives a map as a list of pairs."""
+    """Converts a value to built-in dicts, lists, strings and numbers. A list of pairs (a pyarrow map) becomes a dict.
+    """
     if isinstance(value, (np.ndarray, np.generic)):
         return value.tolist() if value.dtype.kind in "biuf" else to_builtin(value.tolist())
     if value is None or isinstance(value, (float, int, str)):

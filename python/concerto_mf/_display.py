@@ -1,4 +1,4 @@
-"""How a fitted model appears in a notebook: a summary and its learning curves."""
+"""Renders a fitted model for a notebook, as a summary table and learning curves."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ _MAX_CURVES = 4
 
 
 def model_html(title: str, facts: Mapping[str, Any], history: Sequence[Mapping[str, Any]]) -> str:
-    """Returns HTML without scripts, in the colors of the page's text."""
+    """Returns the HTML for a model. It has no scripts, and its labels and axes use the page's text color."""
     rows = "".join(f'<tr><th style="text-align:left">{html.escape(name)}</th>'
                    f'<td style="text-align:left">{html.escape(str(value))}</td></tr>' for name, value in facts.items())
     names = dict.fromkeys(name for epoch in history for name in epoch if name not in ("epoch", "seconds"))
@@ -22,6 +22,7 @@ def model_html(title: str, facts: Mapping[str, Any], history: Sequence[Mapping[s
 
 
 def _curve_svg(name: str, history: Sequence[Mapping[str, Any]]) -> str:
+    """Returns an SVG plot of a metric by epoch, or an empty string if it has fewer than two finite values."""
     points = [(epoch["epoch"], epoch[name]) for epoch in history
               if epoch.get(name) is not None and math.isfinite(epoch[name])]
     if len(points) < 2:

@@ -39,13 +39,13 @@ _Part = tuple[_Scored, dict[str, _Scored], dict[str, int], _Scored]
 _Evaluation = tuple[_Scored, dict[str, _Scored], dict[str, int], _Scored, dict[str, _Part]]
 
 class Ids:
-    """The ids of given factors: a column, its length, and what errors call it."""
+    """The ids of the rows of a factor matrix for `Recommender.from_factors`. `name` is used in error messages."""
     def __init__(self, cells: Cells, rows: int, name: str, /) -> None: ...
 
 CellType = enum.Enum("CellType", "INTEGER BOOLEAN MICROSECONDS DAY FLOAT DOUBLE TEXT NESTED")
 
 class Cells:
-    """Some rows of a column."""
+    """A range of rows of one column, with their type."""
     @staticmethod
     def of_numbers(kind: CellType, numbers: npt.NDArray[np.uint8], validity: npt.NDArray[np.uint8], /) -> Cells: ...
     @staticmethod
@@ -58,7 +58,7 @@ class Cells:
     def select(self, rows: npt.NDArray[np.int32], count: int, /) -> Cells: ...
     def is_text(self) -> bool: ...
 
-_ReadCells = Callable[[int, int, int], Cells]  # It takes a column, the first row and the number of rows.
+_ReadCells = Callable[[int, int, int], Cells]  # The arguments are the column, the first row and the row count.
 
 class Table:
     """A data frame or a Parquet table, which the engine can read at `path` while this object lives."""
@@ -71,7 +71,7 @@ class Table:
     def id_columns(self) -> tuple[str, str]: ...
 
 class Ratings:
-    """Entries; `train` takes them away."""
+    """A set of interactions. `train` and `write_for_workers` consume it."""
     def __init__(self) -> None: ...
     @staticmethod
     def read(path: str, settings: _Settings) -> Ratings: ...
@@ -85,7 +85,7 @@ class Ratings:
     def __len__(self) -> int: ...
 
 class Recommender:
-    """A model, in rows of its own; ids give them."""
+    """A trained model. It addresses users and items by row; `rows_of_numbers` and `rows_of_texts` map ids to rows."""
     @staticmethod
     def open(path: str, settings: _Settings, trained_on: Ratings | None = None) -> Recommender: ...
     @staticmethod

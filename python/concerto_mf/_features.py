@@ -22,7 +22,11 @@ _ACCEPTED_FORMS = "a path, a data frame, a dict, a sparse matrix, a 2-D array, o
 @contextlib.contextmanager
 def feature_files(item_features: Any, user_features: Any, for_workers: bool = False,
                   **others: Any) -> Iterator[dict[str, str]]:
-    """Yields the settings with a path for each argument that is not None. Errors name the arguments."""
+    """Yields a setting "data.NAME" with a path for each argument that is not None.
+
+    Data in memory gets a temporary path that is valid inside the block. Error messages show the argument's name instead
+    of that path.
+    """
     given = {"item_features": item_features, "user_features": user_features, **others}
     files, temporary, lent = {}, {}, []
     with contextlib.ExitStack() as stack:
@@ -51,13 +55,16 @@ def feature_files(item_features: Any, user_features: Any, for_workers: bool = Fa
 
 
 def _engine_path(path: str) -> str:
-    """In a setting, a folder of Parquet files with unrelated names must be a glob."""
+    """Returns the path for a setting. A folder of Parquet files whose names share no pattern becomes a glob."""
     return (os.path.join(path, "*") if isinstance(resolve_input(path), ParquetPath) and _engine.needs_glob(path)
             else path)
 
 
 def _table_arguments(columns: Mapping[str, Any]) -> tuple[list[str], int, Any]:
-    """Returns the names, the number of rows and the reader of cells. Each column has one type for all of its rows."""
+    """Returns the column names, the row count and the cell reader that the engine needs for a table.
+
+    Each column is converted as a whole, so that all of its rows have the same type.
+    """
     cells = [_column_cells(column) for column in columns.values()]
     return ([f"column {label}" if label.isdigit() else label for label in columns],  # A number would mean a position.
             min(map(len, columns.values()), default=0), lambda column, first, _: cells[column].starting_at(first))
@@ -65,12 +72,12 @@ def _table_arguments(columns: Mapping[str, Any]) -> tuple[list[str], int, Any]:
 
 def _column_cells(column: Any) -> _engine.Cells:
     if str(getattr(column, "dtype", "")).lower().startswith(("timedelta", "duration")):
-        column = list(column)  # Its text has a unit.
+        column = list(column)  # Durations become strings, which include their unit.
     return column_reader(column, _convert_objects)(slice(None))
 
 
 def _convert_objects(values: list[Any]) -> _engine.Cells:
-    """Objects other than flat lists become the texts that a file would have."""
+    """Keeps flat lists as lists, and converts other objects to the strings that a text file would contain."""
     lists = (tuple, frozenset, *LIST_TYPES)
     if cells := list_cells(values, lists, _convert_objects):
         return cells
@@ -80,6 +87,7 @@ def _convert_objects(values: list[Any]) -> _engine.Cells:
 
 
 def _columns_of(features: Any, name: str) -> Mapping[str, Any] | None:
+    """Returns the columns of a dict, a list of dicts or a data frame, and None for other data."""
     if isinstance(features, Mapping):
         return _columns_of_dict(features)
     if isinstance(features, list) and features and all(isinstance(row, Mapping) for row in features):
@@ -88,7 +96,7 @@ def _columns_of(features: Any, name: str) -> Mapping[str, Any] | None:
 
 
 def _write_matrix(features: Any, name: str, stem: str) -> str:
-    """Returns the path of the file."""
+    """Writes a feature matrix to STEM.npz or STEM.npy, and any ids to STEM.ids.txt. Returns the matrix's path."""
     ids, matrix = features if isinstance(features, tuple) and len(features) == 2 else (None, features)
     if getattr(matrix, "ndim", 0) != 2:
         raise ValueError(f"{name} must be {_ACCEPTED_FORMS}, not {type(matrix).__name__}")
@@ -111,7 +119,7 @@ def _write_matrix(features: Any, name: str, stem: str) -> str:
 
 
 def _columns_of_dict(features: Mapping[Any, Any]) -> dict[str, list[Any]]:
-    """Each value is a dict of columns, or else one cell such as a list of tags."""
+    """Converts a dict keyed by id. Each value is a dict of columns, or a single cell such as a list of tags."""
     columns = _columns_of_records([row if isinstance(row, Mapping) else {"features": row} for row in features.values()])
     columns.pop("id", None)
     return {"id": list(features), **columns}

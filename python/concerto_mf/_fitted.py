@@ -16,7 +16,7 @@ from ._settings import chosen_settings, column_settings, layout_settings, openin
 
 Self = TypeVar("Self", bound="FittedModel")
 
-# Their defaults, for pickles from before they existed.
+# The defaults of the parameters that pickles of earlier versions lack.
 _OLD_PICKLE_DEFAULTS = {**dict.fromkeys(("loss", "temperature", "balance", "device", "consistency", "checkpoints")),
                         "workers": 1, "events": None, "auto": False}
 
@@ -36,7 +36,7 @@ NotFittedError.__module__ = "concerto_mf.factorization"
 
 def _not_fitted_type() -> type[NotFittedError]:
     try:
-        from sklearn import exceptions  # Only now, because importing scikit-learn takes a second.
+        from sklearn import exceptions  # Imported late, because importing scikit-learn takes a second.
     except ImportError:
         return NotFittedError
     bases = (NotFittedError, exceptions.NotFittedError)
@@ -44,19 +44,21 @@ def _not_fitted_type() -> type[NotFittedError]:
 
 
 class FittedModel:
-    """The base class of `Factorization`."""
+    """The base class of `Factorization` that holds the engine's model."""
 
     settings: Mapping[str, Any] | None
     threads: int
     device: str | None
     # Pickles of earlier versions lack most of the following attributes.
     defaults: str | None = "fixed"
-    _has_numbers: tuple[bool | None, bool | None] = (None, None)  # The id types, if the model lacks them.
+    # Whether the user ids and the item ids are integers. Only old pickles set this; None defers to the model.
+    _has_numbers: tuple[bool | None, bool | None] = (None, None)
     _layout: Mapping[str, Any] = {}  # The parsing settings that the model remembers.
     _restored_columns: Mapping[str, Any] | None = None
     _history: tuple[dict[str, Any], ...] = ()
     _choices: tuple[str, ...] = ()
-    _metrics: Metrics | None = None  # From the report, if workers trained the model.
+    # The test metrics from the workers' report, or from before `add` or `remove`. None defers to the model.
+    _metrics: Metrics | None = None
     _frame_library: str | None = None
 
     @property
@@ -228,6 +230,7 @@ class FittedModel:
         self._known_ids: dict[Any, npt.NDArray[Any]] = {}
 
     def _fitted(self) -> _engine.Recommender:
+        """Returns the engine's model. Raises NotFittedError if there is none."""
         model: _engine.Recommender | None = self.__dict__.get("_model")
         if model is None:
             raise _not_fitted_type()("this model is not fitted yet; call fit first")
@@ -240,11 +243,15 @@ class FittedModel:
         return self._known_ids[of_users]
 
     def _in_public_order(self, of_users: bool, by_row: npt.NDArray[Any]) -> npt.NDArray[Any]:
-        """Selects the rows of the learned attributes. After a fit on a sparse matrix, they have its order."""
+        """Selects and orders the engine's rows as attributes such as `user_ids_` show them.
+
+        After a fit on a sparse matrix, this is the order of that matrix.
+        """
         rows = self._fitted().shown_rows(of_users)
         return by_row[rows] if len(rows) and len(by_row) else by_row
 
     def _learned_array(self, name: str, of_users: bool, by_row: npt.NDArray[Any]) -> npt.NDArray[Any]:
+        """Returns a read-only view of `by_row` in public order. The array is cached in `_known_ids` under `name`."""
         if (name, of_users) not in self._known_ids:
             self._known_ids[name, of_users] = self._in_public_order(of_users, by_row)
             self._known_ids[name, of_users].setflags(write=False)

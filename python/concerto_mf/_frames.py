@@ -1,4 +1,4 @@
-"""Data frames as results: tables of recommendations, and splits."""
+"""Splits data frames into training and test sets, and builds data frames of recommendations."""
 
 from __future__ import annotations
 

@@ -15,7 +15,7 @@ from ._model_helpers import as_sequence
 
 
 class FactorArrays(NamedTuple):
-    """The arrays of the users or the items."""
+    """The factors, ids and biases of either the users or the items."""
 
     factors: npt.NDArray[np.float32]
     ids: _engine.Ids | None
@@ -23,7 +23,7 @@ class FactorArrays(NamedTuple):
 
 
 def convert(noun: str, factors: Any, ids: Any, biases: Any) -> FactorArrays:
-    """Checks the shapes of the arguments whose names begin with `noun`, which is "user" or "item"."""
+    """Checks and converts the user or the item arguments. `noun` is their prefix, "user" or "item"."""
     matrix = _float_array(factors, f"{noun}_factors")
     if matrix.ndim != 2 or 0 in matrix.shape:
         raise ValueError(f"{noun}_factors must have shape (n_{noun}s, rank) and not be empty, but its shape is "
@@ -40,7 +40,7 @@ def convert(noun: str, factors: Any, ids: Any, biases: Any) -> FactorArrays:
 
 
 def _ids_in_row_order(ids: Mapping[Any, Any], name: str) -> list[Any]:
-    """Takes the keys of a dict. If its values are the numbers of the rows, they give the order."""
+    """Returns the keys of a dict, sorted by value if the values are row numbers. Raises ValueError if ambiguous."""
     rows = list(range(len(ids)))
     if all(isinstance(one, (int, np.integer)) for one in ids.values()) and sorted(ids.values()) == rows:
         by_value = sorted(ids, key=ids.__getitem__)

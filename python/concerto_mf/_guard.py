@@ -1,7 +1,7 @@
-"""A process that owns the temporary folder and the workers of one `fit`, and removes them whatever ends its parent.
+"""A process that owns the temporary folder and the workers of one `fit`, and cleans up however its parent ends.
 
-Its arguments are the parent's process id, and the place and the prefix of the folder. It prints the folder's path, and
-then reads lines: a JSON list is a command to start, and "stop" interrupts that command.
+Its arguments are the parent's process id, the directory in which to create the folder, and the folder's prefix. It
+prints the folder's path, and then reads lines: a JSON list is a command to start, and "stop" interrupts that command.
 The command's log goes to the guard's output, followed by a line with a zero byte and the exit status. The guard ends
 when its input is closed or its parent is gone. It runs as a script and imports only the standard library.
 """
@@ -55,7 +55,7 @@ def _main() -> None:
         for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
             signal.signal(number, signal.SIG_IGN)
         for process in started:
-            process.kill()  # A launcher that is killed takes its workers with it.
+            process.kill()  # Killing a launcher also kills its workers.
         with contextlib.suppress(ChildProcessError):
             while True:
                 os.wait()

@@ -1,4 +1,4 @@
-"""Reads interactions in the forms that people have them: files, sparse matrices, data frames and arrays."""
+"""Reads interactions from files, sparse matrices, data frames and arrays."""
 
 from __future__ import annotations
 
@@ -20,11 +20,12 @@ MAX_ROWS = 2**32 - 1
 class ReadOptions(NamedTuple):
     """How an estimator reads interactions."""
 
-    columns: Mapping[str, Any]  # Labels or numbers by role, where they are not detected.
+    columns: Mapping[str, Any]  # The column label or number for each role. Other roles are detected.
     is_implicit: bool
-    read_path: Callable[[str, bool], _engine.Ratings]  # The second argument says whether the path is a `Table`'s.
+    # Reads a path. The second argument is True if it is the path of a `Table`.
+    read_path: Callable[[str, bool], _engine.Ratings]
     has_events: bool = False
-    is_training: bool = False  # Other data may lack the event types.
+    is_training: bool = False  # Only training data must have the column of event types.
 
 
 def read_interactions(data: Any, values: Any, reading: ReadOptions, name: str,
@@ -35,8 +36,8 @@ def read_interactions(data: Any, values: Any, reading: ReadOptions, name: str,
         data: a path, a sparse matrix of SciPy, or anything that `Table` takes.
         values: one for each interaction, or None.
         reading: the columns, and the function that reads them.
-        name: what errors call `data`.
-        only_pairs: values and times do not matter, and their columns need not be there.
+        name: the name of `data` in error messages.
+        only_pairs: whether to ignore values and times, whose columns may then be missing.
     """
     if hasattr(data, "tocoo"):
         if reading.has_events and reading.is_training:
@@ -76,7 +77,7 @@ def _read_table(data: Any, values: Any, reading: ReadOptions, name: str, only_pa
 
 
 def has_ratings(data: Any, values: Any, columns: Mapping[str, Any]) -> bool:
-    """Whether data other than a text file has values without a name, or with one such as "rating"."""
+    """Whether the data has ratings: unnamed values, or a column with a name such as "rating". Not for text files."""
     if values is not None or hasattr(data, "tocoo"):
         return True
     table = Table(data, "X", columns)
@@ -86,7 +87,10 @@ def has_ratings(data: Any, values: Any, columns: Mapping[str, Any]) -> bool:
 
 
 def detect_columns(data: Any, columns: Mapping[str, Any], layout: Mapping[str, Any]) -> dict[str, str]:
-    """Returns the columns of a table if their contents overruled their names, which a smaller table may not show."""
+    """Returns the column for each role if detection chose by contents against the column names, and otherwise {}.
+
+    A smaller table, such as a validation set, may have too few rows to give the same choice.
+    """
     with contextlib.suppress(ValueError, OSError):  # ReadOptions the data reports what is wrong with it.
         if is_text_file(data):
             found = _engine.columns_by_contents(os.fsdecode(data), list(layout.items()))
@@ -108,7 +112,7 @@ def id_columns_of(data: Any, columns: Mapping[str, Any], name: str) -> list[Any]
 
 
 def _read_matrix(matrix: Any, values: Any, drops_zeros: bool, name: str) -> _engine.Ratings:
-    """Rows are users and columns items, whether they have entries or not; entries of one place add up."""
+    """Reads a sparse matrix. Every row is a user and every column an item, even if empty. Duplicates are summed."""
     if values is not None:
         raise ValueError(f"y must be None if {name} is a sparse matrix; the values are taken from the matrix")
     if matrix.ndim != 2:
@@ -120,7 +124,7 @@ def _read_matrix(matrix: Any, values: Any, drops_zeros: bool, name: str) -> _eng
     if not rows.has_canonical_format or has_zeros:
         rows = rows.copy() if rows is matrix else rows
         rows.sum_duplicates()
-        if has_zeros:  # nobody clicked there
+        if has_zeros:  # In implicit feedback, a stored zero is not an interaction.
             rows.eliminate_zeros()
     triples = rows.tocoo(copy=False)
     users, items = (np.ascontiguousarray(ids, dtype=np.uint32) for ids in (triples.row, triples.col))

@@ -1,4 +1,4 @@
-"""Training in other processes: the `concerto` command, alone or as several workers of `concerto-launch`."""
+"""Trains in other processes, by running the `concerto` command alone or as several workers of `concerto-launch`."""
 
 from __future__ import annotations
 
@@ -86,7 +86,7 @@ class Workspace:
 
 
 def is_temporary(path: Any) -> bool:
-    """Whether a setting names a file of a `Workspace`, or a table that was lent to the engine."""
+    """Whether a setting's value is a file in a `Workspace`, or the path of an in-memory table of features."""
     return isinstance(path, str) and (os.path.basename(os.path.dirname(path)).startswith(_PREFIX)
                                       or path.startswith(("<item_features", "<user_features")))
 
@@ -124,7 +124,7 @@ def train(space: Workspace, data: str, settings: Mapping[str, _engine.SettingVal
 
 
 def parse_event(line: str) -> dict[str, Any]:
-    """Parses a line of a JSON log. Any other line, such as that of a crash, becomes an event of the kind "output"."""
+    """Parses a line of a JSON log. Any other line, such as a crash message, becomes an event of the kind "output"."""
     event = {"level": "info", "program": "", "event": "output", "message": line}
     with contextlib.suppress(ValueError, TypeError):
         return dict(event, **json.loads(line))
@@ -132,7 +132,7 @@ def parse_event(line: str) -> dict[str, Any]:
 
 
 def format_event(event: dict[str, Any]) -> str:
-    """Returns the line of the text log for an event, without its rank and time."""
+    """Formats an event as a line of the text log, without the worker's rank and the time."""
     is_named = event["level"] == "error" or (event["program"], event["event"]) == ("concerto-launch", "log")
     message = "  | " + format_event(parse_event(event["quoted"])) if "quoted" in event else event["message"]
     return ": ".join([event["program"]] * is_named + [event["level"]] * (event["level"] != "info") + [message])
@@ -142,7 +142,8 @@ def error_from_log(log: Iterable[str], status: int) -> Exception:
     """Finds the cause of a failure in a log, and returns the exception that the engine would raise in this process."""
     events = [parse_event(parse_event(line).get("quoted", line)) for line in log if line]
     last = events[-1]["message"] if events else "no message"
-    # The launcher reports only the consequences of an error, and so may a worker with one of these codes.
+    # Prefer a worker's error, because the launcher reports only its consequences. Errors with these codes may also be
+    # consequences, so they come last, in this order.
     doubt = {"bad_input": 1, "io": 2, "cancelled": 3}
     cause = min((event for event in events if event["level"] == "error"),
                 key=lambda one: (one["program"] != "concerto", doubt.get(one.get("code", ""), 0)),

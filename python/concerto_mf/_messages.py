@@ -1,4 +1,4 @@
-"""Passes the engine's messages on: warnings to the `warnings` module, and the rest to the logger "concerto_mf"."""
+"""Forwards the engine's messages: warnings to the `warnings` module, and the rest to the logger "concerto_mf"."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ class ConflictError(OSError):
 
 
 def exception(kind: type[Exception], message: bytes, reason: str) -> Exception:
-    """Returns the exception for an error of the engine, with the attribute `reason`."""
+    """Returns the exception for an engine error, with the attribute `reason`. The engine looks this up by name."""
     error = (ConflictError if reason == "superseded" else kind)(message.decode(errors="replace"))
     vars(error)["reason"] = reason
     return error
 
 
 def warn(message: str) -> None:
-    """Issues a warning at the line that called the package."""
+    """Issues a ConcertoWarning that is attributed to the first caller outside this package."""
     frame, level = inspect.currentframe(), 1
     while frame is not None and frame.f_globals.get("__package__") == __package__:
         frame, level = frame.f_back, level + 1
@@ -31,7 +31,7 @@ def warn(message: str) -> None:
 
 
 def tell(is_warning: bool, line: bytes) -> None:
-    """Called by the engine for each line of its log."""
+    """Forwards one line of the engine's log. The compiled module looks up this function by name."""
     message = line.decode(errors="replace")
     if is_warning:
         warn(message)

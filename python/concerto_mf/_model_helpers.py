@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from ._engine import SettingValue
 
 NO_ROW = np.uint32(2**32 - 1)
-_PAIRS_PER_BATCH = 1 << 18  # predicted at a time
+_PAIRS_PER_BATCH = 1 << 18  # The number of user-item pairs that `predict_scores` computes at a time.
 
 
 class ListOptions(NamedTuple):
@@ -84,7 +84,10 @@ def known_rows(model: Recommender, of_users: bool, ids: Any) -> npt.NDArray[np.u
 
 
 def canonical_user_ids(model: Recommender, own_ids: npt.NDArray[Any], users: npt.NDArray[Any]) -> npt.NDArray[Any]:
-    """Returns the users as the model spells them, if it knows all of them. Raises ValueError for a missing id."""
+    """Returns the users in the model's own id type if it knows all of them, and otherwise unchanged.
+
+    Raises ValueError for a missing value such as None or NaN.
+    """
     rows = rows_of(model, True, users)
     for position in np.flatnonzero(rows == NO_ROW):
         if is_missing(users[position]):
@@ -109,7 +112,7 @@ def ids_of(model: Recommender, of_users: bool, has_numbers: bool | None) -> npt.
     if has_numbers is None:
         has_numbers = model.has_integer_ids(of_users)
     if isinstance(ids, list):
-        if has_numbers is None:  # a file, where small numbers are numbers
+        if has_numbers is None:  # The type is unknown, as for a text file, so infer it from the ids.
             has_numbers = all(text.isdecimal() and text == str(int(text)) for text in ids)
         known = _parse_integers(ids) if has_numbers else np.asarray(ids, dtype=object)
     else:
@@ -134,7 +137,7 @@ def predict_scores(model: Recommender, users: Any, items: Any) -> npt.NDArray[np
 
 
 def dump_files(model: Recommender) -> dict[str, bytes]:
-    """Returns the name and the content of each file of the model directory."""
+    """Returns the name and the content of each file of the model directory, for pickling."""
     import tempfile
     from pathlib import Path
     with tempfile.TemporaryDirectory() as folder:
@@ -153,7 +156,7 @@ def open_files(files: dict[str, bytes], settings: list[tuple[str, SettingValue]]
 
 
 def id_type(ids: npt.NDArray[Any]) -> type:
-    """Returns str or int."""
+    """Returns the Python type of the ids in an array, which is str or int."""
     return str if len(ids) and isinstance(ids[0], str) else int
 
 

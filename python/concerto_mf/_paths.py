@@ -16,7 +16,7 @@ def has_wildcard(path: Any) -> bool:
 
 
 def may_exist(path: Any) -> bool:
-    """Whoever reads a glob or an S3 address says if there is nothing."""
+    """Returns False only for a missing local path. A glob or a remote address is checked later, when it is read."""
     return is_remote(path) or has_wildcard(path) or os.path.exists(path)
 
 

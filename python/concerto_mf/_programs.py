@@ -13,7 +13,7 @@ def path_of(program: str) -> str:
 
 
 def environment() -> dict[str, str]:
-    """Returns the environment for a program whose log the package reads, which it does as JSON events."""
+    """Returns the environment for a program whose log this package parses. It selects the JSON log format."""
     return os.environ | {"CONCERTO_LOG_FORMAT": "json"}
 
 

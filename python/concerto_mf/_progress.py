@@ -1,4 +1,4 @@
-"""Progress bars, where tqdm is installed."""
+"""Optional progress bars, which need tqdm."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ class _NoBar:
 
 
 def progress_bar(total: int | None, shows: bool) -> Any:
-    """A progress bar, where one is wanted and tqdm is installed."""
+    """Returns a tqdm progress bar, or one that does nothing if `shows` is False or tqdm is not installed."""
     if not shows:
         return _NoBar()
     try:

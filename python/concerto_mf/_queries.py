@@ -20,11 +20,11 @@ from ._tables import column_labels
 
 
 class ModelQueries(FittedModel):
-    """A base class of `Factorization`."""
+    """The base class of `Factorization` that has its query and evaluation methods."""
 
     objective: str
     columns: Mapping[str, Any] | None
-    _has_ratings = False  # What `auto` found in the training data. It matters only if `objective` is not given.
+    _has_ratings = False  # Whether `auto` found ratings in the training data. Used only if `objective` is not given.
 
     def recommend(self, users: Any, n: int = 10, *, exclude: Any = True, items: Any = None,
                   include_seen: bool = False, min_count: int = 1,
@@ -462,7 +462,7 @@ class ModelQueries(FittedModel):
         if not isinstance(exclude, bool):
             try:
                 trained = self._read_interactions(exclude, None, "exclude")
-            except ValueError:  # Without its values, all of it counts as trained on.
+            except ValueError:  # If the values cannot be read, every pair counts as a training interaction.
                 trained = self._read_interactions(exclude, None, "exclude", only_pairs=True)
         if include_seen is not None:
             include_seen = bool(include_seen) or exclude is False
@@ -502,10 +502,11 @@ class ModelQueries(FittedModel):
         return engine_settings({name: getattr(self, name) for name in KEYS}, self.settings, self._has_ratings)
 
     def _reading_settings(self) -> dict[str, _engine.SettingValue]:
-        """Returns settings that are valid even before the arguments of `fit` are known."""
+        """Returns the settings for reading data. They pass validation even without the arguments of `fit`."""
         settings = dict(self._settings())
         if settings.keys() & {"solver.stop_after", "solver.refit", "data.split.by"}:
-            settings.setdefault("data.validation", 1e-6)  # These keys need one, which may be an argument of `fit`.
+            # These keys need a validation set, which may be passed to `fit` later, so use a placeholder.
+            settings.setdefault("data.validation", 1e-6)
         return settings
 
     def _list_options(self, users: Any, n: int, history: Any = None, /, *, exclude: Any = True, items: Any = None,
@@ -521,7 +522,7 @@ class ModelQueries(FittedModel):
         is_all = exclude is None or isinstance(exclude, bool) or (isinstance(exclude, list) and not exclude)
         recent_entries = self._read_user_items(recent, users, "recent")
         histories = None
-        if history is not None:  # For the user of similar items, ratings do not matter.
+        if history is not None:  # A similar-items query for a user needs only the seen items, not their ratings.
             only_pairs = users is not None and not self._fitted().is_implicit()
             histories = self._read_user_items(history, users, "history", only_pairs) or _engine.Ratings()
         return ListOptions(
@@ -544,6 +545,7 @@ class ModelQueries(FittedModel):
         return self._read_interactions(data, None, name, only_pairs)
 
     def _read_other_lists(self, lists: Any) -> _engine.Ratings:
+        """Reads the argument `lists` of `evaluate`, which holds another system's recommendations."""
         labels = column_labels(lists)
         columns = {role: column for role, column in self._columns(lists).items()
                    if role in ("user", "item") and column in labels}
@@ -551,7 +553,7 @@ class ModelQueries(FittedModel):
                                  ReadOptions(columns, True, lambda path, _: self._fitted().read_lists(path)), "lists")
 
     def _columns(self, data: Any) -> Mapping[str, Any]:
-        """The columns that `open` restored apply only to data that has them."""
+        """Returns the column of `data` for each role. A column restored by `open` is used only if `data` has it."""
         columns = columns_from_settings(self.settings) | dict(self.columns or {})
         if not columns or self.columns is None or self.columns is not self._restored_columns:
             return columns
@@ -566,7 +568,11 @@ class ModelQueries(FittedModel):
         return read_interactions(data, values, reading, name, only_pairs)
 
     def _read_interactions(self, data: Any, values: Any, name: str, only_pairs: bool = False) -> _engine.Ratings:
-        """Reads other data for the fitted model, which applies the layout that it remembers where that fits."""
+        """Reads interactions for a query or an update of the fitted model.
+
+        The model remembers the parsing settings of its training data, and applies them if they suit the file. The
+        estimator's parsing settings are passed only if they differ from those.
+        """
         model = self._fitted()
         layout = layout_settings(dict(self._settings()) | column_settings(self.columns))
         changed = {key: value for key, value in layout.items() if self._layout.get(key) != value}

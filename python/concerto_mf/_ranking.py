@@ -1,4 +1,4 @@
-"""Lists of the best rows of a table, with what is to stand last."""
+"""Top-N ranking for `AlternatingLeastSquares`. As in `implicit`, filtered candidates are ranked last, not removed."""
 
 from __future__ import annotations
 
@@ -18,14 +18,15 @@ Lists = tuple[npt.NDArray[np.int32], npt.NDArray[np.float32]]
 
 def rank(factors: Any, candidates: Any, count: int, seen: Any, hidden: Any, among: Any, name: str, cosine: bool,
          threads: int) -> Lists:
-    """The `count` best candidates for each row of `factors`.
+    """Returns the ids and scores of the `count` best candidates for each row of `factors`.
 
-    Of equal ones those with lower ids are taken, and stand with higher ids first, as in implicit.
+    As in `implicit`, the lower ids win a tie for the last places, and tied results are listed by descending id.
 
     Args:
-        seen: a CSR matrix with a row for each query; its columns stand last, with the lowest score.
-        hidden: candidates that stand last for all.
-        among: rank only these candidates; IndexError for those that are not there. Called `name`.
+        seen: a CSR matrix with a row for each query, or None. The candidates in a row get the lowest score.
+        hidden: the candidates that get the lowest score for all queries, or None.
+        among: the only candidates to rank, or None for all. An id out of range raises IndexError.
+        name: the name of `among` in error messages. `hidden` is called "filter_" + `name`.
     """
     queries = as_float32(factors if factors.ndim > 1 else factors[None])
     if queries.shape[1] != candidates.shape[1]:
@@ -59,18 +60,18 @@ def rank(factors: Any, candidates: Any, count: int, seen: Any, hidden: Any, amon
 
 
 def _checked_ids(given: Any, known: int, name: str) -> Any:
-    """An array of ids, from one id, any collection of them, or a boolean mask."""
+    """Converts one id, a collection of ids or a boolean mask to an array. Raises IndexError for an invalid id."""
     ids = np.asarray(list(given) if isinstance(given, (set, frozenset)) else given).ravel()
     if ids.dtype.kind == "f" and not np.array_equal(ids, np.floor(ids)):
         raise IndexError(f"{name}: ids must be integers")
     ids = np.flatnonzero(ids) if ids.dtype.kind == "b" else ids.astype(np.intp, copy=False)
-    if ids.size and ids.view(np.uintp).max() >= known:  # A negative id looks huge.
+    if ids.size and ids.view(np.uintp).max() >= known:  # Viewed as unsigned, a negative id is out of range too.
         raise IndexError(f"{name}: ids must be between 0 and {known - 1}")
     return ids
 
 
 def _seen_candidates(seen: Any, among: Any, width: int) -> Any:
-    """The seen items as a CSR matrix with a column for each candidate, or None."""
+    """Returns `seen` as a CSR matrix with a column for each candidate, or None if it is None."""
     if seen is None:
         return None
     if seen.shape[1] > width:
@@ -81,7 +82,7 @@ def _seen_candidates(seen: Any, among: Any, width: int) -> Any:
 
 
 def _pad_results(ids: npt.NDArray[np.int32], scores: npt.NDArray[np.float32], seen: Any, hidden: Any) -> None:
-    """Puts excluded candidates, the last first, into places that are left; and zeros where there are none."""
+    """Fills the empty positions of each list with filtered candidates by descending id, and then with zeros."""
     for row in (ids[:, -1] < 0).nonzero()[0]:
         begin = int(np.argmax(ids[row] < 0))
         rest = ids[:0, 0] if hidden is None else hidden

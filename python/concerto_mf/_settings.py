@@ -21,6 +21,7 @@ KEYS = {  # The configuration key of each parameter that has one.
     "loss": "model.loss", "temperature": "model.temperature", "balance": "model.balance", "events": "data.events",
     "device": "compute.backend", "consistency": "replication.level", "checkpoints": "output.checkpoints",
     "auto": "model.auto"}
+# These keys say how to run the training, not which model to train.
 _PER_RUN_KEYS = ("compute.threads", "compute.backend", "replication.level", "output.checkpoints")
 _PARAMETER_OF = {key: name for name, key in KEYS.items()}
 _COLUMN_PREFIX = "data.columns."
@@ -28,14 +29,14 @@ _LAYOUT_KEYS = ("data.format", "data.separator", "data.header", "data.encoding",
 
 
 class DefaultText(str):
-    """The default of a parameter, which can be told from an equal string that the caller passes."""
+    """Marks a parameter's default value, to distinguish it from an equal string that the caller passes."""
 
 
 DEFAULT_OBJECTIVE = DefaultText("explicit")
 
 
 def current_key(key: str) -> str:
-    """Replaces the former names of the checkpoint keys, which the package itself looks up."""
+    """Converts an old "output.snapshot*" key to "output.checkpoint*", the name that this package looks up."""
     return str(key).replace("output.snapshot", "output.checkpoint")
 
 
@@ -71,7 +72,7 @@ def _events_text(events: Mapping[Any, Any]) -> str:
 
 @contextmanager
 def errors_in_terms_of(parameters: Mapping[str, Any]) -> Iterator[None]:
-    """Makes errors name these parameters, if they are set, instead of their configuration keys."""
+    """Rewrites errors to name a parameter instead of its configuration key, for each of `parameters` that is set."""
     try:
         yield
     except ValueError as error:
@@ -121,7 +122,8 @@ def restored_parameters(config_json: str, given_keys: list[str] | None) -> dict[
         found = {key: config[key] for key in (_infer_given_keys(config) if given_keys is None else given_keys)
                  if config.get(key) is not None and not is_temporary(config[key])} | least
         validation = config.get("data.validation")
-        if validation and isinstance(validation, str) and not _engine.is_period(validation):  # It suits only that data.
+        # A validation file suits only the original training data.
+        if validation and isinstance(validation, str) and not _engine.is_period(validation):
             for key in ("data.validation", "solver.stop_after", "solver.stop_metric", "solver.refit"):
                 found.pop(key, None)
         if "data.split.test" not in found and config.get("data.test"):
@@ -142,7 +144,7 @@ def restored_parameters(config_json: str, given_keys: list[str] | None) -> dict[
 
 
 def _infer_given_keys(config: dict[str, Any]) -> list[str]:
-    """Older models do not record which keys were set. Returns those that are needed to train the same model."""
+    """Returns the keys needed to train the same model again, for an old model that does not record which were set."""
     named = [key for key in _PARAMETER_OF if config.get(key) is not None and key not in _PER_RUN_KEYS]
     usual = _flattened(json.loads(_engine.full_config([(key, config[key]) for key in named])))
     return named + [key for key, value in config.items()
@@ -201,7 +203,7 @@ def period_text(value: Any) -> Any:
 
 
 def _engine_value(key: str, value: Any) -> _engine.SettingValue:
-    """Converts NumPy scalars and tuples to the types that the engine accepts."""
+    """Converts NumPy scalars, dates, durations, paths and tuples to the types that the engine accepts."""
     value = period_text(value)
     if isinstance(value, np.generic):
         value = value.item()

@@ -1,4 +1,4 @@
-"""SciPy's matrices as the engine takes them, without a copy where they allow it."""
+"""Converts SciPy sparse matrices for the engine, without copying if possible."""
 
 from __future__ import annotations
 
@@ -22,9 +22,7 @@ def is_csr(matrix: Any) -> bool:
 
 
 def _csr_or_none(matrix: Any) -> Any | None:
-    """`matrix` if it is in the CSR format; a row taken of a sparse array, which has one dimension, as a matrix of one
-    row; None for all else.
-    """
+    """Returns a CSR matrix unchanged, a 1-D sparse array as a CSR matrix with one row, and None for anything else."""
     given: Any = matrix
     if scipy.sparse.issparse(matrix) and getattr(matrix, "ndim", 2) == 1:
         return given.reshape(1, -1).tocsr()
@@ -32,7 +30,7 @@ def _csr_or_none(matrix: Any) -> Any | None:
 
 
 def require_csr(matrix: Any, name: str) -> Any:
-    """`matrix` if it is in the CSR format, or one row; ValueError that names the argument if not."""
+    """Returns the result of `_csr_or_none`. Raises a ValueError that names the argument instead of returning None."""
     ready = _csr_or_none(matrix)
     if ready is None:
         raise ValueError(
@@ -41,7 +39,10 @@ def require_csr(matrix: Any, name: str) -> Any:
 
 
 def as_csr(matrix: Any, name: str) -> Any:
-    """`matrix` in the CSR format, with a warning where that takes a copy. ValueError for what is no sparse matrix."""
+    """Converts a sparse matrix to CSR, with a warning if it is a 2-D matrix in another format.
+
+    Raises ValueError if `matrix` is not sparse.
+    """
     ready = _csr_or_none(matrix)
     if ready is not None:
         return ready
@@ -53,7 +54,7 @@ def as_csr(matrix: Any, name: str) -> Any:
 
 
 def _check_indices(matrix: Any, name: str) -> None:
-    """SciPy lets matrices be made that point outside of themselves."""
+    """Raises ValueError if the offsets or column indices of a CSR matrix are invalid, which SciPy does not prevent."""
     offsets, columns = matrix.indptr, matrix.indices
     is_right = (len(offsets) == matrix.shape[0] + 1 and offsets[0] == 0 and offsets[-1] <= len(columns)
                 and (len(offsets) == 2 or bool((offsets[1:] >= offsets[:-1]).all())) and offsets[-1] >= 0)
@@ -64,10 +65,10 @@ def _check_indices(matrix: Any, name: str) -> None:
 
 
 def to_engine(matrix: Any, name: str, with_values: bool = True, columns: int | None = None) -> SparseRows:
-    """A CSR matrix of any index and value type. Columns ascend in what is passed on; entries of one place are added up.
+    """Converts a CSR matrix of any index and value type for the engine, with sorted columns and summed duplicates.
 
-    `columns`: how many there are, if more than the matrix says. Copies 8 bytes a row, and entries only if their types
-    or order are others than the engine's (int32, float32).
+    `columns` overrides the number of columns, to make the matrix wider. The row offsets are always copied (8 bytes per
+    row). The indices and values are copied only if they are unsorted, have duplicates, or are not int32 and float32.
     """
     _check_indices(matrix, name)
     if not matrix.has_canonical_format:
@@ -79,5 +80,5 @@ def to_engine(matrix: Any, name: str, with_values: bool = True, columns: int | N
 
 
 def as_float32(rows: npt.ArrayLike) -> npt.NDArray[np.float32]:
-    """Factors as the engine takes them."""
+    """Returns the factors as a contiguous float32 array, which the engine requires."""
     return np.ascontiguousarray(rows, dtype=np.float32)

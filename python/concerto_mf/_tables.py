@@ -1,4 +1,4 @@
-"""Lends data frames, arrays and paths to Parquet to the engine, which reads them under the rules of files."""
+"""Exposes data frames, arrays and Parquet paths to the engine as tables, which it reads by the same rules as files."""
 
 from __future__ import annotations
 
@@ -15,15 +15,16 @@ from . import _engine
 from ._cells import column_reader, flatten_structs, has_structs
 
 ROLES = ("user", "item", "value", "time", "event")
-UNUSED = object()  # The column of a role that is not read.
+UNUSED = object()  # Given in place of a column, it means that the role is not read.
 
 
 class ReadError(ValueError, OSError):
-    """Programs catch a damaged file as a `ValueError`, and a failure of S3 as an `OSError`."""
+    """A failure to read Parquet. Callers catch a damaged file as `ValueError` and an S3 failure as `OSError`."""
 
 
 @contextlib.contextmanager
 def read_errors() -> Iterator[None]:
+    """Converts a ValueError or RuntimeError in the block to a `ReadError` with the same attributes."""
     try:
         yield
     except (ValueError, RuntimeError) as error:
@@ -33,7 +34,7 @@ def read_errors() -> Iterator[None]:
 
 
 class ParquetPath:
-    """A path to Parquet. Like those of a data frame, its ids keep their types."""
+    """A path to Parquet data, with its column names. As in a data frame, the ids keep their types."""
 
     def __init__(self, path: str, columns: list[tuple[str, str]]) -> None:
         self._path, self.leaves = path, [name for name, _ in columns]
@@ -44,7 +45,7 @@ class ParquetPath:
 
 
 def resolve_input(data: Any) -> Any:
-    """Returns a `ParquetPath` for a path to Parquet, the rows of a lazy frame, and any other data unchanged."""
+    """Returns a `ParquetPath` for a path to Parquet, a collected frame for a lazy one, and other data unchanged."""
     if type(data).__module__.startswith("polars") and hasattr(data, "collect"):
         return data.collect()
     if isinstance(data, ParquetPath) or not isinstance(data, (str, os.PathLike)):
@@ -58,12 +59,12 @@ def resolve_input(data: Any) -> Any:
 
 
 def is_text_file(data: Any) -> bool:
-    """Whether `data` is the path of a file whose ids have no types."""
+    """Whether `data` is a path to anything but Parquet. The ids in such a file have no types."""
     return isinstance(data, (str, os.PathLike)) and not isinstance(resolve_input(data), ParquetPath)
 
 
 def column_labels(data: Any) -> list[Any]:
-    """Returns the column labels of a data frame or a structured array, and none for other data."""
+    """Returns the column labels of a data frame, Parquet data or a structured array, and [] for other data."""
     if hasattr(data, "collect_schema"):
         return list(data.collect_schema())
     data = resolve_input(data)
@@ -86,7 +87,7 @@ class Table:
     Args:
         data: a path to Parquet, a data frame, an array of rows `user, item` and perhaps `value, time`, or a tuple of
             such columns.
-        name: what errors call the data.
+        name: the name of the data in error messages.
         roles: the label or the number of a column, for each role that is not to be detected.
         values: the values or event types, if they are passed separately.
         has_events: whether a third column without a label holds event types.
@@ -101,7 +102,7 @@ class Table:
         if len(set(labels)) < len(labels):
             raise ValueError(f"{name} has two columns named {next(one for one in labels if labels.count(one) > 1)!r}")
         self.is_empty = False
-        if isinstance(data, ParquetPath):  # A number counts the top-level fields.
+        if isinstance(data, ParquetPath):  # A column number refers to a top-level field, not to a nested one.
             fields = {str(number): field for number, field in enumerate(data.column_names, 1)}
             roles = {role: one if one in labels else fields.get(str(one), one) for role, one in roles.items()}
             self._table = _engine.Table(os.fspath(data), _role_columns(roles, labels))
@@ -123,7 +124,8 @@ class Table:
         self.is_empty = len(self.columns[0]) == 0
         index = [str(label) for label in index]
         nested = {place for place in range(len(labels)) if has_structs(self.columns[place])}
-        with contextlib.suppress(*([ValueError] if nested else [])):  # Structs count only if the ids are in them.
+        # Flatten struct columns only if they contain the ids, or if the table cannot be read otherwise.
+        with contextlib.suppress(*([ValueError] if nested else [])):
             self._create_table(name, _role_columns(roles, labels), values is not None, index)
             if not nested or nested.isdisjoint(self.id_positions()):
                 return
@@ -164,14 +166,17 @@ def _has_bytes(column: Any) -> bool:
 
 
 def _needs_python_str(column: Any) -> bool:
-    """Whether the engine would write these cells otherwise than Python: bytes, durations and times with a zone."""
+    """Whether the engine formats these values differently from `str`: bytes, durations and times with a zone."""
     dtype = getattr(column, "dtype", None)
     return _has_bytes(column) or str(dtype).lower().startswith(("timedelta", "duration")) or any(
         getattr(dtype, zone, None) for zone in ("tz", "time_zone"))
 
 
 def _role_columns(roles: Mapping[str, Any], labels: list[Any]) -> list[str]:
-    """A label may be a number itself, so the engine gets the position of its column."""
+    """Returns the engine's column setting for each of `ROLES`: "" to detect it, "none", or the column.
+
+    A label is replaced by its position, counted from 1, because the engine would take a numeric label for a position.
+    """
     wanted = (roles.get(role, "") for role in ROLES)
     return ["none" if one is UNUSED else str(labels.index(one) + 1 if one in labels and one != "" else one)
             for one in wanted]
@@ -202,7 +207,8 @@ def _columns_by_position(data: Any, name: str, has_events: bool) -> dict[str, An
     roles = ("user", "item", "event" if has_events else "value", "time")
     columns = {role: _as_column(part, f"{name}: {role}s") for role, part in zip(roles, parts, strict=False)
                if part is not None or role in roles[:2]}
-    for role in roles[:2]:  # Nothing else would tell a dense matrix from rows of interactions.
+    # Fractional ids are the only sign that the array is a dense matrix, not rows of interactions.
+    for role in roles[:2]:
         for one in itertools.islice(columns[role], 1000):
             if isinstance(one, (float, np.floating)) and one % 1 > 0:
                 raise ValueError(f"{name}: {role}s include fractional ids, such as {one}; pass integers or strings")

@@ -21,7 +21,7 @@ Callback = Callable[[Epoch], Any]
 class Request(NamedTuple):
     """The arguments of one training run."""
 
-    data: _engine.Ratings | str  # Only workers take the path of a file.
+    data: _engine.Ratings | str  # A path is allowed only if `needs_command` is true.
     settings: dict[str, _engine.SettingValue]
     workers: int
     start: _engine.Recommender | str | None
@@ -31,7 +31,7 @@ class Request(NamedTuple):
 
 
 class Result(NamedTuple):
-    """A trained model, and what it does not know itself."""
+    """A trained model, and the results of training that the estimator keeps beside it."""
 
     model: _engine.Recommender
     history: list[Epoch]
@@ -40,13 +40,13 @@ class Result(NamedTuple):
 
 
 def needs_command(settings: Mapping[str, Any], workers: int) -> bool:
-    """Whether training needs a feature that only the command has."""
+    """Whether training must run the `concerto` command, which is the case with several workers or checkpoints."""
     return workers > 1 or bool(settings.get("output.checkpoints"))
 
 
 @contextlib.contextmanager
 def validation_file(ratings: _engine.Ratings, objective: _engine.SettingValue) -> Iterator[str]:
-    """Yields the path of a temporary file with a validation set. Errors name the argument instead."""
+    """Yields the path of a temporary file with a validation set. Error messages show "validation" for the path."""
     with _job.Workspace() as space:
         path = space.path("validation")
         _engine.write_for_workers(ratings, [("model.objective", objective)], path)
@@ -95,7 +95,9 @@ def train(request: Request) -> Result:
             result = Result(model, [_flatten_epoch(record) for record in model.history()], None, model.choices())
         if isinstance(request.start, _engine.Recommender):
             result.model.set_lineage(request.start.lineage()[0], True)
-        if lacks_update:  # No stored model has this digest, so the result cannot replace the one that it started from.
+        # The initial model was updated after the checkpoint's run began, and the result lacks that update. Set a digest
+        # that no stored model has, so that saving cannot replace the updated model.
+        if lacks_update:
             result.model.set_lineage(dict.fromkeys(result.model.lineage()[0], 1), True)
         return result
 

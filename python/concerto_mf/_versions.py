@@ -1,4 +1,4 @@
-"""Versions of a model and checkpoints of a run, through the `concerto` command."""
+"""Lists and selects model versions, and lists checkpoints, by running the `concerto` command."""
 
 from __future__ import annotations
 

@@ -48,7 +48,7 @@ class ModelFitError(ValueError):
     """Raised if the training matrix or the trained factors contain NaN or infinite values."""
 
 
-_MAX_NUMPY_ROWS = 16  # rows that are solved here, with the products of all rows that are kept
+_MAX_NUMPY_ROWS = 16  # Up to this many rows are solved with NumPy and the cached Gram matrix, not by the engine.
 
 
 class AlternatingLeastSquares:
@@ -125,7 +125,7 @@ class AlternatingLeastSquares:
         self.fit_callback: Callback | None = None
         self.user_factors: Any = None
         self.item_factors: Any = None
-        self._XtX: Any = None  # products of all rows, kept until the factors change; named as in implicit
+        self._XtX: Any = None  # The Gram matrices, cached until the factors change. They are named as in `implicit`.
         self._YtY: Any = None
 
     # -- training --
@@ -168,7 +168,7 @@ class AlternatingLeastSquares:
                 if loss is not None:
                     shown.set_postfix({"loss": loss})
                 if callback is not None and factors is not None:
-                    self._set_factors(*factors)  # so that it can measure the model
+                    self._set_factors(*factors)  # The callback may evaluate the model.
                     callback(next(iterations), time.perf_counter() - begin, loss)
                 begin = time.perf_counter()
             if self.iterations > 0 and min(matrix.shape) > 0:
@@ -238,9 +238,9 @@ class AlternatingLeastSquares:
         self.item_factors = store_rows(self.item_factors, itemids, self.recalculate_item(itemids, item_users))
         self._YtY = None
 
-    # -- answers --
+    # -- queries --
 
-    def recommend(self, userid: Any, user_items: Any, N: int = 10,  # noqa: N803, as implicit has it
+    def recommend(self, userid: Any, user_items: Any, N: int = 10,  # noqa: N803, named as in implicit
                   filter_already_liked_items: bool = True, filter_items: Any = None, recalculate_user: bool = False,
                   items: Any = None) -> Lists:
         """Recommend the top items to one user or a batch of users.
@@ -435,7 +435,7 @@ class AlternatingLeastSquares:
                               items=selected_items)
 
     @property
-    def YtY(self) -> Any:  # noqa: N802, as implicit has it
+    def YtY(self) -> Any:  # noqa: N802, named as in implicit
         """The Gram matrix of the item factors, of shape (factors, factors)."""
         return self._fitted().item_factors.T @ self.item_factors
 
@@ -454,7 +454,7 @@ class AlternatingLeastSquares:
         """The L2 norm of each item's factors, of shape (n_items,). A norm of 0 is replaced by 1e-10."""
         return norms(self._fitted().item_factors)
 
-    # -- keeping --
+    # -- saving and loading --
 
     def save(self, fileobj_or_path: str | os.PathLike[str] | io.BufferedIOBase) -> None:
         """Write the factors and the parameters to an .npz file that `load` and `implicit` can read.
@@ -466,7 +466,7 @@ class AlternatingLeastSquares:
         """
         kept: dict[str, Any] = {name: getattr(self, name) for name in _SAVED_PARAMETERS}
         if not isinstance(self.random_state, int):
-            del kept["random_state"]  # a generator is no part of a model
+            del kept["random_state"]  # Only an integer seed can be saved.
         kept |= {"dtype": self.dtype.name, "user_factors": self.user_factors, "item_factors": self.item_factors}
         np.savez(fileobj_or_path, **{name: value for name, value in kept.items() if value is not None})
 
@@ -494,7 +494,7 @@ class AlternatingLeastSquares:
         model.dtype = np.dtype(model.dtype)
         return model
 
-    # -- within --
+    # -- private methods --
 
     def _set_factors(self, users: Factors, items: Factors) -> None:
         self.user_factors = users.astype(self.dtype, copy=False)
@@ -513,7 +513,10 @@ class AlternatingLeastSquares:
                                 bool(getattr(self, "use_gpu", False)))  # Earlier pickles lack it.
 
     def _system_matrix(self, side: str, factors: Factors, confidence: Any) -> Any:
-        """The matrix whose inverse gives a row's factors from its entries, in double."""
+        """Returns the float64 matrix of the normal equations for one user or item.
+
+        `side` names the fixed factor matrix, and `factors` are its rows for the interactions of that user or item.
+        """
         kept = "_YtY" if side == "item_factors" else "_XtX"
         if getattr(self, kept) is None:
             table = getattr(self, side)
@@ -547,8 +550,9 @@ class AlternatingLeastSquares:
         return solved[0] if np.ndim(ids) == 0 else solved
 
     def _solve_with_numpy(self, rows: Any, side: str, name: str) -> Any:
-        """By NumPy; None where a system has no exact solution, of which the engine finds one that is small."""
-        to_engine(rows, name)  # which checks them
+        """Solves a few rows with NumPy. Returns None if a system is singular; the engine then finds a small solution.
+        """
+        to_engine(rows, name)  # Called only to validate the indices.
         table = getattr(self, side)
         solved = np.zeros((rows.shape[0], table.shape[1]))
         for row in range(rows.shape[0]):

@@ -288,7 +288,7 @@ class Factorization(ModelQueries, FittedModel):
 
     # -- training --
 
-    def fit(self, X: Any, y: Any = None, *, init_model: Any = None,  # noqa: N803, as scikit-learn has it
+    def fit(self, X: Any, y: Any = None, *, init_model: Any = None,  # noqa: N803, named as in scikit-learn
             callback: Callable[[dict[str, Any]], Any] | None = None, resume: bool = False,
             item_features: Any = None, user_features: Any = None, validation: Any = None) -> Factorization:
         """Train a new model. Ctrl-C stops training within about a second and keeps the previous model.
@@ -518,7 +518,7 @@ class Factorization(ModelQueries, FittedModel):
         self.trials_ = trials
         return self
 
-    # -- within --
+    # -- private methods --
 
     def _initial_model(self, init_model: Any) -> _engine.Recommender | str | None:
         if init_model is None or isinstance(init_model, (str, os.PathLike)):
@@ -532,7 +532,7 @@ class Factorization(ModelQueries, FittedModel):
 
     @contextlib.contextmanager
     def _configured_for(self, data: Any, values: Any, validation: Any) -> Iterator[Factorization]:
-        """Yields a copy whose settings have the objective that suits the data, and the validation set."""
+        """Yields a copy of the estimator that has the objective that suits `data`, and the validation set."""
         run, settings = copy.copy(self), dict(self._settings())
         if settings.get("model.auto") and is_text_file(data):
             layout = layout_settings(settings | column_settings(self.columns))
@@ -550,7 +550,7 @@ class Factorization(ModelQueries, FittedModel):
             yield run
 
     def _detected_columns(self, data: Any) -> dict[str, _engine.SettingValue]:
-        """Returns the settings with which other tables get the columns of the training data."""
+        """Returns settings that make another table, such as a validation set, use the columns detected in `data`."""
         layout = layout_settings(dict(self._settings()) | column_settings(self.columns))
         found = detect_columns(data, self._columns(data), layout)
         if dict(self._settings()).get("data.events") or not _engine.uses_values(list(self._reading_settings().items())):
@@ -560,9 +560,9 @@ class Factorization(ModelQueries, FittedModel):
     def _training_data(self, data: Any, values: Any, name: str = "X",
                        like: Mapping[str, _engine.SettingValue] | None = None,
                        ) -> tuple[_engine.Ratings, dict[str, _engine.SettingValue]]:
-        """Returns the interactions, and the settings with the columns that the model is to remember.
+        """Reads training data. Returns the interactions, and the settings including the columns to store in the model.
 
-        `like` has the settings of columns that are used if the table has them.
+        `like` holds column settings from another table, which are used if this table has those columns.
         """
         columns = self.columns if is_text_file(data) else self._columns(data)
         has_names = all(isinstance(column, str) for column in (columns or {}).values())
@@ -573,7 +573,8 @@ class Factorization(ModelQueries, FittedModel):
             raise ValueError(f"{name} has no interactions")
         if settings.get("data.columns.value", "none") == "none":  # Otherwise the engine warns.
             self._warn_of_ignored_values(data, values)
-        if name == "X" and _training.needs_command(settings, self.workers):  # Workers do not see the columns.
+        # Workers get the interactions without the original columns.
+        if name == "X" and _training.needs_command(settings, self.workers):
             settings = self._detected_columns(data) | settings
         return ratings, settings
 
