@@ -1,4 +1,4 @@
-// Sends the requests of both pages of the server. The token lasts as long as the browser's tab.
+// Sends HTTP requests for the server's two pages. The access token is kept until the browser tab is closed.
 const byId = id => document.getElementById(id);
 byId("token").value = sessionStorage.getItem("token") ?? "";
 byId("token").addEventListener("input", () => sessionStorage.setItem("token", byId("token").value));
@@ -8,6 +8,7 @@ function send(method, path, body) {
   return fetch(`.${path}`, {method, body, headers: token ? {Authorization: `Bearer ${token}`} : {}});
 }
 
+// Posts `parameters` as JSON and returns the parsed response. Throws an Error with the HTTP `status` on failure.
 async function ask(path, parameters = {}) {
   const response = await send("POST", path, JSON.stringify(parameters));
   const answer = await response.json();

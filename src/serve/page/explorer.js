@@ -2,14 +2,14 @@
 let model = null;
 let user = "";  // Empty for a new visitor.
 let clicks = [];
-let previous = null;  // The items of the last list of this user, to mark the new ones.
+let previous = null;  // The items last recommended to this user. Items that are not among them are marked as new.
 const latestLoads = new Map();
 
 const nameOf = item => item.title ?? item.item;
 const isSingleColumn = () => getComputedStyle(byId("latest")).display !== "none";
 const noteRow = text => element("li", {class: "soft small"}, text);
 
-// Shows the rows of the latest call for a list, whichever answer arrives last.
+// Fills the element with the id `list` with the rows from `makeRows`, unless a newer call for that list has started.
 async function loadList(list, makeRows) {
   latestLoads.set(list, makeRows);
   const rows = await makeRows().catch(error => [noteRow(error.message)]);
@@ -53,7 +53,7 @@ function showRecommendations() {
   });
 }
 
-// The user is in the fragment of the address, which browsers do not send to servers or proxies.
+// The user id is kept in the URL fragment, which browsers do not send to servers or proxies.
 const userFragment = id => `#${new URLSearchParams({user: id})}`;
 
 function chooseUser(id) {

@@ -1,11 +1,11 @@
 "use strict";
-// What a run decided when: bands over its time for conditions and levels, marks for its decisions, and the same as a
-// list in words. Made of elements, not drawn, so that it can be searched and read aloud.
+// Builds the timeline of a run: bands for the network, stragglers and consistency levels, markers for the decisions,
+// and a text list of the same events. It uses HTML elements, not a canvas, so that search and screen readers work.
 
 const LEVELS = ["strong", "bounded", "eventual"];
 const MATRICES = ["items", "users"];
 const MARKS = {change: "\u25bc", lease: "\u25c6", synchronization: "\u25cf", target: "\u2713"};
-/// The rest of a list is folded away.
+/// Further events are shown in a collapsed section.
 const MAX_VISIBLE_EVENTS = 14;
 
 const timed = (value) => list(value).map(object).filter(({seconds}) => number(seconds) !== null);
@@ -72,7 +72,8 @@ function decisionEvents(run) {
   ];
 }
 
-/// Rows of bands, each {seconds, words, look}, which last until the next.
+/// Returns [name, bands] for the network and the stragglers of the case `one`, unless they never slow the run. A band
+/// is {seconds, words, look}, and lasts from `seconds` until the next band starts.
 function conditionRows(one) {
   return [["network", networkPhases(one)], ["stragglers", stragglerPhases(one)]]
       .filter(([, phases]) => phases.some(({isCalm}) => !isCalm))
@@ -89,7 +90,7 @@ function levelBands(level, run, table) {
       .filter((band, k, all) => k === 0 || band.words !== all[k - 1].words);
 }
 
-/// At most six round times before `end`.
+/// Returns at most six round times before `end`, for the ticks of the time axis.
 function ticksUntil(end) {
   const unit = 10 ** Math.floor(Math.log10(end / 6));
   const step = unit * [1, 2, 5, 10].find((factor) => end / (unit * factor) <= 6.01);
@@ -127,7 +128,7 @@ function eventList(events) {
   ];
 }
 
-/// What leases and the sentinel had come to at the end of a run.
+/// Describes the final division of work among the workers, and the longest drift that the sentinel saw.
 function outcomeText(run) {
   const shares = numbers(object(decisionsOf(run).leases).shares);
   const sentinel = object(decisionsOf(run).sentinel);
@@ -161,7 +162,7 @@ function timeline(one, level, run) {
       outcomeText(run) === "" ? null : element("p", {}, outcomeText(run)));
 }
 
-/// Null where no level of the case decides anything.
+/// Returns the figure with the timelines of the case `one`, or null if none of its levels makes decisions at run time.
 function timelineFigure(one) {
   const timelines = one.levels.filter((level) => hasDecisions(level) && medianRun(level) !== null).flatMap((level) => {
     const middle = medianRun(level);
