@@ -13,13 +13,6 @@ from ._messages import exception
 from ._sparse import as_float32
 
 
-def list_length(count: Any) -> int:
-    """Checks the argument `N`."""
-    if count != int(count) or count < 0:
-        raise ValueError(f"N must be a non-negative integer, not {count}")
-    return int(count)
-
-
 def norms(factors: npt.NDArray[np.floating[Any]]) -> Any:
     """Returns the L2 norm of each row, with 1e-10 in place of 0."""
     lengths = np.linalg.norm(factors, axis=1)

@@ -178,7 +178,7 @@ def as_sequence(ids: Any) -> Any:
 
 
 def list_length(n: Any, name: str = "n") -> int:
-    """Checks the argument `n` or `offset`."""
+    """Returns `n` as an int. Raises a ValueError that mentions `name` unless it is a non-negative integer."""
     if n != int(n) or n < 0:
         raise ValueError(f"{name} must be a non-negative integer, not {n}")
     return int(n)

@@ -23,13 +23,13 @@ from . import _engine
 from ._als_helpers import (
     check_ids,
     initial_factors,
-    list_length,
     norms,
     recommend_all_options,
     store_rows,
     take_rows,
     translate_errors,
 )
+from ._model_helpers import list_length
 from ._progress import progress_bar
 from ._ranking import rank
 from ._sparse import ParameterWarning, as_csr, as_float32, require_csr, to_engine
@@ -278,7 +278,7 @@ class AlternatingLeastSquares:
         factors = (self.recalculate_user(userid, rows) if recalculate_user
                    else take_rows(self.user_factors, userid, "userid"))
         seen = rows if filter_already_liked_items else None
-        count = list_length(N)
+        count = list_length(N, "N")
         return rank(factors, self.item_factors, count, seen, filter_items, items, "items", False, self.num_threads)
 
     def similar_items(self, itemid: Any, N: int = 10, recalculate_item: bool = False,  # noqa: N803
@@ -310,7 +310,7 @@ class AlternatingLeastSquares:
         self._fitted()
         factors = (self.recalculate_item(itemid, item_users) if recalculate_item
                    else take_rows(self.item_factors, itemid, "itemid"))
-        count = list_length(N)
+        count = list_length(N, "N")
         return rank(factors, self.item_factors, count, None, filter_items, items, "items", True, self.num_threads)
 
     def similar_users(self, userid: Any, N: int = 10, filter_users: Any = None,  # noqa: N803
@@ -337,7 +337,7 @@ class AlternatingLeastSquares:
         """
         self._fitted()
         factors = take_rows(self.user_factors, userid, "userid")
-        count = list_length(N)
+        count = list_length(N, "N")
         return rank(factors, self.user_factors, count, None, filter_users, users, "users", True, self.num_threads)
 
     def explain(self, userid: int, user_items: Any, itemid: int, user_weights: Any = None,
