@@ -45,7 +45,7 @@ HeldOut entries_of_items(const SharedHeldOut& whole, std::span<const RowRange> i
 class BestLists {
  public:
   explicit BestLists(const data::Message& request) {
-    if (!request.empty()) data::MessageReader(request).read(users, length, hides_seen);
+    if (!request.empty()) RecordDecoder(request).read_trusted(users, length, hides_seen);
     lists.candidates.assign(users.size() * length, kNoRow);
     lists.scores.assign(users.size() * length, -std::numeric_limits<float>::infinity());
   }
@@ -122,7 +122,7 @@ void rank_own_items(TrainingRun& run, std::span<const RowIndex> tie_order, std::
 std::optional<TopKResult> rank_together(TrainingRun& run, std::span<const RowIndex> tie_order, const TopKQuery* query) {
   const data::Team& team = run.team;
   data::Message request;
-  if (query != nullptr) data::pack(request, query->rows, query->k, query->exclude != nullptr);
+  if (query != nullptr) append_fields(request, query->rows, query->k, query->exclude != nullptr);
   const std::vector<data::Message> requests = team.exchange(std::vector(team.size(), request));
   if (std::ranges::all_of(requests, [](const data::Message& one) { return one.empty(); })) return std::nullopt;
   std::vector<BestLists> asked(requests.begin(), requests.end());
@@ -130,12 +130,12 @@ std::optional<TopKResult> rank_together(TrainingRun& run, std::span<const RowInd
   std::vector<data::Message> answers(team.size());
   for (std::size_t to = 0; to < team.size(); ++to) {
     const TopKResult lists = std::move(asked[to].lists);
-    data::pack(answers[to], lists.candidates, lists.scores);
+    append_fields(answers[to], lists.candidates, lists.scores);
   }
   BestLists own(request);
   for (const data::Message& answer : team.exchange(std::move(answers))) {
     TopKResult more;
-    data::MessageReader(answer).read(more.candidates, more.scores);
+    RecordDecoder(answer).read_trusted(more.candidates, more.scores);
     own.merge(more, tie_order);
   }
   return std::move(own.lists);

@@ -62,6 +62,8 @@ FOLDERS = {
     "include": (ORDER, [], []),
     "src/base": (["base"], ["fmt", "xxhash", "posix", "loader", "allocator", "intrinsics"], []),
     "src/base/storage": (["base"], ["fmt", "posix", "loader"], []),
+    "src/base/codec": (["base"], [], []),
+    "src/base/system": (["base"], ["fmt", "posix", "loader"], []),
     "src/base/help": ([], ["fmt", "CLI11"], []),
     "src/base/progress": (["base"], ["fmt", "posix"], []),
     "src/arrow_module": (["base"], ["arrow", "boost", "curl", "openssl", "posix"], []),
@@ -213,6 +215,8 @@ def may_use(rule, header):
     owner = (rule_of(header) or [None])[0]
     if header in SHARED_TABLES:
         return layer.startswith(("src/", "python/")) and not layer.startswith(("src/base", "src/comm", "src/data"))
+    if owner in ("src/base/codec", "src/base/system"):  # Every layer uses this one codec, descriptor and loader.
+        return True
     if owner == "src/base/storage":  # Whatever takes a path may be given an S3 address.
         return layer.startswith(("src/", "launcher", "python/"))
     # Any step may be long, or be shared by workers.
@@ -266,7 +270,7 @@ def impurities(tree, graph):
                 found.append(f"{path}:1: a state machine must be listed in {STATE_MACHINES}")
             continue
         found += [f"{path}:1: a state machine may not use {header}" for header in sorted(graph[path] - pure)
-                  if not header.startswith(("include/concerto/base/", "include/concerto/comm/"))]
+                  if not header.startswith(("include/concerto/base/", "include/concerto/comm/", "src/base/codec/"))]
         for number, line in tree.lines(path):
             match = INCLUDE.match(line)
             if match and match.group(1) == "<" and (match.group(2) in IMPURE_HEADERS or

@@ -1,9 +1,9 @@
 // Writes and parses the text of a heartbeat, and chooses whose heartbeats a worker follows.
-#include <charconv>
-
 #include <fmt/format.h>
 
 #include "concerto/node/failure_detector.hpp"
+
+#include "base/codec/record.hpp"
 
 namespace concerto {
 
@@ -13,23 +13,10 @@ std::string to_text(const Heartbeat& heartbeat) {
 }
 
 std::optional<Heartbeat> parse_heartbeat(const std::string& text) {
+  DecimalDecoder fields(text);
   Heartbeat heartbeat;
-  std::uint64_t owes = 0;
-  const char* at = text.data();
-  const char* const end = text.data() + text.size();
-  const auto number = [&](auto& value, bool is_last) {
-    const auto [next, status] = std::from_chars(at, end, value);
-    if (status != std::errc{} || next == at) return false;
-    at = next;
-    if (is_last) return at == end;
-    return at != end && *at++ == ' ';
-  };
-  if (!number(heartbeat.incarnation, false) || !number(heartbeat.epoch, false) || !number(heartbeat.operation, false) ||
-      !number(heartbeat.progress, false) || !number(owes, true) || owes > 1) {
-    return std::nullopt;
-  }
-  heartbeat.owes = owes == 1;
-  return heartbeat;
+  fields(heartbeat.incarnation, heartbeat.epoch, heartbeat.operation, heartbeat.progress, heartbeat.owes);
+  return fields.is_whole() && !text.ends_with(' ') ? std::optional(heartbeat) : std::nullopt;
 }
 
 std::vector<Rank> followed_ranks(Rank self, Rank ranks) {

@@ -9,7 +9,7 @@
 #include "concerto/comm/run_keys.hpp"
 #include "concerto/node/member.hpp"
 
-#include "cluster/membership/field_reader.hpp"
+#include "base/codec/record.hpp"
 #include "planted_node.hpp"
 
 namespace concerto {
@@ -184,7 +184,7 @@ std::string Member::refuse_leave(RankLife leaver) const {
     return fmt::format("rank {} is the last worker of the run; send SIGTERM to stop the job and save its model",
                        leaver.rank);
   const std::string* asked = records_.value(run_keys::kMinRanks);
-  const Rank least = std::max(options_.min_ranks, asked != nullptr ? FieldReader(*asked).number<Rank>() : 0);
+  const Rank least = std::max(options_.min_ranks, asked != nullptr ? DecimalDecoder(*asked).next<Rank>() : 0);
   if (left < least) {
     return fmt::format("without rank {}, the run would have only {} of the {} workers that --min-ranks requires",
                        leaver.rank, left, least);

@@ -10,8 +10,8 @@
 
 #include <fmt/format.h>
 
+#include "base/codec/record.hpp"
 #include "cluster/rendezvous/lasting_put.hpp"
-#include "data/team/record_bytes.hpp"
 
 namespace concerto {
 namespace {
@@ -68,7 +68,7 @@ void MembershipLog::resumed(const Roster& roster, Resumption resumption) {
     resumption_fields(record, one.epoch, own);
     std::string key = fmt::format("{}{}{}{}", kDetailsOfRanks, setup.job.rank, kResumptions, one.epoch);
     writing_.push([&store = setup.meeting_place.store(), key = std::move(key), record, stop = ending_.get_token()] {
-      (void)put_until_stopped(store, key, record.bytes(), stop);
+      (void)put_until_stopped(store, key, record.text(), stop);
     });
   }
   const std::size_t ranks = roster.members.size();

@@ -6,7 +6,7 @@
 
 #include <fmt/format.h>
 
-#include "cluster/membership/field_reader.hpp"
+#include "base/codec/record.hpp"
 #include "planted_node.hpp"
 
 namespace concerto {
@@ -17,9 +17,10 @@ std::string to_text(const Beat& beat) {
 }
 
 std::optional<Beat> parse_beat(std::string_view text) {
-  FieldReader fields(text);
-  Beat beat{{}, fields.number<std::uint32_t>(), fields.flag(), fields.flag(), fields.number<std::uint64_t>()};
-  const std::optional<Heartbeat> node = parse_heartbeat(std::string(fields.rest()));
+  DecimalDecoder fields(text);
+  Beat beat;
+  fields(beat.roster, beat.is_paused, beat.has_channels, beat.job_progress);
+  const std::optional<Heartbeat> node = parse_heartbeat(std::string(fields.rest_as_text()));
   if (!fields.ok() || !node) return std::nullopt;
   beat.node = *node;
   return beat;

@@ -11,20 +11,21 @@
 
 #include "concerto/node/dial.hpp"
 
-#include "cluster/membership/field_reader.hpp"
+#include "base/codec/record.hpp"
 
 namespace concerto {
 namespace {
 
 constexpr std::string_view kRosterFormat = "roster1 ";
 
-std::string member_fields(const RosterMember& member) {
-  return fmt::format("{} {} {:d} ", member.rank, member.incarnation, member.is_leaving);
-}
-
-RosterMember read_member(FieldReader& fields) {
-  return {fields.number<Rank>(), fields.number<Incarnation>(), fields.flag()};
-}
+constexpr auto kRosterCodec = make_codec<Roster, RecordFormat::kDecimal>([](auto& fields, auto& roster) {
+  const auto member = [&](auto& one) { fields(one.rank, one.incarnation, one.is_leaving); };
+  fields(roster.epoch, roster.formed, roster.stage, roster.change, roster.took);
+  fields.each(roster.members, member);
+  member(roster.subject);
+  fields(roster.evidence, roster.snapshot, roster.note);
+  if (is_order(roster.change)) fields(roster.order);
+});
 
 bool is_well_formed(const Roster& roster) {
   const auto& members = roster.members;
@@ -110,34 +111,14 @@ std::string granted_request(const Roster& roster) {
 }
 
 std::string encode_roster(const Roster& roster) {
-  std::string bytes =
-      fmt::format("{}{} {} {} {} {} {} ", kRosterFormat, roster.epoch, roster.formed, static_cast<int>(roster.stage),
-                  static_cast<int>(roster.change), roster.took.count(), roster.members.size());
-  for (const RosterMember& member : roster.members) bytes += member_fields(member);
-  bytes += member_fields(roster.subject);
-  for (const std::string* text : {&roster.evidence, &roster.snapshot, &roster.note}) {
-    bytes += fmt::format("{} {}", text->size(), *text);
-  }
-  if (is_order(roster.change)) bytes += fmt::format("{} {}", roster.order.size(), roster.order);
-  return bytes;
+  return std::string(kRosterFormat) + kRosterCodec.encode_text(roster);
 }
 
 std::optional<Roster> parse_roster(std::string_view bytes) {
   if (!bytes.starts_with(kRosterFormat)) return std::nullopt;
-  FieldReader fields(bytes.substr(kRosterFormat.size()));
-  Roster roster;
-  roster.epoch = fields.number<std::uint32_t>();
-  roster.formed = fields.number<std::uint32_t>();
-  roster.stage = static_cast<RunStage>(fields.number<std::uint8_t>());
-  roster.change = static_cast<RosterChange>(fields.number<std::uint8_t>());
-  roster.took = std::chrono::milliseconds(fields.number<std::int64_t>());
-  for (auto left = fields.number<Rank>(); left > 0 && fields.ok(); --left)
-    roster.members.push_back(read_member(fields));
-  roster.subject = read_member(fields);
-  for (std::string* text : {&roster.evidence, &roster.snapshot, &roster.note}) *text = fields.text();
-  if (is_order(roster.change)) roster.order = fields.text();
-  if (roster.change == RosterChange::kDialed && !parse_dial_change(roster.order)) return std::nullopt;
-  if (!is_well_formed(roster) || encode_roster(roster) != bytes) return std::nullopt;
+  std::optional<Roster> roster = kRosterCodec.decode(bytes.substr(kRosterFormat.size()));
+  if (!roster || !is_well_formed(*roster) || encode_roster(*roster) != bytes) return std::nullopt;
+  if (roster->change == RosterChange::kDialed && !parse_dial_change(roster->order)) return std::nullopt;
   return roster;
 }
 

@@ -8,27 +8,27 @@
 
 #include "concerto/comm/run_keys.hpp"
 
-#include "cluster/membership/field_reader.hpp"
+#include "base/codec/record.hpp"
 #include "planted_node.hpp"
 
 namespace concerto {
 namespace {
 
-/// Reads a rank and an incarnation. Returns nullopt unless they are followed by exactly `rest`.
-std::optional<RankLife> read_life(FieldReader fields, std::string_view rest = {}) {
-  const RankLife life{fields.number<Rank>(), fields.number<Incarnation>()};
-  return fields.ok() && fields.rest() == rest ? std::optional(life) : std::nullopt;
+/// Nothing unless exactly `rest` follows.
+std::optional<RankLife> read_life(DecimalDecoder fields, std::string_view rest = {}) {
+  const RankLife life{fields.next<Rank>(), fields.next<Incarnation>()};
+  return fields.ok() && fields.rest_as_text() == rest ? std::optional(life) : std::nullopt;
 }
 
-/// Returns a reader for the fields after `prefix`. The reader is empty if `text` does not start with `prefix`.
-FieldReader fields_after(std::string_view prefix, std::string_view text, char separator = '/') {
-  return FieldReader(text.starts_with(prefix) ? text.substr(prefix.size()) : "", separator);
+/// No fields where `text` begins otherwise.
+DecimalDecoder fields_after(std::string_view prefix, std::string_view text, char separator = '/') {
+  return DecimalDecoder(text.starts_with(prefix) ? text.substr(prefix.size()) : "", separator);
 }
 
 OperatorRequest read_request(const StoreEntry& entry) {
   return {entry.key.substr(run_keys::kRequests.size()), read_life(fields_after("leave ", entry.value, ' ')),
-          std::string(fields_after("rollback ", entry.value).rest()),
-          std::string(fields_after("level ", entry.value).rest())};
+          std::string(fields_after("rollback ", entry.value).rest_as_text()),
+          std::string(fields_after("level ", entry.value).rest_as_text())};
 }
 
 }  // namespace
@@ -97,13 +97,12 @@ void RunRecords::take_failure(const StoreEntry& entry) {
   if (entry.key == run_keys::kFailure) failure_ = {kNoRank, {{FailureKind::kLost, entry.value}}};
   const std::optional<RankLife> author = read_life(fields_after(run_keys::kRanks, entry.key), "failure");
   if (!author || !(is_member(*author) || planted(NodeBug::kHeedExpelled))) return;
-  FieldReader fields(entry.value);
+  DecimalDecoder fields(entry.value);
   FailRun why;
-  why.blamed = fields.number<Rank>();
-  why.is_stopped = fields.flag();
-  if (fields.flag()) why.failure.kind = FailureKind::kRefused;
-  why.reason = static_cast<ErrorReason>(fields.number<int>());
-  why.failure.message = fields.rest();
+  fields(why.blamed, why.is_stopped);
+  if (fields.next<bool>()) why.failure.kind = FailureKind::kRefused;
+  fields(why.reason);
+  fields.to_end(why.failure.message);
   if (!fields.ok()) why = {{FailureKind::kCorrupt, "no reason was recorded"}, author->rank};
   failure_ = {author->rank, std::move(why)};
 }
@@ -116,8 +115,8 @@ void RunRecords::index() {
   const StoreEntry* oldest_for_level = nullptr;
   for (const auto& [key, entry] : entries_) {
     if (key.starts_with(run_keys::kSuspicions)) {
-      FieldReader fields = fields_after(run_keys::kSuspicions, key);
-      const auto observer = fields.number<Rank>();
+      DecimalDecoder fields = fields_after(run_keys::kSuspicions, key);
+      const auto observer = fields.next<Rank>();
       if (const auto suspect = read_life(fields)) accusations_.push_back({observer, *suspect});
     } else if (key.starts_with(run_keys::kRequests)) {
       const StoreEntry*& first = read_request(entry).level.empty() ? oldest : oldest_for_level;

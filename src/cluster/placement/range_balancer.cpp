@@ -5,25 +5,25 @@
 #include <numeric>
 #include <utility>
 
-#include "concerto/base/little_endian.hpp"
-
+#include "base/codec/record.hpp"
 #include "planted_node.hpp"
 
 namespace concerto {
+namespace {
+
+constexpr auto kRangeOrderCodec = make_codec<RangeOrder>([](auto& fields, auto& order) {
+  fields(order.epoch, order.seconds);
+  fields.to_end(order.blocks);
+});
+
+}  // namespace
 
 std::string encode_range_order(const RangeOrder& order) {
-  std::string bytes;
-  append_numbers(bytes, order.epoch, order.seconds);
-  for (const std::uint32_t count : order.blocks) append_numbers(bytes, count);
-  return bytes;
+  return kRangeOrderCodec.encode_text(order);
 }
 
 RangeOrder parse_range_order(std::string_view bytes) {
-  LittleEndianReader in(std::as_bytes(std::span(bytes)));
-  RangeOrder order;
-  in.read(order.epoch, order.seconds);
-  while (in.ok() && !in.rest().empty()) order.blocks.push_back(in.number<std::uint32_t>());
-  return order;
+  return kRangeOrderCodec.decode(bytes).value_or(RangeOrder{});
 }
 
 RangeBalancer::RangeBalancer(RangeBalancerOptions options) : options_(std::move(options)) {

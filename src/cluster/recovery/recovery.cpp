@@ -7,8 +7,7 @@
 #include <set>
 #include <utility>
 
-#include "concerto/base/little_endian.hpp"
-
+#include "base/codec/record.hpp"
 #include "planted_node.hpp"
 
 namespace concerto {
@@ -119,45 +118,26 @@ class RecoveryPlanner {
   RecoveryPlan plan_;
 };
 
-bool read_inventory_flag(LittleEndianReader& in) {
-  const auto flag = in.number<std::uint8_t>();
-  if (flag > 1) in.fail();
-  return flag == 1;
-}
+constexpr auto kInventoryCodec = make_codec<Inventory, RecordFormat::kBinary32>([](auto& fields, auto& inventory) {
+  fields.each(inventory.standing, [&](auto& standing) {
+    fields(standing.phase, standing.epoch, standing.best_epoch, standing.are_users_apart);
+    fields.require(standing.phase <= Standing::Phase::kOver && standing.best_epoch <= standing.epoch);
+  });
+  fields.each(inventory.blocks, [&](auto& held) {
+    fields(held.side, held.block, held.epoch);
+    fields.require(held.side <= Side::kItems);
+  });
+  fields.require(std::ranges::adjacent_find(inventory.blocks, std::greater_equal{}) == inventory.blocks.end());
+});
 
 }  // namespace
 
 std::vector<std::byte> encode_inventory(const Inventory& inventory) {
-  std::vector<std::byte> out;
-  append_numbers(out, static_cast<std::uint8_t>(inventory.standing.has_value()));
-  if (const auto& standing = inventory.standing) {
-    append_numbers(out, standing->phase, standing->epoch, standing->best_epoch,
-                   static_cast<std::uint8_t>(standing->are_users_apart));
-  }
-  append_numbers(out, static_cast<std::uint32_t>(inventory.blocks.size()));
-  for (const EpochBlock& held : inventory.blocks) {
-    append_numbers(out, static_cast<std::uint8_t>(held.side == Side::kItems), held.block, held.epoch);
-  }
-  return out;
+  return kInventoryCodec.encode(inventory);
 }
 
 std::optional<Inventory> parse_inventory(std::span<const std::byte> bytes) {
-  LittleEndianReader in(bytes);
-  Inventory inventory;
-  if (read_inventory_flag(in)) {
-    Standing& standing = inventory.standing.emplace();
-    in.read(standing.phase, standing.epoch, standing.best_epoch);
-    standing.are_users_apart = read_inventory_flag(in);
-    if (standing.phase > Standing::Phase::kOver || standing.best_epoch > standing.epoch) in.fail();
-  }
-  for (auto left = in.number<std::uint32_t>(); left > 0 && in.ok(); --left) {
-    EpochBlock& held = inventory.blocks.emplace_back();
-    held.side = read_inventory_flag(in) ? Side::kItems : Side::kUsers;
-    in.read(held.block, held.epoch);
-  }
-  const bool is_in_order = std::ranges::adjacent_find(inventory.blocks, std::greater_equal{}) == inventory.blocks.end();
-  if (!in.ok() || !in.rest().empty() || !is_in_order) return std::nullopt;
-  return inventory;
+  return kInventoryCodec.decode(bytes);
 }
 
 std::vector<Rank> successor_distances(std::span<const std::string> hosts, std::uint32_t replicas) {

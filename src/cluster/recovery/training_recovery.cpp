@@ -7,11 +7,11 @@
 #include <vector>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/little_endian.hpp"
 #include "concerto/base/pages.hpp"
 #include "concerto/node/recovery.hpp"
 #include "concerto/train/holdings.hpp"
 
+#include "base/codec/record.hpp"
 #include "train/lost_rows.hpp"
 #include "train/training.hpp"
 
@@ -39,24 +39,23 @@ Standing Training::standing() const {
 }
 
 std::string Training::encode_progress() const {
-  std::string out;
-  append_numbers(out, run_.objective.mean, values_.low, values_.high, static_cast<std::uint8_t>(was_stopped_));
-  if (kept_.epoch == 0) return out;
+  RecordEncoder fields;
+  fields(run_.objective.mean, values_.low, values_.high, was_stopped_);
+  if (kept_.epoch == 0) return fields.text();
   TrainingCourse course = course_;
   course.epoch = standing().epoch;
   course.best_epoch = kept_.epoch;
   course.best_score = kept_.score;
   course.is_unsettled = kept_.is_mixed;
-  return out + encode_course(course);
+  return fields.text() + encode_course(course);
 }
 
 Training::Progress Training::parse_progress(std::string_view bytes) {
-  LittleEndianReader in(std::as_bytes(std::span(bytes)));
+  RecordDecoder fields(bytes);
   Progress progress;
-  in.read(progress.mean, progress.values.low, progress.values.high);
-  progress.was_stopped = in.number<std::uint8_t>() != 0;
-  auto course = in.rest().empty() ? TrainingCourse{} : parse_course(in.text(in.rest().size()));
-  if (!in.ok() || !course)
+  fields(progress.mean, progress.values.low, progress.values.high, progress.was_stopped);
+  auto course = fields.is_at_end() ? TrainingCourse{} : parse_course(fields.rest_as_text());
+  if (!fields.ok() || !course)
     throw Error(ErrorCode::kCorrupt, "cannot parse the epoch history received from another worker");
   progress.course = *std::move(course);
   return progress;

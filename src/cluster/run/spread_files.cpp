@@ -43,7 +43,7 @@ void SpreadFiles::end_fragment(std::size_t file) {
   if (is_whole && std::ranges::binary_search(writers_, steps_->rank())) {
     to.store(piece, fragment.bytes);
   } else {
-    data::pack(outgoing_[writers_[(piece + file) % writers_.size()]], file, fragment.offset, fragment.bytes);
+    append_fields(outgoing_[writers_[(piece + file) % writers_.size()]], file, fragment.offset, fragment.bytes);
     outgoing_bytes_ += fragment.bytes.size();
   }
   fragment.bytes.clear();
@@ -68,10 +68,10 @@ void SpreadFiles::run(std::span<const std::function<void()>> tasks) {
   for (bool goes_on = true; goes_on;) {
     steps_->work_together([&] {
       for (data::Message& message : received) {
-        for (data::MessageReader reader(message); !reader.is_at_end();) {
+        for (RecordDecoder reader(message); !reader.is_at_end();) {
           std::size_t file = 0;
           Fragment fragment;
-          reader.read(file, fragment.offset, fragment.bytes);
+          reader.read_trusted(file, fragment.offset, fragment.bytes);
           collect(files_[file], std::move(fragment));
         }
         message = data::Message();

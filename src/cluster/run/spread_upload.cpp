@@ -94,13 +94,13 @@ void SpreadUpload::finish() {
     steps_->work_as_team([&](const data::Team& team) {
       data::Message own;
       for (std::size_t part = 0; part < object.tags.size(); ++part) {
-        if (!object.tags[part].empty()) data::pack(own, part, object.tags[part]);
+        if (!object.tags[part].empty()) append_fields(own, part, object.tags[part]);
       }
       for (const data::Message& message : team.gather(own)) {
-        for (data::MessageReader reader(message); !reader.is_at_end();) {
+        for (RecordDecoder reader(message); !reader.is_at_end();) {
           std::size_t part = 0;
-          reader.read(part);
-          reader.read(object.tags.at(part));
+          reader.read_trusted(part);
+          reader.read_trusted(object.tags.at(part));
         }
       }
     });

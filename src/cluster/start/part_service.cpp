@@ -16,9 +16,9 @@
 
 #include "concerto/base/error.hpp"
 
+#include "base/codec/record.hpp"
 #include "base/storage/storage.hpp"
 #include "cluster/start/part_peer.hpp"
-#include "data/team/record_bytes.hpp"
 
 namespace concerto {
 namespace {
@@ -69,7 +69,7 @@ class PartService::Impl {
     RecordEncoder own;
     own(to_uri(links_.self), listener_->address());
     std::string all;
-    for (const std::string& worker : team.gather(own.bytes())) all += worker;
+    for (const std::string& worker : team.gather(own.text())) all += worker;
     if (is_home) write_file(file_of_addresses(directory_), all);
     return true;
   }

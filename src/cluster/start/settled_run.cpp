@@ -14,8 +14,8 @@
 #include "concerto/comm/run_keys.hpp"
 #include "concerto/node/run_records.hpp"
 
+#include "base/codec/record.hpp"
 #include "cluster/control/dial/dial_position.hpp"
-#include "data/team/record_bytes.hpp"
 
 namespace concerto {
 namespace {
@@ -80,8 +80,7 @@ std::string shared_settings(const Config& config, bool began_warm) {
 void record_settled_run(Store& store, Rank rank, const ClusterConfig& cluster, const SettledRun& run) {
   RecordEncoder record;
   record(run.settings, facts_to_json(run.facts), run.choices);
-  (void)answer_of_store(cluster, "recording the settings",
-                        [&] { return store.put(settled_key(rank), record.bytes()); });
+  (void)answer_of_store(cluster, "recording the settings", [&] { return store.put(settled_key(rank), record.text()); });
 }
 
 bool replaces_loading_founder(Store& store, const JobEnvironment& job, const ClusterConfig& cluster,

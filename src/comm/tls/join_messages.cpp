@@ -4,9 +4,8 @@
 #include <algorithm>
 #include <array>
 #include <charconv>
-#include <span>
 
-#include "concerto/base/little_endian.hpp"
+#include "base/codec/record.hpp"
 
 namespace concerto::tls {
 namespace {
@@ -25,19 +24,8 @@ bool is_granted(JoinPurpose purpose) {
   return purpose == JoinPurpose::kGrantedOperator || purpose == JoinPurpose::kGrantedReader;
 }
 
-void pack(std::vector<std::byte>& bytes, std::string_view text) {
-  append_numbers(bytes, static_cast<std::uint32_t>(text.size()));
-  append_array(bytes, text);
-}
-
-/// Nothing where the bytes are not whole texts.
-std::optional<std::vector<std::string>> unpack(std::span<const std::byte> bytes) {
-  std::vector<std::string> texts;
-  LittleEndianReader in(bytes);
-  while (!in.rest().empty()) texts.emplace_back(in.text(in.number<std::uint32_t>()));
-  if (!in.ok()) return std::nullopt;
-  return texts;
-}
+constexpr auto kTextsCodec = make_codec<std::vector<std::string>, RecordFormat::kBinary32>(
+    [](auto& fields, auto& texts) { fields.each_to_end(texts, [&](auto& text) { fields(text); }); });
 
 std::optional<std::uint32_t> number(const std::string& text) {
   std::uint32_t value = 0;
@@ -49,34 +37,29 @@ std::optional<std::uint32_t> number(const std::string& text) {
 }  // namespace
 
 Message encode(const JoinRequest& request) {
-  Message message{kRequestOfPurpose.at(static_cast<std::size_t>(request.purpose)), 0, {}};
-  pack(message.payload, request.secret);
   const std::uint32_t nodes = request.shape.nodes | (request.shape.has_coordinator ? kCoordinatorBit : 0U);
-  for (const std::uint32_t value : {request.node, nodes, request.shape.ranks_per_node}) {
-    pack(message.payload, std::to_string(value));
-  }
-  if (is_granted(request.purpose)) pack(message.payload, std::to_string(request.life_s));
-  for (const std::string& one : request.requests) pack(message.payload, one);
-  return message;
+  std::vector texts{request.secret, std::to_string(request.node), std::to_string(nodes),
+                    std::to_string(request.shape.ranks_per_node)};
+  if (is_granted(request.purpose)) texts.push_back(std::to_string(request.life_s));
+  texts.insert(texts.end(), request.requests.begin(), request.requests.end());
+  return {kRequestOfPurpose.at(static_cast<std::size_t>(request.purpose)), 0, kTextsCodec.encode(texts)};
 }
 
 Message encode(const JoinGrant& grant) {
-  Message message{kGrant, 0, {}};
-  pack(message.payload, grant.authority);
-  for (const std::string& one : grant.certificates) pack(message.payload, one);
-  return message;
+  std::vector texts{grant.authority};
+  texts.insert(texts.end(), grant.certificates.begin(), grant.certificates.end());
+  return {kGrant, 0, kTextsCodec.encode(texts)};
 }
 
 Message encode(const Failure& refusal) {
-  Message message{refusal.kind == FailureKind::kConflict ? kOtherPlan : kRefusal, 0, {}};
-  if (refusal.kind == FailureKind::kUnreachable) message.type = kJobEnding;
-  pack(message.payload, refusal.message);
-  return message;
+  const std::uint16_t type = refusal.kind == FailureKind::kConflict ? kOtherPlan : kRefusal;
+  return {refusal.kind == FailureKind::kUnreachable ? kJobEnding : type, 0,
+          kTextsCodec.encode(std::array{refusal.message})};
 }
 
 std::optional<JoinRequest> parse_join_request(const Message& message) {
   const auto* const type = std::ranges::find(kRequestOfPurpose, message.type);
-  const auto texts = type != kRequestOfPurpose.end() ? unpack(message.payload) : std::nullopt;
+  const auto texts = type != kRequestOfPurpose.end() ? kTextsCodec.decode(message.payload) : std::nullopt;
   if (!texts || texts->size() <= kNumbers) return std::nullopt;
   const auto node = number(texts->at(1));
   const auto nodes = number(texts->at(2));
@@ -95,7 +78,7 @@ std::optional<JoinRequest> parse_join_request(const Message& message) {
 }
 
 Result<JoinGrant> parse_join_answer(const Message& message) {
-  const auto texts = unpack(message.payload);
+  const auto texts = kTextsCodec.decode(message.payload);
   if (texts && message.type == kGrant && texts->size() > 1) {
     return JoinGrant{texts->front(), {texts->begin() + 1, texts->end()}};
   }

@@ -64,9 +64,9 @@ bool have_same_files(const Team& team, const std::filesystem::path& path) {
   Message listing;
   Message times;
   for (const PartFile& file : files) {
-    pack(listing, file.size);
-    for (const Partition& partition : file.partitions) pack(listing, partition.value);
-    pack(times, file.modified_ns);
+    append_fields(listing, file.size);
+    for (const Partition& partition : file.partitions) append_fields(listing, partition.value);
+    append_fields(times, file.modified_ns);
   }
   if (!is_common(checksum(listing))) return false;
   // Even copies with equal times are spot-checked, because archives may give all files the same time.

@@ -15,10 +15,10 @@
 #include "concerto/base/pages.hpp"
 #include "concerto/data/partition.hpp"
 
+#include "base/codec/record.hpp"
 #include "base/storage/remote_directory.hpp"
 #include "base/storage/storage.hpp"
 #include "data/streaming/read_ahead.hpp"
-#include "data/team/record_bytes.hpp"
 
 namespace concerto {
 namespace {

@@ -11,7 +11,7 @@
 #include "concerto/base/check.hpp"
 #include "concerto/data/partition.hpp"
 
-#include "data/team/record_bytes.hpp"
+#include "base/codec/record.hpp"
 
 namespace concerto::prepared {
 
@@ -174,7 +174,7 @@ void PartWriter::append_unknown(const HeldOut& piece) {
   unknown_users += piece.unknown_users;
   RecordEncoder ids;
   for (const NamedEntry& entry : piece.named_unknown) ids(entry.user, entry.item);
-  if (!ids.bytes().empty()) names.append(0, std::as_bytes(std::span(ids.bytes())));
+  if (!piece.named_unknown.empty()) names.append(0, std::move(ids).bytes());
 }
 
 const Header& Writer::commit(const MergeFacts& merging, const std::function<void()>& last_look) {

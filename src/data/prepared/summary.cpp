@@ -40,10 +40,10 @@ void TrainingSummary::add_up(std::span<const float> first_values, const data::Te
   const std::span<const float> own = first_values.first(std::min<EntryIndex>(wanted, first_values.size()));
   TrainingSummary sample;
   std::vector<data::Message> messages(team.size());
-  data::pack(messages.front(), own);
+  append_fields(messages.front(), own);
   for (const data::Message& message : team.exchange(std::move(messages))) {
     std::vector<float> values;
-    if (!message.empty()) data::MessageReader(message).read(values);
+    if (!message.empty()) RecordDecoder(message).read_trusted(values);
     sample.add(0, {0, 0, {}, {}, values});
   }
   levels = team.gather(sample.levels).front();

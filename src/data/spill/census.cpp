@@ -42,8 +42,8 @@ class HighIds {
     merge_pending();
     for (std::size_t distance = 1; distance < team.size(); distance *= 2) {
       std::vector<data::Message> messages(team.size());
-      data::pack(messages[(team.index() + team.size() - distance) % team.size()], known_);
-      data::MessageReader(team.exchange(std::move(messages))[(team.index() + distance) % team.size()]).read(pending_);
+      append_fields(messages[(team.index() + team.size() - distance) % team.size()], known_);
+      RecordDecoder(team.exchange(std::move(messages))[(team.index() + distance) % team.size()]).read_trusted(pending_);
       merge_pending();
     }
     return std::move(known_);

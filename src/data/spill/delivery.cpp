@@ -40,7 +40,7 @@ std::vector<data::Message> messages_for_owners(const Triples& entries, const Lab
     const EntrySpans own = dealt.of(to);
     if (own.items.empty()) continue;
     messages[to].reserve(own.items.size() * 24 + texts[to].text.size() + 64);
-    data::pack(messages[to], own.users, own.items, own.values, own.times, texts[to].ends, texts[to].text);
+    append_fields(messages[to], own.users, own.items, own.values, own.times, texts[to].ends, texts[to].text);
   }
   return messages;
 }
@@ -53,11 +53,11 @@ std::vector<EntryIndex> places_of_senders(EntryIndex entries, const OwnersOf& ow
     for (const std::uint32_t owner : owners_of(begin, end)) ++counts[owner];
   });
   std::vector<data::Message> messages(team.size());
-  for (std::size_t to = 0; to < team.size(); ++to) data::pack(messages[to], counts[to]);
+  for (std::size_t to = 0; to < team.size(); ++to) append_fields(messages[to], counts[to]);
   std::vector<EntryIndex> places{0};
   for (const data::Message& message : team.exchange(std::move(messages))) {
     EntryIndex count = 0;
-    data::MessageReader(message).read(count);
+    RecordDecoder(message).read_trusted(count);
     places.push_back(places.back() + count);
   }
   return places;
@@ -75,7 +75,7 @@ EntryFile send_to_owners(const EntryFile& entries, const OwnersOf& owners_of, co
   LabelsInTransit labels;
   const auto receive = [&](const data::Message& message, EntryIndex& first) {
     if (message.empty()) return;
-    data::MessageReader(message).read(piece.users, piece.items, piece.values, piece.times, labels.ends, labels.text);
+    RecordDecoder(message).read_trusted(piece.users, piece.items, piece.values, piece.times, labels.ends, labels.text);
     if (users != nullptr) piece.users = users->number(first, labels.views());
     own.write(first, {piece.users, piece.items, piece.values, piece.times});
     first += piece.size();

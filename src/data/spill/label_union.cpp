@@ -18,10 +18,10 @@ std::vector<std::uint64_t> cut_labels(const LabelFile& own, const data::Team& te
   const auto label_at = [&own](std::uint64_t k) { return std::string(own.read(k, k + 1)[0]); };
   const std::uint64_t stride = team.most(own.size()) / kSamplesOfMember + 1;
   data::Message drawn;
-  for (std::uint64_t k = 0; k < own.size(); k += stride) data::pack(drawn, label_at(k));
+  for (std::uint64_t k = 0; k < own.size(); k += stride) append_fields(drawn, label_at(k));
   std::vector<std::string> sample;
   for (const data::Message& message : team.gather(drawn)) {
-    for (data::MessageReader reader(message); !reader.is_at_end();) reader.read(sample.emplace_back());
+    for (RecordDecoder reader(message); !reader.is_at_end();) reader.read_trusted(sample.emplace_back());
   }
   std::ranges::sort(sample);
   const auto positions = std::views::iota(std::uint32_t{0}, static_cast<std::uint32_t>(own.size()));
@@ -41,13 +41,13 @@ data::Message next_labels(const LabelFile& labels, std::uint64_t& next, std::uin
   const std::uint64_t first = std::exchange(next, std::min(end, next + count));
   const LabelBlock block = labels.read(first, next);
   data::Message message;
-  data::pack(message, block.offsets, block.text);
+  append_fields(message, block.offsets, block.text);
   return message;
 }
 
 LabelBlock labels_in(const data::Message& message) {
   LabelBlock block;
-  data::MessageReader(message).read(block.offsets, block.text);
+  RecordDecoder(message).read_trusted(block.offsets, block.text);
   return block;
 }
 

@@ -12,10 +12,10 @@ std::vector<Id> draw_borders(EntryIndex lines, const std::function<Id(EntryIndex
   constexpr EntryIndex kSamplesOfMember = 1024;
   const EntryIndex stride = team.sum(lines) / (kSamplesOfMember * team.size()) + 1;
   data::Message drawn;
-  for (EntryIndex line = 0; line < lines; line += stride) data::pack(drawn, id_of(line));
+  for (EntryIndex line = 0; line < lines; line += stride) append_fields(drawn, id_of(line));
   std::vector<Id> sample;
   for (const data::Message& message : team.gather(drawn)) {
-    for (data::MessageReader reader(message); !reader.is_at_end();) reader.read(sample.emplace_back());
+    for (RecordDecoder reader(message); !reader.is_at_end();) reader.read_trusted(sample.emplace_back());
   }
   std::ranges::sort(sample);
   std::vector<Id> borders(team.size() - 1);

@@ -63,19 +63,19 @@ template <class Id, class Answer>
     return results;
   }
   std::vector<data::Message> messages(team.size());
-  for (const Id& id : ids) data::pack(messages[borders.owner(id)], id);
+  for (const Id& id : ids) append_fields(messages[borders.owner(id)], id);
   messages = team.exchange(std::move(messages));
   Id asked{};
   for (data::Message& message : messages) {
     const data::Message questions = std::exchange(message, {});
-    for (data::MessageReader reader(questions); !reader.is_at_end();) {
-      reader.read(asked);
-      data::pack(message, answer(asked));
+    for (RecordDecoder reader(questions); !reader.is_at_end();) {
+      reader.read_trusted(asked);
+      append_fields(message, answer(asked));
     }
   }
   messages = team.exchange(std::move(messages));
-  std::vector<data::MessageReader> readers(messages.begin(), messages.end());
-  for (const Id& id : ids) readers[borders.owner(id)].read(results.emplace_back());
+  std::vector<RecordDecoder<>> readers(messages.begin(), messages.end());
+  for (const Id& id : ids) readers[borders.owner(id)].read_trusted(results.emplace_back());
   return results;
 }
 

@@ -31,7 +31,7 @@ Message message_of_failure(const std::exception& failure) {
                                        : Error(lacks_memory ? ErrorCode::kOutOfMemory : ErrorCode::kIo,
                                                lacks_memory ? "a worker ran out of memory" : failure.what());
   Message message;
-  pack(message, error.code(), error.reason(), error.message(), error.where(), error.cause());
+  append_fields(message, error.code(), error.reason(), error.message(), error.where(), error.cause());
   return message;
 }
 
@@ -41,7 +41,7 @@ Error error_in(const Message& message) {
   std::string text;
   std::string where;
   std::string cause;
-  MessageReader(message).read(code, reason, text, where, cause);
+  RecordDecoder(message).read_trusted(code, reason, text, where, cause);
   return Error(code, text, where, cause).because(reason);
 }
 

@@ -12,11 +12,14 @@
 #include <utility>
 #include <vector>
 
-#include "data/team/message.hpp"
+#include "base/codec/record.hpp"
 
 namespace concerto::data {
 
-/// Selects one of `count` consecutive, nearly equal parts of a range.
+/// A message between members. They run the same build, so they read it with RecordDecoder::read_trusted.
+using Message = std::vector<std::byte>;
+
+/// One of several consecutive, nearly equal parts of something.
 struct Share {
   std::size_t index = 0;
   std::size_t count = 1;
@@ -52,10 +55,10 @@ class Team {
   template <class T>
   [[nodiscard]] std::vector<T> gather(const T& own) const {
     Message message;
-    pack(message, own);
+    append_fields(message, own);
     const std::vector<Message> messages = exchange(std::vector(size(), message));
     std::vector<T> all(size());
-    for (std::size_t member = 0; member < size(); ++member) MessageReader(messages[member]).read(all[member]);
+    for (std::size_t member = 0; member < size(); ++member) RecordDecoder(messages[member]).read_trusted(all[member]);
     return all;
   }
   /// Returns the value of the first worker that has one.
@@ -88,11 +91,11 @@ class Team {
       const std::span<T> window = values.subspan(first, std::min(kWindow, values.size() - first));
       std::vector<Message> slices(size());
       for (Share to{0, size()}; to.index < size(); ++to.index)
-        pack(slices[to.index], window.first(to.end(window.size())).subspan(to.begin(window.size())));
+        append_fields(slices[to.index], window.first(to.end(window.size())).subspan(to.begin(window.size())));
       std::vector<T> own;
       std::vector<T> more;
       for (const Message& slice : exchange(std::move(slices))) {
-        MessageReader(slice).read(own.empty() ? own : more);
+        RecordDecoder(slice).read_trusted(own.empty() ? own : more);
         std::ranges::transform(own, more, own.begin(), combine);
       }
       auto next = window.begin();

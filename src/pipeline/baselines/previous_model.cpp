@@ -38,15 +38,15 @@ auto ask_first(const data::Team& team, const Question& own, const Answer& answer
   for (std::size_t member = 1; member < team.size(); ++member) {
     std::vector<data::Message> questions(team.size());
     std::vector<data::Message> answers(team.size());
-    if (team.index() == member) data::pack(questions.front(), own);
+    if (team.index() == member) append_fields(questions.front(), own);
     questions = team.exchange(std::move(questions));
     if (team.index() == 0) {
       Question question;
-      data::MessageReader(questions[member]).read(question);
-      data::pack(answers[member], answer(question));
+      RecordDecoder(questions[member]).read_trusted(question);
+      append_fields(answers[member], answer(question));
     }
     answers = team.exchange(std::move(answers));
-    if (team.index() == member) data::MessageReader(answers.front()).read(result);
+    if (team.index() == member) RecordDecoder(answers.front()).read_trusted(result);
   }
   return result;
 }
@@ -94,11 +94,11 @@ void StoredPrevious::share_items() {
   const bool is_first = team_.index() == 0;
   const data::Message description = ask_first(team_, is_first, [this](bool) {
     data::Message message;
-    data::pack(message, facts_, old_.objective, old_.lowest_value, old_.highest_value, old_.trained_pairs.lowest,
-               old_.users.shape(), old_.items.shape(), old_.item_ids.serialize());
+    append_fields(message, facts_, old_.objective, old_.lowest_value, old_.highest_value, old_.trained_pairs.lowest,
+                  old_.users.shape(), old_.items.shape(), old_.item_ids.serialize());
     const Adjustments& adjustments = adjustments_of(old_);
-    data::pack(message, adjustments.merges_counts() ? adjustments.repeats : RepeatSettings(), adjustments.trend,
-               old_.item_counts);
+    append_fields(message, adjustments.merges_counts() ? adjustments.repeats : RepeatSettings(), adjustments.trend,
+                  old_.item_counts);
     return message;
   });
   if (!is_first) {
@@ -106,10 +106,10 @@ void StoredPrevious::share_items() {
     TableShape items;
     std::vector<std::byte> ids;
     Adjustments& adjustments = change_adjustments(old_);
-    adjustments.own_counts = SharedRows(CompressedMatrix());  // Only the first worker holds the counts.
-    data::MessageReader(description)
-        .read(facts_, old_.objective, old_.lowest_value, old_.highest_value, old_.trained_pairs.lowest, users, items,
-              ids, adjustments.repeats, adjustments.trend, old_.item_counts);
+    adjustments.own_counts = SharedRows(CompressedMatrix());  // The first member has them.
+    RecordDecoder(description)
+        .read_trusted(facts_, old_.objective, old_.lowest_value, old_.highest_value, old_.trained_pairs.lowest, users,
+                      items, ids, adjustments.repeats, adjustments.trend, old_.item_counts);
     old_.users = FactorTable::partial(users);
     old_.items = FactorTable(items);
     old_.item_ids = IdMap::deserialize(ids, "the ids of the previous model");
@@ -134,11 +134,11 @@ CompressedMatrix StoredPrevious::own_counts(const std::vector<RowIndex>& rows) c
   const data::Message answer = ask_first(team_, rows, [this](const std::vector<RowIndex>& asked) {
     const CompressedMatrix some = gather_rows(adjustments_of(old_).own_counts.rows, asked);
     data::Message message;
-    data::pack(message, some.offsets, some.columns, some.values);
+    append_fields(message, some.offsets, some.columns, some.values);
     return message;
   });
   CompressedMatrix counts{static_cast<RowIndex>(rows.size()), old_.items.rows(), {}, {}, {}};
-  data::MessageReader(answer).read(counts.offsets, counts.columns, counts.values);
+  RecordDecoder(answer).read_trusted(counts.offsets, counts.columns, counts.values);
   return counts;
 }
 

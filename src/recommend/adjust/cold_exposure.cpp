@@ -53,17 +53,17 @@ std::vector<UserOfSample> first_users(const Model& model, std::size_t wanted,
       for (RowIndex user = first; user < first + users.rows() && count < wanted; ++user) {
         if (!is_trained(user)) continue;
         const RowIndex local = own.numbers.local(user);
-        data::pack(offered, user, users.row(user - first),
-                   local < seen.rows ? seen.row_columns(local) : std::span<const RowIndex>());
+        append_fields(offered, user, users.row(user - first),
+                      local < seen.rows ? seen.row_columns(local) : std::span<const RowIndex>());
         ++count;
       }
     }
   }
   std::vector<UserOfSample> sample;
   for (const data::Message& message : own.team.gather(offered)) {
-    for (data::MessageReader reader(message); !reader.is_at_end();) {
+    for (RecordDecoder reader(message); !reader.is_at_end();) {
       UserOfSample& user = sample.emplace_back();
-      reader.read(user.row, user.factors, user.hidden);
+      reader.read_trusted(user.row, user.factors, user.hidden);
     }
   }
   std::ranges::sort(sample, {}, &UserOfSample::row);

@@ -3,13 +3,13 @@
 
 #include <algorithm>
 
+#include "base/codec/record.hpp"
 #include "data/prepared/prepared_directory.hpp"
-#include "data/team/record_bytes.hpp"
 
 namespace concerto {
 namespace {
 
-void data_record_fields(auto& fields, auto& record) {
+constexpr auto kDataRecordCodec = make_codec<DataRecord>([](auto& fields, auto& record) {
   const auto plain = [&](auto& value) { fields(value); };
   for_each_stored_setting([&](const char*, SettingStage, auto& value) { fields(value); }, record.settings);
   fields.each(record.settings.split, [&](auto& split) { fields(split.test, split.by, split.seed, split.period); });
@@ -41,7 +41,7 @@ void data_record_fields(auto& fields, auto& record) {
          record.has_undated_lines, record.has_missing_values, record.names_objective, counts.late, counts.returned);
   for (auto* visits : {&record.test_visits, &record.validation_visits})
     fields.each(*visits, [&](auto& entry) { fields(entry.user, entry.item, entry.value, entry.place); });
-}
+});
 
 }  // namespace
 
@@ -49,17 +49,12 @@ std::string encode_record(DataRecord record) {
   // Only the adjacency format affects how other files are read. Other formats are not recorded, so that the same data
   // gives a bit-identical directory from any of them.
   if (record.format != FileFormat::kAdjacency) record.format = FileFormat::kAuto;
-  RecordEncoder encoder;
-  data_record_fields(encoder, record);
-  return encoder.bytes();
+  return kDataRecordCodec.encode_text(record);
 }
 
 DataRecord read_record(const PreparedDirectory& files) {
   const MappedFile file = files.map_piece(prepared::kRecordName);
-  RecordDecoder decoder(file.bytes());
-  DataRecord record;
-  data_record_fields(decoder, record);
-  decoder.require_whole(files.path(prepared::kRecordName));
+  DataRecord record = kDataRecordCodec.decode_or_throw(file.bytes(), files.path(prepared::kRecordName));
   const auto is_foreign = [&](const VisitEntry& one) { return one.item != kNoRow && one.item >= files.header().items; };
   if (std::ranges::any_of(record.test_visits, is_foreign) || std::ranges::any_of(record.validation_visits, is_foreign))
     throw Error(ErrorCode::kCorrupt, "a held-out item has no row", files.path(prepared::kRecordName));

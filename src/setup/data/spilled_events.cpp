@@ -64,10 +64,10 @@ spill::SpilledRatings spill_lines_of_first(RawRatings lines, const spill::Worksp
 std::vector<std::string> drop_erased_lines(spill::SpilledRatings& file, const EventState& state,
                                            const spill::Workspace& space) {
   data::Message message;
-  for (const auto& [user, erasure] : state.erasures) data::pack(message, user);
+  for (const auto& [user, erasure] : state.erasures) append_fields(message, user);
   message = space.team().gather(message).front();
   std::vector<std::string> ids;
-  for (data::MessageReader reader(message); !reader.is_at_end();) reader.read(ids.emplace_back());
+  for (RecordDecoder reader(message); !reader.is_at_end();) reader.read_trusted(ids.emplace_back());
 
   const IdColumn known = known_spellings(file, Side::kUsers, ids, space);
   spill::LabelFinder finder(file.user_labels);

@@ -92,11 +92,11 @@ void deal_pairs(UserItems& all, RowIndex users, const data::OwnUsers& own) {
   rows.front().push_back({users, users + all.other_users.size()});
   for (std::size_t to = 0; team.index() == 0 && to < team.size(); ++to) {
     const CompressedMatrix part = local_rows(all.items.view(), rows[to]);
-    data::pack(messages[to], part.rows, part.offsets, part.columns);
+    append_fields(messages[to], part.rows, part.offsets, part.columns);
   }
   all.items = {};
-  data::MessageReader(team.exchange(std::move(messages)).front())
-      .read(all.items.rows, all.items.offsets, all.items.columns);
+  RecordDecoder(team.exchange(std::move(messages)).front())
+      .read_trusted(all.items.rows, all.items.offsets, all.items.columns);
 }
 
 void append_other_rows(UserItems& to, const CompressedRows& others) {

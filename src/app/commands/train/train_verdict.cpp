@@ -1,12 +1,12 @@
 // Serializes a `ModelVerdict`, so that the coordinator can send it to the other workers.
 #include "app/commands/train/train_verdict.hpp"
 
-#include "data/team/record_bytes.hpp"
+#include "base/codec/record.hpp"
 
 namespace concerto {
 namespace {
 
-void verdict_fields(auto& fields, auto& verdict) {
+constexpr auto kVerdictCodec = make_codec<ModelVerdict>([](auto& fields, auto& verdict) {
   const auto plain = [&](auto& value) { fields(value); };
   const auto metrics = [&](auto& measured) {
     fields.each(measured.values, [&](auto& value) { fields(value.first, value.second); });
@@ -18,29 +18,21 @@ void verdict_fields(auto& fields, auto& verdict) {
   auto& target = publication.target;
   fields(verdict.trained_json, publication.fate, publication.model, target.directory, target.tag,
          target.becomes_current);
-  fields.each(publication.conditions, [&](auto& condition) {
-    fields(condition.text, condition.value, condition.holds);
-    fields.each(condition.limit, plain);
-  });
+  fields.each(publication.conditions,
+              [&](auto& condition) { fields(condition.text, condition.value, condition.holds, condition.limit); });
   fields.each(publication.reasons, plain);
   fields.each(publication.previous, metrics);
   fields.each(verdict.test, metrics);
-}
+});
 
 }  // namespace
 
 std::string encode_verdict(const ModelVerdict& verdict) {
-  RecordEncoder writer;
-  verdict_fields(writer, verdict);
-  return writer.bytes();
+  return kVerdictCodec.encode_text(verdict);
 }
 
 ModelVerdict parse_verdict(std::string_view bytes) {
-  RecordDecoder reader(bytes);
-  ModelVerdict verdict;
-  verdict_fields(reader, verdict);
-  reader.require_whole("the verdict on the model");
-  return verdict;
+  return kVerdictCodec.decode_or_throw(bytes, "the verdict on the model");
 }
 
 }  // namespace concerto

@@ -16,6 +16,7 @@
 
 #include "app/commands/train/auto_resume.hpp"
 #include "app/commands/train/train_checks.hpp"
+#include "base/codec/record.hpp"
 #include "base/progress/activity.hpp"
 #include "base/storage/storage.hpp"
 #include "cluster/exchange/critical_path.hpp"
@@ -23,7 +24,6 @@
 #include "cluster/run/layout.hpp"
 #include "cluster/run/too_few_workers.hpp"
 #include "cluster/start/joint_trials.hpp"
-#include "data/team/record_bytes.hpp"
 #include "model/lineage.hpp"
 #include "setup/disk_space.hpp"
 #include "setup/model/fitted_settings.hpp"
@@ -54,28 +54,13 @@ void place_leases(TrainingSetup& setup, const Dataset& train, Rank founders) {
           .is_partitioned;
 }
 
-/// Visits the fields of a `ChoiceReport` for serialization. Every worker gets the results of `model.auto`, because any
-/// of them may have to write the report.
-void choice_fields(auto& record, auto& report) {
+/// Every worker gets the comparisons of model.auto, because any of them may have to write the report.
+constexpr auto kChoicesCodec = make_codec<ChoiceReport>([](auto& record, auto& report) {
   record(report.basis);
   record.each(report.choices, [&record](auto& choice) {
     record(choice.name, choice.score, choice.gain, choice.standard_error, choice.is_chosen);
   });
-}
-
-std::string encode_choices(const ChoiceReport& report) {
-  RecordEncoder record;
-  choice_fields(record, report);
-  return record.bytes();
-}
-
-ChoiceReport decode_choices(const std::string& bytes) {
-  RecordDecoder record(bytes);
-  ChoiceReport report;
-  choice_fields(record, report);
-  record.require_whole("choices of model.auto");
-  return report;
-}
+});
 
 /// Gathers the facts of all workers and returns them. `require_alike` throws if they are incompatible.
 std::vector<RankFacts> gather_alike(const RankFacts& own, const data::Team& team) {
@@ -191,7 +176,7 @@ void WorkerStart::found_under(const Roster& roster) {
   if (is_first_) {
     record_settled_run(
         meeting_place_.store(), job_.rank, run_.config.cluster,
-        {shared_settings(run_.config, run_.options.is_warm), settled_facts(), encode_choices(run_.choices)});
+        {shared_settings(run_.config, run_.options.is_warm), settled_facts(), kChoicesCodec.encode_text(run_.choices)});
   }
   make_training();
   training_->found(roster);
@@ -289,8 +274,9 @@ void WorkerStart::agree_on_settings(RankSteps& steps, const data::Team& team, co
   if (must_settle) settle(job_.world_size, run_.console.log);
   data::Message decision;
   if (team.index() == leader) {
-    data::pack(decision, shared_settings(run_.config, run_.options.is_warm), run_.resumes,
-               run_.spared_checkpoint.has_value(), run_.spared_checkpoint.value_or(""), encode_choices(run_.choices));
+    append_fields(decision, shared_settings(run_.config, run_.options.is_warm), run_.resumes,
+                  run_.spared_checkpoint.has_value(), run_.spared_checkpoint.value_or(""),
+                  kChoicesCodec.encode_text(run_.choices));
   }
   decision = team.gather(decision)[leader];
   if (is_settled_) return;
@@ -299,8 +285,8 @@ void WorkerStart::agree_on_settings(RankSteps& steps, const data::Team& team, co
   bool spares = false;
   std::string spared;
   std::string choices;
-  data::MessageReader(decision).read(settings, run_.resumes, spares, spared, choices);
-  run_.choices = decode_choices(choices);
+  RecordDecoder(decision).read_trusted(settings, run_.resumes, spares, spared, choices);
+  run_.choices = kChoicesCodec.decode_or_throw(choices, "choices of model.auto");
   if (spares) run_.spared_checkpoint = spared;
   if (follows) run_.continue_from(settings);
   settle(job_.world_size, Log());
@@ -328,7 +314,7 @@ void WorkerStart::choose_together(RankSteps& steps, const data::Team& team, cons
   };
   RecordEncoder own;
   fields(own);
-  const std::string of_first = team.gather(own.bytes()).front();
+  const std::string of_first = team.gather(own.text()).front();
   RecordDecoder first(of_first);
   config.named = config.unnamed = {};
   fields(first);
@@ -346,7 +332,7 @@ void WorkerStart::choose_together(RankSteps& steps, const data::Team& team, cons
 void WorkerStart::settle_as_founders_did(const SettledRun& settled) {
   Config& config = run_.config;
   run_.continue_from(settled.settings);
-  run_.choices = decode_choices(settled.choices);
+  run_.choices = kChoicesCodec.decode_or_throw(settled.choices, "choices of model.auto");
   const std::string start = std::exchange(config.model.warm_start, "");
   const bool was_warm = !start.empty() && settled.founder.warm_rank > 0;
   if (was_warm) {

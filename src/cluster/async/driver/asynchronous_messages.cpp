@@ -3,42 +3,27 @@
 #include "cluster/async/driver/asynchronous_messages.hpp"
 
 #include <algorithm>
-#include <array>
 
-#include "concerto/base/little_endian.hpp"
+#include "base/codec/record.hpp"
 
 namespace concerto {
 namespace {
 
-/// The flags in the order of their bits.
-constexpr std::array kRunMessageFlags{&RunMessage::is_directive, &RunMessage::asks_for_end, &RunMessage::is_backed_up,
-                                      &RunMessage::has_caught_up};
+constexpr auto kRunMessageCodec = make_codec<RunMessage>([](auto& fields, auto& message) {
+  fields.bits(message.is_directive, message.asks_for_end, message.is_backed_up, message.has_caught_up);
+  fields(message.phase, message.complete, message.record);
+  fields(message.position.half_sweep, message.position.missed, message.position.closing, message.position.completed);
+  fields.require(message.phase <= RunPhase::kFinished && message.complete <= RunPhase::kFinished);
+});
 
 }  // namespace
 
 std::vector<std::byte> encode_run_message(const RunMessage& message) {
-  unsigned bits = 0;
-  for (std::size_t i = 0; i < kRunMessageFlags.size(); ++i) bits |= message.*kRunMessageFlags[i] ? 1U << i : 0U;
-  std::vector<std::byte> bytes;
-  append_numbers(bytes, static_cast<std::uint8_t>(bits), message.phase, message.complete, message.record);
-  append_numbers(bytes, message.position.half_sweep, message.position.missed, message.position.closing,
-                 message.position.completed);
-  return bytes;
+  return kRunMessageCodec.encode(message);
 }
 
 std::optional<RunMessage> parse_run_message(std::span<const std::byte> bytes) {
-  LittleEndianReader in(bytes);
-  unsigned bits = in.number<std::uint8_t>();
-  RunMessage message;
-  in.read(message.phase, message.complete, message.record);
-  in.read(message.position.half_sweep, message.position.missed, message.position.closing, message.position.completed);
-  for (const auto flag : kRunMessageFlags) {
-    message.*flag = (bits & 1U) != 0;
-    bits >>= 1U;
-  }
-  const bool is_known = bits == 0 && message.phase <= RunPhase::kFinished && message.complete <= RunPhase::kFinished;
-  if (!in.ok() || !in.rest().empty() || !is_known) return std::nullopt;
-  return message;
+  return kRunMessageCodec.decode(bytes);
 }
 
 void RecoveryTally::add(Rank rank, Incarnation life, const BlocksWithoutCopy& blocks) {
@@ -54,18 +39,17 @@ BlocksWithoutCopy RecoveryTally::sum() const {
 
 std::vector<std::byte> RecoveryTally::encode() const {
   std::vector<std::byte> bytes;
-  for (const auto& [life, count] : by_life_) {
-    append_numbers(bytes, life.first, life.second, count.restored, count.recomputed);
-  }
+  for (const auto& [life, count] : by_life_)
+    append_fields(bytes, life.first, life.second, count.restored, count.recomputed);
   return bytes;
 }
 
 bool RecoveryTally::merge(std::span<const std::byte> bytes) {
-  for (LittleEndianReader in(bytes); !in.rest().empty();) {
+  for (RecordDecoder fields(bytes); !fields.is_at_end();) {
     std::pair<Rank, Incarnation> life;
     BlocksWithoutCopy theirs;
-    in.read(life.first, life.second, theirs.restored, theirs.recomputed);
-    if (!in.ok()) return false;
+    fields(life.first, life.second, theirs.restored, theirs.recomputed);
+    if (!fields.ok()) return false;
     BlocksWithoutCopy& count = by_life_[life];
     count = {std::max(count.restored, theirs.restored), std::max(count.recomputed, theirs.recomputed)};
   }

@@ -7,9 +7,9 @@
 #include <string>
 #include <vector>
 
-#include "concerto/base/little_endian.hpp"
 #include "concerto/data/partition.hpp"
 
+#include "base/codec/record.hpp"
 #include "cluster/exchange/gathered_values.hpp"
 
 namespace concerto {
@@ -28,14 +28,12 @@ std::size_t bytes_of_runs(const EpochFactors::Rows& runs) {
 void broadcast_runs(RankSteps& steps, Rank root, const EpochFactors::Rows& mine, EpochFactors::Rows& to) {
   std::vector<std::byte> bytes;
   for (const auto& [first, run] : mine) {
-    if (steps.rank() != root || to.contains(first)) continue;
-    append_numbers(bytes, first, std::uint64_t{run.size()});
-    append_array(bytes, run);
+    if (steps.rank() == root && !to.contains(first)) append_fields(bytes, first, run);
   }
   broadcast_list(steps, root, bytes);
-  for (LittleEndianReader in(bytes); !in.rest().empty();) {
-    const auto first = in.number<RowIndex>();
-    to.emplace(first, in.array<float>(in.number<std::uint64_t>()));
+  for (RecordDecoder fields(bytes); !fields.is_at_end();) {
+    const auto first = fields.next<RowIndex>();
+    to.emplace(first, fields.next<std::vector<float>>());
   }
 }
 

@@ -6,35 +6,30 @@
 #include <functional>
 #include <utility>
 
-#include "concerto/base/little_endian.hpp"
-
+#include "base/codec/record.hpp"
 #include "cluster/async/epochs/epoch_ledger_bugs.hpp"
 #include "planted_node.hpp"
 
 namespace concerto {
+namespace {
+
+constexpr auto kSharesCodec =
+    make_codec<std::vector<MeasuredShare>, RecordFormat::kBinary32>([](auto& fields, auto& shares) {
+      fields.each_to_end(shares, [&](auto& share) {
+        fields(share.epoch, share.blocks, share.sums);
+        const bool ascends = std::ranges::adjacent_find(share.blocks, std::greater_equal{}) == share.blocks.end();
+        fields.require(!share.blocks.empty() && ascends);
+      });
+    });
+
+}  // namespace
 
 std::vector<std::byte> encode_shares(std::span<const MeasuredShare> shares) {
-  std::vector<std::byte> out;
-  for (const MeasuredShare& share : shares) {
-    append_numbers(out, share.epoch, static_cast<std::uint32_t>(share.blocks.size()));
-    append_array(out, share.blocks);
-    append_numbers(out, static_cast<std::uint32_t>(share.sums.size()));
-    append_array(out, share.sums);
-  }
-  return out;
+  return kSharesCodec.encode(shares);
 }
 
 std::optional<std::vector<MeasuredShare>> parse_shares(std::span<const std::byte> bytes) {
-  std::vector<MeasuredShare> shares;
-  for (LittleEndianReader in(bytes); !in.rest().empty();) {
-    MeasuredShare& share = shares.emplace_back();
-    in.read(share.epoch);
-    share.blocks = in.array<BlockId>(in.number<std::uint32_t>());
-    share.sums = in.array<std::byte>(in.number<std::uint32_t>());
-    const bool ascends = std::ranges::adjacent_find(share.blocks, std::greater_equal{}) == share.blocks.end();
-    if (!in.ok() || share.blocks.empty() || !ascends) return std::nullopt;
-  }
-  return shares;
+  return kSharesCodec.decode(bytes);
 }
 
 // ---- When to measure a share ----

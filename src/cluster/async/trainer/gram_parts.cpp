@@ -5,7 +5,7 @@
 #include <functional>
 #include <set>
 
-#include "concerto/base/little_endian.hpp"
+#include "base/codec/record.hpp"
 
 namespace concerto {
 
@@ -17,18 +17,19 @@ void GramPart::add(std::span<const float> more) {
 std::vector<std::byte> GramPart::encode() const {
   std::vector<std::byte> bytes;
   append_array(bytes, sum);
-  for (const auto& [block, version] : blocks) append_numbers(bytes, block, version.term, version.serial);
+  for (const auto& [block, version] : blocks) append_fields(bytes, block, version.term, version.serial);
   return bytes;
 }
 
 bool GramParts::take(Rank from, std::span<const std::byte> bytes) {
-  LittleEndianReader in(bytes);
-  GramPart part{{}, in.array<float>(floats_)};
+  RecordDecoder fields(bytes);
+  GramPart part;
+  fields.array(part.sum, floats_);
   do {
     auto& [block, version] = part.blocks.emplace_back();
-    in.read(block, version.term, version.serial);
-    if (!in.ok() || block >= plan_.blocks.size()) return false;
-  } while (!in.rest().empty());
+    fields(block, version.term, version.serial);
+    if (!fields.ok() || block >= plan_.blocks.size()) return false;
+  } while (!fields.is_at_end());
   const Side side = plan_.blocks[part.blocks.front().first].table;
   parts_[{from, side}] = std::move(part);
   return true;

@@ -4,8 +4,9 @@
 #include <algorithm>
 #include <cmath>
 
-#include "concerto/base/little_endian.hpp"
 #include "concerto/node/asynchronous.hpp"
+
+#include "base/codec/record.hpp"
 
 namespace concerto {
 namespace {
@@ -26,24 +27,23 @@ std::array<double*, 11> numbers_of(RankFigures& f) {
 
 std::vector<std::byte> encode_rank_figures(RankFigures figures) {
   std::vector<std::byte> bytes;
-  append_numbers(bytes, figures.setting);
+  append_fields(bytes, figures.setting);
   for (const double* number : numbers_of(figures)) {
-    // The drift of a diverging model is NaN, which the receiver would reject by cutting the connection.
-    append_numbers(bytes, std::isnan(*number) ? kLargestFigure : std::clamp(*number, 0.0, kLargestFigure));
+    // The drift of a model that diverges is no number, and no reason to cut a connection.
+    append_fields(bytes, std::isnan(*number) ? kLargestFigure : std::clamp(*number, 0.0, kLargestFigure));
   }
   return bytes;
 }
 
 std::optional<RankFigures> parse_rank_figures(std::span<const std::byte> bytes) {
-  LittleEndianReader in(bytes);
+  RecordDecoder fields(bytes);
   RankFigures figures;
-  in.read(figures.setting);
+  fields(figures.setting);
   for (double* number : numbers_of(figures)) {
-    in.read(*number);
-    if (std::isnan(*number) || *number < 0.0 || *number > kLargestFigure) in.fail();
+    fields(*number);
+    fields.require(*number >= 0.0 && *number <= kLargestFigure);
   }
-  if (!in.ok() || !in.rest().empty()) return std::nullopt;
-  return figures;
+  return fields.is_whole() ? std::optional(figures) : std::nullopt;
 }
 
 StepSample sample_step(const AsynchronousNode& node, const AsynchronousOptions& options,

@@ -3,12 +3,12 @@
 #include "concerto/node/dial.hpp"
 
 #include <cmath>
-#include <span>
 
 #include <fmt/format.h>
 
-#include "concerto/base/little_endian.hpp"
 #include "concerto/node/dial_history.hpp"
+
+#include "base/codec/record.hpp"
 
 namespace concerto {
 namespace {
@@ -17,6 +17,18 @@ std::string table_level_in_words(const TableLevel& table) {
   if (table.level == Level::kBounded) return fmt::format("bounded (max_lag {})", table.max_lag);
   return table.level == Level::kStrong ? "strong" : "eventual";
 }
+
+constexpr auto kDialChangeCodec = make_codec<DialChange, RecordFormat::kBinary32>([](auto& fields, auto& change) {
+  auto& wish = change.wish;
+  fields(change.sweep, change.seconds, change.skipped, change.offset, wish.cause);
+  for (auto& table : wish.setting.levels) {
+    fields(table.level, table.max_lag);
+    fields.require(table.level <= Level::kEventual);
+  }
+  fields(wish.setting.steps, wish.reason, wish.request);
+  fields.require(wish.cause <= DialCause::kAuto && std::isfinite(change.seconds) && change.skipped >= 0.0 &&
+                 change.skipped <= change.sweep);
+});
 
 }  // namespace
 
@@ -27,33 +39,11 @@ std::string describe(const DialSetting& setting) {
 }
 
 std::string encode_dial_change(const DialChange& change) {
-  const DialWish& wish = change.wish;
-  std::string bytes;
-  append_numbers(bytes, change.sweep, change.seconds, change.skipped, change.offset, wish.cause);
-  for (const TableLevel& table : wish.setting.levels) append_numbers(bytes, table.level, table.max_lag);
-  for (const std::uint32_t steps : wish.setting.steps) append_numbers(bytes, steps);
-  for (const std::string* text : {&wish.reason, &wish.request}) {
-    append_numbers(bytes, static_cast<std::uint32_t>(text->size()));
-    bytes += *text;
-  }
-  return bytes;
+  return kDialChangeCodec.encode_text(change);
 }
 
 std::optional<DialChange> parse_dial_change(std::string_view bytes) {
-  LittleEndianReader in(std::as_bytes(std::span(bytes)));
-  DialChange change;
-  DialWish& wish = change.wish;
-  in.read(change.sweep, change.seconds, change.skipped, change.offset, wish.cause);
-  for (TableLevel& table : wish.setting.levels) {
-    in.read(table.level, table.max_lag);
-    if (table.level > Level::kEventual) in.fail();
-  }
-  for (std::uint32_t& steps : wish.setting.steps) in.read(steps);
-  for (std::string* text : {&wish.reason, &wish.request}) *text = in.text(in.number<std::uint32_t>());
-  const bool is_possible = wish.cause <= DialCause::kAuto && std::isfinite(change.seconds) && change.skipped >= 0.0 &&
-                           change.skipped <= change.sweep;
-  if (!in.ok() || !in.rest().empty() || !is_possible) return std::nullopt;
-  return change;
+  return kDialChangeCodec.decode(bytes);
 }
 
 }  // namespace concerto

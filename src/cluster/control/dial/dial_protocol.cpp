@@ -6,25 +6,26 @@
 #include <tuple>
 #include <utility>
 
-#include "concerto/base/little_endian.hpp"
-
+#include "base/codec/record.hpp"
 #include "cluster/planted/dial_bugs.hpp"
 #include "planted_node.hpp"
 
 namespace concerto {
+namespace {
+
+constexpr auto kDialMessageCodec = make_codec<DialMessage>([](auto& fields, auto& message) {
+  fields(message.kind, message.roster, message.attempt, message.sweep);
+  fields.require(message.kind <= DialMessage::Kind::kHeld);
+});
+
+}  // namespace
 
 std::vector<std::byte> encode_dial_message(const DialMessage& message) {
-  std::vector<std::byte> bytes;
-  append_numbers(bytes, message.kind, message.roster, message.attempt, message.sweep);
-  return bytes;
+  return kDialMessageCodec.encode(message);
 }
 
 std::optional<DialMessage> parse_dial_message(std::span<const std::byte> bytes) {
-  LittleEndianReader in(bytes);
-  DialMessage message;
-  in.read(message.kind, message.roster, message.attempt, message.sweep);
-  if (!in.ok() || !in.rest().empty() || message.kind > DialMessage::Kind::kHeld) return std::nullopt;
-  return message;
+  return kDialMessageCodec.decode(bytes);
 }
 
 // ---- every member ----

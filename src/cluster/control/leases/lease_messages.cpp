@@ -3,49 +3,39 @@
 
 #include <cmath>
 
-#include "concerto/base/little_endian.hpp"
+#include "base/codec/record.hpp"
 
 namespace concerto {
+namespace {
+
+constexpr auto kSpeedReportCodec = make_codec<SpeedReport>([](auto& fields, auto& report) {
+  fields(report.record, report.table, report.seconds, report.is_estimate);
+  // Within these bounds no quotient of two times overflows.
+  fields.require(report.table <= Side::kItems && report.seconds > 1e-12 && report.seconds < 1e12);
+});
+
+constexpr auto kLeaseOrderCodec = make_codec<LeaseOrder, RecordFormat::kBinary32>([](auto& fields, auto& order) {
+  fields(order.sweep, order.seconds);
+  fields.each(order.moves, [&](auto& move) { fields(move.block, move.to); });
+  fields.require(std::isfinite(order.seconds));
+});
+
+}  // namespace
 
 std::vector<std::byte> encode_speed_report(const SpeedReport& report) {
-  std::vector<std::byte> bytes;
-  append_numbers(bytes, report.record, static_cast<std::uint8_t>(report.table), report.seconds,
-                 static_cast<std::uint8_t>(report.is_estimate));
-  return bytes;
+  return kSpeedReportCodec.encode(report);
 }
 
 std::optional<SpeedReport> parse_speed_report(std::span<const std::byte> bytes) {
-  LittleEndianReader in(bytes);
-  SpeedReport report;
-  std::uint8_t table = 0;
-  std::uint8_t is_estimate = 0;
-  in.read(report.record, table, report.seconds, is_estimate);
-  // Within these bounds, the quotient of two times cannot overflow.
-  const bool is_time = report.seconds > 1e-12 && report.seconds < 1e12;
-  if (!in.ok() || !in.rest().empty() || table > 1 || is_estimate > 1 || !is_time) return std::nullopt;
-  report.table = static_cast<Side>(table);
-  report.is_estimate = is_estimate != 0;
-  return report;
+  return kSpeedReportCodec.decode(bytes);
 }
 
 std::string encode_lease_order(const LeaseOrder& order) {
-  std::string bytes;
-  append_numbers(bytes, order.sweep, order.seconds, static_cast<std::uint32_t>(order.moves.size()));
-  for (const LeaseMove& move : order.moves) append_numbers(bytes, move.block, move.to);
-  return bytes;
+  return kLeaseOrderCodec.encode_text(order);
 }
 
 std::optional<LeaseOrder> parse_lease_order(std::string_view bytes) {
-  LittleEndianReader in(std::as_bytes(std::span(bytes)));
-  LeaseOrder order;
-  std::uint32_t count = 0;
-  in.read(order.sweep, order.seconds, count);
-  while (in.ok() && order.moves.size() < count) {
-    LeaseMove& move = order.moves.emplace_back();
-    in.read(move.block, move.to);
-  }
-  if (!in.ok() || !in.rest().empty() || !std::isfinite(order.seconds)) return std::nullopt;
-  return order;
+  return kLeaseOrderCodec.decode(bytes);
 }
 
 }  // namespace concerto

@@ -3,18 +3,17 @@
 
 #include <algorithm>
 
+#include "base/codec/record.hpp"
 #include "data/dataset/id_ranks.hpp"
-#include "data/team/record_bytes.hpp"
 
 namespace concerto::prepared {
 namespace {
 
-void part_table_fields(auto& record, auto& table) {
-  record(table.copies);
-  record.each(table.homes, [&record](auto& home) { record(home); });
+constexpr auto kPartTableCodec = make_codec<PartTable>([](auto& record, auto& table) {
+  record(table.copies, table.homes);
   record.each(table.ranges, [&record](auto& range) { record(range.whole, range.part, range.name, range.bytes); });
   record.each(table.used_rows, [&record](auto& matrix) { record(matrix.first, matrix.second); });
-}
+});
 
 }  // namespace
 
@@ -26,16 +25,11 @@ std::vector<std::uint64_t> PartHomes::keepers_of(std::uint64_t part) const {
 }
 
 std::string encode_parts(const PartTable& table) {
-  RecordEncoder record;
-  part_table_fields(record, table);
-  return record.bytes();
+  return kPartTableCodec.encode_text(table);
 }
 
 PartTable decode_parts(std::span<const std::byte> bytes, const std::string& where) {
-  RecordDecoder record(bytes);
-  PartTable table;
-  part_table_fields(record, table);
-  record.require_whole(where);
+  PartTable table = kPartTableCodec.decode_or_throw(bytes, where);
   for (const FileRange& range : table.ranges) {
     const bool has_plain_names = (range.whole + range.name).find('/') == std::string::npos;
     if (range.part >= table.homes.size() || !has_plain_names)

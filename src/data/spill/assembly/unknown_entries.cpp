@@ -83,19 +83,19 @@ RawRatings collect_pairs(const EntryFile& entries, const SpilledRatings& file, b
   for (std::uint32_t& user : pairs.users.values) user += labels_before;
 
   data::Message own;
-  data::pack(own, std::exchange(pairs.users.values, {}), std::exchange(pairs.items.values, {}));
-  for (const std::string& label : std::exchange(pairs.users.labels, {})) data::pack(own, label);
+  append_fields(own, std::exchange(pairs.users.values, {}), std::exchange(pairs.items.values, {}));
+  for (const std::string& label : std::exchange(pairs.users.labels, {})) append_fields(own, label);
   std::vector<data::Message> messages;
   for (const int wants : team.gather(wants_them ? 1 : 0)) messages.push_back(wants != 0 ? own : data::Message());
   for (const data::Message& message : team.exchange(std::move(messages))) {
     if (message.empty()) continue;
-    data::MessageReader reader(message);
+    RecordDecoder reader(message);
     for (IdColumn* column : {&pairs.users, &pairs.items}) {
       std::vector<std::uint32_t> more;
-      reader.read(more);
+      reader.read_trusted(more);
       column->values.insert(column->values.end(), more.begin(), more.end());
     }
-    while (!reader.is_at_end()) reader.read(pairs.users.labels.emplace_back());
+    while (!reader.is_at_end()) reader.read_trusted(pairs.users.labels.emplace_back());
   }
   attach_labels(pairs.items, file.item_labels, space.pool());
   return pairs;

@@ -9,7 +9,7 @@
 
 #include <gtest/gtest.h>
 
-#include "data/team/record_bytes.hpp"
+#include "base/codec/record.hpp"
 
 namespace concerto {
 namespace {
@@ -39,7 +39,8 @@ TEST(RunOrigin, ComesBackWholeOrNotAtAll) {
 TEST(RecordDecoder, DoesNotBelieveTheLengthOfAList) {
   RecordEncoder writer;
   writer(std::numeric_limits<std::uint64_t>::max(), 1.5);
-  RecordDecoder reader(writer.bytes());
+  const std::string bytes = writer.text();
+  RecordDecoder reader(bytes);
   std::vector<double> list;
   reader.each(list, [&](double& value) { reader(value); });
   EXPECT_FALSE(reader.is_whole());
