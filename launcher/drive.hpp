@@ -6,7 +6,7 @@
 #include <functional>
 #include <map>
 
-#include "process/descriptor.hpp"
+#include "base/system/descriptor.hpp"
 #include "process/process_posix.hpp"
 #include "rendezvous/job_services.hpp"
 #include "supervise/recovery.hpp"

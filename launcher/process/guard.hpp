@@ -10,7 +10,7 @@
 
 #include <sys/types.h>
 
-#include "process/descriptor.hpp"
+#include "base/system/descriptor.hpp"
 
 namespace concerto {
 

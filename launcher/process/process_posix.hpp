@@ -18,7 +18,7 @@
 #include "concerto/base/result.hpp"
 #include "concerto/comm/job_environment.hpp"
 
-#include "process/descriptor.hpp"
+#include "base/system/descriptor.hpp"
 #include "supervise/supervisor.hpp"
 
 namespace concerto {

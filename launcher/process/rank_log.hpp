@@ -7,7 +7,7 @@
 #include <string>
 #include <string_view>
 
-#include "process/descriptor.hpp"
+#include "base/system/descriptor.hpp"
 #include "process/output_sink.hpp"
 
 namespace concerto {

@@ -7,7 +7,7 @@
 #include <string>
 #include <thread>
 
-#include "process/descriptor.hpp"
+#include "base/system/descriptor.hpp"
 
 namespace concerto {
 

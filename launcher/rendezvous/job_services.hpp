@@ -10,7 +10,7 @@
 #include "concerto/base/ids.hpp"
 #include "concerto/comm/job_policy.hpp"
 
-#include "process/descriptor.hpp"
+#include "base/system/descriptor.hpp"
 #include "supervise/supervisor.hpp"
 
 namespace concerto {

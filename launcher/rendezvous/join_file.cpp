@@ -13,7 +13,7 @@
 
 #include "concerto/base/error.hpp"
 
-#include "process/descriptor.hpp"
+#include "base/system/descriptor.hpp"
 
 namespace concerto {
 namespace {

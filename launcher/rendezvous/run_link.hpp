@@ -17,7 +17,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/comm/store.hpp"
 
-#include "process/descriptor.hpp"
+#include "base/system/descriptor.hpp"
 #include "supervise/recovery.hpp"
 
 namespace concerto {

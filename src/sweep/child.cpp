@@ -19,6 +19,8 @@
 
 #include "concerto/base/error.hpp"
 
+#include "base/system/descriptor.hpp"
+
 namespace concerto::bench {
 namespace {
 
@@ -33,21 +35,6 @@ constexpr std::array<std::string_view, 3> kOfJobs{"SLURM_", "CONCERTO_", "JOB_CO
 bool is_of_job(std::string_view variable) {
   return std::any_of(kOfJobs.begin(), kOfJobs.end(), [&](std::string_view one) { return variable.starts_with(one); });
 }
-
-/// Closed when it goes.
-class File {
- public:
-  File(const fs::path& path, int flags) : descriptor_(::open(path.c_str(), flags | O_CLOEXEC, 0666)) {
-    if (descriptor_ < 0) throw io_error("open", path.string());
-  }
-  ~File() { ::close(descriptor_); }
-  File(const File&) = delete;
-  File& operator=(const File&) = delete;
-  [[nodiscard]] int get() const noexcept { return descriptor_; }
-
- private:
-  int descriptor_;
-};
 
 /// Runs in the child: the signals as a program expects them, in a group of its own, so that a Ctrl-C comes to it once.
 [[noreturn]] void become(char* const* arguments, char* const* environment, int in, int out, pid_t parent) noexcept {
@@ -84,8 +71,8 @@ bool is_program(const fs::path& path) {
 
 int run_child(const std::vector<std::string>& command, const fs::path& log, const std::stop_token& stop) {
   if (!is_program(command.front())) throw Error(ErrorCode::kIo, "not an executable file", command.front());
-  const File nothing("/dev/null", O_RDONLY);
-  const File out(log, O_WRONLY | O_CREAT | O_APPEND);
+  const Descriptor nothing = Descriptor::open("/dev/null", O_RDONLY);
+  const Descriptor out = Descriptor::open(log, O_WRONLY | O_CREAT | O_APPEND);
   std::vector<std::string> words = command;
   std::vector<std::string> variables;
   for (char** one = environ; *one != nullptr; ++one) {

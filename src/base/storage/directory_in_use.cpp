@@ -24,29 +24,25 @@ struct flock lock_of_type(short type) {
 DirectoryInUse::DirectoryInUse(const std::filesystem::path& directory)
     : descriptor_(::open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC)) {}
 
-DirectoryInUse::~DirectoryInUse() {
-  if (descriptor_ >= 0) ::close(descriptor_);
-}
-
 bool DirectoryInUse::is_blocked(int operation) const noexcept {
-  return descriptor_ >= 0 && ::flock(descriptor_, operation | LOCK_NB) != 0 && errno == EWOULDBLOCK;
+  return descriptor_ && ::flock(descriptor_.get(), operation | LOCK_NB) != 0 && errno == EWOULDBLOCK;
 }
 
 DirectoryInUse DirectoryInUse::by_run(const std::filesystem::path& directory) {
   DirectoryInUse use(directory);
   struct flock mark = lock_of_type(F_RDLCK);
-  (void)::fcntl(use.descriptor_, F_OFD_SETLK, &mark);
+  (void)::fcntl(use.descriptor_.get(), F_OFD_SETLK, &mark);
   const auto end = std::chrono::steady_clock::now() + std::chrono::seconds(3);
   while (use.is_blocked(LOCK_SH) && std::chrono::steady_clock::now() < end)
     std::this_thread::sleep_for(std::chrono::milliseconds(10));
-  (void)::flock(use.descriptor_, LOCK_UN);
+  (void)::flock(use.descriptor_.get(), LOCK_UN);
   return use;
 }
 
 std::optional<DirectoryInUse> DirectoryInUse::exclusively(const std::filesystem::path& directory) {
   DirectoryInUse use(directory);
   struct flock mark = lock_of_type(F_WRLCK);
-  if (use.is_blocked(LOCK_EX) || (::fcntl(use.descriptor_, F_OFD_GETLK, &mark) == 0 && mark.l_type != F_UNLCK))
+  if (use.is_blocked(LOCK_EX) || (::fcntl(use.descriptor_.get(), F_OFD_GETLK, &mark) == 0 && mark.l_type != F_UNLCK))
     return std::nullopt;
   return use;
 }

@@ -3,7 +3,8 @@
 
 #include <filesystem>
 #include <optional>
-#include <utility>
+
+#include "base/system/descriptor.hpp"
 
 namespace concerto::storage {
 
@@ -16,17 +17,11 @@ class DirectoryInUse {
   /// Takes an exclusive lock for a key change. Returns nothing if a run or another key change is using the directory.
   [[nodiscard]] static std::optional<DirectoryInUse> exclusively(const std::filesystem::path& directory);
 
-  ~DirectoryInUse();
-  DirectoryInUse(DirectoryInUse&& other) noexcept : descriptor_(std::exchange(other.descriptor_, -1)) {}
-  DirectoryInUse(const DirectoryInUse&) = delete;
-  DirectoryInUse& operator=(const DirectoryInUse&) = delete;
-  DirectoryInUse& operator=(DirectoryInUse&&) = delete;
-
  private:
   explicit DirectoryInUse(const std::filesystem::path& directory);
   [[nodiscard]] bool is_blocked(int operation) const noexcept;
 
-  int descriptor_;
+  Descriptor descriptor_;
 };
 
 }  // namespace concerto::storage

@@ -17,6 +17,7 @@
 #include "base/storage/requests.hpp"
 #include "base/storage/storage.hpp"
 #include "base/storage/write_claim.hpp"
+#include "base/system/descriptor.hpp"
 
 namespace concerto::storage {
 namespace {
@@ -27,14 +28,13 @@ class PartFile {
   explicit PartFile(std::size_t capacity) : capacity_(capacity) {
     std::error_code error;
     std::string name = (std::filesystem::temp_directory_path(error) / "concerto-part-XXXXXX").string();
-    if (!error) descriptor_ = ::mkostemp(name.data(), O_CLOEXEC);
-    if (descriptor_ < 0) return;
+    if (!error) descriptor_.reset(::mkostemp(name.data(), O_CLOEXEC));
+    if (!descriptor_) return;
     ::unlink(name.c_str());
-    mapping_ = ::mmap(nullptr, capacity_, PROT_READ, MAP_SHARED, descriptor_, 0);
+    mapping_ = ::mmap(nullptr, capacity_, PROT_READ, MAP_SHARED, descriptor_.get(), 0);
   }
   ~PartFile() {
     if (mapping_ != MAP_FAILED) ::munmap(mapping_, capacity_);
-    if (descriptor_ >= 0) ::close(descriptor_);
   }
   PartFile(const PartFile&) = delete;
   PartFile& operator=(const PartFile&) = delete;
@@ -42,13 +42,14 @@ class PartFile {
   /// Returns false if the disk is full or the file could not be created.
   [[nodiscard]] bool write_at(std::size_t offset, std::string_view bytes) const {
     return mapping_ != MAP_FAILED &&
-           std::cmp_equal(::pwrite(descriptor_, bytes.data(), bytes.size(), static_cast<off_t>(offset)), bytes.size());
+           std::cmp_equal(::pwrite(descriptor_.get(), bytes.data(), bytes.size(), static_cast<off_t>(offset)),
+                          bytes.size());
   }
   [[nodiscard]] std::string_view first(std::size_t count) const { return {static_cast<const char*>(mapping_), count}; }
 
  private:
   std::size_t capacity_;
-  int descriptor_ = -1;
+  Descriptor descriptor_;
   void* mapping_ = MAP_FAILED;
 };
 

@@ -50,41 +50,37 @@ SurvivorsTurn::SurvivorsTurn(std::filesystem::path file, std::chrono::millisecon
 }
 
 bool SurvivorsTurn::try_to_take() {
-  descriptor_ = open(file_.c_str(), O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0666);
-  if (descriptor_ < 0) throw io_error("create", file_.string());
-  const bool is_locked = flock(descriptor_, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK;
-  // The previous holder may have removed the file since it was opened.
+  descriptor_.reset(open(file_.c_str(), O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0666));
+  if (!descriptor_) throw io_error("create", file_.string());
+  const bool is_locked = flock(descriptor_.get(), LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK;
+  // The one before may have removed the file since it was opened.
   struct stat held {};
   struct stat named {};
-  if (is_locked && fstat(descriptor_, &held) == 0 && stat(file_.c_str(), &named) == 0 && held.st_ino == named.st_ino) {
+  if (is_locked && fstat(descriptor_.get(), &held) == 0 && stat(file_.c_str(), &named) == 0 &&
+      held.st_ino == named.st_ino) {
     return true;
   }
-  close(descriptor_);
+  descriptor_.reset();
   return false;
 }
 
 SurvivorsTurn::~SurvivorsTurn() {
   unlink(file_.c_str());
-  close(descriptor_);
 }
 
 RunPresence::RunPresence(const std::filesystem::path& folder, const std::string& mark)
     : descriptor_(open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC)),
       byte_(static_cast<std::int64_t>(checksum(std::as_bytes(std::span(mark))) >> 2U)) {
-  lock_byte(descriptor_, F_OFD_SETLK, F_RDLCK, byte_);
-}
-
-RunPresence::~RunPresence() {
-  if (descriptor_ >= 0) close(descriptor_);
+  lock_byte(descriptor_.get(), F_OFD_SETLK, F_RDLCK, byte_);
 }
 
 void RunPresence::withdraw() const {
-  lock_byte(descriptor_, F_OFD_SETLK, F_UNLCK, byte_);
+  lock_byte(descriptor_.get(), F_OFD_SETLK, F_UNLCK, byte_);
 }
 
 bool RunPresence::await_absence(std::chrono::milliseconds limit) const {
   const auto end = std::chrono::steady_clock::now() + limit;
-  while (lock_byte(descriptor_, F_OFD_GETLK, F_WRLCK, byte_) != F_UNLCK) {
+  while (lock_byte(descriptor_.get(), F_OFD_GETLK, F_WRLCK, byte_) != F_UNLCK) {
     if (std::chrono::steady_clock::now() >= end) return false;
     std::this_thread::sleep_for(std::chrono::milliseconds(20));
   }

@@ -12,6 +12,8 @@
 #include "concerto/base/file.hpp"
 #include "concerto/model/model.hpp"
 
+#include "base/system/descriptor.hpp"
+
 namespace concerto {
 
 /// An exclusive lock on a file. The file exists only while a process holds the lock, or if one was killed while holding
@@ -29,7 +31,7 @@ class SurvivorsTurn {
   [[nodiscard]] bool try_to_take();
 
   std::filesystem::path file_;
-  int descriptor_ = -1;
+  Descriptor descriptor_;
 };
 
 /// Shows a worker that has lost the store whether its run continues without it. Each member holds a shared lock on one
@@ -39,9 +41,6 @@ class RunPresence {
  public:
   /// Takes the shared lock. If the folder cannot be opened or locked, no other worker is detected.
   RunPresence(const std::filesystem::path& folder, const std::string& mark);
-  ~RunPresence();
-  RunPresence(const RunPresence&) = delete;
-  RunPresence& operator=(const RunPresence&) = delete;
 
   /// Releases the lock, because the run is over for this worker.
   void withdraw() const;
@@ -49,7 +48,7 @@ class RunPresence {
   [[nodiscard]] bool await_absence(std::chrono::milliseconds limit) const;
 
  private:
-  int descriptor_;
+  Descriptor descriptor_;
   std::int64_t byte_;
 };
 

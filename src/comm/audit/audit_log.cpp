@@ -20,6 +20,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
 
+#include "base/system/descriptor.hpp"
 #include "comm/audit/records.hpp"
 
 namespace concerto {
@@ -27,22 +28,17 @@ namespace {
 
 class LogFile {
  public:
-  LogFile(const std::filesystem::path& path, int flags) : descriptor_(::open(path.c_str(), flags | O_CLOEXEC, 0600)) {
-    if (descriptor_ < 0) throw io_error("open", path.string());
-  }
-  ~LogFile() { ::close(descriptor_); }
-  LogFile(const LogFile&) = delete;
-  LogFile& operator=(const LogFile&) = delete;
-  [[nodiscard]] int get() const noexcept { return descriptor_; }
-  /// Tries to lock the file without blocking. Always succeeds on a file system that does not support locks.
-  [[nodiscard]] bool lock(int kind) const { return ::flock(descriptor_, kind | LOCK_NB) == 0 || errno != EWOULDBLOCK; }
+  LogFile(const std::filesystem::path& path, int flags) : descriptor_(Descriptor::open(path, flags, 0600)) {}
+  [[nodiscard]] int get() const noexcept { return descriptor_.get(); }
+  /// On a file system without locks everybody gets it.
+  [[nodiscard]] bool lock(int kind) const { return ::flock(get(), kind | LOCK_NB) == 0 || errno != EWOULDBLOCK; }
   [[nodiscard]] bool is_regular() const {
     struct stat facts {};
-    return ::fstat(descriptor_, &facts) == 0 && S_ISREG(facts.st_mode);
+    return ::fstat(get(), &facts) == 0 && S_ISREG(facts.st_mode);
   }
 
  private:
-  int descriptor_;
+  Descriptor descriptor_;
 };
 
 /// Returns the last record, or nullopt if the file does not end with a complete record.

@@ -9,22 +9,12 @@
 
 #include "concerto/base/error.hpp"
 
+#include "base/system/descriptor.hpp"
+
 namespace concerto::etcd {
 namespace {
 
 constexpr std::size_t kMaxFile = 4096;
-
-class Descriptor {
- public:
-  explicit Descriptor(int descriptor) : descriptor_(descriptor) {}
-  ~Descriptor() { ::close(descriptor_); }
-  Descriptor(const Descriptor&) = delete;
-  Descriptor& operator=(const Descriptor&) = delete;
-  [[nodiscard]] int get() const noexcept { return descriptor_; }
-
- private:
-  int descriptor_;
-};
 
 [[noreturn]] void refuse(const std::filesystem::path& path, const std::string& why) {
   throw Error(ErrorCode::kBadInput, why, path.string());
@@ -46,9 +36,8 @@ std::string read_all(int descriptor, const std::filesystem::path& path) {
 
 Login read_login(const std::filesystem::path& path) {
   // Not blocking: a pipe put there is refused below rather than waited for.
-  const int opened = ::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-  if (opened < 0) throw io_error("read", path.string());
-  const Descriptor file(opened);
+  const Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+  if (!file) throw io_error("read", path.string());
   struct stat status {};
   if (::fstat(file.get(), &status) != 0) throw io_error("read", path.string());
   if (!S_ISREG(status.st_mode)) refuse(path, "not a regular file");

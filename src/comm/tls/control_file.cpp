@@ -24,8 +24,8 @@
 #include "concerto/base/machine_name.hpp"
 #include "concerto/comm/job_environment.hpp"
 
+#include "base/system/descriptor.hpp"
 #include "comm/tls/keys.hpp"
-#include "comm/tls/owned_descriptor.hpp"
 
 namespace concerto {
 namespace {
@@ -130,7 +130,7 @@ ControlFile::ControlFile(const JobContact& contact, const std::filesystem::path&
 
 void ControlFile::write(const JobContact& contact, const std::filesystem::path& path) {
   const std::string temporary = fmt::format("{}.new-{:.12}", path.string(), contact.fingerprint);
-  tls::OwnedDescriptor out(::open(temporary.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600));
+  Descriptor out(::open(temporary.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600));
   const auto give_up = [&](const char* why) {
     if (out.get() >= 0) ::unlink(temporary.c_str());
     throw Error(ErrorCode::kIo, fmt::format("cannot write {}: {}; specify a different location", path.string(), why),
@@ -151,7 +151,7 @@ void ControlFile::write(const JobContact& contact, const std::filesystem::path& 
 }
 
 ControlFile::~ControlFile() {
-  const tls::OwnedDescriptor lock(lock_);
+  const Descriptor lock(lock_);
   const FileIdentity present = identity_of(path_);
   struct stat own {};
   if (lock_ < 0 || ::fstat(lock_, &own) != 0) return;
@@ -161,7 +161,7 @@ ControlFile::~ControlFile() {
 
 FoundJob read_control_file(const std::filesystem::path& file) {
   const auto bad = [&file](const std::string& why) { return Error(ErrorCode::kBadInput, why, file.string()); };
-  const tls::OwnedDescriptor in(::open(file.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
+  const Descriptor in(::open(file.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
   struct stat facts {};
   if (in.get() < 0 || ::fstat(in.get(), &facts) != 0) {
     throw bad(

@@ -12,7 +12,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/comm/trust.hpp"
 
-#include "comm/tls/owned_descriptor.hpp"
+#include "base/system/descriptor.hpp"
 
 namespace concerto {
 namespace {
@@ -79,7 +79,7 @@ void write_credentials(const Credentials& credentials, const std::filesystem::pa
   const auto fail = [&](const char* doing) {
     throw Error(ErrorCode::kIo, fmt::format("{}: {}", doing, std::strerror(errno)), file.string());
   };
-  const tls::OwnedDescriptor out(::open(file.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600));
+  const Descriptor out(::open(file.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600));
   if (out.get() < 0) fail("cannot write the credentials");
   const std::string text = to_text(credentials);
   for (std::size_t done = 0; done < text.size();) {
@@ -97,10 +97,10 @@ Credentials read_credentials(const std::string& place) {
     const char* end = place.data() + place.size();
     const auto [next, status] = std::from_chars(place.data() + kInherited.size(), end, number);
     if (status != std::errc{} || next != end || number < 0) refuse("not a valid file descriptor", place);
-    const tls::OwnedDescriptor in(number);
+    const Descriptor in(number);
     return parse_credentials(read_all(in.get(), place), place);
   }
-  const tls::OwnedDescriptor in(::open(place.c_str(), O_RDONLY | O_CLOEXEC));
+  const Descriptor in(::open(place.c_str(), O_RDONLY | O_CLOEXEC));
   if (in.get() < 0) refuse(fmt::format("cannot open the credentials: {}", std::strerror(errno)), place);
   require_private(in.get(), place);
   return parse_credentials(read_all(in.get(), place), place);

@@ -60,21 +60,18 @@ InputFile::InputFile(const std::filesystem::path& path) : name_(path.string()) {
   if (::stat(name_.c_str(), &status) != 0) throw io_error("open", name_);
   if (S_ISDIR(status.st_mode)) throw Error(ErrorCode::kBadInput, "expected a data file, found a directory", name_);
   if (!S_ISREG(status.st_mode)) throw Error(ErrorCode::kBadInput, "not a regular file", name_);
-  descriptor_ = ::open(name_.c_str(), O_RDONLY | O_CLOEXEC);
-  if (descriptor_ < 0) throw io_error("open", name_);
+  descriptor_ = Descriptor::open(path, O_RDONLY);
   size_ = static_cast<std::uint64_t>(status.st_size);
-  ::posix_fadvise(descriptor_, 0, 0, POSIX_FADV_SEQUENTIAL);
+  ::posix_fadvise(descriptor_.get(), 0, 0, POSIX_FADV_SEQUENTIAL);
 }
 
-InputFile::~InputFile() {
-  if (descriptor_ >= 0) ::close(descriptor_);
-}
+InputFile::~InputFile() = default;
 
 std::size_t InputFile::read_at(std::uint64_t offset, char* into, std::size_t count) const {
   if (remote_) return remote_->read_at(offset, into, count);
   std::size_t done = 0;
   while (done < count) {
-    const ssize_t got = ::pread(descriptor_, into + done, count - done, static_cast<off_t>(offset + done));
+    const ssize_t got = ::pread(descriptor_.get(), into + done, count - done, static_cast<off_t>(offset + done));
     if (got < 0 && errno == EINTR) continue;
     if (got < 0) throw io_error("read", name_);
     if (got == 0) break;

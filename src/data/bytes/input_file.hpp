@@ -8,6 +8,8 @@
 #include <memory>
 #include <string>
 
+#include "base/system/descriptor.hpp"
+
 namespace concerto::data {
 
 class InputFile {
@@ -30,7 +32,7 @@ class InputFile {
 
   std::string name_;
   std::unique_ptr<Remote> remote_;
-  int descriptor_ = -1;
+  Descriptor descriptor_;
   std::uint64_t size_ = 0;
 };
 

@@ -12,6 +12,7 @@
 #include "concerto/data/partition.hpp"
 
 #include "base/codec/record.hpp"
+#include "base/system/descriptor.hpp"
 
 namespace concerto::prepared {
 
@@ -53,10 +54,8 @@ void PieceWriter::begin_storing() {
   // This is only a hint, and it runs on another thread because it blocks if the disk is busy. `finish` flushes whatever
   // remains, even if no thread could be started.
   storing_ = std::async(std::launch::async | std::launch::deferred, [this, length] {
-    const int descriptor = ::open(path_.c_str(), O_RDONLY | O_CLOEXEC);
-    if (descriptor < 0) return;
-    (void)::sync_file_range(descriptor, 0, static_cast<off_t>(length), SYNC_FILE_RANGE_WRITE);
-    ::close(descriptor);
+    const Descriptor file(::open(path_.c_str(), O_RDONLY | O_CLOEXEC));
+    if (file) (void)::sync_file_range(file.get(), 0, static_cast<off_t>(length), SYNC_FILE_RANGE_WRITE);
   });
 }
 

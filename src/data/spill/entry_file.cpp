@@ -14,21 +14,6 @@
 
 namespace concerto::spill {
 
-NamelessFile::NamelessFile(NamelessFile&& other) noexcept
-    : place_(std::move(other.place_)), cipher_(other.cipher_), descriptor_(std::exchange(other.descriptor_, -1)) {}
-
-NamelessFile& NamelessFile::operator=(NamelessFile&& other) noexcept {
-  discard();
-  place_ = std::move(other.place_);
-  cipher_ = other.cipher_;
-  descriptor_ = std::exchange(other.descriptor_, -1);
-  return *this;
-}
-
-void NamelessFile::discard() noexcept {
-  if (is_there()) ::close(std::exchange(descriptor_, -1));
-}
-
 void NamelessFile::fail(const char* action) const {
   const bool is_full = errno == ENOSPC || errno == EDQUOT || errno == EFBIG;
   const Error error = io_error(std::string(action) + " the temporary file for interactions that do not fit in memory",
@@ -39,10 +24,10 @@ void NamelessFile::fail(const char* action) const {
 
 void NamelessFile::create() {
   if (place_.is_encrypted) cipher_.emplace();
-  descriptor_ = ::open(place_.folder.c_str(), O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
+  descriptor_.reset(::open(place_.folder.c_str(), O_TMPFILE | O_RDWR | O_CLOEXEC, 0600));
   if (is_there()) return;
   std::string name = (place_.folder / ".concerto-spill-").string() + std::string(6, 'X');
-  descriptor_ = ::mkostemp(name.data(), O_CLOEXEC);
+  descriptor_.reset(::mkostemp(name.data(), O_CLOEXEC));
   if (!is_there() || ::unlink(name.c_str()) != 0) fail("create");
 }
 
@@ -61,7 +46,7 @@ void NamelessFile::write_at(std::uint64_t offset, std::span<const std::byte> byt
 
 void NamelessFile::put(std::uint64_t offset, std::span<const std::byte> bytes) {
   while (!bytes.empty()) {
-    const ssize_t count = ::pwrite(descriptor_, bytes.data(), bytes.size(), static_cast<off_t>(offset));
+    const ssize_t count = ::pwrite(descriptor_.get(), bytes.data(), bytes.size(), static_cast<off_t>(offset));
     if (count < 0 && errno == EINTR) continue;
     if (count < 0) fail("write");
     bytes = bytes.subspan(static_cast<std::size_t>(count));
@@ -71,7 +56,7 @@ void NamelessFile::put(std::uint64_t offset, std::span<const std::byte> bytes) {
 
 void NamelessFile::read_at(std::uint64_t offset, std::span<std::byte> bytes) const {
   while (!bytes.empty()) {
-    const ssize_t count = ::pread(descriptor_, bytes.data(), bytes.size(), static_cast<off_t>(offset));
+    const ssize_t count = ::pread(descriptor_.get(), bytes.data(), bytes.size(), static_cast<off_t>(offset));
     if (count < 0 && errno == EINTR) continue;
     if (count == 0) errno = EIO;  // The file is shorter than what was written to it.
     if (count <= 0) fail("read");

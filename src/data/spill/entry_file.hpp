@@ -14,6 +14,8 @@
 #include "concerto/base/stored_file.hpp"
 #include "concerto/data/reader.hpp"
 
+#include "base/system/descriptor.hpp"
+
 namespace concerto::spill {
 
 struct SpillPlace {
@@ -26,14 +28,11 @@ struct SpillPlace {
 class NamelessFile {
  public:
   explicit NamelessFile(SpillPlace place) : place_(std::move(place)) {}
-  ~NamelessFile() { discard(); }
-  NamelessFile(NamelessFile&& other) noexcept;
-  NamelessFile& operator=(NamelessFile&& other) noexcept;
 
-  [[nodiscard]] bool is_there() const noexcept { return descriptor_ >= 0; }
+  [[nodiscard]] bool is_there() const noexcept { return static_cast<bool>(descriptor_); }
   void write_at(std::uint64_t offset, std::span<const std::byte> bytes);
   void read_at(std::uint64_t offset, std::span<std::byte> bytes) const;
-  void discard() noexcept;
+  void discard() noexcept { descriptor_.reset(); }
 
  private:
   void create();
@@ -42,7 +41,7 @@ class NamelessFile {
 
   SpillPlace place_;
   std::optional<ScratchCipher> cipher_;
-  int descriptor_ = -1;
+  Descriptor descriptor_;
 };
 
 /// An array in an anonymous temporary file. A column that was never written is absent, such as the values of data that

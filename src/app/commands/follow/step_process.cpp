@@ -51,19 +51,15 @@ int run_step_process(std::vector<std::string> command, const std::stop_token& st
 FollowLock::FollowLock(const std::filesystem::path& file) {
   std::error_code ignored;
   std::filesystem::create_directory(file.parent_path(), ignored);
-  descriptor_ = ::open(file.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0666);
-  if (descriptor_ < 0)
+  descriptor_.reset(::open(file.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0666));
+  if (!descriptor_)
     throw Error(ErrorCode::kIo,
                 std::generic_category().message(errno) + "; --follow needs a writable directory beside the model",
                 file.string());
 }
 
-FollowLock::~FollowLock() {
-  ::close(descriptor_);
-}
-
 bool FollowLock::try_lock() const {
-  return ::flock(descriptor_, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK;
+  return ::flock(descriptor_.get(), LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK;
 }
 
 }  // namespace concerto

@@ -6,6 +6,8 @@
 #include <string>
 #include <vector>
 
+#include "base/system/descriptor.hpp"
+
 namespace concerto {
 
 /// Runs a command and returns its exit status, or 128 plus the number of the signal that ended it. The command is
@@ -17,15 +19,12 @@ class FollowLock {
  public:
   /// Creates the lock file and its directory, without locking it. Throws Error{kIo} on failure.
   explicit FollowLock(const std::filesystem::path& file);
-  ~FollowLock();
-  FollowLock(const FollowLock&) = delete;
-  FollowLock& operator=(const FollowLock&) = delete;
 
   /// Tries to take the lock without blocking. Always succeeds on a file system that does not support locks.
   [[nodiscard]] bool try_lock() const;
 
  private:
-  int descriptor_ = -1;
+  Descriptor descriptor_;
 };
 
 }  // namespace concerto

@@ -7,7 +7,7 @@
 #include <gmock/gmock.h>
 #include <unistd.h>
 
-#include "process/descriptor.hpp"
+#include "base/system/descriptor.hpp"
 #include "process/error_lines.hpp"
 #include "process/line_buffer.hpp"
 #include "process/output_sink.hpp"

@@ -14,7 +14,7 @@
 
 #include "concerto/base/error.hpp"
 
-#include "process/descriptor.hpp"
+#include "base/system/descriptor.hpp"
 #include "rendezvous/join_file.hpp"
 #include "rendezvous/services.hpp"
 
