@@ -36,13 +36,14 @@ if(NOT arrow_libraries OR NOT CURL_FOUND OR NOT OpenSSL_FOUND)
 endif()
 
 concerto_sources(module_sources src/arrow_module)
-add_library(concerto_arrow MODULE ${module_sources} $<TARGET_OBJECTS:concerto_arrow_errors>)
-add_library(concerto_arrow_errors OBJECT src/base/error.cpp)  # The module throws the engine's errors.
-set_target_properties(concerto_arrow_errors PROPERTIES EXPORT_COMPILE_COMMANDS OFF)
-target_link_libraries(concerto_arrow_errors PRIVATE concerto_flags)
+add_library(concerto_arrow MODULE ${module_sources} $<TARGET_OBJECTS:concerto_arrow_base>)
+# The module throws the engine's errors, and finds libcurl with the engine's loader.
+add_library(concerto_arrow_base OBJECT src/base/error.cpp src/base/library_search.cpp src/base/system/shared_library.cpp)
+set_target_properties(concerto_arrow_base PROPERTIES EXPORT_COMPILE_COMMANDS OFF)
+target_link_libraries(concerto_arrow_base PRIVATE concerto_flags)
 # pyarrow's libparquet exports another OpenSSL. Ours must come first, or libcurl would mix the two.
 target_link_libraries(concerto_arrow PRIVATE concerto_flags ${OPENSSL_CRYPTO_LIBRARY} ${arrow_libraries} CURL::libcurl
-  OpenSSL::Crypto)
+  OpenSSL::Crypto ${CMAKE_DL_LIBS})
 target_compile_options(concerto_arrow PRIVATE $<$<CONFIG:Release>:$<IF:$<BOOL:${CONCERTO_QUICK_BUILD}>,-O0,-O1>>)
 set_source_files_properties(src/arrow_module/text_batches.cpp PROPERTIES COMPILE_OPTIONS $<$<CONFIG:Release>:-O2>)
 set_target_properties(concerto_arrow PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/lib/concerto

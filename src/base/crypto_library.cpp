@@ -5,11 +5,11 @@
 #include <memory>
 #include <string>
 
-#include <dlfcn.h>
-
 #include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/base/little_endian.hpp"
+
+#include "base/system/shared_library.hpp"
 
 namespace concerto::crypto {
 namespace {
@@ -31,35 +31,25 @@ struct Functions {
   const void* ctr = nullptr;
 };
 
-/// Opens the system's libcrypto, or else the copy bundled in a Python wheel. That copy has a different file name, so it
-/// is reached through the engine library, which depends on it.
-void* open_crypto_library() {
-  constexpr int kFlags = RTLD_NOW | RTLD_LOCAL | RTLD_NODELETE;
-  if (void* const library = ::dlopen("libcrypto.so.3", kFlags)) return library;
-  return ::dlopen("libconcerto_engine.so", kFlags | RTLD_NOLOAD);
-}
-
 Functions load_functions() {
   const auto missing = [](const std::string& what) {
     return Error(ErrorCode::kUnsupported, "OpenSSL 3 (libssl3 on Debian) is required; cannot find " + what,
                  "encryption at rest");
   };
-  void* const library = open_crypto_library();
-  if (library == nullptr) throw missing("libcrypto.so.3");
-  const auto take = [&]<class Function>(Function& function, const char* name) {
-    function = reinterpret_cast<Function>(::dlsym(library, name));
-    if (function == nullptr) throw missing(name);
-  };
+  SharedLibrary library("libcrypto.so.3");
+  // A wheel has its own libcrypto under another name, as a dependency of the library that contains this code.
+  if (!library.is_loaded()) library = SharedLibrary("libconcerto_engine.so", SharedLibrary::Mode::kAlreadyLoaded);
+  if (!library.is_loaded()) throw missing("libcrypto.so.3");
   Functions all;
-  take(all.new_context, "EVP_CIPHER_CTX_new");
-  take(all.free_context, "EVP_CIPHER_CTX_free");
-  take(all.fetch_cipher, "EVP_CIPHER_fetch");
-  take(all.begin, "EVP_CipherInit_ex");
-  take(all.update, "EVP_CipherUpdate");
-  take(all.end, "EVP_CipherFinal_ex");
-  take(all.control, "EVP_CIPHER_CTX_ctrl");
-  take(all.random_bytes, "RAND_bytes");
-  take(all.digest, "SHA256");
+  library.resolve("EVP_CIPHER_CTX_new", all.new_context);
+  library.resolve("EVP_CIPHER_CTX_free", all.free_context);
+  library.resolve("EVP_CIPHER_fetch", all.fetch_cipher);
+  library.resolve("EVP_CipherInit_ex", all.begin);
+  library.resolve("EVP_CipherUpdate", all.update);
+  library.resolve("EVP_CipherFinal_ex", all.end);
+  library.resolve("EVP_CIPHER_CTX_ctrl", all.control);
+  library.resolve("RAND_bytes", all.random_bytes);
+  library.resolve("SHA256", all.digest);
   all.gcm = all.fetch_cipher(nullptr, "AES-256-GCM", nullptr);
   all.ctr = all.fetch_cipher(nullptr, "AES-256-CTR", nullptr);
   if (all.gcm == nullptr || all.ctr == nullptr) throw missing("AES-256 in libcrypto.so.3");

@@ -7,7 +7,6 @@
 #include <list>
 #include <memory>
 
-#include <dlfcn.h>
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 #include <ifaddrs.h>
@@ -17,7 +16,6 @@
 #include <sys/socket.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/library_search.hpp"
 #include "concerto/base/processors.hpp"
 #include "concerto/base/thread_pool.hpp"
 #include "concerto/comm/communicators.hpp"
@@ -26,6 +24,7 @@
 #include "concerto/compute/backends.hpp"
 #include "concerto/data/dataset.hpp"
 
+#include "base/system/shared_library.hpp"
 #include "cluster/membership/connections.hpp"
 #include "cluster/run/job_sizes.hpp"
 #include "cluster/run/rank_memory.hpp"
@@ -92,16 +91,9 @@ std::uint32_t ports_lacking(const std::string& range, std::uint32_t needed) {
 
 /// What a library says of its version by a function that writes it as one number; nothing where it is not there.
 std::optional<int> version_of(const char* library, const char* function, const char* package = "cuda_runtime") {
-  void* handle = dlopen(library, RTLD_LAZY | RTLD_LOCAL);
-  for (const std::filesystem::path& folder : library_folders(machine_places(), package)) {
-    if (handle == nullptr) handle = dlopen((folder / library).c_str(), RTLD_LAZY | RTLD_LOCAL);
-  }
-  if (handle == nullptr) return std::nullopt;
+  const auto ask = SharedLibrary::search({library}, package).find<int (*)(int*)>(function);
   int version = 0;
-  auto* const ask = reinterpret_cast<int (*)(int*)>(dlsym(handle, function));
-  const bool is_told = ask != nullptr && ask(&version) == 0;
-  dlclose(handle);
-  return is_told ? std::optional(version) : std::nullopt;
+  return ask != nullptr && ask(&version) == 0 ? std::optional(version) : std::nullopt;
 }
 
 bool would_use_gpu(const Config& config, const Facts& facts) {

@@ -60,19 +60,20 @@ KERNELS = ["base", "data", "model", "compute"]
 EVERYTHING = "everything"
 FOLDERS = {
     "include": (ORDER, [], []),
-    "src/base": (["base"], ["fmt", "xxhash", "posix", "loader", "allocator", "intrinsics"], []),
-    "src/base/storage": (["base"], ["fmt", "posix", "loader"], []),
+    "src/base": (["base"], ["fmt", "xxhash", "posix", "allocator", "intrinsics"], []),
+    "src/base/storage": (["base"], ["fmt", "posix"], []),
     "src/base/codec": (["base"], [], []),
     "src/base/system": (["base"], ["fmt", "posix", "loader"], []),
     "src/base/help": ([], ["fmt", "CLI11"], []),
     "src/base/progress": (["base"], ["fmt", "posix"], []),
-    "src/arrow_module": (["base"], ["arrow", "boost", "curl", "openssl", "posix"], []),
+    "src/arrow_module": (["base"], ["arrow", "boost", "openssl", "posix"], ["src/http_client"]),
+    "src/http_client": (["base"], ["curl"], []),
     "src/data": (["base", "data"], ["fmt", "zlib", "xxhash", "posix"],
                  ["src/base/random", "src/data/bytes", "src/data/text"]),
     "src/data/bytes": (["base", "data"], ["fmt", "iconv", "simdjson", "posix"],
                        ["src/data/columns", "src/data/compression", "src/data/handoff", "src/data/text"]),
     "src/data/compression": (["base"], ["fmt", "zlib", "zstd", "bzip2", "lzma"], []),
-    "src/data/event_store": (["base", "data"], ["fmt", "databases", "loader", "posix"], ["src/base", "src/data/text"]),
+    "src/data/event_store": (["base", "data"], ["fmt", "databases", "posix"], ["src/base", "src/data/text"]),
     "src/page": ([], [], []),
     "src/data/team": (["base"], [], []),
     "src/data/owners": (["base", "data"], [], []),
@@ -84,7 +85,7 @@ FOLDERS = {
     "kernels/reference": (KERNELS, ["fmt"], ["src/compute"]),
     "kernels/cpu": (KERNELS, ["fmt", "highway"], ["src/compute"]),
     "kernels/cuda": (KERNELS, ["fmt"], ["kernels/cuda/nvidia/device", "src/base/random", "src/compute"]),
-    "kernels/cuda/nvidia": (KERNELS, ["fmt", "cuda", "loader"], ["kernels/cuda/runtime", "src/base"]),
+    "kernels/cuda/nvidia": (KERNELS, ["fmt", "cuda"], ["kernels/cuda/runtime", "src/base"]),
     "kernels/cuda/nvidia/device": ([], ["cuda"], ["kernels/cuda/nvidia", "kernels/cuda/runtime", "src/base"]),
     "src/train": ([*KERNELS, "train"], ["fmt"],
                   ["src/base/random", "src/compute", "src/data/dataset", "src/data/streaming"]),
@@ -120,9 +121,9 @@ FOLDERS = {
     "src/comm/mesh": (["base", "comm"], ["fmt"], ["src/comm"]),
     "src/comm/audit": (["base", "comm"], ["fmt", "nlohmann", "openssl", "posix"], []),
     "src/comm/embedded": (["base", "comm"], ["fmt"], []),
-    "src/comm/etcd": (["base", "comm"], ["fmt", "nlohmann", "curl", "openssl", "posix", "loader"], []),
+    "src/comm/etcd": (["base", "comm"], ["fmt", "nlohmann", "openssl", "posix"], ["src/http_client"]),
     "src/comm/gloo": (["base", "comm"], ["fmt", "gloo", "posix"], ["src/comm", "src/comm/collectives"]),
-    "src/comm/nccl": (["base", "comm"], ["fmt", "loader"], ["src/base", "src/comm", "src/comm/collectives"]),
+    "src/comm/nccl": (["base", "comm"], ["fmt"], ["src/base", "src/comm", "src/comm/collectives"]),
     "src/comm/tls": (["base", "comm"], ["fmt", "boost", "openssl", "posix"], ["src/comm"]),
     "src/cluster": (ORDER, ["fmt", "nlohmann", "posix"],
                     ["src/base", "src/comm/nccl", "src/compute", "src/data/bytes", "src/data/prepared/parts",
@@ -139,7 +140,7 @@ FOLDERS = {
     "src/serve/sources": (ORDER, ["fmt"], ["src/cluster", "src/recommend", "src/serve/views", "src/setup"]),
     "src/serve/views": (ONE_MACHINE, ["fmt"], ["src/recommend", "src/setup",
                                                "src/data/event_store", "src/model"]),
-    "src/doctor": (ORDER, ["fmt", "nlohmann", "posix", "loader"], ["src/cluster", "src/setup"]),
+    "src/doctor": (ORDER, ["fmt", "nlohmann", "posix"], ["src/cluster", "src/setup"]),
     "src/sweep": (ORDER, ["fmt", "nlohmann", "boost", "posix"], ["src/setup", "src/sweep/relay"]),
     "src/sweep/relay": (["base"], ["fmt", "boost"], []),
     "src/app": (ORDER, ["fmt", "CLI11", "spdlog", "posix"],
@@ -186,7 +187,7 @@ CLOCK = re.compile(r"\b(steady|system|high_resolution)_clock\b")
 CUDA_PROGRAMS = ("bench/kernels/cuda/",)
 
 # A vendor whose headers stay within this many files of a folder, so that it can be replaced.
-FEW_FILES = {"curl": 2, "gloo": 2, "zlib": 2, "zstd": 2, "nlohmann": 2, "toml++": 2, "xxhash": 2}
+FEW_FILES = {"curl": 1, "gloo": 2, "zlib": 2, "zstd": 2, "nlohmann": 2, "toml++": 2, "xxhash": 2}
 
 
 def vendor_of(header):

@@ -4,22 +4,17 @@
 #pragma once
 
 #include <string>
-#include <utility>
 
 #include <cublas_v2.h>
 
 namespace concerto::cuda {
 
-/// An open cuBLAS. Move-only owner. The process keeps the library mapped once it was opened, so that a probe before the
+/// An open cuBLAS. The process keeps the library mapped once it was opened, so that a probe before the
 /// first use costs nothing twice.
 class CublasLibrary {
  public:
   /// Tries the loader's path, the toolkit and Python's packages. Error{kUnsupported} saying what was tried.
   CublasLibrary();
-  ~CublasLibrary();
-  CublasLibrary(CublasLibrary&& other) noexcept;
-  CublasLibrary& operator=(CublasLibrary&&) = delete;
-  CublasLibrary(const CublasLibrary&) = delete;
 
   /// "" where it can be opened, else why not.
   [[nodiscard]] static std::string obstacle();
@@ -35,10 +30,6 @@ class CublasLibrary {
                                     long long, const void*, void*, cudaDataType, int, long long, int,
                                     cublasComputeType_t, cublasGemmAlgo_t) = nullptr;
   decltype(&cublasGetStatusString) status_string = nullptr;
-
- private:
-  void* light_ = nullptr;  ///< libcublasLt, which libcublas needs
-  void* library_ = nullptr;
 };
 
 }  // namespace concerto::cuda

@@ -2,12 +2,12 @@
 #include "runtime/runtime.hpp"
 
 #include <cuda_runtime.h>
-#include <dlfcn.h>
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
 
 #include "base/device_counters.hpp"
+#include "base/system/shared_library.hpp"
 #include "base/transfer_gate.hpp"
 #include "nvidia/checked.hpp"
 #include "nvidia/cublas_library.hpp"
@@ -31,10 +31,9 @@ namespace {
 /// Selecting a GPU through the runtime creates a context on it, which takes hundreds of megabytes. Only the driver can
 /// tell that a thread has no context, and return it to that state.
 struct ContextCalls {
-  void* driver = dlopen("libcuda.so.1", RTLD_NOW | RTLD_NODELETE);
-  int (*get)(void**) = driver != nullptr ? reinterpret_cast<int (*)(void**)>(dlsym(driver, "cuCtxGetCurrent"))
-                                         : nullptr;
-  int (*set)(void*) = driver != nullptr ? reinterpret_cast<int (*)(void*)>(dlsym(driver, "cuCtxSetCurrent")) : nullptr;
+  SharedLibrary driver{"libcuda.so.1"};
+  int (*get)(void**) = driver.find<int (*)(void**)>("cuCtxGetCurrent");
+  int (*set)(void*) = driver.find<int (*)(void*)>("cuCtxSetCurrent");
 };
 
 const ContextCalls& context_calls() {

@@ -4,15 +4,14 @@
 #include <algorithm>
 #include <cctype>
 #include <cstring>
-#include <memory>
 #include <utility>
 #include <vector>
 
-#include <curl/curl.h>
 #include <unistd.h>
 
 #include "arrow_module/s3/process_wide.hpp"
 #include "base/storage/requests.hpp"
+#include "http_client/curl.hpp"
 
 namespace concerto::arrow_module {
 namespace {
@@ -23,21 +22,25 @@ constexpr long kSilentSeconds = 7;
 constexpr long kSilentSecondsOfWrite = 60;
 constexpr std::size_t kSchemeLength = std::string_view("s3://").size();
 
-using Handle = std::unique_ptr<CURL, decltype(&curl_easy_cleanup)>;
-using CurlText = std::unique_ptr<char, decltype(&curl_free)>;
+/// Returns the libcurl that this module is linked to. A wheel has its own copy under another name. The object is never
+/// destroyed, because threads may use it while the process exits.
+const CurlLibrary& linked_curl() {
+  static const auto* const library =  // NOLINT(*-owning-memory)
+      new CurlLibrary{SharedLibrary(SharedLibrary::file_containing(reinterpret_cast<const void*>(&curl_global_init)))};
+  return *library;
+}
 
 struct Shared {
   CURLcode started = curl_global_init(CURL_GLOBAL_DEFAULT);
   std::map<std::string, AwsSettings> buckets;
-  /// Idle connections by process id, because a forked child must not use those of its parent.
-  std::map<pid_t, std::vector<Handle>> idle;
+  std::map<pid_t, std::vector<CurlHandle>> idle;  ///< A forked child must not touch the connections of its parent.
 };
 
-Handle take_handle() {
+CurlHandle take_handle() {
   const ProcessWide<Shared> shared;
-  std::vector<Handle>& idle = shared->idle[getpid()];
-  if (idle.empty()) return {curl_easy_init(), curl_easy_cleanup};
-  Handle curl = std::move(idle.back());
+  std::vector<CurlHandle>& idle = shared->idle[getpid()];
+  if (idle.empty()) return CurlHandle(linked_curl());
+  CurlHandle curl = std::move(idle.back());
   idle.pop_back();
   return curl;
 }
@@ -48,7 +51,7 @@ AwsSettings settings_of(const std::string& bucket) {
 }
 
 std::string url_encoded(const std::string& text, bool keeps_slashes) {
-  std::string encoded = CurlText(curl_easy_escape(nullptr, text.c_str(), 0), curl_free).get();
+  std::string encoded = linked_curl().url_encoded(text);
   for (std::size_t at = 0; keeps_slashes && (at = encoded.find("%2F", at)) != std::string::npos;)
     encoded.replace(at, 3, "/");
   return encoded;
@@ -84,7 +87,7 @@ std::string url_of(const Request& request, const std::string& bucket, const AwsS
 }
 
 struct Transfer {
-  CURL* curl;
+  const CurlHandle& curl;
   std::span<std::byte> into;
   Response response{};
 
@@ -100,7 +103,7 @@ struct Transfer {
 
   static std::size_t take_body(const char* data, std::size_t /*one*/, std::size_t size, void* self) {
     auto& [curl, into, response] = *static_cast<Transfer*>(self);
-    curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &response.status);
+    response.status = curl.info(CURLINFO_RESPONSE_CODE);
     if (into.empty() || response.status >= 300) {
       response.body.append(data, size);
       return size;
@@ -142,52 +145,46 @@ Response perform(const Request& request, std::string url, const std::string& ser
   headers["host"] = url.substr(host, path - host);
   if (has_body) headers.emplace("content-type", "application/octet-stream");
   sign(request.method, url.substr(path), query, request.body, settings.region, service, credentials, headers);
-  const std::unique_ptr<curl_slist, decltype(&curl_slist_free_all)> lines(
-      curl_slist_append(nullptr, "User-Agent: concerto"), curl_slist_free_all);
-  for (const auto& [name, value] : headers) curl_slist_append(lines.get(), (name + ": ").append(value).c_str());
+  std::vector<std::string> lines{"User-Agent: concerto"};
+  for (const auto& [name, value] : headers) lines.push_back((name + ": ").append(value));
 
-  Handle handle = take_handle();
-  CURL* const curl = handle.get();
+  CurlHandle curl = take_handle();
   Transfer transfer{curl, request.into};
-  curl_easy_reset(curl);
-  curl_easy_setopt(curl, CURLOPT_URL, (query.empty() ? url : url + '?' + query).c_str());
-  curl_easy_setopt(curl, CURLOPT_PATH_AS_IS, 1L);
-  curl_easy_setopt(curl, CURLOPT_CUSTOMREQUEST, request.method.c_str());
-  curl_easy_setopt(curl, CURLOPT_HTTPHEADER, lines.get());
-  curl_easy_setopt(curl, CURLOPT_HTTP_VERSION, long{CURL_HTTP_VERSION_1_1});
+  curl.prepare(query.empty() ? url : url + '?' + query, lines);
+  curl.set(CURLOPT_PATH_AS_IS, 1L);
+  curl.set(CURLOPT_CUSTOMREQUEST, request.method.c_str());
   // libcurl reads the proxy variables, except for HTTP_PROXY in upper case.
   if (const std::string proxy = first_variable({"http_proxy", "HTTP_PROXY"}, "");
       !proxy.empty() && url.starts_with("http:"))
-    curl_easy_setopt(curl, CURLOPT_PROXY, proxy.c_str());
-  curl_easy_setopt(curl, CURLOPT_SUPPRESS_CONNECT_HEADERS, 1L);
-  curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
-  curl_easy_setopt(curl, CURLOPT_BUFFERSIZE, 256L * 1024);
-  curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT, kSilentSeconds);
-  curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 1L);
-  curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, request.body.empty() ? kSilentSeconds : kSilentSecondsOfWrite);
+    curl.set(CURLOPT_PROXY, proxy.c_str());
+  curl.set(CURLOPT_SUPPRESS_CONNECT_HEADERS, 1L);
+  curl.set(CURLOPT_BUFFERSIZE, 256L * 1024);
+  curl.set(CURLOPT_CONNECTTIMEOUT, kSilentSeconds);
+  curl.set(CURLOPT_LOW_SPEED_LIMIT, 1L);
+  curl.set(CURLOPT_LOW_SPEED_TIME, request.body.empty() ? kSilentSeconds : kSilentSecondsOfWrite);
   // On a reused connection that breaks, libcurl silently sends the request again.
-  if (request.is_sent_once) curl_easy_setopt(curl, CURLOPT_FRESH_CONNECT, 1L);
+  if (request.is_sent_once) curl.set(CURLOPT_FRESH_CONNECT, 1L);
   if (!settings.authorities.empty()) {
-    curl_easy_setopt(curl, CURLOPT_CAINFO, settings.authorities.c_str());
-    curl_easy_setopt(curl, CURLOPT_PROXY_CAINFO, settings.authorities.c_str());
+    curl.set(CURLOPT_CAINFO, settings.authorities.c_str());
+    curl.set(CURLOPT_PROXY_CAINFO, settings.authorities.c_str());
   }
   if (has_body) {
-    curl_easy_setopt(curl, CURLOPT_POSTFIELDS, request.body.empty() ? "" : request.body.data());
-    curl_easy_setopt(curl, CURLOPT_POSTFIELDSIZE_LARGE, static_cast<curl_off_t>(request.body.size()));
+    curl.set(CURLOPT_POSTFIELDS, request.body.empty() ? "" : request.body.data());
+    curl.set(CURLOPT_POSTFIELDSIZE_LARGE, static_cast<curl_off_t>(request.body.size()));
   }
-  curl_easy_setopt(curl, CURLOPT_HEADERFUNCTION, Transfer::take_header);
-  curl_easy_setopt(curl, CURLOPT_HEADERDATA, &transfer);
-  curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, Transfer::take_body);
-  curl_easy_setopt(curl, CURLOPT_WRITEDATA, &transfer);
-  const CURLcode code = curl_easy_perform(curl);
-  long tunnel = 0;
-  curl_easy_getinfo(curl, CURLINFO_HTTP_CONNECTCODE, &tunnel);
-  curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &transfer.response.status);
+  curl.set(CURLOPT_HEADERFUNCTION, Transfer::take_header);
+  curl.set(CURLOPT_HEADERDATA, &transfer);
+  curl.set(CURLOPT_WRITEFUNCTION, Transfer::take_body);
+  curl.set(CURLOPT_WRITEDATA, &transfer);
+  const CURLcode code = curl.perform();
+  const long tunnel = curl.info(CURLINFO_HTTP_CONNECTCODE);
+  transfer.response.status = curl.info(CURLINFO_RESPONSE_CODE);
+  curl.reset();
   if (tunnel == 403 || tunnel == 407 || transfer.response.status == 407)
     throw Error(ErrorCode::kBadInput, "the proxy refuses the request; check HTTPS_PROXY, HTTP_PROXY and NO_PROXY",
                 request.address);
   if (code != CURLE_OK) fail_transfer(tunnel >= 300 ? CURLE_COULDNT_CONNECT : code, request.address);
-  ProcessWide<Shared>()->idle[getpid()].push_back(std::move(handle));
+  ProcessWide<Shared>()->idle[getpid()].push_back(std::move(curl));
   return transfer.response;
 }
 
@@ -197,21 +194,11 @@ std::string region_in(Response response) {
   return is_host_label(region) ? region : "";
 }
 
-std::string host_of_url(const std::string& url) {
-  const std::unique_ptr<CURLU, decltype(&curl_url_cleanup)> parsed(curl_url(), curl_url_cleanup);
-  char* host = nullptr;
-  if (curl_url_set(parsed.get(), CURLUPART_URL, url.c_str(), 0) != CURLUE_OK ||
-      curl_url_get(parsed.get(), CURLUPART_HOST, &host, 0) != CURLUE_OK)
-    return "";
-  return CurlText(host, curl_free).get();
-}
-
-/// Returns whether a redirect is safe to follow. Its target receives the session token and the data, so it must belong
-/// to the same store and must not drop TLS.
+/// The target of a redirect gets the session token and the data, so it must belong to the same store, and keep TLS.
 bool may_follow(const std::string& url, const std::string& location) {
   if (!location.starts_with("https://") && !(location.starts_with("http://") && url.starts_with("http:"))) return false;
-  const std::string from = host_of_url(url);
-  const std::string to = host_of_url(location);
+  const std::string from = linked_curl().host_of(url);
+  const std::string to = linked_curl().host_of(location);
   const auto are_in = [&](const char* domain) { return from.ends_with(domain) && to.ends_with(domain); };
   return from == to || are_in(".amazonaws.com") || are_in(".amazonaws.com.cn");
 }
@@ -295,7 +282,7 @@ std::string key_of(const std::string& address) {
 
 std::string url_decoded(std::string text) {
   std::ranges::replace(text, '+', ' ');
-  return CurlText(curl_easy_unescape(nullptr, text.c_str(), 0, nullptr), curl_free).get();
+  return linked_curl().url_decoded(text);
 }
 
 }  // namespace concerto::arrow_module

@@ -5,10 +5,11 @@
 #include <filesystem>
 #include <system_error>
 
-#include <dlfcn.h>
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
+
+#include "base/system/shared_library.hpp"
 
 namespace concerto::storage {
 namespace {
@@ -21,8 +22,8 @@ std::vector<std::filesystem::path> module_candidates() {
   if (const char* const chosen = std::getenv("CONCERTO_ARROW_MODULE"); chosen != nullptr && *chosen != '\0')
     return {chosen};
   std::vector<std::filesystem::path> found;
-  if (Dl_info own{}; dladdr(kModuleFile, &own) != 0 && std::string_view(own.dli_fname).ends_with(".so"))
-    found.push_back(std::filesystem::path(own.dli_fname).replace_filename(kModuleFile));
+  if (std::filesystem::path own = SharedLibrary::file_containing(kModuleFile); own.extension() == ".so")
+    found.push_back(own.replace_filename(kModuleFile));
   std::error_code unknown;
   const std::filesystem::path prefix = std::filesystem::read_symlink("/proc/self/exe", unknown).parent_path() / "..";
   if (!unknown) found.push_back(prefix / "lib/concerto" / kModuleFile);
@@ -34,10 +35,9 @@ ArrowModule& load_arrow_module(const std::string& where) {
   std::string problem = "the module is not installed";
   for (const std::filesystem::path& file : module_candidates()) {
     if (std::error_code unknown; !std::filesystem::exists(file, unknown)) continue;
-    void* const library = dlopen(file.c_str(), RTLD_NOW | RTLD_LOCAL);
-    void* const entry = library == nullptr ? nullptr : dlsym(library, kArrowModuleEntry);
-    if (entry != nullptr) return *reinterpret_cast<ArrowModule* (*)()>(entry)();
-    problem = dlerror();
+    const SharedLibrary library(file);
+    if (const auto entry = library.find<ArrowModule* (*)()>(kArrowModuleEntry)) return *entry();
+    problem = library.is_loaded() ? file.string() + " is not that module" : library.problem();
     break;
   }
   throw Error(ErrorCode::kUnsupported,

@@ -13,7 +13,15 @@
 
 #include "concerto/comm/store_deadline.hpp"
 
+namespace concerto {
+struct CurlLibrary;
+}  // namespace concerto
+
 namespace concerto::etcd {
+
+/// Loads the libcurl of this name. Programs do not link to it, because it needs some thirty libraries that would slow
+/// down every start. Throws Error{kUnsupported}, which says what to install.
+[[nodiscard]] CurlLibrary load_curl(const char* name);
 
 using Clock = std::chrono::steady_clock;
 

@@ -8,7 +8,7 @@
 
 #include "concerto/base/error.hpp"
 
-#include "comm/nccl/loaded_library.hpp"
+#include "base/system/shared_library.hpp"
 #include "comm/nccl/nccl_device.hpp"
 
 namespace concerto {
@@ -42,7 +42,7 @@ struct Runtime {
 class CudaDevice final : public NcclDevice {
  public:
   CudaDevice(const std::string& path, int device, const std::vector<std::string>& names)
-      : library_(path, names, "cuda_runtime"), device_(device) {
+      : library_(SharedLibrary::load(path, names, "cuda_runtime")), device_(device) {
     library_.resolve("cudaSetDevice", cuda_.set_device);
     library_.resolve("cudaDeviceGetPCIBusId", cuda_.bus_id);
     library_.resolve("cudaStreamCreateWithFlags", cuda_.stream_create);
@@ -126,7 +126,7 @@ class CudaDevice final : public NcclDevice {
     throw std::runtime_error(fmt::format("device {} cannot {}: {}", device_, action, cuda_.error_string(status)));
   }
 
-  LoadedLibrary library_;
+  SharedLibrary library_;
   Runtime cuda_;
   const int device_;
 };

@@ -7,7 +7,7 @@
 
 namespace concerto {
 
-NcclLibrary::NcclLibrary(const std::string& path) : library_(path, {"libnccl.so.2"}, "nccl") {
+NcclLibrary::NcclLibrary(const std::string& path) : library_(SharedLibrary::load(path, {"libnccl.so.2"}, "nccl")) {
   library_.resolve("ncclGetVersion", api_.get_version);
   library_.resolve("ncclGetUniqueId", api_.get_unique_id);
   library_.resolve("ncclCommInitRankConfig", api_.comm_init);
@@ -22,10 +22,7 @@ NcclLibrary::NcclLibrary(const std::string& path) : library_(path, {"libnccl.so.
   library_.resolve("ncclAllGather", api_.all_gather);
   library_.resolve("ncclSend", api_.send);
   library_.resolve("ncclRecv", api_.receive);
-  try {
-    library_.resolve("ncclGetLastError", api_.last_error);
-  } catch (const Error&) {  // It only adds detail to messages.
-  }
+  api_.last_error = library_.find<decltype(api_.last_error)>("ncclGetLastError");  // It only adds detail to messages.
   if (api_.get_version(&version_) != nccl::Status::kSuccess || version_ < nccl::kOldestVersion) {
     throw Error(ErrorCode::kUnsupported, fmt::format("NCCL version {} is too old; version {} or later is required",
                                                      version_, nccl::kOldestVersion));

@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "comm/nccl/loaded_library.hpp"
+#include "base/system/shared_library.hpp"
 #include "comm/nccl/nccl_api.hpp"
 
 namespace concerto {
@@ -17,7 +17,7 @@ class NcclLibrary {
   [[nodiscard]] int version() const noexcept { return version_; }
 
  private:
-  LoadedLibrary library_;
+  SharedLibrary library_;
   nccl::Api api_;
   int version_ = 0;
 };

@@ -5,7 +5,7 @@
 
 #include "concerto/base/error.hpp"
 
-#include "comm/nccl/loaded_library.hpp"
+#include "base/system/shared_library.hpp"
 
 namespace concerto {
 
@@ -15,7 +15,7 @@ bool lacks_nvlink(std::span<const std::string> bus_ids) try {
   int (*stop)() = nullptr;
   int (*find)(const char* bus_id, void** gpu) = nullptr;
   int (*ask)(void* gpu, void* other, int capability, int* status) = nullptr;
-  const LoadedLibrary library("libnvidia-ml.so.1", {}, "");
+  const SharedLibrary library = SharedLibrary::load("libnvidia-ml.so.1", {}, "");
   library.resolve("nvmlInit_v2", start);
   library.resolve("nvmlShutdown", stop);
   library.resolve("nvmlDeviceGetHandleByPciBusId_v2", find);

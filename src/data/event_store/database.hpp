@@ -8,6 +8,10 @@
 #include <string>
 #include <vector>
 
+#include "concerto/base/error.hpp"
+
+#include "base/system/shared_library.hpp"
+
 namespace concerto {
 
 /// A database connection. After an Error, it must be closed, which rolls back its transaction.
@@ -40,5 +44,13 @@ class Database {
 
 [[nodiscard]] std::unique_ptr<Database> open_sqlite(const std::string& path, bool may_create);
 [[nodiscard]] std::unique_ptr<Database> open_postgres(const std::string& url);
+
+/// Loads the client library of a database. Throws Error{kUnsupported}, which names the Debian `package`, if it is
+/// missing.
+[[nodiscard]] inline SharedLibrary load_database_library(const std::string& file, const std::string& package) {
+  SharedLibrary library(file);
+  if (library.is_loaded()) return library;
+  throw Error(ErrorCode::kUnsupported, "cannot load " + file + "; install it (Debian: " + package + ")", "event store");
+}
 
 }  // namespace concerto

@@ -10,36 +10,37 @@
 #include <libpq-fe.h>
 #include <poll.h>
 
+#include "base/system/shared_library.hpp"
 #include "data/event_store/address.hpp"
-#include "data/event_store/client_library.hpp"
 #include "data/event_store/database.hpp"
 
 namespace concerto {
 namespace {
 
-struct PostgresLibrary : ClientLibrary {
-  CONCERTO_CLIENT_FUNCTION(PQconninfoParse);
-  CONCERTO_CLIENT_FUNCTION(PQconninfoFree);
-  CONCERTO_CLIENT_FUNCTION(PQconnectdbParams);
-  CONCERTO_CLIENT_FUNCTION(PQstatus);
-  CONCERTO_CLIENT_FUNCTION(PQfinish);
-  CONCERTO_CLIENT_FUNCTION(PQerrorMessage);
-  CONCERTO_CLIENT_FUNCTION(PQsetNoticeProcessor);
-  CONCERTO_CLIENT_FUNCTION(PQsetnonblocking);
-  CONCERTO_CLIENT_FUNCTION(PQsocket);
-  CONCERTO_CLIENT_FUNCTION(PQsendQuery);
-  CONCERTO_CLIENT_FUNCTION(PQsendQueryParams);
-  CONCERTO_CLIENT_FUNCTION(PQsetSingleRowMode);
-  CONCERTO_CLIENT_FUNCTION(PQresultErrorField);
-  CONCERTO_CLIENT_FUNCTION(PQflush);
-  CONCERTO_CLIENT_FUNCTION(PQisBusy);
-  CONCERTO_CLIENT_FUNCTION(PQconsumeInput);
-  CONCERTO_CLIENT_FUNCTION(PQgetResult);
-  CONCERTO_CLIENT_FUNCTION(PQresultStatus);
-  CONCERTO_CLIENT_FUNCTION(PQntuples);
-  CONCERTO_CLIENT_FUNCTION(PQnfields);
-  CONCERTO_CLIENT_FUNCTION(PQgetvalue);
-  CONCERTO_CLIENT_FUNCTION(PQclear);
+struct PostgresLibrary {
+  SharedLibrary library = load_database_library("libpq.so.5", "libpq5");
+  CONCERTO_LIBRARY_FUNCTION(PQconninfoParse);
+  CONCERTO_LIBRARY_FUNCTION(PQconninfoFree);
+  CONCERTO_LIBRARY_FUNCTION(PQconnectdbParams);
+  CONCERTO_LIBRARY_FUNCTION(PQstatus);
+  CONCERTO_LIBRARY_FUNCTION(PQfinish);
+  CONCERTO_LIBRARY_FUNCTION(PQerrorMessage);
+  CONCERTO_LIBRARY_FUNCTION(PQsetNoticeProcessor);
+  CONCERTO_LIBRARY_FUNCTION(PQsetnonblocking);
+  CONCERTO_LIBRARY_FUNCTION(PQsocket);
+  CONCERTO_LIBRARY_FUNCTION(PQsendQuery);
+  CONCERTO_LIBRARY_FUNCTION(PQsendQueryParams);
+  CONCERTO_LIBRARY_FUNCTION(PQsetSingleRowMode);
+  CONCERTO_LIBRARY_FUNCTION(PQresultErrorField);
+  CONCERTO_LIBRARY_FUNCTION(PQflush);
+  CONCERTO_LIBRARY_FUNCTION(PQisBusy);
+  CONCERTO_LIBRARY_FUNCTION(PQconsumeInput);
+  CONCERTO_LIBRARY_FUNCTION(PQgetResult);
+  CONCERTO_LIBRARY_FUNCTION(PQresultStatus);
+  CONCERTO_LIBRARY_FUNCTION(PQntuples);
+  CONCERTO_LIBRARY_FUNCTION(PQnfields);
+  CONCERTO_LIBRARY_FUNCTION(PQgetvalue);
+  CONCERTO_LIBRARY_FUNCTION(PQclear);
 };
 
 class Postgres final : public Database {
@@ -161,7 +162,7 @@ class Postgres final : public Database {
     throw Error(ErrorCode::kIo, message.substr(0, message.find('\n')), name_);
   }
 
-  PostgresLibrary library_{{"libpq.so.5", "libpq5"}};
+  PostgresLibrary library_;
   std::string name_;
   std::optional<std::string> schema_;
   std::unique_ptr<PGconn, void (*)(PGconn*)> connection_{nullptr, library_.PQfinish};

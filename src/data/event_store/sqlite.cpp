@@ -9,26 +9,27 @@
 #include <sqlite3.h>
 #include <sys/stat.h>
 
-#include "data/event_store/client_library.hpp"
+#include "base/system/shared_library.hpp"
 #include "data/event_store/database.hpp"
 
 namespace concerto {
 namespace {
 
-struct SqliteLibrary : ClientLibrary {
-  CONCERTO_CLIENT_FUNCTION(sqlite3_open_v2);
-  CONCERTO_CLIENT_FUNCTION(sqlite3_close_v2);
-  CONCERTO_CLIENT_FUNCTION(sqlite3_busy_timeout);
-  CONCERTO_CLIENT_FUNCTION(sqlite3_get_autocommit);
-  CONCERTO_CLIENT_FUNCTION(sqlite3_errmsg);
-  CONCERTO_CLIENT_FUNCTION(sqlite3_errcode);
-  CONCERTO_CLIENT_FUNCTION(sqlite3_prepare_v2);
-  CONCERTO_CLIENT_FUNCTION(sqlite3_bind_text);
-  CONCERTO_CLIENT_FUNCTION(sqlite3_step);
-  CONCERTO_CLIENT_FUNCTION(sqlite3_reset);
-  CONCERTO_CLIENT_FUNCTION(sqlite3_finalize);
-  CONCERTO_CLIENT_FUNCTION(sqlite3_column_count);
-  CONCERTO_CLIENT_FUNCTION(sqlite3_column_text);
+struct SqliteLibrary {
+  SharedLibrary library = load_database_library("libsqlite3.so.0", "libsqlite3-0");
+  CONCERTO_LIBRARY_FUNCTION(sqlite3_open_v2);
+  CONCERTO_LIBRARY_FUNCTION(sqlite3_close_v2);
+  CONCERTO_LIBRARY_FUNCTION(sqlite3_busy_timeout);
+  CONCERTO_LIBRARY_FUNCTION(sqlite3_get_autocommit);
+  CONCERTO_LIBRARY_FUNCTION(sqlite3_errmsg);
+  CONCERTO_LIBRARY_FUNCTION(sqlite3_errcode);
+  CONCERTO_LIBRARY_FUNCTION(sqlite3_prepare_v2);
+  CONCERTO_LIBRARY_FUNCTION(sqlite3_bind_text);
+  CONCERTO_LIBRARY_FUNCTION(sqlite3_step);
+  CONCERTO_LIBRARY_FUNCTION(sqlite3_reset);
+  CONCERTO_LIBRARY_FUNCTION(sqlite3_finalize);
+  CONCERTO_LIBRARY_FUNCTION(sqlite3_column_count);
+  CONCERTO_LIBRARY_FUNCTION(sqlite3_column_text);
 };
 
 /// Returns the inode number of a file, or 0 if it does not exist. This avoids stat(), because once a file's times have
@@ -162,7 +163,7 @@ class Sqlite final : public Database {
                 message + "; an event store is an SQLite file in a writable directory, or a postgresql:// URL", path_);
   }
 
-  SqliteLibrary library_{{"libsqlite3.so.0", "libsqlite3-0"}};
+  SqliteLibrary library_;
   std::string path_;
   bool uses_log_ = false;
   std::unique_ptr<sqlite3, int (*)(sqlite3*)> connection_{nullptr, library_.sqlite3_close_v2};

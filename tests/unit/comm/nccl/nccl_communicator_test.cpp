@@ -299,7 +299,7 @@ TEST_F(Nccl, AnOldVersionIsRefused) {
 
 TEST_F(Nccl, WhatIsNoNcclIsRefused) {
   try {
-    const LoadedLibrary library(CONCERTO_FAKE_NCCL, {}, "");
+    const SharedLibrary library(CONCERTO_FAKE_NCCL);
     void (*function)() = nullptr;
     library.resolve("ncclOfNoVersion", function);
     FAIL() << "it has everything";
@@ -308,7 +308,7 @@ TEST_F(Nccl, WhatIsNoNcclIsRefused) {
   }
   options.library = "/no/such/libnccl.so";
   EXPECT_THAT(nccl_obstacle(options), HasSubstr("cannot load '/no/such/libnccl.so'"));
-  EXPECT_THROW(LoadedLibrary("", {"libsuchlibraryisnowhere.so.2"}, "such"), Error);
+  EXPECT_THROW((void)SharedLibrary::load("", {"libsuchlibraryisnowhere.so.2"}, "such"), Error);
 }
 
 // The table of functions against the real thing, where there is one. It needs no device.

@@ -22,7 +22,7 @@ using std::chrono::milliseconds;
 using Bytes = std::vector<std::byte>;
 
 inline void access(const std::function<void(FakeNcclOrders&, FakeNcclReport&)>& body) {
-  const LoadedLibrary library(CONCERTO_FAKE_NCCL, {}, "");
+  const SharedLibrary library(CONCERTO_FAKE_NCCL);
   FakeNcclAccess function = nullptr;
   library.resolve("fake_nccl_access", function);
   function(body);

@@ -1,15 +1,17 @@
 // libcurl is loaded when it is asked for, and where it cannot be, the error says what to install.
-#include "comm/etcd/curl_library.hpp"
+#include "comm/etcd/http.hpp"
 
 #include <gmock/gmock.h>
 
 #include "concerto/base/error.hpp"
 
+#include "http_client/curl.hpp"
+
 namespace concerto::etcd {
 namespace {
 
 TEST(CurlLibrary, IsTheSystems) {
-  EXPECT_STREQ(curl().easy_strerror(CURLE_OK), "No error");
+  EXPECT_STREQ(load_curl("libcurl.so.4").curl_easy_strerror(CURLE_OK), "No error");
 }
 
 TEST(CurlLibrary, OneThatIsMissingOrAnotherIsRefused) {
