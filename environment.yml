@@ -25,6 +25,7 @@ dependencies:
   - libpq
   - libsqlite
   - libutf8proc
+  - libzip
   - nlohmann_json=3
   - openssl=3
   - simdjson=4

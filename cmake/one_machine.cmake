@@ -1,10 +1,11 @@
 # The libraries that train and recommend on one machine. None of them uses the cluster code.
-set(engine_system_libraries -lfmt -lsimdjson -lutf8proc -lhwy -lxxhash -lzstd -lz -lbz2 -llzma)  # for users of the archive
+set(engine_system_libraries -lfmt -lsimdjson -lutf8proc -lhwy -lxxhash -lzip -lzstd -lz -lbz2 -llzma)  # for users of the archive
 concerto_layer(base src/base USES PkgConfig::XXHASH Threads::Threads ${CMAKE_DL_LIBS})
 set_source_files_properties(src/base/storage/arrow_module.cpp PROPERTIES SKIP_PRECOMPILE_HEADERS ON
   COMPILE_DEFINITIONS CONCERTO_MODULE_FOLDER="${CMAKE_INSTALL_PREFIX}/lib/concerto")
 concerto_layer(data src/data
-  USES ZLIB::ZLIB PkgConfig::ZSTD BZip2::BZip2 LibLZMA::LibLZMA Iconv::Iconv PkgConfig::SIMDJSON PkgConfig::UTF8PROC)
+  USES ZLIB::ZLIB PkgConfig::ZSTD BZip2::BZip2 LibLZMA::LibLZMA PkgConfig::LIBZIP Iconv::Iconv
+    PkgConfig::SIMDJSON PkgConfig::UTF8PROC)
 target_include_directories(concerto_data SYSTEM PRIVATE ${SQLITE_HEADERS} ${LIBPQ_HEADERS})
 concerto_layer(model src/model USES concerto_data nlohmann_json::nlohmann_json)
 

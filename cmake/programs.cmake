@@ -7,7 +7,7 @@ endif()
 
 # Ninja starts libraries in about this order, so the slowest come first and the build ends with all cores busy.
 concerto_layer(app src/app EXCEPT src/app/main.cpp USES concerto_serve concerto_library concerto_sweep concerto_doctor
-  concerto_runtime concerto_monitor concerto_http CLI11::CLI11 ${spdlog_library} nlohmann_json::nlohmann_json ZLIB::ZLIB)
+  concerto_runtime concerto_monitor concerto_http CLI11::CLI11 ${spdlog_library} nlohmann_json::nlohmann_json)
 # The linker keeps the first copy of each inline function, so the most optimized libraries come first.
 set(optimized_objects base kernels_cpu train data serve http recommend model pipeline setup cluster_train replication comm)
 list(TRANSFORM optimized_objects REPLACE ".+" "$<TARGET_OBJECTS:concerto_\\0>")

@@ -5,13 +5,14 @@
 #include <bit>
 #include <cmath>
 #include <iterator>
-#include <new>
 #include <utility>
+#include <vector>
 
 #include <fmt/format.h>
-#include <zlib.h>
 
 #include "concerto/base/error.hpp"
+
+#include "data/zip/zip_archive.hpp"
 
 namespace concerto {
 namespace {
@@ -102,46 +103,6 @@ void append_cell_text(std::string& xml, std::string_view text) {
   }
 }
 
-/// A zip archive in memory. Source: PKWARE's APPNOTE.TXT, section 4.3.
-class ZipBuilder {
- public:
-  void add(std::string_view name, std::string_view content) {
-    const auto* const data = reinterpret_cast<const Bytef*>(content.data());
-    uLongf size = compressBound(content.size());
-    std::string packed(size, '\0');
-    if (compress2(reinterpret_cast<Bytef*>(packed.data()), &size, data, content.size(), Z_BEST_SPEED) != Z_OK) {
-      throw std::bad_alloc();  // No other failure is possible with a buffer of `compressBound` bytes.
-    }
-    const std::string_view deflated =
-        std::string_view(packed).substr(2, size - 6);  // Strips zlib's header and checksum.
-    // Version 2.0, no flags, deflate, and the date 1980-01-01, so that equal lists give equal files.
-    const std::string header = number(20, 2) + number(0, 2) + number(8, 2) + number(0, 2) + number(0x21, 2) +
-                               number(crc32_z(0, data, content.size()), 4) + number(deflated.size(), 4) +
-                               number(content.size(), 4) + number(name.size(), 2) + number(0, 2);
-    directory_.append("PK\x01\x02").append(number(20, 2)).append(header).append(10, '\0');
-    directory_.append(number(members_.size(), 4)).append(name);
-    members_.append("PK\x03\x04").append(header).append(name).append(deflated);
-    ++count_;
-  }
-
-  [[nodiscard]] std::string bytes() const {
-    return members_ + directory_ + "PK\x05\x06" + number(0, 4) + number(count_, 2) + number(count_, 2) +
-           number(directory_.size(), 4) + number(members_.size(), 4) + number(0, 2);
-  }
-
- private:
-  /// Encodes `value` as `size` bytes in little-endian order.
-  static std::string number(std::uint64_t value, std::size_t size) {
-    std::string text;
-    for (; text.size() < size; value >>= 8U) text += static_cast<char>(value & 0xffU);
-    return text;
-  }
-
-  std::string members_;
-  std::string directory_;
-  std::size_t count_ = 0;
-};
-
 }  // namespace
 
 void Workbook::add_row(std::span<const std::string_view> texts, std::optional<double> number) {
@@ -166,12 +127,14 @@ void Workbook::add_row(std::span<const std::string_view> texts, std::optional<do
 
 std::string Workbook::bytes() && {
   const std::string declaration = R"(<?xml version="1.0" encoding="UTF-8" standalone="yes"?>)";
-  ZipBuilder zip;
-  for (const auto& [name, xml] : kFixedParts) zip.add(name, declaration + fmt::format(fmt::runtime(xml), kSchemas));
+  std::vector<std::pair<std::string, std::string>> parts;
+  parts.reserve(kFixedParts.size() + 1);
+  for (const auto& [name, xml] : kFixedParts)
+    parts.emplace_back(name, declaration + fmt::format(fmt::runtime(xml), kSchemas));
   rows_.insert(0, fmt::format(R"({}<worksheet xmlns="{}/spreadsheetml/2006/main"><sheetData>)", declaration, kSchemas));
   rows_ += "</sheetData></worksheet>";
-  zip.add("xl/worksheets/sheet1.xml", rows_);
-  return zip.bytes();
+  parts.emplace_back("xl/worksheets/sheet1.xml", std::move(rows_));
+  return data::make_zip_archive(parts);
 }
 
 }  // namespace concerto

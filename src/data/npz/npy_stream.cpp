@@ -29,7 +29,7 @@ std::string_view value_of(std::string_view dictionary, std::string_view key) {
 
 }  // namespace
 
-NpyStream::NpyStream(const InputFile& file, const ZipMember& member) : stream_(file, member) {
+NpyStream::NpyStream(const ZipArchive& archive, const std::string& member) : stream_(archive, member) {
   read_header();
 }
 

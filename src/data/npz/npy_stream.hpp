@@ -7,14 +7,14 @@
 #include <string>
 #include <vector>
 
-#include "data/npz/zip_archive.hpp"
+#include "data/zip/zip_archive.hpp"
 
 namespace concerto::data {
 
 class NpyStream {
  public:
   /// Reads the header. Error{kCorrupt} where it is damaged, Error{kUnsupported} for big-endian arrays.
-  NpyStream(const InputFile& file, const ZipMember& member);
+  NpyStream(const ZipArchive& archive, const std::string& member);
 
   [[nodiscard]] std::uint64_t count() const noexcept { return count_; }
   /// "FILE: MEMBER: element N" (counted from 0) for messages.

@@ -11,25 +11,21 @@
 #include "concerto/base/error.hpp"
 
 #include "data/npz/npy_stream.hpp"
-#include "data/npz/zip_archive.hpp"
 #include "data/text/text_fields.hpp"
+#include "data/zip/zip_archive.hpp"
 
 namespace concerto::data {
 namespace {
 
 constexpr std::size_t kBlock = std::size_t{1} << 14U;
 
-const ZipMember& member_of(const ZipArchive& archive, std::string_view name) {
-  const ZipMember* const member = archive.find(name);
-  if (member == nullptr) {
-    throw Error(ErrorCode::kBadInput, "file is not a SciPy sparse matrix: it contains no " + std::string(name),
-                archive.file().name());
-  }
-  return *member;
+NpyStream open_array(const ZipArchive& archive, const std::string& name) {
+  if (archive.contains(name)) return {archive, name};
+  throw Error(ErrorCode::kBadInput, "file is not a SciPy sparse matrix: it contains no " + name, archive.file().name());
 }
 
 void check_format(const ZipArchive& archive) {
-  NpyStream stream(archive.file(), member_of(archive, "format.npy"));
+  NpyStream stream = open_array(archive, "format.npy");
   const std::string format = stream.text();
   if (format != "csr") {
     throw Error(ErrorCode::kUnsupported,
@@ -39,7 +35,7 @@ void check_format(const ZipArchive& archive) {
 }
 
 void read_shape(const ZipArchive& archive, RawRatings& ratings) {
-  NpyStream stream(archive.file(), member_of(archive, "shape.npy"));
+  NpyStream stream = open_array(archive, "shape.npy");
   std::vector<std::uint64_t> shape;
   stream.next(shape, 3);
   if (shape.size() != 2) throw Error(ErrorCode::kCorrupt, "the shape must have two dimensions", stream.where());
@@ -60,7 +56,7 @@ Error beyond(std::uint64_t index, std::uint64_t limit, std::string_view noun, bo
 }
 
 void read_items(const ZipArchive& archive, const ReadOptions& options, RawRatings& ratings) {
-  NpyStream stream(archive.file(), member_of(archive, "indices.npy"));
+  NpyStream stream = open_array(archive, "indices.npy");
   const bool is_declared = options.declared_items != 0 && options.declared_items < ratings.shape_items;
   const std::uint64_t limit = is_declared ? options.declared_items : ratings.shape_items;
   std::vector<RowIndex>& items = ratings.items.values;
@@ -76,7 +72,7 @@ void read_items(const ZipArchive& archive, const ReadOptions& options, RawRating
 }
 
 void read_users(const ZipArchive& archive, const ReadOptions& options, RawRatings& ratings) {
-  NpyStream stream(archive.file(), member_of(archive, "indptr.npy"));
+  NpyStream stream = open_array(archive, "indptr.npy");
   const std::uint64_t rows = ratings.shape_users;
   const std::uint64_t entries = ratings.items.values.size();
   if (stream.count() != rows + 1) {
@@ -111,7 +107,7 @@ void read_users(const ZipArchive& archive, const ReadOptions& options, RawRating
 }
 
 void read_values(const ZipArchive& archive, RawRatings& ratings) {
-  NpyStream stream(archive.file(), member_of(archive, "data.npy"));
+  NpyStream stream = open_array(archive, "data.npy");
   if (stream.count() != ratings.items.values.size()) {
     throw Error(ErrorCode::kCorrupt,
                 "the array has " + std::to_string(stream.count()) + " elements for " +
