@@ -333,7 +333,7 @@ class Loop {
   void take(const JobFailed& event) { supervisor_.job_failed(event.failure, now()); }
   void take(const StoreGone& event) {
     // Ranks that were asked to stop would stop the others too.
-    if (event.evidence.find(run_keys::kIsRevoked) != std::string::npos) {
+    if (event.is_revoked) {
       const std::string words =
           "this launcher lost access to the job, which continues without the workers on this node: " + event.evidence;
       return supervisor_.withdraw(launcher_failure(services_.seat().node, 1, words), now());

@@ -66,6 +66,7 @@ struct StoreWavers {
 struct StoreGone {
   bool is_first_launcher = false;  ///< the store was in it, and this is another
   std::string evidence;
+  bool is_revoked = false;  ///< True if the store still runs, but has revoked this launcher's access.
 };
 using PeerEvent =
     std::variant<PeerJoined, PeerStopping, PeerHeard, PeerEnded, PeerLeft, PeerLost, JobFailed, StoreWavers, StoreGone>;

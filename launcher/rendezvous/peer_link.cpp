@@ -197,7 +197,7 @@ class PeerLink::Impl {
     changed_.notify_all();
   }
 
-  void store_is_gone(const std::string& evidence) {
+  void store_is_gone(const std::string& evidence, bool is_revoked = false) {
     {
       const std::lock_guard lock(mutex_);
       if (is_gone_) return;
@@ -205,9 +205,9 @@ class PeerLink::Impl {
     }
     if (is_alone()) return;
     const bool is_peer = is_embedded() && options_.node > 0;
-    tell(StoreGone{is_peer, is_peer
-                                ? evidence
-                                : fmt::format("lost the rendezvous store ({}): {}", store_.description(), evidence)});
+    tell(StoreGone{
+        is_peer, is_peer ? evidence : fmt::format("lost the rendezvous store ({}): {}", store_.description(), evidence),
+        is_revoked});
   }
 
   [[nodiscard]] std::string unheard() const {
@@ -229,7 +229,7 @@ class PeerLink::Impl {
       const Word word = is_due ? Word() : words_.front();
       lock.unlock();
       const Result<void> done = is_due ? renew() : put(word);
-      if (!done && !may_pass(done.failure())) store_is_gone(done.failure().message);
+      if (!done && !may_pass(done.failure())) store_is_gone(done.failure().message, done.failure().is_revoked);
       lock.lock();
       if (!done) {
         renew_at = link_time();
@@ -297,7 +297,7 @@ class PeerLink::Impl {
     const Tick late_at = link_time() + options_.join_limit;
     while (!is_gone_) {
       const auto batch = watch_->next(kWatchStep);
-      if (!batch.ok()) return store_is_gone(batch.failure().message);
+      if (!batch.ok()) return store_is_gone(batch.failure().message, batch.failure().is_revoked);
       if (batch.value().is_reset) {
         for (const std::uint32_t node : joined_) take_presence(node, nullptr);
       }

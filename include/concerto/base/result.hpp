@@ -29,6 +29,7 @@ enum class FailureKind : std::uint8_t {
 struct Failure {
   FailureKind kind = FailureKind::kLost;
   std::string message;
+  bool is_revoked = false;  ///< True if the built-in store refused the call because the caller's access is revoked.
 };
 
 /// A value or a Failure. Like std::expected, which g++ 12 does not have.

@@ -85,7 +85,7 @@ inline constexpr std::string_view kRequests = "run/requests/";
 /// Followed by the `name_in_keys` (roles.hpp) of a revoked identity. Holds the reason. The first launcher also writes
 /// these keys.
 inline constexpr std::string_view kRevoked = "run/revoked/";
-/// Marks the built-in store's refusal of a revoked client. It is part of the protocol, and must not be reworded.
+/// Appears in the built-in store's message to a revoked client. Programs should test `Failure::is_revoked` instead.
 inline constexpr std::string_view kIsRevoked = " is revoked: ";
 
 // -- For readers --

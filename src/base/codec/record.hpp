@@ -64,6 +64,10 @@ class RecordEncoder {
   }
   /// Writes a string or a vector of numbers that ends the record, and therefore needs no length.
   void to_end(const auto& values) { append_array(bytes_, values); }
+  /// Writes a flag that ends the record, and only if it is set, so that a record without it keeps its earlier bytes.
+  void last_flag(bool flag) {
+    if (flag) put(true);
+  }
   /// Writes up to eight flags as the bits of one byte, beginning with the lowest bit.
   void bits(const auto&... flags) {
     unsigned byte = 0;
@@ -143,6 +147,10 @@ class RecordDecoder {
     require(count <= rest().size() / sizeof(values[0]));
     values.resize(ok() ? count : 0);
     fill(std::as_writable_bytes(std::span(values)));
+  }
+  void last_flag(bool& flag) {
+    flag = !is_at_end();
+    if (flag) require(next<bool>());
   }
   void bits(auto&... flags) {
     unsigned byte = next<std::uint8_t>();

@@ -102,7 +102,7 @@ std::vector<std::byte> encode_description(const JobDescription& description) {
   description_fields(fields, description);
   fields(model.user_ids.serialize(), model.item_ids.serialize(), model.item_counts);
   fields.to_end(kLayoutCodec.encode(description.blocks));
-  if (model.objective.nonnegative) fields(true);
+  fields.last_flag(model.objective.nonnegative);
   return std::move(fields).bytes();
 }
 
@@ -118,12 +118,11 @@ JobDescription parse_description(std::span<const std::byte> bytes) {
   fields(model.item_counts);
   RecordDecoder<RecordFormat::kBinary32> layout(fields.rest());
   kLayoutCodec.fields(layout, description.blocks);
-  const bool has_flag = !layout.is_at_end();  // Only non-negative ALS sends it.
-  objective.nonnegative = has_flag && layout.next<bool>();
-  const bool is_sound = layout.is_whole() && has_flag == objective.nonnegative && description.rank > 0 &&
-                        description.rank <= kHighestReadRank && objective.kind <= kObjectiveNames.back().first &&
-                        objective.temperature > 0.0 && objective.confidence <= Confidence::kProduct &&
-                        std::isfinite(objective.mean) && model.item_counts.size() == model.item_ids.size() &&
+  layout.last_flag(objective.nonnegative);
+  const bool is_sound = layout.is_whole() && description.rank > 0 && description.rank <= kHighestReadRank &&
+                        objective.kind <= kObjectiveNames.back().first && objective.temperature > 0.0 &&
+                        objective.confidence <= Confidence::kProduct && std::isfinite(objective.mean) &&
+                        model.item_counts.size() == model.item_ids.size() &&
                         covers_table(description.blocks, Side::kUsers, model.user_ids.size()) &&
                         covers_table(description.blocks, Side::kItems, model.item_ids.size());
   if (!is_sound) {

@@ -26,7 +26,8 @@ class EmbeddedWatch final : public StoreWatch {
     auto changed = client_->poll(cursor_, limit);
     if (!changed)
       return Failure{changed.failure().kind,
-                     fmt::format("watch of '{}': {}", cursor_.prefix, changed.failure().message)};
+                     fmt::format("watch of '{}': {}", cursor_.prefix, changed.failure().message),
+                     changed.failure().is_revoked};
     if (!changed.value()) return Batch{};
     return Batch{changed.value()->is_reset, std::move(changed.value()->events)};
   }

@@ -131,7 +131,8 @@ Result<void> StoreClient::greet(Lock& lock, const std::shared_ptr<Channel>& chan
     return Failure{FailureKind::kLost, "the connection was lost during the handshake"};
   }
   const AnswerBody body = take(id);
-  if (const auto* failed = std::get_if<Failed>(&body)) return Failure{failed->kind, failed->message};
+  if (const auto* failed = std::get_if<Failed>(&body))
+    return Failure{failed->kind, failed->message, failed->is_revoked};
   const auto* welcome = std::get_if<Welcome>(&body);
   if (welcome == nullptr) return Failure{FailureKind::kMismatch, "the server is not an embedded store"};
   if (store_.empty()) store_ = welcome->store;
@@ -212,11 +213,12 @@ Result<AnswerBody> StoreClient::call(const RequestBody& body, const StoreDeadlin
     if (waited == Waited::kAnswered) {
       AnswerBody answer = take(id);
       const auto* failed = std::get_if<Failed>(&answer);
-      if (failed != nullptr) return Failure{failed->kind, fmt::format("{}: {}", what, failed->message)};
+      if (failed != nullptr)
+        return Failure{failed->kind, fmt::format("{}: {}", what, failed->message), failed->is_revoked};
       return answer;
     }
     pending_.erase(id);
-    if (gone_) return Failure{gone_->kind, fmt::format("{}: {}", what, gone_->message)};
+    if (gone_) return Failure{gone_->kind, fmt::format("{}: {}", what, gone_->message), gone_->is_revoked};
     if (waited == Waited::kTimeout) {
       // The next call had better not wait for the same silence.
       if (!is_awaited && last_received_ < began) drop(lock, generation.value());
@@ -299,7 +301,8 @@ Result<std::optional<Changed>> StoreClient::poll(Cursor& cursor, std::chrono::mi
       continue;
     }
     AnswerBody body = take(id);
-    if (const auto* failed = std::get_if<Failed>(&body)) return Failure{failed->kind, failed->message};
+    if (const auto* failed = std::get_if<Failed>(&body))
+      return Failure{failed->kind, failed->message, failed->is_revoked};
     if (auto* page = std::get_if<Page>(&body)) {
       lock.unlock();
       return reset(cursor, std::move(*page));

@@ -20,7 +20,7 @@ constexpr std::size_t kMaxWaiting = 1024;
 constexpr std::uint64_t kLongestLeaseMs = std::uint64_t{7} * 24 * 3600 * 1000;
 
 AnswerBody failed(const Failure& failure) {
-  return Failed{failure.kind, failure.message.substr(0, kMaxFailureMessage)};
+  return Failed{failure.kind, failure.message.substr(0, kMaxFailureMessage), failure.is_revoked};
 }
 AnswerBody failed(FailureKind kind, std::string message) {
   return failed(Failure{kind, std::move(message)});
@@ -79,15 +79,18 @@ std::optional<Failure> StoreService::may_use(const Client& client, LeaseId lease
                                                     to_string(client.identity), lease, to_string(owner->second))};
 }
 
-std::string StoreService::objection(const Identity& who, const StoreAccess& access) const {
+std::optional<Failure> StoreService::objection(const Identity& who, const StoreAccess& access) const {
   if (!may(who.role, access.privilege)) {
-    return access.key.empty() ? refusal_of(to_string(who), access.privilege)
-                              : fmt::format("{} may not {} '{}'", to_string(who), access.verb, access.key);
+    return Failure{FailureKind::kRefused,
+                   access.key.empty() ? refusal_of(to_string(who), access.privilege)
+                                      : fmt::format("{} may not {} '{}'", to_string(who), access.verb, access.key)};
   }
   const bool learns_of_it = who.role == Role::kRank && access.is_read() && access.key.starts_with(run_keys::kAll);
-  if (learns_of_it || !can_be_revoked(who)) return {};
+  if (learns_of_it || !can_be_revoked(who)) return std::nullopt;
   const std::optional<StoreEntry> revoked = machine_.get(revocation_key(who));
-  return revoked ? fmt::format("{}{}{}", to_string(who), run_keys::kIsRevoked, revoked->value) : "";
+  if (!revoked) return std::nullopt;
+  return Failure{FailureKind::kRefused, fmt::format("{}{}{}", to_string(who), run_keys::kIsRevoked, revoked->value),
+                 true};
 }
 
 void StoreService::note(Client& client, AuditEvent event) {
@@ -263,11 +266,11 @@ StoreService::Reply StoreService::answer(ClientId id, Request& request) {
     why = fmt::format("this store belongs to job '{}' and does not accept {}", job_, to_uri(client.identity));
   } else if (!client.is_greeted && !std::holds_alternative<Hello>(request.body)) {
     why = fmt::format("{} sent a request before the handshake", to_string(client.identity));
-  } else if (access) {
-    why = objection(client.identity, *access);
   }
+  std::optional<Failure> refusal = access ? objection(client.identity, *access) : std::nullopt;
+  if (!why.empty()) refusal = Failure{FailureKind::kRefused, why};
   const auto serve = [&](auto& one) { return reply(Caller{id, request.id, client}, one); };
-  Reply body = why.empty() ? std::visit(serve, request.body) : failed(FailureKind::kRefused, why);
+  Reply body = refusal ? failed(*refusal) : std::visit(serve, request.body);
   const auto* const failure = body ? std::get_if<Failed>(&*body) : nullptr;
   if (failure != nullptr && failure->kind == FailureKind::kRefused) {
     note(client, {"refused", "the store", failure->message});
@@ -301,9 +304,9 @@ void StoreService::serve_waiting(std::vector<Outgoing>& out) {
     Reply body = turn_of(lock);
     if (!body) return false;
     Client& client = clients_.at(lock.client);
-    if (const std::string why = objection(client.identity, {Privilege::kWriteAnyKey}); !why.empty()) {
-      note(client, {"refused", "the store", why});  // it was revoked while it waited
-      body = failed(FailureKind::kRefused, why);
+    if (const auto refusal = objection(client.identity, {Privilege::kWriteAnyKey})) {
+      note(client, {"refused", "the store", refusal->message});  // it was revoked while it waited
+      body = failed(*refusal);
     }
     --client.waiting;
     out.push_back({lock.client, {lock.request, std::move(*body)}});
@@ -312,9 +315,9 @@ void StoreService::serve_waiting(std::vector<Outgoing>& out) {
   for (const PollId id : polls_concerned()) {
     const WaitingPoll& poll = polls_.at(id);
     Client& client = clients_.at(poll.client);
-    const std::string why = objection(client.identity, access_of_reading(poll.prefix));
-    if (!why.empty()) note(client, {"refused", "the store", why});
-    Reply body = why.empty() ? changes_of(poll, served_) : failed(FailureKind::kRefused, why);
+    const auto refusal = objection(client.identity, access_of_reading(poll.prefix));
+    if (refusal) note(client, {"refused", "the store", refusal->message});
+    Reply body = refusal ? failed(*refusal) : changes_of(poll, served_);
     if (!body) continue;
     out.push_back({poll.client, {poll.request, std::move(*body)}});
     forget_poll(id);

@@ -97,8 +97,8 @@ class StoreService {
   [[nodiscard]] Reply reply(const Caller& caller, Cancel& cancel);
   [[nodiscard]] Reply reply(const Caller& caller, ListMore& more);
 
-  /// Why its role, or its revocation, forbids it. An empty text: nothing does.
-  [[nodiscard]] std::string objection(const Identity& who, const StoreAccess& access) const;
+  /// Returns the refusal if the role or a revocation of `who` forbids the access.
+  [[nodiscard]] std::optional<Failure> objection(const Identity& who, const StoreAccess& access) const;
   void note(Client& client, AuditEvent event);
   [[nodiscard]] std::optional<Failure> may_use(const Client& client, LeaseId lease) const;
   /// Up to `checked` there is known to be no change for it.

@@ -63,6 +63,7 @@ void body_fields(auto& fields, Body& body) {
   } else if constexpr (Is<Body, Failed>) {
     fields(body.kind), limited_text(fields, body.message, 0, kMaxFailureMessage);
     fields.require(body.kind <= FailureKind::kAborted);
+    fields.last_flag(body.is_revoked);
   } else if constexpr (Is<Body, Welcome>) {
     fields(body.version), token(body.store);
   } else if constexpr (Is<Body, Written>) {

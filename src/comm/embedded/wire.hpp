@@ -135,6 +135,7 @@ struct Request {
 struct Failed {
   FailureKind kind = FailureKind::kRefused;
   std::string message;
+  bool is_revoked = false;  ///< It is sent as a last byte, and only if it is true.
   friend bool operator==(const Failed&, const Failed&) = default;
 };
 struct Done {
