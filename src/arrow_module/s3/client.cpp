@@ -33,7 +33,8 @@ const CurlLibrary& linked_curl() {
 struct Shared {
   CURLcode started = curl_global_init(CURL_GLOBAL_DEFAULT);
   std::map<std::string, AwsSettings> buckets;
-  std::map<pid_t, std::vector<CurlHandle>> idle;  ///< A forked child must not touch the connections of its parent.
+  /// Idle connections by process id, because a forked child must not use those of its parent.
+  std::map<pid_t, std::vector<CurlHandle>> idle;
 };
 
 CurlHandle take_handle() {
@@ -194,7 +195,8 @@ std::string region_in(Response response) {
   return is_host_label(region) ? region : "";
 }
 
-/// The target of a redirect gets the session token and the data, so it must belong to the same store, and keep TLS.
+/// Returns whether a redirect is safe to follow. Its target receives the session token and the data, so it must belong
+/// to the same store and must not drop TLS.
 bool may_follow(const std::string& url, const std::string& location) {
   if (!location.starts_with("https://") && !(location.starts_with("http://") && url.starts_with("http:"))) return false;
   const std::string from = linked_curl().host_of(url);

@@ -14,13 +14,13 @@
 namespace concerto {
 namespace {
 
-/// Nothing unless exactly `rest` follows.
+/// Reads a rank and an incarnation. Returns nullopt unless they are followed by exactly `rest`.
 std::optional<RankLife> read_life(DecimalDecoder fields, std::string_view rest = {}) {
   const RankLife life{fields.next<Rank>(), fields.next<Incarnation>()};
   return fields.ok() && fields.rest_as_text() == rest ? std::optional(life) : std::nullopt;
 }
 
-/// No fields where `text` begins otherwise.
+/// Returns a decoder for the fields after `prefix`. It is empty if `text` does not start with `prefix`.
 DecimalDecoder fields_after(std::string_view prefix, std::string_view text, char separator = '/') {
   return DecimalDecoder(text.starts_with(prefix) ? text.substr(prefix.size()) : "", separator);
 }

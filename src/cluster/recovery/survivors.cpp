@@ -53,7 +53,7 @@ bool SurvivorsTurn::try_to_take() {
   descriptor_.reset(open(file_.c_str(), O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0666));
   if (!descriptor_) throw io_error("create", file_.string());
   const bool is_locked = flock(descriptor_.get(), LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK;
-  // The one before may have removed the file since it was opened.
+  // The previous holder may have removed the file since it was opened.
   struct stat held {};
   struct stat named {};
   if (is_locked && fstat(descriptor_.get(), &held) == 0 && stat(file_.c_str(), &named) == 0 &&

@@ -30,7 +30,7 @@ class LogFile {
  public:
   LogFile(const std::filesystem::path& path, int flags) : descriptor_(Descriptor::open(path, flags, 0600)) {}
   [[nodiscard]] int get() const noexcept { return descriptor_.get(); }
-  /// On a file system without locks everybody gets it.
+  /// Tries to lock the file without blocking. Always succeeds on a file system that does not support locks.
   [[nodiscard]] bool lock(int kind) const { return ::flock(get(), kind | LOCK_NB) == 0 || errno != EWOULDBLOCK; }
   [[nodiscard]] bool is_regular() const {
     struct stat facts {};

@@ -19,7 +19,7 @@ namespace concerto::data {
 /// A message between members. They run the same build, so they read it with RecordDecoder::read_trusted.
 using Message = std::vector<std::byte>;
 
-/// One of several consecutive, nearly equal parts of something.
+/// Selects one of `count` consecutive, nearly equal parts of a range.
 struct Share {
   std::size_t index = 0;
   std::size_t count = 1;

@@ -106,7 +106,7 @@ void StoredPrevious::share_items() {
     TableShape items;
     std::vector<std::byte> ids;
     Adjustments& adjustments = change_adjustments(old_);
-    adjustments.own_counts = SharedRows(CompressedMatrix());  // The first member has them.
+    adjustments.own_counts = SharedRows(CompressedMatrix());  // Only the first worker holds the counts.
     RecordDecoder(description)
         .read_trusted(facts_, old_.objective, old_.lowest_value, old_.highest_value, old_.trained_pairs.lowest, users,
                       items, ids, adjustments.repeats, adjustments.trend, old_.item_counts);

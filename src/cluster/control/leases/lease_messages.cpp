@@ -10,7 +10,7 @@ namespace {
 
 constexpr auto kSpeedReportCodec = make_codec<SpeedReport>([](auto& fields, auto& report) {
   fields(report.record, report.table, report.seconds, report.is_estimate);
-  // Within these bounds no quotient of two times overflows.
+  // Within these bounds, the quotient of two times cannot overflow.
   fields.require(report.table <= Side::kItems && report.seconds > 1e-12 && report.seconds < 1e12);
 });
 
